@@ -41,8 +41,10 @@ beforeEach(() => {
 });
 
 /** Returns a function that sends a request whose message is `name cost`, and whose flow is `name`. */
-function sender(options: { waitingMax?: number } = {}): (name: string, cost: number) => LocalCall {
-  const queue = new FairQueue({ clock, waitMillisMax: 7000, ...options });
+function sender(
+  options: { waitingMax?: number; bytesMax?: number } = {},
+): (name: string, cost: number) => LocalCall {
+  const queue = new FairQueue({ clock, waitMillisMax: 7000, bytesMax: 1 << 20, ...options });
   const handle = (call: { end(): void }, message: Uint8Array): void => {
     const [name, cost] = Buffer.from(message).toString().split(" ");
     clock.millis += Number(cost);
@@ -117,4 +119,20 @@ test("a canceled request does not run", () => {
   canceled.cancel();
   while (clock.turn());
   assert.deepEqual(ran, ["a"]);
+});
+
+test("waiting messages are limited in bytes, and give them back when they are canceled or run", () => {
+  const send = sender({ bytesMax: 6 });
+  for (let round = 0; round < 2; round++) {
+    ran = [];
+    send("a", 8);
+    const canceled = send("b", 1);
+    const served = send("c", 1);
+    assert.equal(send("d", 1).error, errors.tooManyRequests);
+    canceled.cancel();
+    send("e", 1);
+    while (clock.turn());
+    assert.deepEqual(ran, ["a", "c", "e"]);
+    assert.equal(served.onCancel, undefined);
+  }
 });

@@ -3,7 +3,7 @@
 // (request-flow.ts), and all flows get equal time. So turns stay short, and whatever does not wait here is answered
 // within a turn or two: raft, lease renewals, watches, health. See
 // docs/decisions/106-requests-wait-in-flows.md.
-import { copyBytes } from "../base/bytes.ts";
+import { copyBytes, EMPTY } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";
 import { TurnTime } from "../base/turn-time.ts";
 import type { ServerCall, UnaryMethod } from "../ports/call.ts";
@@ -19,7 +19,8 @@ const WAITING_MAX = 100_000;
 type Handle = UnaryMethod["handle"];
 type Waiting = {
   readonly call: ServerCall;
-  readonly message: Uint8Array;
+  /** Empty once the request is canceled or taken. */
+  message: Uint8Array;
   readonly handle: Handle;
   readonly since: number;
 };
@@ -58,6 +59,8 @@ export type FairQueueOptions = {
   readonly clock: Pick<Clock, "now" | "endOfTurn" | "lastOfTurn">;
   /** A request that has waited this long is refused, because its client has given up or soon will. */
   readonly waitMillisMax: number;
+  /** Bytes of all waiting messages. Further ones are refused: the JSON gateway has no limit of its own for them. */
+  readonly bytesMax: number;
   readonly waitingMax?: number;
 };
 
@@ -65,17 +68,20 @@ export class FairQueue {
   readonly #clock: FairQueueOptions["clock"];
   readonly #waitMillisMax: number;
   readonly #waitingMax: number;
+  readonly #bytesMax: number;
   readonly #flows = new Map<string, Flow>();
   /** The flows that have waiting requests, the next one first. */
   readonly #round: Flow[] = [];
   #size = 0;
+  #bytes = 0;
   readonly #turn: TurnTime;
 
-  constructor({ clock, waitMillisMax, waitingMax = WAITING_MAX }: FairQueueOptions) {
+  constructor({ clock, waitMillisMax, bytesMax, waitingMax = WAITING_MAX }: FairQueueOptions) {
     this.#clock = clock;
     this.#turn = new TurnTime(clock, TURN_MILLIS);
     this.#waitMillisMax = waitMillisMax;
     this.#waitingMax = waitingMax;
+    this.#bytesMax = bytesMax;
   }
 
   /** Requests that wait. */
@@ -95,7 +101,7 @@ export class FairQueue {
   }
 
   #wait(call: ServerCall, message: Uint8Array, handle: Handle, name: string): void {
-    if (this.#size >= this.#waitingMax) {
+    if (this.#size >= this.#waitingMax || this.#bytes + message.length > this.#bytesMax) {
       call.fail(errors.tooManyRequests);
       return;
     }
@@ -105,8 +111,18 @@ export class FairQueue {
       this.#flows.set(name, flow);
       this.#round.push(flow);
     }
-    flow.push({ call, message: copyBytes(message), handle, since: this.#clock.now() });
+    const waiting: Waiting = { call, message: copyBytes(message), handle, since: this.#clock.now() };
+    flow.push(waiting);
+    this.#bytes += message.length;
+    call.onCancel = () => this.#release(waiting);
     if (this.#size++ === 0) this.#clock.endOfTurn(this.#work);
+  }
+
+  /** Frees the message at once, because its entry stays in the flow for a while. */
+  #release(waiting: Waiting): void {
+    this.#bytes -= waiting.message.length;
+    waiting.message = EMPTY;
+    waiting.call.onCancel = undefined;
   }
 
   /** Lets the flows take turns until the time of this turn is used up. */
@@ -125,7 +141,9 @@ export class FairQueue {
   #run(flow: Flow, ends: number): void {
     let now = this.#clock.now();
     while (flow.credit > 0 && !flow.isEmpty && now < ends) {
-      const { call, message, handle, since } = flow.take();
+      const waiting = flow.take();
+      const { call, message, handle, since } = waiting;
+      this.#release(waiting);
       this.#size--;
       if (now - since > this.#waitMillisMax) call.fail(errors.tooManyRequests);
       else if (!call.done) handle(call, message);

@@ -71,7 +71,11 @@ export function methodTable(
     ),
     ...health.methods().map(([path, method]) => gate.guard(path, method)),
   ];
-  const queue = new FairQueue({ clock: replica.clock, waitMillisMax: requestTimeoutMillis(replica.options) });
+  const queue = new FairQueue({
+    clock: replica.clock,
+    waitMillisMax: requestTimeoutMillis(replica.options),
+    bytesMax: memory.limits.requestBytesMax,
+  });
   for (const [path, method] of guarded) {
     const flowOf = FLOWS.get(path);
     table.set(path, flowOf === undefined || method.kind === "bidi" ? method : queue.guard(method, flowOf));
