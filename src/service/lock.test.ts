@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
+import type { ProcessClock } from "../sim/clock.ts";
 import {
   createRangeRequest,
   decodeLeaseGrantResponse,
@@ -215,4 +216,24 @@ test("an observer that does not read holds no events in memory", async () => {
   await serving.pass(1000);
   assert(observing.bufferedBytes < 300_000, `${observing.bufferedBytes} bytes wait`);
   observing.cancel();
+});
+
+test("a client that leaves gives its place up while waiting requests are refused", async () => {
+  const serving = await Serving.start();
+  for (const id of [1n, 2n]) await grant(serving, id);
+  await locked(serving, lock(serving, 1n));
+  const leaving = lock(serving, 2n);
+  await serving.pass(1000);
+  const message = encodeRangeRequest({ ...createRangeRequest(), key: NAME });
+  const read = (): LocalCall => serving.begin("/etcdserverpb.KV/Range", message);
+  const clock = serving.machine.member!.replica.clock as ProcessClock;
+  read();
+  clock.spend(10);
+  const waiting = read();
+  leaving.cancel();
+  await new Promise(setImmediate);
+  clock.spend(8000);
+  await serving.pass(10_000);
+  assert.equal(waiting.error?.message, "etcdserver: too many requests");
+  assert.deepEqual(await namesOf(serving), ["n/1"]);
 });

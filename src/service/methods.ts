@@ -53,6 +53,9 @@ export function methodTable(
   const { replica } = parts;
   const headers = new Headers(replica);
   const table = new Map<string, Method>();
+  // Locks and elections do not wait in flows: if the removal of a key were refused there, a client that has left
+  // would own the lock for as long as its lease lives.
+  const unqueued = new Map<string, Method>();
   const methods: [string, Method][] = [
     ...new KvService(parts, headers, memory).methods(),
     ...watchMethods(parts, headers),
@@ -60,8 +63,8 @@ export function methodTable(
     ...new ClusterService(parts, headers).methods(),
     ...new MaintenanceService(parts, headers).methods(),
     ...new AuthService(parts, headers).methods(),
-    ...lockMethods(table),
-    ...electionMethods(table),
+    ...lockMethods(unqueued),
+    ...electionMethods(unqueued),
   ];
   const gate = new Gate(replica);
   const reasons = new TimeoutReasons(replica);
@@ -77,6 +80,7 @@ export function methodTable(
     bytesMax: memory.limits.requestBytesMax,
   });
   for (const [path, method] of guarded) {
+    unqueued.set(path, method);
     const flowOf = FLOWS.get(path);
     table.set(path, flowOf === undefined || method.kind === "bidi" ? method : queue.guard(method, flowOf));
   }
