@@ -59,3 +59,10 @@ test("a request that cannot be decoded or is empty has a flow", () => {
     assert.match(nameOf(new Uint8Array(0)), / $/, path);
   }
 });
+
+test("only the start of a transaction is read, however long it is", () => {
+  const start = encodeTxnRequest({ ...createTxnRequest(), compare: [{ ...createCompare(), key: EVENT }] });
+  assert.equal(flowOf("Txn", Buffer.concat([start, Uint8Array.of(0x0a, 0xff)])), "write /registry/events");
+  const unknownFields = Buffer.alloc(1000, Uint8Array.of(0x78, 0));
+  assert.equal(flowOf("Txn", Buffer.concat([unknownFields, start])), "write ");
+});
