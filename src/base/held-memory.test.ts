@@ -12,3 +12,10 @@ test("the limits are in proportion to the memory below 4 GiB", () => {
   assert.equal(memoryLimits(512 * MIB).answerBytesMax, 128 * MIB);
   assert.ok(memoryLimits(0).connectionRequestBytesMax > 2 * MIB);
 });
+
+test("a small member has room for the longest message that its flags allow", () => {
+  const limits = memoryLimits(512 * MIB, 33 * MIB);
+  assert.ok(limits.connectionRequestBytesMax > 33 * MIB);
+  assert.ok(limits.requestBytesMax > limits.connectionRequestBytesMax);
+  assert.deepEqual(memoryLimits(512 * MIB, 2 * MIB), memoryLimits(512 * MIB));
+});

@@ -41,9 +41,13 @@ const FULL_MEMORY_BYTES = 4096 * MIB;
 /** Even the smallest member takes some requests of the default size. */
 const SHARE_MIN = 1 / 64;
 
-/** The limits of a member with this much memory: below 4 GiB all are smaller in proportion. */
-export function memoryLimits(memoryBytes: number): MemoryLimits {
-  const share = Math.min(1, Math.max(SHARE_MIN, memoryBytes / FULL_MEMORY_BYTES));
+/**
+ * The limits of a member with this much memory: below 4 GiB all are smaller in proportion, as long as a connection
+ * has room for two messages of `messageBytesMax`.
+ */
+export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLimits {
+  const needed = (2 * messageBytesMax) / MEMORY_LIMITS.connectionRequestBytesMax;
+  const share = Math.min(1, Math.max(SHARE_MIN, needed, memoryBytes / FULL_MEMORY_BYTES));
   const scaled = Object.entries(MEMORY_LIMITS).map(([name, bytes]) => [name, Math.floor(bytes * share)]);
   return Object.fromEntries(scaled) as MemoryLimits;
 }

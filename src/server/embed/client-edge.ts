@@ -155,14 +155,15 @@ export async function probeAddresses(config: Config): Promise<void> {
 
 /** What gRPC and the JSON gateway have in common: methods, limits and counters. */
 function sharedByProtocols({ config, member, health, metrics }: ClientEdgeOptions): Shared {
-  const memory = new HeldMemory(memoryLimits(memoryLimit()));
+  const maxReceiveBytes = config.member.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
+  const memory = new HeldMemory(memoryLimits(memoryLimit(), maxReceiveBytes));
   return {
     methods: methodTable(member, health, memory),
     memory,
     clientRequests: clientRequestCounters(metrics),
     methodStats: new GrpcMetrics(metrics, config.metricsExtensive).method,
     clock: member.replica.clock,
-    maxReceiveBytes: config.member.requestBytesMax + MESSAGE_OVERHEAD_BYTES,
+    maxReceiveBytes,
   };
 }
 
