@@ -136,3 +136,14 @@ test("waiting messages are limited in bytes, and give them back when they are ca
     assert.equal(served.onCancel, undefined);
   }
 });
+
+test("a round stays short when every request of a flood has its own prefix", () => {
+  const send = sender();
+  send("first", 8);
+  send("other", 1);
+  send("other", 1);
+  for (let i = 0; i < 5000; i++) send(`flood${i}`, 1);
+  while (clock.turn());
+  assert.equal(ran.length, 5003);
+  assert.ok(ran.lastIndexOf("other") < 1100);
+});

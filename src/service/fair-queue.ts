@@ -15,6 +15,9 @@ const TURN_MILLIS = 8;
 const SLICE_MILLIS = 1;
 /** Waiting requests of all flows. Further ones are refused. */
 const WAITING_MAX = 100_000;
+/** Further flows share one. Clients choose the prefixes, and a round through 90,000 flows took 9 s. */
+const FLOWS_MAX = 1024;
+const SHARED_FLOW = "";
 
 type Handle = UnaryMethod["handle"];
 type Waiting = {
@@ -100,11 +103,12 @@ export class FairQueue {
     };
   }
 
-  #wait(call: ServerCall, message: Uint8Array, handle: Handle, name: string): void {
+  #wait(call: ServerCall, message: Uint8Array, handle: Handle, wanted: string): void {
     if (this.#size >= this.#waitingMax || this.#bytes + message.length > this.#bytesMax) {
       call.fail(errors.tooManyRequests);
       return;
     }
+    const name = this.#flows.size < FLOWS_MAX || this.#flows.has(wanted) ? wanted : SHARED_FLOW;
     let flow = this.#flows.get(name);
     if (flow === undefined) {
       flow = new Flow(name);
