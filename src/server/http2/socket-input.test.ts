@@ -15,7 +15,12 @@ function setup() {
   let end: (() => void)[] = [];
   let last: (() => void)[] = [];
   const memory = new HeldMemory();
+  const timers: (() => void)[] = [];
   const clock = {
+    after: (_delay: Millis, callback: () => void) => {
+      timers.push(callback);
+      return { cancel: () => {} };
+    },
     now: () => millis as Millis,
     endOfTurn: (callback: () => void) => end.push(callback),
     lastOfTurn: (callback: () => void) => last.push(callback),
@@ -42,7 +47,7 @@ function setup() {
     last = [];
     for (const callback of callbacks) callback();
   };
-  return { memory, handled, connect, turn };
+  return { memory, handled, connect, turn, timers };
 }
 
 test("long input waits when the turn's time is used up, and its socket is not read from", () => {
@@ -102,4 +107,17 @@ test("while running requests use half of their memory, one part per turn is hand
   memory.requests = 0;
   turn();
   assert.deepEqual(handled, ["ax", "bx", "cx", "dx"]);
+});
+
+test("while memory is nearly used up, long input waits for time to pass, however many turns there are", () => {
+  const { memory, handled, connect, turn, timers } = setup();
+  memory.requests = memory.limits.requestBytesMax * 0.8;
+  for (const name of ["a", "b", "c"]) connect(name).send(LONG);
+  for (let i = 0; i < 100; i++) turn();
+  assert.deepEqual(handled, []);
+  timers.shift()!();
+  assert.deepEqual(handled, ["ax"]);
+  memory.requests = 0;
+  timers.shift()!();
+  assert.deepEqual(handled, ["ax", "bx", "cx"]);
 });

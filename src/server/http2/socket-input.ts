@@ -2,12 +2,16 @@
 // are all read in one turn, and short messages behind them wait: a lease renewal took 600 ms. A connection whose
 // input waits is not read from, so TCP makes its client wait.
 import type { Socket } from "node:net";
+import { millis } from "../../base/brand.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { INPUT_MILLIS, LONG_INPUT_BYTES } from "./limits.ts";
 
-type TurnClock = Pick<Clock, "endOfTurn" | "lastOfTurn" | "now">;
+type TurnClock = Pick<Clock, "after" | "endOfTurn" | "lastOfTurn" | "now">;
+
+/** Between two parts of input while memory is nearly used up. The rest then lasts for about a request timeout. */
+const PAUSE_MILLIS = millis(25);
 
 export class InputQueue {
   readonly #clock: TurnClock;
@@ -38,7 +42,14 @@ export class InputQueue {
 
   add(input: SocketInput): void {
     this.#waiting.push(input);
-    if (this.#waiting.length === 1) this.#clock.endOfTurn(this.#work);
+    if (this.#waiting.length === 1) this.#schedule();
+  }
+
+  /** While writes wait for a slow flush, turns are short: even one part per turn would fill the memory at once. */
+  #schedule(): void {
+    const { requests, limits } = this.#memory;
+    if (requests > limits.requestBytesMax * 0.75) this.#clock.after(PAUSE_MILLIS, this.#work);
+    else this.#clock.endOfTurn(this.#work);
   }
 
   readonly #work = (): void => {
@@ -47,7 +58,7 @@ export class InputQueue {
     do this.#waiting[handled++]!.proceed();
     while (handled < this.#waiting.length && !this.#isShortOfMemory && this.#clock.now() < ends);
     this.#waiting.splice(0, handled);
-    if (this.#waiting.length > 0) this.#clock.endOfTurn(this.#work);
+    if (this.#waiting.length > 0) this.#schedule();
   };
 }
 
