@@ -2,9 +2,12 @@
 // itself; revoked certificates are refused on every port. Method: embedded servers and this package's client.
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:http2";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
 import { Client } from "../../client/client.ts";
@@ -138,5 +141,29 @@ test("a server with signed tokens accepts them after a restart, until users chan
         // The old revision in the token is refused, and the client gets another token.
         assert.equal((await client.kv.get("a1")).count, 1);
       });
+    },
+  ));
+
+test("the gateway refuses a certificate with a common name over HTTP/2, too", () =>
+  withServer(
+    (directory) => {
+      writeCertificates(directory, makeAuthority("test CA"), ["server", "u"]);
+      return [
+        ...["--listen-client-urls", "https://127.0.0.1:0", "--advertise-client-urls", "https://127.0.0.1:0"],
+        ...["--cert-file", join(directory, "server.crt"), "--key-file", join(directory, "server.key")],
+        ...["--trusted-ca-file", join(directory, "ca.crt"), "--client-cert-auth"],
+      ];
+    },
+    async (server, directory) => {
+      const read = (name: string): Buffer => readFileSync(join(directory, name));
+      const tls = { ca: read("ca.crt"), cert: read("u.crt"), key: read("u.key") };
+      const url = `https://127.0.0.1:${server.clientPorts[0]}`;
+      await enable({ endpoints: [url], tls }, "u");
+      const session = connect(url, tls);
+      const request = session.request({ ":method": "POST", ":path": "/v3/kv/range" }).end('{"key":"YQ=="}');
+      const [[headers], body] = await Promise.all([once(request, "response"), text(request)]);
+      session.close();
+      assert.equal(headers[":status"], 400);
+      assert.match(body, /^CommonName of client/);
     },
   ));

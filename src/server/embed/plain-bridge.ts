@@ -3,7 +3,7 @@
 
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
-import { TLSSocket } from "node:tls";
+import { type DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { goQuote } from "../../base/go/quote.ts";
 import type { PlainHandler, PlainRequest } from "../grpc/plain-request.ts";
 import type { RequestHandler } from "../http/handler.ts";
@@ -35,7 +35,9 @@ export function isPassedInParts(path: string): boolean {
 
 function incomingMessage(plain: PlainRequest): IncomingMessage {
   // Only TLS requests get here. The handlers check the socket's type to tell TLS from plain text.
-  const request = new IncomingMessage(new TLSSocket(new Socket()));
+  const socket = new TLSSocket(new Socket());
+  socket.getPeerCertificate = () => ({ subject: { CN: plain.peer.commonName } }) as DetailedPeerCertificate;
+  const request = new IncomingMessage(socket);
   request.method = plain.method;
   request.url = plain.path;
   for (const [name, value] of plain.headers()) request.headers[name] = value;
