@@ -29,6 +29,8 @@ async function serve(): Promise<void> {
   const { config, logger } = configureProcess(args);
   nameProcess(args);
   handleUncaught(logger);
+  // A signal and not a URL, so that a client cannot fill the disk with log lines.
+  process.on("SIGUSR2", () => logger.toggleDebug());
   try {
     const server = await startServer(config, logger, args);
     tuneEngineForClients();

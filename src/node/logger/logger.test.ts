@@ -124,3 +124,24 @@ test("a slow reader gets every line once and in order", async () => {
   assert.equal(numbers.length, 3000);
   assert.ok(numbers.every((number, i) => number === i));
 });
+
+test("debug lines can be switched on and off at run time, also for loggers that exist", async () => {
+  const { path, options } = inDirectory({ level: "error" });
+  const logger = createLogger(options, "a.ts");
+  const other = logger.named("b.ts");
+  other.debug("before");
+  logger.toggleDebug();
+  other.debug("during");
+  logger.toggleDebug();
+  other.warn("after");
+  await logger.flush();
+  logger.close();
+  const lines = readFileSync(path, "utf8")
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+  assert.deepEqual(
+    lines.map((line) => line["log-level"] ?? line.msg),
+    ["debug", "during", "error"],
+  );
+});

@@ -29,6 +29,7 @@ const SAMPLE_FIRST = 100;
 const SAMPLE_THEREAFTER = 100;
 /** Number of different texts that sampling tracks per second. */
 const SAMPLE_TEXTS_MAX = 4096;
+const DEBUG = levelNumber("debug");
 
 export interface NodeLogger extends Logger {
   /**
@@ -37,6 +38,8 @@ export interface NodeLogger extends Logger {
    */
   named(caller: string, name?: string): NodeLogger;
   write(level: LevelName, message: string, fields?: Fields): void;
+  /** Switches all loggers with these outputs between the level debug and the configured one, and logs that. */
+  toggleDebug(): void;
   /** Writes the line, flushes, and exits with code 1, as zap does. */
   fatal(message: string, fields?: Fields): never;
   /** Resolves when all lines are written. For a graceful end of the process. */
@@ -47,7 +50,9 @@ export interface NodeLogger extends Logger {
 }
 
 class LogCore {
-  readonly threshold: number;
+  threshold: number;
+  /** The level while debug is off. */
+  readonly usualLevel: LevelName;
   readonly #line: typeof jsonLine;
   readonly #sinks: readonly LogSink[];
   readonly #timestamps = new Timestamps();
@@ -57,6 +62,7 @@ class LogCore {
 
   constructor(options: LoggingOptions, sinks: readonly LogSink[]) {
     this.threshold = levelNumber(options.level);
+    this.usualLevel = options.level === "debug" ? "info" : options.level;
     this.#line = lineFormat(options.format);
     this.#sinks = sinks;
   }
@@ -114,13 +120,21 @@ class NamedLogger implements NodeLogger {
   readonly #core: LogCore;
   readonly #caller: string;
   readonly #name: string;
-  readonly debugEnabled: boolean;
 
   constructor(core: LogCore, caller: string, name: string) {
     this.#core = core;
     this.#caller = caller;
     this.#name = name;
-    this.debugEnabled = core.threshold <= levelNumber("debug");
+  }
+
+  get debugEnabled(): boolean {
+    return this.#core.threshold <= DEBUG;
+  }
+
+  toggleDebug(): void {
+    const level = this.debugEnabled ? this.#core.usualLevel : "debug";
+    this.#core.threshold = levelNumber(level);
+    this.#core.write("warn", this.#name, this.#caller, "changed the log level", { "log-level": level });
   }
 
   named(caller: string, name = ""): NodeLogger {
