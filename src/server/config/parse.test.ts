@@ -155,7 +155,7 @@ test("a wrong command line has etcd's error text and exit code", () => {
 
 test("unsupported options return an explicit error", () => {
   for (const args of canReusePort() ? [] : ["--socket-reuse-port"]) {
-    assert.match(problemOf({ args }), /^1 --[a-z-]+ is not supported yet by this version of Cairn: /, args);
+    assert.match(problemOf({ args }), /^1 --[a-z-]+ cannot be used here: /, args);
   }
 });
 

@@ -23,5 +23,5 @@ export function unsupportedProblem(values: FlagValues): string | undefined {
 }
 
 export function unsupportedText(what: string, why: string): string {
-  return `${what} is not supported yet by this version of Cairn: ${why}`;
+  return `${what} cannot be used here: ${why}`;
 }

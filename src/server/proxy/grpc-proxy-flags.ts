@@ -126,7 +126,10 @@ export const GRPC_PROXY_FLAGS: readonly FlagSpec[] = [
     "experimental-serializable-ordering",
     "Ensure serializable reads have monotonically increasing store revisions across endpoints.",
   ),
-  text("experimental-leasing-prefix", "leasing metadata prefix for disconnected linearized reads."),
+  text(
+    "experimental-leasing-prefix",
+    "leasing metadata prefix for disconnected linearized reads. (Cairn refuses it)",
+  ),
   flag("experimental-enable-grpc-logging", "logging all grpc requests and responses"),
   flag("debug", "Enable debug-level logging for grpc-proxy."),
   {

@@ -20,7 +20,8 @@ export const dbNospace: Finding = {
   symptom:
     "Creating and updating fail with `mvcc: database space exceeded`; reading and deleting work. `/health` says false.",
   cause: "The database has reached its quota (--quota-backend-bytes), so a member raised the NOSPACE alarm.",
-  effect: "The whole cluster refuses writes: no pod is created, no Lease renewed, no status updated.",
+  effect:
+    "The whole cluster refuses writes: no pod is created. With a member of etcd in it, no Lease is renewed and no status updated either.",
   check: (seen) => {
     const named = nospaceMembers(seen);
     if (named === undefined) return { occurrences: [], blind: ["no member reports its alarms"] };
