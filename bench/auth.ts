@@ -4,8 +4,8 @@
 import { parseArgs } from "node:util";
 import { runProgram } from "../interop/lib/run-program.ts";
 import { subject } from "../interop/lib/server.ts";
-import { Client } from "../src/client/client.ts";
-import { Rpc } from "../src/client/rpc.ts";
+import { ServiceClient } from "../src/client/services/service-client.ts";
+import { Rpc } from "../src/client/transport/rpc.ts";
 import { decodeAuthenticateResponse, encodeAuthenticateRequest } from "../src/wire/generated/etcdserverpb.ts";
 import { keyOf, paths, put, range } from "./load/requests.ts";
 import { type LoadMeasures, ownLoad, type Session, withSession } from "./session.ts";
@@ -19,7 +19,7 @@ const { values } = parseArgs({ options: { seconds: { type: "string", default: "5
 const runMs = Number(values.seconds) * 1000;
 
 async function createUsers(endpoint: string): Promise<void> {
-  const client = new Client({ endpoints: [endpoint] });
+  const client = new ServiceClient({ endpoints: [endpoint] });
   const { auth } = client;
   await auth.userAdd("root", "pw", false);
   await auth.userGrantRole("root", "root");
@@ -33,7 +33,7 @@ async function createUsers(endpoint: string): Promise<void> {
 }
 
 async function setAuthentication(endpoint: string, enabled: boolean): Promise<void> {
-  const client = new Client({ endpoints: [endpoint], username: "root", password: "pw" });
+  const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw" });
   await (enabled ? client.auth.enable() : client.auth.disable());
   client.close();
 }
@@ -63,7 +63,7 @@ async function whileLoggingIn<T>(endpoint: string, password: string, work: () =>
   let logins = 0;
   let refused = 0;
   const timer = setInterval(() => {
-    const client = new Client({ endpoints: [endpoint], username: `u${logins++ % USERS}`, password });
+    const client = new ServiceClient({ endpoints: [endpoint], username: `u${logins++ % USERS}`, password });
     client
       .authenticate()
       .catch(() => refused++)

@@ -4,8 +4,8 @@ import { createHmac } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errors } from "../../src/base/errors.ts";
-import { Client } from "../../src/client/client.ts";
 import { RpcError } from "../../src/client/errors.ts";
+import { ServiceClient } from "../../src/client/services/service-client.ts";
 import {
   createWatchResponse,
   decodeAuthenticateResponse,
@@ -50,7 +50,7 @@ const USERS: Readonly<Record<string, readonly Grant[]>> = {
 };
 
 async function createUsers(endpoint: string): Promise<void> {
-  const client = new Client({ endpoints: [endpoint] });
+  const client = new ServiceClient({ endpoints: [endpoint] });
   try {
     for (const key of ["a1", "a2", "b1", "c1", "d1"]) await client.kv.put(key, `of ${key}`);
     await client.lease.grant(1000, { id: EMPTY_LEASE });
@@ -211,7 +211,7 @@ async function compareSigned(subject: ServerCommand): Promise<void> {
       await compareCallers(both, callers);
       // A token that one server has signed is valid at the other.
       for (const [signer, other] of [both, [server, real]] as const) {
-        const reader = new Client({
+        const reader = new ServiceClient({
           endpoints: [other.endpoint],
           token: await logIn(signer.endpoint, "reader"),
         });
@@ -226,7 +226,7 @@ async function compareSigned(subject: ServerCommand): Promise<void> {
 
 /** The users and roles that a member lists, and its hash of all keys. */
 async function accountsOf(server: Server): Promise<string> {
-  const client = new Client({ endpoints: [server.endpoint], ...ROOT });
+  const client = new ServiceClient({ endpoints: [server.endpoint], ...ROOT });
   try {
     const { users } = await client.auth.userList();
     const { roles } = await client.auth.roleList();
@@ -250,7 +250,7 @@ async function equalAccounts({ members }: Cluster): Promise<void> {
 
 /** Repeats the changes while the cluster elects a leader. */
 async function addLateUser(endpoint: string): Promise<void> {
-  const client = new Client({ endpoints: [endpoint], ...ROOT });
+  const client = new ServiceClient({ endpoints: [endpoint], ...ROOT });
   const changed = async (change: () => Promise<unknown>): Promise<boolean> => {
     try {
       await change();
@@ -306,7 +306,11 @@ async function thereAndBack(subject: ServerCommand): Promise<void> {
     server.command = subject;
     await server.restart();
     equal(await accountsOf(server), before, "users and roles after the import");
-    const client = new Client({ endpoints: [server.endpoint], username: "reader", password: PASSWORD });
+    const client = new ServiceClient({
+      endpoints: [server.endpoint],
+      username: "reader",
+      password: PASSWORD,
+    });
     equal((await client.kv.get("a1")).kvs.length, 1, "a reader of the imported data");
     client.close();
     const file = join(dir, "backup");

@@ -1,6 +1,6 @@
 // Clients in other languages log in, write, renew leases, lock and elect. Each program must print the same on a
 // real etcd and on the server under test.
-import { Client } from "../../src/client/client.ts";
+import { ServiceClient } from "../../src/client/services/service-client.ts";
 import { type Case, check, equal, withBoth } from "../lib/case.ts";
 import { buildClient, type ClientProgram, missingTool } from "../lib/client-program.ts";
 import { mustRun } from "../lib/command.ts";
@@ -10,7 +10,10 @@ const READWRITE = 2;
 
 /** The user of all programs may use the keys app/… and the lock that PyPI's etcd3 calls "app". */
 async function createUser({ clientUrl, options: { tls } }: Server): Promise<void> {
-  const client = new Client({ endpoints: [clientUrl], ...(tls === undefined ? {} : { tls: readTls(tls) }) });
+  const client = new ServiceClient({
+    endpoints: [clientUrl],
+    ...(tls === undefined ? {} : { tls: readTls(tls) }),
+  });
   try {
     await client.auth.userAdd("root", "pw", false);
     await client.auth.userGrantRole("root", "root");

@@ -2,7 +2,7 @@
 // retries by itself.
 import type { Code, EtcdError } from "../../src/base/errors.ts";
 import { RpcError } from "../../src/client/errors.ts";
-import { MessageQueue, Rpc } from "../../src/client/rpc.ts";
+import { MessageQueue, Rpc } from "../../src/client/transport/rpc.ts";
 
 const TIMEOUT_MS = 20_000;
 

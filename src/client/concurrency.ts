@@ -11,23 +11,23 @@ import {
   type TxnResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import { EventType, type KeyValue } from "../wire/generated/mvccpb.ts";
-import type { Client } from "./client.ts";
 import { canceled, clientError } from "./errors.ts";
 import { type Bytes, toBytes } from "./keys.ts";
-import { compare, op } from "./kv.ts";
-import { watchError } from "./watch.ts";
+import { compare, op } from "./services/kv.ts";
+import type { ServiceClient } from "./services/service-client.ts";
+import { watchError } from "./services/watch.ts";
 
 const DEFAULT_TTL_SECONDS = 60;
 
 /** Keeps a lease alive until the session is closed or the lease is lost. */
 export class Session {
-  readonly client: Client;
+  readonly client: ServiceClient;
   readonly lease: bigint;
   /** Resolves when the lease is no longer kept alive, for whatever reason. Never rejects. */
   readonly done: Promise<void>;
   readonly #stop = new AbortController();
 
-  private constructor(client: Client, lease: bigint) {
+  private constructor(client: ServiceClient, lease: bigint) {
     this.client = client;
     this.lease = lease;
     this.done = this.#keep();
@@ -35,7 +35,7 @@ export class Session {
 
   /** Opens a session with `lease`, or with a new lease of `ttlSeconds` (default 60). */
   static async open(
-    client: Client,
+    client: ServiceClient,
     options?: { readonly ttlSeconds?: number; readonly lease?: bigint },
   ): Promise<Session> {
     const wanted = options?.ttlSeconds ?? 0;
@@ -67,7 +67,7 @@ export class Session {
 }
 
 async function commit(
-  client: Client,
+  client: ServiceClient,
   conditions: readonly ReturnType<typeof compare.version>[],
   success: readonly RequestOp[],
   failure: readonly RequestOp[],
@@ -95,7 +95,7 @@ function rangeIn(response: TxnResponse, index: number): RangeResponse | undefine
 
 /** Waits until all keys under the prefix with a create revision up to `maxCreateRevision` are deleted. */
 async function waitDeletes(
-  client: Client,
+  client: ServiceClient,
   prefix: string,
   maxCreateRevision: number,
   signal?: AbortSignal,
@@ -114,7 +114,12 @@ async function waitDeletes(
   }
 }
 
-async function waitDelete(client: Client, key: Bytes, revision: number, signal?: AbortSignal): Promise<void> {
+async function waitDelete(
+  client: ServiceClient,
+  key: Bytes,
+  revision: number,
+  signal?: AbortSignal,
+): Promise<void> {
   const watcher = client.watch(key, { revision });
   const stop = (): void => watcher.cancel();
   signal?.addEventListener("abort", stop);

@@ -33,11 +33,18 @@ export {
 } from "../wire/generated/etcdserverpb.ts";
 export type { Event, KeyValue } from "../wire/generated/mvccpb.ts";
 export { EventType } from "../wire/generated/mvccpb.ts";
-export { Client } from "./client.ts";
 export { Election, Mutex, Session } from "./concurrency.ts";
 export { RpcError } from "./errors.ts";
 export { type Bytes, prefixEnd, type RangeOptions } from "./keys.ts";
-export { type CompareSign, compare, type DeleteOptions, type GetOptions, op, type PutOptions } from "./kv.ts";
-export type { CallOptions, ClientOptions, FailedAttempt } from "./rpc.ts";
-export type { TlsOptions } from "./secure-context.ts";
-export { type Watcher, type WatchOptions, watchError } from "./watch.ts";
+export {
+  type CompareSign,
+  compare,
+  type DeleteOptions,
+  type GetOptions,
+  op,
+  type PutOptions,
+} from "./services/kv.ts";
+export { ServiceClient as Client } from "./services/service-client.ts";
+export { type Watcher, type WatchOptions, watchError } from "./services/watch.ts";
+export type { CallOptions, ClientOptions, FailedAttempt } from "./transport/rpc.ts";
+export type { TlsOptions } from "./transport/secure-context.ts";

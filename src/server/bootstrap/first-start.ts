@@ -4,7 +4,7 @@
 import { resolveSrv } from "node:dns/promises";
 import { readFile } from "node:fs/promises";
 import { errorText } from "../../base/error-text.ts";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { type InitialCluster, newCluster } from "../../member/membership/initial-cluster.ts";
@@ -136,7 +136,7 @@ async function discovered(
   }
 }
 
-async function discoveryClient(discovery: DiscoveryConfig): Promise<Client> {
+async function discoveryClient(discovery: DiscoveryConfig): Promise<ServiceClient> {
   const { endpoints, insecureTransport, insecureSkipVerify, certFile, keyFile, caFile, user, password } =
     discovery;
   const read = (path: string): Promise<Buffer | undefined> =>
@@ -151,7 +151,7 @@ async function discoveryClient(discovery: DiscoveryConfig): Promise<Client> {
     ...(key === undefined ? {} : { key }),
     ...(ca === undefined ? {} : { ca }),
   };
-  return new Client({
+  return new ServiceClient({
     endpoints,
     dialTimeoutMillis: discovery.dialTimeoutMillis,
     keepaliveTimeMillis: discovery.keepaliveTimeMillis,

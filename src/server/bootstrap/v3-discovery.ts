@@ -3,7 +3,7 @@
 
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
-import type { Client } from "../../client/client.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
 import { parseInitialCluster } from "../../node/urls.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { WatchResponse } from "../../wire/generated/etcdserverpb.ts";
@@ -19,7 +19,7 @@ export class DiscoveryError extends Error {
 class FinalError extends DiscoveryError {}
 
 export type DiscoveryOptions = {
-  readonly client: Client;
+  readonly client: ServiceClient;
   readonly token: string;
   readonly requestTimeoutMillis: number;
   readonly logger: Logger;

@@ -10,9 +10,9 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { errors } from "../../base/errors.ts";
-import { Client } from "../../client/client.ts";
 import { RpcError } from "../../client/errors.ts";
-import type { ClientOptions } from "../../client/rpc.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import type { ClientOptions } from "../../client/transport/rpc.ts";
 import { revocationList } from "../../node/tls/testing/revocation-list.ts";
 import { makeAuthority, writeCertificates } from "../../tools/cairn/lab/engine/certificates.ts";
 import { embed, type Server } from "./embed.ts";
@@ -41,8 +41,8 @@ async function withServer(
 
 const PLAIN = ["--listen-client-urls", "http://127.0.0.1:0", "--advertise-client-urls", "http://127.0.0.1:0"];
 
-async function withClient<T>(options: ClientOptions, use: (client: Client) => Promise<T>): Promise<T> {
-  const client = new Client(options);
+async function withClient<T>(options: ClientOptions, use: (client: ServiceClient) => Promise<T>): Promise<T> {
+  const client = new ServiceClient(options);
   try {
     return await use(client);
   } finally {

@@ -5,18 +5,20 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import { discoverCluster } from "../bootstrap/v3-discovery.ts";
 import { embed } from "./embed.ts";
 
-async function withRegistry(run: (client: Client, discover: Discover) => Promise<void>): Promise<void> {
+async function withRegistry(
+  run: (client: ServiceClient, discover: Discover) => Promise<void>,
+): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "cairn-discovery-"));
   const server = await embed([
     ...["--data-dir", directory, "--log-outputs", "/dev/null", "--listen-peer-urls", "http://127.0.0.1:0"],
     ...["--listen-client-urls", "http://127.0.0.1:0", "--advertise-client-urls", "http://127.0.0.1:0"],
   ]);
-  const client = new Client({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
+  const client = new ServiceClient({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
   const options = {
     client,
     token: "token",
@@ -58,7 +60,7 @@ test("a registry with TLS needs only the CA file", async () => {
   ]);
   const ca = join(directory, "registry", "fixtures", "client", "cert.pem");
   const endpoint = `https://127.0.0.1:${registry.clientPorts[0]}`;
-  const client = new Client({ endpoints: [endpoint], tls: { ca: readFileSync(ca) } });
+  const client = new ServiceClient({ endpoints: [endpoint], tls: { ca: readFileSync(ca) } });
   try {
     await client.kv.put("/_etcd/registry/token/_config/size", "1");
     const found = await embed([

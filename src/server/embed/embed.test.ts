@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import { embed, type Server, StartError } from "./embed.ts";
 
 const URLS = [
@@ -30,7 +30,7 @@ test("an embedded server serves, closes, and has its data after a restart", () =
   withDirectory(async (directory) => {
     for (const life of [1, 2]) {
       const server = await start(directory);
-      const client = new Client({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
+      const client = new ServiceClient({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
       const before = await client.kv.get("greeting");
       assert.equal(before.count, life - 1);
       const put = await client.kv.put("greeting", `hello ${life}`);
@@ -48,7 +48,7 @@ test("a data directory in use is refused, and the server that uses it continues"
       assert.equal(error.fields["kind"], "locked");
       return true;
     });
-    const client = new Client({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
+    const client = new ServiceClient({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
     await client.kv.put("still", "here");
     client.close();
     await server.close();
@@ -64,8 +64,8 @@ test("http and https URLs with the same address share one port", () =>
     const [port, ...others] = server.clientPorts;
     assert.deepEqual(others, []);
     const ca = readFileSync(join(directory, "fixtures", "client", "cert.pem"));
-    const plain = new Client({ endpoints: [`http://127.0.0.1:${port}`] });
-    const secure = new Client({ endpoints: [`https://127.0.0.1:${port}`], tls: { ca } });
+    const plain = new ServiceClient({ endpoints: [`http://127.0.0.1:${port}`] });
+    const secure = new ServiceClient({ endpoints: [`https://127.0.0.1:${port}`], tls: { ca } });
     await plain.kv.put("over", "both");
     assert.equal((await secure.kv.get("over")).count, 1);
     plain.close();

@@ -7,7 +7,7 @@ import { get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import { embed, type Server } from "./embed.ts";
 
 const URLS = [
@@ -17,11 +17,11 @@ const URLS = [
 
 async function withServer(
   more: readonly string[],
-  run: (client: Client, server: Server) => Promise<void>,
+  run: (client: ServiceClient, server: Server) => Promise<void>,
 ): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "cairn-metrics-"));
   const server = await embed(["--data-dir", directory, ...URLS, "--log-outputs", "/dev/null", ...more]);
-  const client = new Client({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
+  const client = new ServiceClient({ endpoints: [`127.0.0.1:${server.clientPorts[0]}`] });
   try {
     await run(client, server);
   } finally {

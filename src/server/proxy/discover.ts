@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { goQuote } from "../../base/go/quote.ts";
 import { joinHostPort } from "../../base/host-port.ts";
-import { connectSecurely, type TlsOptions } from "../../client/secure-context.ts";
+import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
 import type { Logger } from "../../ports/logger.ts";
 
 /** An address with the weights of its SRV record; 0 for addresses that were given as flags. */

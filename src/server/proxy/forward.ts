@@ -1,8 +1,8 @@
 // Passes calls on to the cluster. A side that does not read holds back the other one, so a stream keeps little
 // in memory however long it is.
 import { copyBytes } from "../../base/bytes.ts";
-import type { Call, CallListener, CallSettings } from "../../client/call.ts";
 import type { RpcError } from "../../client/errors.ts";
+import type { Call, CallListener, CallSettings } from "../../client/transport/call.ts";
 import type { Method, RequestStream, ServerCall } from "../../ports/call.ts";
 import { DecodeError, requestDecodeError } from "../../wire/decode-error.ts";
 import { isRefused, type Rewrite } from "./namespace.ts";

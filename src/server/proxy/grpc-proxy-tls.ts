@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { TlsOptions } from "../../client/secure-context.ts";
+import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { TlsContext } from "../../node/tls/context.ts";
 import { commonNameIn } from "../../node/tls/peer-certificate.ts";

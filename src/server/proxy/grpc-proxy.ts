@@ -4,9 +4,9 @@ import { utf8ToBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Code } from "../../base/errors.ts";
 import { splitHostPort } from "../../base/host-port.ts";
-import { Client } from "../../client/client.ts";
-import { sleep } from "../../client/rpc.ts";
-import type { TlsOptions } from "../../client/secure-context.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { sleep } from "../../client/transport/rpc.ts";
+import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { Listener } from "../../node/listener.ts";
 import { createLogger, DEFAULT_LOGGING, type NodeLogger } from "../../node/logger/logger.ts";
@@ -127,7 +127,7 @@ function namespaceOf(flags: FlagSet): Namespace | undefined {
 }
 
 type Cluster = {
-  readonly client: Client;
+  readonly client: ServiceClient;
   readonly upstream: Upstream;
   readonly registration: Registration;
   close(): void;
@@ -151,7 +151,7 @@ async function connectCluster(
     keepaliveTimeMillis: flags.durationMillis("dial-keepalive-time"),
     keepaliveTimeoutMillis: flags.durationMillis("dial-keepalive-timeout"),
   };
-  const client = new Client({ ...common, ...(tls === undefined ? {} : { tls }) });
+  const client = new ServiceClient({ ...common, ...(tls === undefined ? {} : { tls }) });
   const clock = nodeClock();
   const upstream = new Upstream({
     ...common,
@@ -179,7 +179,7 @@ async function connectCluster(
 }
 
 /** Follows the client URLs that the cluster's members advertise. Returns a function that ends it. */
-function syncEndpoints(intervalMillis: number, client: Client, upstream: Upstream): () => void {
+function syncEndpoints(intervalMillis: number, client: ServiceClient, upstream: Upstream): () => void {
   if (intervalMillis <= 0) return () => undefined;
   const timer = setInterval(() => {
     client.sync({ timeoutMillis: intervalMillis }).then(
@@ -191,8 +191,8 @@ function syncEndpoints(intervalMillis: number, client: Client, upstream: Upstrea
   return () => clearInterval(timer);
 }
 
-function ownClient(address: string, own: ListenTls | undefined): Client {
-  return new Client({ endpoints: [address], ...(own === undefined ? {} : { tls: own.client }) });
+function ownClient(address: string, own: ListenTls | undefined): ServiceClient {
+  return new ServiceClient({ endpoints: [address], ...(own === undefined ? {} : { tls: own.client }) });
 }
 
 function registerProxyMetrics(metrics: MetricsRegistry, { reads, watches }: ProxiedMethods): void {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import { registerProcessMetrics } from "../../node/metrics/process.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { createHttpServer } from "../http/server.ts";
@@ -22,7 +22,7 @@ async function ask(port: number, path: string): Promise<string> {
 test("the proxy answers paths that are no URL, and counts scrapes of its own metrics", async () => {
   const metrics = new MetricsRegistry();
   const processMetrics = registerProcessMetrics(metrics);
-  const client = new Client({ endpoints: ["127.0.0.1:1"] });
+  const client = new ServiceClient({ endpoints: ["127.0.0.1:1"] });
   const [proxyClient, tls] = [undefined, undefined];
   const options = { client, proxyClient, tls, metrics, processMetrics, enablePprof: false };
   const server = createHttpServer(proxyHandler(options));

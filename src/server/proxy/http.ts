@@ -3,10 +3,10 @@
 import { get, type IncomingMessage, type RequestOptions, type ServerResponse } from "node:http";
 import { errors } from "../../base/errors.ts";
 import { joinHostPort } from "../../base/host-port.ts";
-import type { Client } from "../../client/client.ts";
-import { parseEndpoint } from "../../client/endpoint.ts";
 import { RpcError } from "../../client/errors.ts";
-import { connectSecurely, type TlsOptions } from "../../client/secure-context.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
+import { parseEndpoint } from "../../client/transport/endpoint.ts";
+import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
 import { allowGet, type Handler, send, sendError, sendText } from "../../node/http-reply.ts";
 import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
@@ -24,9 +24,9 @@ const REFUSALS = [errors.permissionDenied, errors.userEmpty, errors.invalidAuthT
 
 export type ProxyHttpOptions = {
   /** Asks the cluster. */
-  readonly client: Client;
+  readonly client: ServiceClient;
   /** Asks through the proxy's own advertised address; undefined if it has none. */
-  readonly proxyClient: Client | undefined;
+  readonly proxyClient: ServiceClient | undefined;
   readonly tls: TlsOptions | undefined;
   readonly metrics: MetricsRegistry;
   readonly processMetrics: ProcessMetrics;
@@ -56,7 +56,7 @@ function healthHandler(problemOf: () => Promise<string>): Handler {
 }
 
 /** Returns "" if the cluster answers a linearizable read. */
-async function clusterProblem(client: Client): Promise<string> {
+async function clusterProblem(client: ServiceClient): Promise<string> {
   try {
     await client.kv.get("a", { timeoutMillis: READ_MILLIS_MAX });
     return "";
@@ -66,7 +66,7 @@ async function clusterProblem(client: Client): Promise<string> {
   }
 }
 
-async function proxyProblem(client: Client | undefined): Promise<string> {
+async function proxyProblem(client: ServiceClient | undefined): Promise<string> {
   if (client === undefined) return "no connection to proxy";
   const problem = await clusterProblem(client);
   if (problem !== "") return problem;

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";
-import { Client } from "../../client/client.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
 import type { RequestStream } from "../../ports/call.ts";
 import { LocalCall, type LocalCallOptions } from "../../service/local-call.ts";
 import {
@@ -25,7 +25,7 @@ import { type ProxiedMethods, proxiedMethods } from "./methods.ts";
 import { Namespace } from "./namespace.ts";
 import { Upstream } from "./upstream.ts";
 
-type Proxied = ProxiedMethods & { readonly client: Client; restart(): Promise<void> };
+type Proxied = ProxiedMethods & { readonly client: ServiceClient; restart(): Promise<void> };
 
 function start(directory: string, port: number): Promise<Server> {
   const urls = [`http://127.0.0.1:${port}`, "http://127.0.0.1:0"];
@@ -40,7 +40,7 @@ async function withProxied(run: (proxied: Proxied) => Promise<void>, namespace?:
   let server = await start(directory, 0);
   const port = server.clientPorts[0]!;
   const endpoints = [`127.0.0.1:${port}`];
-  const client = new Client({ endpoints });
+  const client = new ServiceClient({ endpoints });
   const upstream = new Upstream({
     endpoints,
     tls: undefined,

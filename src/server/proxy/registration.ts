@@ -3,9 +3,9 @@
 // clientv3's naming package.
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
-import type { Client } from "../../client/client.ts";
 import { Session } from "../../client/concurrency.ts";
-import { sleep } from "../../client/rpc.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
+import { sleep } from "../../client/transport/rpc.ts";
 import type { Method } from "../../ports/call.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { createMember, encodeMemberListResponse, type Member } from "../../wire/generated/etcdserverpb.ts";
@@ -15,7 +15,7 @@ const RETRY_MILLIS = 1000;
 const READ_MILLIS_MAX = 1000;
 
 export type Registration = {
-  readonly client: Client;
+  readonly client: ServiceClient;
   /** --advertise-client-url */
   readonly address: string;
   /** --resolver-prefix, with the namespace before it; empty: the proxy is not registered. */

@@ -3,8 +3,8 @@
 // the same user, ask for the same, and have delivered the same events.
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
-import type { Call, CallListener } from "../../client/call.ts";
 import { RpcError } from "../../client/errors.ts";
+import type { Call, CallListener } from "../../client/transport/call.ts";
 import type { Method } from "../../ports/call.ts";
 import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
 import {

@@ -1,11 +1,11 @@
 // The proxy's connections to the cluster. Each call carries the metadata of the client that made it, so the
 // cluster judges the client's own token, never one of the proxy.
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
-import { Call, type CallListener, type CallSettings, callOnce } from "../../client/call.ts";
-import { Channel } from "../../client/channel.ts";
-import type { Connection } from "../../client/connection.ts";
 import { RpcError } from "../../client/errors.ts";
-import { secureContextOf, type TlsOptions } from "../../client/secure-context.ts";
+import { Call, type CallListener, type CallSettings, callOnce } from "../../client/transport/call.ts";
+import { Channel } from "../../client/transport/channel.ts";
+import type { Connection } from "../../client/transport/connection.ts";
+import { secureContextOf, type TlsOptions } from "../../client/transport/secure-context.ts";
 import type { ServerCall } from "../../ports/call.ts";
 
 export type UpstreamOptions = {

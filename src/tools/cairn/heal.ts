@@ -2,8 +2,8 @@
 // and variables.
 
 import { clusterId, memberId } from "../../base/brand.ts";
-import type { Client } from "../../client/client.ts";
 import { RpcError } from "../../client/errors.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
@@ -95,7 +95,7 @@ async function run(invocation: Invocation): Promise<void> {
   }
 }
 
-function clusterOf(client: Client, context: Context): HealCluster {
+function clusterOf(client: ServiceClient, context: Context): HealCluster {
   const { timeoutMillis } = context;
   return {
     members: async () => {

@@ -3,11 +3,11 @@
 
 import { formatDuration } from "../../base/go/duration.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
-import { Client } from "../../client/client.ts";
-import { grpcTarget, targetProblem } from "../../client/endpoint.ts";
 import { clientError, RpcError } from "../../client/errors.ts";
-import type { ClientOptions, FailedAttempt } from "../../client/rpc.ts";
-import type { TlsOptions } from "../../client/secure-context.ts";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { grpcTarget, targetProblem } from "../../client/transport/endpoint.ts";
+import type { ClientOptions, FailedAttempt } from "../../client/transport/rpc.ts";
+import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import type { Invocation } from "../cli/command.ts";
 import type { FlagSet } from "../cli/flag-set.ts";
 import { applyEnvironment, Exit, fail, variableName } from "./environment.ts";
@@ -65,7 +65,7 @@ export async function connect(
   endpoint?: string,
   logger = "etcd-client",
   exitCode: number = Exit.BadConnection,
-): Promise<Client> {
+): Promise<ServiceClient> {
   const endpoints = endpoint === undefined ? context.options.endpoints : [endpoint];
   return await connectWith({ ...context.options, endpoints }, logger, exitCode);
 }
@@ -74,12 +74,12 @@ export async function connectWith(
   options: ClientOptions,
   logger = "etcd-client",
   exitCode: number = Exit.BadConnection,
-): Promise<Client> {
+): Promise<ServiceClient> {
   const { endpoints } = options;
   try {
     const problem = targetProblem(endpoints[0] ?? "");
     if (problem !== undefined) throw clientError(problem);
-    const client = new Client({
+    const client = new ServiceClient({
       ...options,
       onFailedAttempt: (attempt) => logAttempt(endpoints, logger, attempt),
     });

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { Client } from "../../../client/client.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
 import { embed } from "../../../server/embed/embed.ts";
 import { readArchive, writeArchive } from "./archive.ts";
 import { diagnose } from "./diagnose.ts";
@@ -55,7 +55,7 @@ test("nothing is written, and no secret is kept", () =>
       ...["--listen-client-urls", url, "--advertise-client-urls", url],
     ]);
     const endpoint = `127.0.0.1:${server.clientPorts[0]}`;
-    const client = new Client({ endpoints: [endpoint] });
+    const client = new ServiceClient({ endpoints: [endpoint] });
     const state = async (): Promise<unknown> => {
       const { header, hash } = await client.maintenance.hashKv(0);
       return [header?.revision, hash];

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { Client } from "../../../client/client.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
 import { embed } from "../../../server/embed/embed.ts";
 import { issue, makeAuthority } from "../lab/engine/certificates.ts";
 import { writeArchive } from "./archive.ts";
@@ -87,7 +87,7 @@ async function observe(directory: string): Promise<Observation> {
     ...["--listen-client-urls", url, "--advertise-client-urls", url],
   ]);
   const endpoint = `127.0.0.1:${server.clientPorts[0]}`;
-  const client = new Client({ endpoints: [endpoint] });
+  const client = new ServiceClient({ endpoints: [endpoint] });
   plant(directory, nodeFiles(`http://${endpoint}`));
   const process = await pretend(directory, `http://${endpoint}`);
   try {

@@ -2,7 +2,7 @@
 // distribution on this machine, otherwise the default address. Only reads files and variables, and opens no
 // connection.
 import { existsSync, readFileSync } from "node:fs";
-import type { ClientOptions } from "../../../client/rpc.ts";
+import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import type { Supervisor, Target } from "./observation.ts";
 
 export type Found = {

@@ -2,7 +2,7 @@
 // repaired.
 import { existsSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
-import type { Client } from "../../../client/client.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { startApiServer } from "./engine/api-server.ts";
 import { Lab } from "./engine/lab.ts";
 import { paths } from "./engine/layout.ts";
@@ -67,7 +67,7 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
     .catch((error: unknown) => no(`reading failed: ${errorText(error)}`));
 }
 
-async function judgeWrites(lab: Lab, lesson: Lesson, client: Client): Promise<Health> {
+async function judgeWrites(lab: Lab, lesson: Lesson, client: ServiceClient): Promise<Health> {
   const { ledger: all, backupLedger } = paths(lab.directory);
   const ledger = lesson.restoresBackup === true ? backupLedger : all;
   await client.kv.put("/lab/check", "written after the fault", { timeoutMillis: 3000 });

@@ -4,9 +4,9 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as wait } from "node:timers/promises";
 import { errorText } from "../../../base/error-text.ts";
 import { goQuote } from "../../../base/go/quote.ts";
-import type { Client } from "../../../client/client.ts";
 import { RpcError } from "../../../client/errors.ts";
-import { connectSecurely } from "../../../client/secure-context.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { connectSecurely } from "../../../client/transport/secure-context.ts";
 import { type Context, connect, openContext, orExit } from "../context.ts";
 import { Exit, fail, SilentExit } from "../environment.ts";
 import { integer } from "../format.ts";
@@ -72,8 +72,8 @@ async function openClients(
   count: number,
   prefix: string,
   quoted: boolean,
-): Promise<Client[]> {
-  const clients: Client[] = [];
+): Promise<ServiceClient[]> {
+  const clients: ServiceClient[] = [];
   for (let i = 0; i < count; i++) clients.push(await connect(context));
   const found = await orExit(clients[0]!.kv.get(prefix, { prefix: true, limit: 1 }));
   if (found.kvs.length > 0) {
@@ -104,7 +104,7 @@ function randomKey(prefix: string, size: number): Buffer {
   return key;
 }
 
-async function cleanUp(context: Context, client: Client, prefix: string): Promise<number | undefined> {
+async function cleanUp(context: Context, client: ServiceClient, prefix: string): Promise<number | undefined> {
   try {
     return (await client.kv.delete(prefix, { prefix: true, timeoutMillis: 30_000 })).header!.revision;
   } catch (error) {
@@ -116,7 +116,7 @@ async function cleanUp(context: Context, client: Client, prefix: string): Promis
 
 async function compactAndDefrag(
   context: Context,
-  client: Client,
+  client: ServiceClient,
   revision: number | undefined,
 ): Promise<void> {
   const { flags } = context;
@@ -141,7 +141,7 @@ async function compactAndDefrag(
  * next.
  */
 async function putSteadily(
-  clients: readonly Client[],
+  clients: readonly ServiceClient[],
   load: PerfLoad,
   prefix: string,
   stop: AbortSignal,
@@ -152,7 +152,7 @@ async function putSteadily(
   const end = start + load.seconds * 1000;
   const bar = progressBar(load.seconds);
   let started = 0;
-  const worker = async (client: Client): Promise<void> => {
+  const worker = async (client: ServiceClient): Promise<void> => {
     for (;;) {
       const due = start + (started++ * 1000) / load.limit;
       if (due >= end || stop.aborted) return;
@@ -269,7 +269,7 @@ export const datascale: Run = async (invocation) => {
   const bar = progressBar(load.limit);
   const value = Buffer.alloc(512);
   let started = 0;
-  const worker = async (client: Client): Promise<void> => {
+  const worker = async (client: ServiceClient): Promise<void> => {
     while (started < load.limit) {
       if (++started % 1000 === 0) bar.update(started);
       await report.record(client.kv.put(randomKey(prefix, 512), value));

@@ -1,7 +1,7 @@
 // The command del: deletes one key or a range.
 import { setTimeout as wait } from "node:timers/promises";
 import { goQuote } from "../../../base/go/quote.ts";
-import { deleteRequest } from "../../../client/kv.ts";
+import { deleteRequest } from "../../../client/services/kv.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "../../../wire/generated/etcdserverpb.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { type Context, connect, openContext, orExit } from "../context.ts";

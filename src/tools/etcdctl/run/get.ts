@@ -2,7 +2,7 @@
 
 import { goQuote } from "../../../base/go/quote.ts";
 import type { Bytes } from "../../../client/keys.ts";
-import { type GetOptions, rangeRequest } from "../../../client/kv.ts";
+import { type GetOptions, rangeRequest } from "../../../client/services/kv.ts";
 import {
   createRangeResponse,
   type RangeRequest,

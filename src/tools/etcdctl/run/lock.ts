@@ -2,9 +2,9 @@
 // loss of the session.
 import { spawn } from "node:child_process";
 import { goQuote } from "../../../base/go/quote.ts";
-import type { Client } from "../../../client/client.ts";
 import { Election, Mutex, Session } from "../../../client/concurrency.ts";
 import { RpcError } from "../../../client/errors.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Context, connect, openContext, orExit } from "../context.ts";
 import { Exit, fail } from "../environment.ts";
 import { integer } from "../format.ts";
@@ -82,7 +82,7 @@ export const lock: Run = async (invocation) => {
   client.close();
 };
 
-async function holdKey(context: Context, client: Client, key: string, lost: string): Promise<void> {
+async function holdKey(context: Context, client: ServiceClient, key: string, lost: string): Promise<void> {
   const response = await orExit(client.kv.get(key));
   if (response.kvs.length === 0) fail(Exit.Error, lost);
   await show(context, shownRange(context, response));
@@ -106,7 +106,7 @@ export const elect: Run = async (invocation) => {
   client.close();
 };
 
-async function observe(context: Context, client: Client, name: string): Promise<void> {
+async function observe(context: Context, client: ServiceClient, name: string): Promise<void> {
   const session = await orExit(Session.open(client));
   const abort = onSignal();
   try {
@@ -120,7 +120,12 @@ async function observe(context: Context, client: Client, name: string): Promise<
   if (!abort.signal.aborted) fail(Exit.Error, "elect: observer lost");
 }
 
-async function campaign(context: Context, client: Client, name: string, proposal: string): Promise<void> {
+async function campaign(
+  context: Context,
+  client: ServiceClient,
+  name: string,
+  proposal: string,
+): Promise<void> {
   const session = await orExit(Session.open(client));
   const election = new Election(session, name);
   const abort = onSignal();

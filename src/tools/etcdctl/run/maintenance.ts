@@ -1,6 +1,7 @@
 // The commands alarm list, alarm disarm, defrag, move-leader and downgrade.
-import type { Client } from "../../../client/client.ts";
+
 import { RpcError } from "../../../client/errors.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { alarmName } from "../../../core/cluster/alarms.ts";
 import {
   type AlarmResponse,
@@ -82,7 +83,7 @@ export const moveLeader: Run = async (invocation) => {
   const left = () => ({ timeoutMillis: Math.max(1, deadline - Date.now()) });
   // etcdctl first creates a client for all endpoints, which fails if there are none.
   (await connect(context)).close();
-  let leader: { client: Client; id: bigint } | undefined;
+  let leader: { client: ServiceClient; id: bigint } | undefined;
   for (const endpoint of context.options.endpoints) {
     const client = await connect(context, endpoint);
     const status = await orExit(client.maintenance.status(left()));

@@ -2,9 +2,9 @@
 // by revision.
 
 import { errors } from "../../../base/errors.ts";
-import type { Client } from "../../../client/client.ts";
 import { RpcError } from "../../../client/errors.ts";
-import { op } from "../../../client/kv.ts";
+import { op } from "../../../client/services/kv.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import {
   createTxnRequest,
   type RequestOp,
@@ -20,8 +20,8 @@ const REPORT_MILLIS = 30_000;
 const PAGE_KEYS = 1000;
 
 type Plan = {
-  readonly source: Client;
-  readonly destination: Client;
+  readonly source: ServiceClient;
+  readonly destination: ServiceClient;
   readonly prefix: string;
   /** Maps a source key to its key in the destination. */
   readonly rename: (key: Uint8Array) => Uint8Array;
@@ -63,7 +63,7 @@ async function copyBase(plan: Plan): Promise<number> {
   }
 }
 
-async function commit(destination: Client, ops: RequestOp[]): Promise<void> {
+async function commit(destination: ServiceClient, ops: RequestOp[]): Promise<void> {
   const txn = createTxnRequest();
   txn.success.push(...ops);
   await destination.kv.txn(txn);

@@ -1,7 +1,7 @@
 // The command put: writes one key, with a value from the command line or from stdin.
 
 import type { Bytes } from "../../../client/keys.ts";
-import { putRequest } from "../../../client/kv.ts";
+import { putRequest } from "../../../client/services/kv.ts";
 import type { PutRequest, PutResponse } from "../../../wire/generated/etcdserverpb.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { type Context, connect, openContext, orExit } from "../context.ts";

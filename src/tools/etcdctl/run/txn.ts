@@ -2,7 +2,7 @@
 // with a blank line.
 
 import { goQuoteBytes } from "../../../base/go/quote.ts";
-import { type CompareSign, compare } from "../../../client/kv.ts";
+import { type CompareSign, compare } from "../../../client/services/kv.ts";
 import {
   type Compare,
   createTxnRequest,

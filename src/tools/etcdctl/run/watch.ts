@@ -1,8 +1,8 @@
 // The command watch: prints events, or runs a command for each. With -i it reads watch requests from stdin.
 import { spawn } from "node:child_process";
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
-import type { Client } from "../../../client/client.ts";
-import { type Watcher, watchError } from "../../../client/watch.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { type Watcher, watchError } from "../../../client/services/watch.ts";
 import { createWatchResponse, type WatchResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
 import { FlagSet } from "../../cli/flag-set.ts";
@@ -15,7 +15,7 @@ import { LineReader } from "../terminal.ts";
 import { splitWords } from "../words.ts";
 import { parseWatchArguments, type WatchArguments } from "./watch-arguments.ts";
 
-function startWatch(client: Client, parsed: WatchArguments, flags: FlagSet): Watcher | string {
+function startWatch(client: ServiceClient, parsed: WatchArguments, flags: FlagSet): Watcher | string {
   const [key, rangeEnd] = parsed.keys;
   if (key === undefined) return "bad number of arguments";
   const prefix = flags.bool("prefix");
@@ -149,7 +149,7 @@ const interactiveFlags = (): FlagSet => {
 
 async function interactive(
   context: Context,
-  client: Client,
+  client: ServiceClient,
   envKey: string,
   envRange: string,
 ): Promise<never> {

@@ -1,7 +1,7 @@
 // Endpoints, TLS files and credentials for reaching the members, read once and shared by the collectors for
 // gRPC and HTTP.
-import type { ClientOptions } from "../../../../client/rpc.ts";
-import type { TlsOptions } from "../../../../client/secure-context.ts";
+import type { ClientOptions } from "../../../../client/transport/rpc.ts";
+import type { TlsOptions } from "../../../../client/transport/secure-context.ts";
 
 export type Connection = {
   readonly endpoints: readonly string[];

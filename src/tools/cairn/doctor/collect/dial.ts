@@ -4,8 +4,8 @@
 import { connect, type Socket } from "node:net";
 import { errorText } from "../../../../base/error-text.ts";
 import { joinHostPort } from "../../../../base/host-port.ts";
-import { parseEndpoint } from "../../../../client/endpoint.ts";
-import { connectSecurely, type TlsOptions } from "../../../../client/secure-context.ts";
+import { parseEndpoint } from "../../../../client/transport/endpoint.ts";
+import { connectSecurely, type TlsOptions } from "../../../../client/transport/secure-context.ts";
 import type { CertificateView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
 

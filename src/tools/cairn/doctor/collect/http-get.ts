@@ -3,7 +3,7 @@
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { errorText } from "../../../../base/error-text.ts";
-import { connectSecurely, type TlsOptions } from "../../../../client/secure-context.ts";
+import { connectSecurely, type TlsOptions } from "../../../../client/transport/secure-context.ts";
 import type { DatedAnswer } from "./clock-bounds.ts";
 
 export type HttpAnswer =

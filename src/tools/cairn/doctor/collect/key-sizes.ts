@@ -1,8 +1,9 @@
 // Counts keys and their writes by prefix. Reads only keys, never values, from one member, in small pages and
 // within the deadline, because the cluster may already be overloaded. Sizes are unknown, because the API does
 // not return them without the values.
-import { Client } from "../../../../client/client.ts";
+
 import { prefixEnd, ZERO_BYTE } from "../../../../client/keys.ts";
+import { ServiceClient } from "../../../../client/services/service-client.ts";
 import type { KeyValue } from "../../../../wire/generated/mvccpb.ts";
 import { diagnose } from "../diagnose.ts";
 import type { Finding } from "../finding.ts";
@@ -36,7 +37,11 @@ export async function withKeys(
   const member = readerOf(seen);
   if (member === undefined || !(always || isInTrouble)) return seen;
   const { tls, auth } = connection;
-  const client = new Client({ endpoints: [member.endpoint], ...(tls === undefined ? {} : { tls }), ...auth });
+  const client = new ServiceClient({
+    endpoints: [member.endpoint],
+    ...(tls === undefined ? {} : { tls }),
+    ...auth,
+  });
   try {
     const keys = await new KeyCount(client, deadline, historyOf(seen)?.compacted ?? 0).run();
     return { ...seen, keys };
@@ -54,14 +59,14 @@ function readerOf({ members }: Observation): MemberView | undefined {
 }
 
 class KeyCount {
-  readonly #client: Client;
+  readonly #client: ServiceClient;
   readonly #deadline: Deadline;
   readonly #since: number;
   readonly #end = performance.now() + WHOLE_MILLIS;
   readonly #prefixes: KeysView["prefixes"][number][] = [];
   readonly #busiest: KeysView["busiest"][number][] = [];
 
-  constructor(client: Client, deadline: Deadline, sinceRevision: number) {
+  constructor(client: ServiceClient, deadline: Deadline, sinceRevision: number) {
     this.#client = client;
     this.#deadline = deadline;
     this.#since = sinceRevision;

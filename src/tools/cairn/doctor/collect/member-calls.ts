@@ -1,8 +1,8 @@
 // Reads one member's state over gRPC. Only makes calls that neither change anything nor need consensus. So
 // the alarms are taken from the status, because an alarm request goes through etcd's log.
 import { setTimeout as pause } from "node:timers/promises";
-import { Client } from "../../../../client/client.ts";
-import type { CallOptions } from "../../../../client/rpc.ts";
+import { ServiceClient } from "../../../../client/services/service-client.ts";
+import type { CallOptions } from "../../../../client/transport/rpc.ts";
 import type { Member, StatusResponse } from "../../../../wire/generated/etcdserverpb.ts";
 import { hexId } from "../../../etcdctl/format.ts";
 import { DOCTOR_KEY } from "../log-view.ts";
@@ -32,12 +32,12 @@ export class MemberCalls {
   readonly #endpoint: string;
   readonly #deadline: Deadline;
   readonly #gaps: Gap[];
-  readonly #open: Client;
+  readonly #open: ServiceClient;
   /**
    * A client with credentials. Only used if the member requires authentication, because a login needs a
    * leader.
    */
-  readonly #user: Client | undefined;
+  readonly #user: ServiceClient | undefined;
 
   /** Refused calls are added to `gaps`. */
   constructor(endpoint: string, { tls, auth }: Connection, deadline: Deadline, gaps: Gap[]) {
@@ -45,10 +45,10 @@ export class MemberCalls {
     this.#deadline = deadline;
     this.#gaps = gaps;
     const options = { endpoints: [endpoint], ...(tls === undefined ? {} : { tls }) };
-    this.#open = new Client(options);
+    this.#open = new ServiceClient(options);
     const hasUser = auth.username !== undefined || auth.token !== undefined;
     this.#user = hasUser
-      ? new Client({ ...options, ...auth, dialTimeoutMillis: deadline.left(CALL_MILLIS) })
+      ? new ServiceClient({ ...options, ...auth, dialTimeoutMillis: deadline.left(CALL_MILLIS) })
       : undefined;
   }
 
@@ -134,7 +134,7 @@ export class MemberCalls {
     }
   }
 
-  async #ask<T>(call: (client: Client, options: CallOptions) => Promise<T>): Promise<T> {
+  async #ask<T>(call: (client: ServiceClient, options: CallOptions) => Promise<T>): Promise<T> {
     try {
       return await call(this.#open, this.#limit());
     } catch (error) {

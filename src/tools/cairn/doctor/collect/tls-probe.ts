@@ -1,7 +1,7 @@
 // Checks which clients a member's client port accepts: those without a certificate, and those with the
 // doctor's. With TLS 1.3 the refusal follows the handshake, so a small page is requested as well. Does not
 // verify the server's certificate.
-import type { TlsOptions } from "../../../../client/secure-context.ts";
+import type { TlsOptions } from "../../../../client/transport/secure-context.ts";
 import { withoutScheme } from "../addresses.ts";
 import type { AccessView } from "../observation.ts";
 import { type HttpAnswer, httpGet } from "./http-get.ts";

@@ -1,5 +1,5 @@
 // Fills a lab's cluster with data before a fault, with several writes at a time.
-import type { Client } from "../../../../client/client.ts";
+import type { ServiceClient } from "../../../../client/services/service-client.ts";
 
 const IN_FLIGHT = 16;
 
@@ -16,7 +16,7 @@ export type Fill = {
 
 /** Resolves when all writes are acknowledged. Rejects with the first error. */
 export async function fill(
-  client: Client,
+  client: ServiceClient,
   { prefix, values, valueBytes, keys = values }: Fill,
 ): Promise<void> {
   const value = "x".repeat(valueBytes);

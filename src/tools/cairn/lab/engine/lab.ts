@@ -4,8 +4,8 @@ import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../../../base/error-text.ts";
-import { Client } from "../../../../client/client.ts";
-import type { TlsOptions } from "../../../../client/secure-context.ts";
+import { ServiceClient } from "../../../../client/services/service-client.ts";
+import type { TlsOptions } from "../../../../client/transport/secure-context.ts";
 import { packageRoot } from "../../../../node/package-root.ts";
 import { isRunning, signalGroup } from "../../../../node/process-mark.ts";
 import { type Answer, ask, type MemberStatus, type MemberVerb, type Request } from "./control.ts";
@@ -127,13 +127,13 @@ export class Lab {
   }
 
   /** Returns a client of all members, or of the named ones. The caller must close it. */
-  client(...names: readonly string[]): Client {
+  client(...names: readonly string[]): ServiceClient {
     const endpoints = (names.length === 0 ? MEMBER_NAMES : names).map((name) => this.endpoint(name));
     const tls = this.tls();
-    return new Client({ endpoints, timeoutMillis: 3000, ...(tls === undefined ? {} : { tls }) });
+    return new ServiceClient({ endpoints, timeoutMillis: 3000, ...(tls === undefined ? {} : { tls }) });
   }
 
-  async with<T>(run: (client: Client) => Promise<T>, ...names: readonly string[]): Promise<T> {
+  async with<T>(run: (client: ServiceClient) => Promise<T>, ...names: readonly string[]): Promise<T> {
     const client = this.client(...names);
     try {
       return await run(client);

@@ -2,7 +2,7 @@
 // lab's ordinary client (work.ts). A key's value is derived from its number and the seed, so lost and changed
 // values are detected.
 import { appendFileSync, readFileSync } from "node:fs";
-import type { Client } from "../../../../client/client.ts";
+import type { ServiceClient } from "../../../../client/services/service-client.ts";
 
 const PREFIX = "/lab/ledger/";
 
@@ -27,7 +27,7 @@ export function acknowledged(path: string): number[] {
 }
 
 /** Returns the keys of acknowledged writes that are missing or have a wrong value. */
-export async function missingWrites(client: Client, path: string, seed: number): Promise<string[]> {
+export async function missingWrites(client: ServiceClient, path: string, seed: number): Promise<string[]> {
   const expected = acknowledged(path);
   const { kvs } = await client.kv.get(PREFIX, { prefix: true, timeoutMillis: 10_000 });
   const decoder = new TextDecoder();

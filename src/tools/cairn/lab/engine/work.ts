@@ -3,7 +3,7 @@
 // lab's proxies.
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../../../base/error-text.ts";
-import type { Client } from "../../../../client/client.ts";
+import type { ServiceClient } from "../../../../client/services/service-client.ts";
 import { replaceFile } from "./files.ts";
 import type { Lab } from "./lab.ts";
 import { paths } from "./layout.ts";
@@ -74,7 +74,7 @@ export async function runWork(lab: Lab, work: Work): Promise<void> {
   }
 }
 
-async function keepLedger(lab: Lab, client: Client): Promise<void> {
+async function keepLedger(lab: Lab, client: ServiceClient): Promise<void> {
   const { ledger, clientReport } = paths(lab.directory);
   const { seed } = lab.state;
   let clusterId: bigint | undefined;

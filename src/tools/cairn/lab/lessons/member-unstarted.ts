@@ -1,5 +1,5 @@
 // A fourth member was added but never started, so the quorum is now three of four.
-import type { Client } from "../../../../client/client.ts";
+import type { ServiceClient } from "../../../../client/services/service-client.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const memberUnstarted: Lesson = {
@@ -26,7 +26,7 @@ export const memberUnstarted: Lesson = {
     }),
 };
 
-async function unstarted({ cluster }: Client): Promise<bigint[]> {
+async function unstarted({ cluster }: ServiceClient): Promise<bigint[]> {
   const { members } = await cluster.memberList();
   return members.filter(({ name }) => name === "").map(({ id }) => id);
 }

@@ -5,10 +5,10 @@ import type { ClientHttp2Session } from "node:http2";
 import { connect as http2Connect } from "node:http2";
 import { isIP, connect as netConnect, type Socket } from "node:net";
 import { type ConnectionOptions, type TLSSocket, connect as tlsConnect } from "node:tls";
-import { connectReason, dialledAddress } from "../base/go/errno.ts";
-import { goQuote } from "../base/go/quote.ts";
-import { tlsFailureText } from "../node/tls/failure.ts";
-import { unixPathFits } from "../node/unix-path.ts";
+import { connectReason, dialledAddress } from "../../base/go/errno.ts";
+import { goQuote } from "../../base/go/quote.ts";
+import { tlsFailureText } from "../../node/tls/failure.ts";
+import { unixPathFits } from "../../node/unix-path.ts";
 import { authorityOf, dialAddress, type Endpoint } from "./endpoint.ts";
 import type { ClientTls, TlsOptions } from "./secure-context.ts";
 

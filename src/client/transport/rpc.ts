@@ -1,19 +1,20 @@
 // Sends calls by clientv3's rules: waits for a connection, retries, adds the authentication token, and
 // enforces deadlines and size limits.
 
-import { errorText } from "../base/error-text.ts";
-import { Code, errors } from "../base/errors.ts";
-import { quorumOf } from "../core/cluster/quorum.ts";
-import { DecodeError, messageDecodeError } from "../wire/decode-error.ts";
+import { errorText } from "../../base/error-text.ts";
+import { Code, errors } from "../../base/errors.ts";
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
 import {
   createAuthenticateRequest,
   decodeAuthenticateResponse,
   encodeAuthenticateRequest,
-} from "../wire/generated/etcdserverpb.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { type ClientClock, systemClock } from "../clock.ts";
+import { canceled, clientError, RpcError } from "../errors.ts";
 import { Call, type CallListener, type CallSettings, callOnce } from "./call.ts";
 import { Channel } from "./channel.ts";
 import type { Connection } from "./connection.ts";
-import { canceled, clientError, RpcError } from "./errors.ts";
 import { type ClientTls, secureContextOf, type TlsOptions } from "./secure-context.ts";
 
 export type CallOptions = {
@@ -44,6 +45,8 @@ export type ClientOptions = {
   readonly sendBytesMax?: number;
   /** Maximum size of a response, by default 2 GiB. */
   readonly receiveBytesMax?: number;
+  /** The source of time, by default the system's. For tests that move time. */
+  readonly clock?: ClientClock;
   /** Called for each failed attempt, whether it is retried or not. */
   readonly onFailedAttempt?: (attempt: FailedAttempt) => void;
 };
@@ -72,6 +75,7 @@ const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 export class Rpc {
   readonly options: ClientOptions;
   readonly channel: Channel;
+  readonly clock: ClientClock;
   #token = "";
   /** A token was requested. The cluster may have returned none, because authentication is off. */
   #isTokenRequested = false;
@@ -91,6 +95,7 @@ export class Rpc {
     const secureContext = secureContextOf(options.tls);
     if (options.tls !== undefined) checkTls(secureContext);
     this.options = options;
+    this.clock = options.clock ?? systemClock;
     this.#token = token ?? "";
     this.channel = new Channel(options.endpoints, {
       tls: options.tls,

@@ -2,8 +2,8 @@
 // on demand, because reading the system's certificates is slow. Connections without TLS must not request it.
 import { isIP } from "node:net";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
-import { systemAuthorities } from "../node/system-authorities.ts";
-import { SERVER_USAGE, TrustedAuthorities } from "../node/tls/trusted-authorities.ts";
+import { systemAuthorities } from "../../node/system-authorities.ts";
+import { SERVER_USAGE, TrustedAuthorities } from "../../node/tls/trusted-authorities.ts";
 
 const HTTPS_PORT = 443;
 

@@ -1,5 +1,5 @@
 // The KV service: get, put, delete, transactions and compaction. Responses are the decoded protobuf messages.
-import { errors } from "../base/errors.ts";
+import { errors } from "../../base/errors.ts";
 import {
   type CompactionResponse,
   type Compare,
@@ -34,10 +34,10 @@ import {
   SortTarget,
   type TxnRequest,
   type TxnResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import { RpcError } from "./errors.ts";
-import { type Bytes, type RangeOptions, rangeOf, toBytes } from "./keys.ts";
-import type { CallOptions, Rpc } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { RpcError } from "../errors.ts";
+import { type Bytes, type RangeOptions, rangeOf, toBytes } from "../keys.ts";
+import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 export type GetOptions = RangeOptions & {
   readonly limit?: number;

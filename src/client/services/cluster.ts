@@ -1,5 +1,5 @@
 // The Cluster service: lists and changes the members.
-import { parseUrls } from "../node/urls.ts";
+import { parseUrls } from "../../node/urls.ts";
 import {
   decodeMemberAddResponse,
   decodeMemberListResponse,
@@ -16,9 +16,9 @@ import {
   type MemberPromoteResponse,
   type MemberRemoveResponse,
   type MemberUpdateResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import { clientError } from "./errors.ts";
-import type { CallOptions, Rpc } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { clientError } from "../errors.ts";
+import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Cluster/";
 

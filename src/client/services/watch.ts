@@ -1,6 +1,6 @@
 // The Watch service. All watches share one stream. After a lost connection each watch resumes at the first
 // revision that it has not received. A slow reader pauses the whole stream, so that memory stays bounded.
-import { Code, errors } from "../base/errors.ts";
+import { Code, errors } from "../../base/errors.ts";
 import {
   createWatchCreateRequest,
   createWatchResponse,
@@ -9,11 +9,11 @@ import {
   type FilterType,
   type WatchRequestRequestUnion,
   type WatchResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import type { Call } from "./call.ts";
-import { canceled, RpcError } from "./errors.ts";
-import { type Bytes, type RangeOptions, rangeOf } from "./keys.ts";
-import { decodeMessage, type Rpc, sleep } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { canceled, RpcError } from "../errors.ts";
+import { type Bytes, type RangeOptions, rangeOf } from "../keys.ts";
+import type { Call } from "../transport/call.ts";
+import { decodeMessage, type Rpc, sleep } from "../transport/rpc.ts";
 
 export type WatchOptions = RangeOptions & {
   /** First revision to report; 0 or absent for new events only. */

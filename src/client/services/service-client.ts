@@ -1,11 +1,12 @@
 // The TypeScript client for Cairn and etcd. Public: package entry "./client".
+
+import type { Bytes } from "../keys.ts";
+import { type CallOptions, type ClientOptions, Rpc } from "../transport/rpc.ts";
 import { Auth } from "./auth.ts";
 import { Cluster } from "./cluster.ts";
-import type { Bytes } from "./keys.ts";
 import { Kv } from "./kv.ts";
 import { Lease } from "./lease.ts";
 import { Maintenance } from "./maintenance.ts";
-import { type CallOptions, type ClientOptions, Rpc } from "./rpc.ts";
 import { Watch, type Watcher, type WatchOptions } from "./watch.ts";
 
 /**
@@ -13,13 +14,13 @@ import { Watch, type Watcher, type WatchOptions } from "./watch.ts";
  *
  * @example
  * ```ts
- * const client = new Client({ endpoints: ["127.0.0.1:2379"] });
+ * const client = new ServiceClient({ endpoints: ["127.0.0.1:2379"] });
  * await client.kv.put("greeting", "hello");
  * for await (const { events } of client.watch("greeting", { revision: 1 })) console.log(events);
  * client.close();
  * ```
  */
-export class Client {
+export class ServiceClient {
   readonly #rpc: Rpc;
   readonly #watch: Watch;
   readonly kv: Kv;

@@ -1,5 +1,5 @@
 // The Auth service: users, roles and permissions.
-import type { Permission } from "../wire/generated/authpb.ts";
+import type { Permission } from "../../wire/generated/authpb.ts";
 import {
   type AuthDisableResponse,
   type AuthEnableResponse,
@@ -49,9 +49,9 @@ import {
   encodeAuthUserGrantRoleRequest,
   encodeAuthUserListRequest,
   encodeAuthUserRevokeRoleRequest,
-} from "../wire/generated/etcdserverpb.ts";
-import { type Bytes, toBytes } from "./keys.ts";
-import type { CallOptions, Rpc } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { type Bytes, toBytes } from "../keys.ts";
+import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Auth/";
 

@@ -20,11 +20,11 @@ import {
   encodeWatchResponse,
   type WatchCreateRequest,
   type WatchResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import { Client } from "./client.ts";
-import { RpcError } from "./errors.ts";
-import { prefixEnd } from "./keys.ts";
-import type { FailedAttempt } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { RpcError } from "../errors.ts";
+import { prefixEnd } from "../keys.ts";
+import type { FailedAttempt } from "../transport/rpc.ts";
+import { ServiceClient } from "./service-client.ts";
 import type { Watcher } from "./watch.ts";
 
 type Handler = (stream: ServerHttp2Stream, message: Uint8Array, count: number) => void;
@@ -100,9 +100,14 @@ beforeEach(() => {
   counts = {};
 });
 
-async function withClient(run: (client: Client, attempts: FailedAttempt[]) => Promise<void>): Promise<void> {
+async function withClient(
+  run: (client: ServiceClient, attempts: FailedAttempt[]) => Promise<void>,
+): Promise<void> {
   const attempts: FailedAttempt[] = [];
-  const client = new Client({ endpoints: [endpoint], onFailedAttempt: (attempt) => attempts.push(attempt) });
+  const client = new ServiceClient({
+    endpoints: [endpoint],
+    onFailedAttempt: (attempt) => attempts.push(attempt),
+  });
   try {
     await run(client, attempts);
   } finally {
@@ -135,7 +140,7 @@ test("a read from an unavailable member is retried", async () => {
 test("a client can be closed as soon as one of its calls has an answer", async () => {
   handlers["Range"] = (stream) => reply(stream, encodeRangeResponse(createRangeResponse()));
   for (let round = 0; round < 150; round++) {
-    const client = new Client({ endpoints: [endpoint] });
+    const client = new ServiceClient({ endpoints: [endpoint] });
     const calls = ["a", "b", "c"].map((key) => client.kv.get(key));
     await Promise.race(calls);
     client.close();
@@ -162,7 +167,7 @@ test("a request that a learner refuses is sent to the next endpoint, if there is
     await assert.rejects(client.kv.put("k", "v"), rejectsWith(9, learner));
     assert.equal(counts["Put"], 1);
   });
-  const client = new Client({ endpoints: [endpoint, endpoint.replace("127.0.0.1", "localhost")] });
+  const client = new ServiceClient({ endpoints: [endpoint, endpoint.replace("127.0.0.1", "localhost")] });
   await client.kv.put("k", "v");
   client.close();
   assert.equal(counts["Put"], 4);
@@ -199,7 +204,7 @@ test("an abort signal ends a call", async () => {
 
 test("without a connection the deadline error contains the reason", async () => {
   const attempts: FailedAttempt[] = [];
-  const client = new Client({
+  const client = new ServiceClient({
     endpoints: ["127.0.0.1:1"],
     onFailedAttempt: (attempt) => attempts.push(attempt),
   });
@@ -218,7 +223,7 @@ test("without a connection the deadline error contains the reason", async () => 
 test("a unix socket path that is too long for the system is reported as the reason", async () => {
   const attempts: FailedAttempt[] = [];
   const path = `/tmp/${"s".repeat(120)}`;
-  const client = new Client({
+  const client = new ServiceClient({
     endpoints: [`unix://${path}`],
     onFailedAttempt: (attempt) => attempts.push(attempt),
   });
@@ -229,14 +234,14 @@ test("a unix socket path that is too long for the system is reported as the reas
 
 test("an unavailable endpoint is skipped", async () => {
   handlers["Range"] = (stream) => reply(stream, encodeRangeResponse(createRangeResponse()));
-  const client = new Client({ endpoints: ["127.0.0.1:1", endpoint], timeoutMillis: 5000 });
+  const client = new ServiceClient({ endpoints: ["127.0.0.1:1", endpoint], timeoutMillis: 5000 });
   await client.kv.get("k");
   client.close();
 });
 
 test("both sides refuse messages above the size limit", async () => {
   handlers["Range"] = (stream) => reply(stream, new Uint8Array(200));
-  const client = new Client({ endpoints: [endpoint], sendBytesMax: 90, receiveBytesMax: 100 });
+  const client = new ServiceClient({ endpoints: [endpoint], sendBytesMax: 90, receiveBytesMax: 100 });
   const large = "trying to send message larger than max (103 vs. 90)";
   await assert.rejects(
     client.kv.get("k".repeat(101)),
@@ -271,7 +276,7 @@ test("an expired token is renewed, and the call is repeated", async () => {
     if (count === 1) fail(stream, 16, "etcdserver: invalid auth token");
     else reply(stream, encodePutResponse(createPutResponse()));
   };
-  const client = new Client({ endpoints: [endpoint], username: "root", password: "pw" });
+  const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw" });
   await client.kv.put("k", "v");
   client.close();
   assert.deepEqual(tokens, ["token1", "token2"]);
@@ -280,7 +285,7 @@ test("an expired token is renewed, and the call is repeated", async () => {
 test("a cluster without authentication is asked for a token only once", async () => {
   handlers["Authenticate"] = (stream) => fail(stream, 9, "etcdserver: authentication is not enabled");
   handlers["Put"] = (stream) => reply(stream, encodePutResponse(createPutResponse()));
-  const client = new Client({ endpoints: [endpoint], username: "root", password: "pw" });
+  const client = new ServiceClient({ endpoints: [endpoint], username: "root", password: "pw" });
   await client.kv.put("k", "v");
   await client.kv.put("k", "v");
   client.close();

@@ -1,5 +1,5 @@
 // The Lease service: grant, revoke, query and keep alive.
-import { Code, errors } from "../base/errors.ts";
+import { Code, errors } from "../../base/errors.ts";
 import {
   decodeLeaseGrantResponse,
   decodeLeaseKeepAliveResponse,
@@ -16,9 +16,9 @@ import {
   type LeaseLeasesResponse,
   type LeaseRevokeResponse,
   type LeaseTimeToLiveResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import { RpcError } from "./errors.ts";
-import { type CallOptions, decodeMessage, MessageQueue, type Rpc, sleep } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { RpcError } from "../errors.ts";
+import { type CallOptions, decodeMessage, MessageQueue, type Rpc, sleep } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Lease/";
 const RETRY_MILLIS = 500;

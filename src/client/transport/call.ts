@@ -2,9 +2,9 @@
 // nothing about etcd's services.
 import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from "node:http2";
 import { constants } from "node:http2";
-import { Code } from "../base/errors.ts";
+import { Code } from "../../base/errors.ts";
+import { canceled, deadlineExceeded, RpcError } from "../errors.ts";
 import type { Connection } from "./connection.ts";
-import { canceled, deadlineExceeded, RpcError } from "./errors.ts";
 
 export type Metadata = Readonly<Record<string, string>>;
 

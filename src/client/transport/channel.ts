@@ -1,8 +1,9 @@
 // Connections to all endpoints of a client. Distributes calls in turn among the ready connections, and waits
 // if none is ready.
+
+import { canceled, deadlineExceeded, type RpcError } from "../errors.ts";
 import { Connection, type ConnectionSettings } from "./connection.ts";
 import { parseEndpoint } from "./endpoint.ts";
-import { canceled, deadlineExceeded, type RpcError } from "./errors.ts";
 
 type Waiter = { ready(connection: Connection): void; gone(): void };
 

@@ -26,8 +26,8 @@ import {
   type MoveLeaderResponse,
   type SnapshotResponse,
   type StatusResponse,
-} from "../wire/generated/etcdserverpb.ts";
-import type { CallOptions, Rpc } from "./rpc.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Maintenance/";
 

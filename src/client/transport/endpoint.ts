@@ -1,8 +1,8 @@
 // Parses endpoints as etcd's clients write them: host:port, http://, https://, unix:path or unixs:path.
 
-import { utf8ToBytes } from "../base/bytes.ts";
-import { goQuote, goQuoteBytes } from "../base/go/quote.ts";
-import { joinHostPort, splitHostPort } from "../base/host-port.ts";
+import { utf8ToBytes } from "../../base/bytes.ts";
+import { goQuote, goQuoteBytes } from "../../base/go/quote.ts";
+import { joinHostPort, splitHostPort } from "../../base/host-port.ts";
 
 export type Endpoint = {
   /** The endpoint as given. */

@@ -1,0 +1,21 @@
+// The client's time. All of its timeouts, pauses and renewals use this clock, so that a test can move it.
+
+/** A source of time for a client. */
+export type ClientClock = {
+  /** Monotonic milliseconds from an arbitrary start. */
+  now(): number;
+  /** Runs `callback` once, at least `millis` from now. The timer keeps the process alive unless `isBackground`. */
+  after(millis: number, callback: () => void, isBackground?: boolean): { cancel(): void };
+};
+
+/** The longest delay of setTimeout, 24 days. A longer one would fire at once. */
+const DELAY_MILLIS_MAX = 2 ** 31 - 1;
+
+export const systemClock: ClientClock = {
+  now: () => performance.now(),
+  after(millis, callback, isBackground = false) {
+    const timer = setTimeout(callback, Math.min(Math.max(0, millis), DELAY_MILLIS_MAX));
+    if (isBackground) timer.unref();
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
