@@ -127,3 +127,8 @@ test("a member that restarts, and one that gets a snapshot, still refuse new key
   assert.equal(new Set(await cluster.hashes()).size, 1);
   assert.equal(await put(cluster, behind, "new", ""), NO_SPACE);
 });
+
+test("at full quota kube-apiserver can create the key that it needs for its first compaction", async () => {
+  const cluster = await full();
+  assert.equal(await put(cluster, cluster.machines[0]!, "compact_rev_key", "0"), undefined);
+});

@@ -1,6 +1,7 @@
 // The quota: the size of the database and the cost of requests, with etcd's own estimates. Checked before a
 // request is proposed and again when it is applied. It counts live bytes, not the size of a file
 // (docs/decisions/004), so deleting and compacting free space at once.
+import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import type { PutRequest, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import { NO_SLOT } from "../mvcc/contract.ts";
 import type { Store } from "../mvcc/store.ts";
@@ -23,6 +24,9 @@ const RESERVE_SHARE = 0.1;
 const RESERVE_WRITES_MIN = 16;
 /** An update may be this much larger than the old value: a deletion in Kubernetes first adds a timestamp. */
 const UPDATE_GROWTH_MAX = 4096;
+
+/** kube-apiserver writes this key before each compaction, and creates it before the first one. */
+const COMPACTION_KEY = utf8ToBytes("compact_rev_key");
 
 type StoredValues = Pick<Store, "liveBytes" | "currentRevision" | "find" | "valueLengthOf">;
 
@@ -57,7 +61,7 @@ export function fitsReserve(
 
 function isUpdate(store: StoredValues, { key, value, ignoreValue }: PutRequest): boolean {
   const known = store.find(key, store.currentRevision);
-  if (known === NO_SLOT) return false;
+  if (known === NO_SLOT) return equalBytes(key, COMPACTION_KEY) && value.length <= UPDATE_GROWTH_MAX;
   return ignoreValue || value.length <= store.valueLengthOf(known) + UPDATE_GROWTH_MAX;
 }
 
