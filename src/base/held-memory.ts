@@ -55,6 +55,8 @@ export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLi
 export class HeldMemory {
   readonly limits: MemoryLimits;
   requests = 0;
+  /** The part of `requests` that has arrived completely, and is freed without further input. */
+  running = 0;
   answers = 0;
   lists = 0;
 

@@ -21,6 +21,7 @@ export interface CallHost {
   readonly maxReceiveBytes: number;
   readonly deadlines: DeadlineWheel;
   readonly uploads: UploadQueue;
+  readonly memory: { running: number };
   /** Called when requests hold too much memory. True: enough was freed for this connection's request. */
   makeRoom(connection: Connection): boolean;
   /** Current time in milliseconds. */
@@ -169,7 +170,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     }
     if (this.#finished) return;
     if (at < end) {
-      if (this.#reader === undefined) this.#reader = new MessageReader();
+      this.#reader ??= new MessageReader();
       if (this.#feed(buffer, at, end) < 0) return;
     }
     if (last) this.#requestsEnded();
@@ -193,8 +194,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     if (!reader.complete) return this.#stream.withheld || this.#expect(reader) ? at : -1;
     const flag = reader.flag;
     if (this.#stream.withheld) this.#arrived(reader.length);
-    const message = reader.take();
-    this.#message(flag, message, false);
+    this.#message(flag, reader.take(), false);
     return this.#finished ? -1 : at;
   }
 
@@ -263,9 +263,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   }
 
   refuseUnfinished(time: number): void {
-    const assembling = this.#reader?.pending === true && (this.uploadBytes === 0 || this.#uploadAdmitted);
+    if (this.uploadBytes > 0 && !this.#uploadAdmitted) return;
     const since = this.#stream.withheld ? this.#messageMillis : this.#startedMillis;
-    const unfinished = assembling || (this.#request !== undefined && !this.#dispatched);
+    const unfinished = this.route.bidi ? this.#reader?.pending === true : !this.#dispatched;
     if (unfinished && since < time) this.#refuse(TOO_MANY_REQUESTS);
   }
 
@@ -283,11 +283,17 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     } else if (!this.#hold(message.length)) {
       this.#refuse(TOO_MANY_REQUESTS);
     } else if (final) {
-      this.#dispatched = true;
-      (this.route.method as UnaryMethod).handle(this, message);
+      this.#dispatch(message);
     } else {
       this.#request = Uint8Array.prototype.slice.call(message);
     }
+  }
+
+  #dispatch(message: Uint8Array): void {
+    this.#request = undefined;
+    this.#dispatched = true;
+    this.#host.memory.running += CALL_BYTES + this.requestBytes;
+    (this.route.method as UnaryMethod).handle(this, message);
   }
 
   #decompress(flag: number, bytes: Uint8Array): Uint8Array | undefined {
@@ -313,10 +319,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     } else if (this.#requests !== undefined) {
       this.#requests.requestsEnded();
     } else if (this.#request !== undefined) {
-      const request = this.#request;
-      this.#request = undefined;
-      this.#dispatched = true;
-      (this.route.method as UnaryMethod).handle(this, request);
+      this.#dispatch(this.#request);
     } else if (!this.#dispatched) {
       const unary = this.route.method.kind === "unary";
       this.#refuse(unary ? etcdError(Code.Unknown, "EOF") : NO_REQUEST);
@@ -434,6 +437,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     if (this.wheelSlot >= 0) this.#host.deadlines.remove(this);
     this.#releaseUpload();
     this.#hold(-this.#held);
+    if (this.#dispatched) this.#host.memory.running -= CALL_BYTES + this.requestBytes;
     this.#reader = undefined;
     this.#request = undefined;
     this.#countEnd(code);

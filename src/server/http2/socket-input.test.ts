@@ -98,26 +98,33 @@ test("input that still arrives behind waiting input keeps its place", () => {
 
 test("while running requests use half of their memory, one part per turn is handled", () => {
   const { memory, handled, connect, turn } = setup();
-  memory.requests = memory.limits.requestBytesMax / 2 + 1;
+  memory.running = memory.limits.requestBytesMax / 2 + 1;
   for (const name of ["a", "b", "c", "d"]) connect(name).send(LONG);
   assert.deepEqual(handled, []);
   turn();
   turn();
   assert.deepEqual(handled, ["ax", "bx"]);
-  memory.requests = 0;
+  memory.running = 0;
   turn();
   assert.deepEqual(handled, ["ax", "bx", "cx", "dx"]);
 });
 
 test("while memory is nearly used up, long input waits for time to pass, however many turns there are", () => {
   const { memory, handled, connect, turn, timers } = setup();
-  memory.requests = memory.limits.requestBytesMax * 0.8;
+  memory.running = memory.limits.requestBytesMax * 0.8;
   for (const name of ["a", "b", "c"]) connect(name).send(LONG);
   for (let i = 0; i < 100; i++) turn();
   assert.deepEqual(handled, []);
   timers.shift()!();
   assert.deepEqual(handled, ["ax"]);
-  memory.requests = 0;
+  memory.running = 0;
   timers.shift()!();
   assert.deepEqual(handled, ["ax", "bx", "cx"]);
+});
+
+test("calls that wait for their messages do not delay input", () => {
+  const { memory, handled, connect } = setup();
+  memory.requests = memory.limits.requestBytesMax;
+  connect("a").send(LONG);
+  assert.deepEqual(handled, ["ax"]);
 });

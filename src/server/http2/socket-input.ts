@@ -33,11 +33,11 @@ export class InputQueue {
 
   /**
    * Running requests use half of the memory for them: they come first. Input is still handled, but only one part per
-   * turn, because it may complete a request.
+   * turn. Incomplete requests do not count: only input lets them end.
    */
   get #isShortOfMemory(): boolean {
-    const { requests, limits } = this.#memory;
-    return requests > limits.requestBytesMax / 2;
+    const { running, limits } = this.#memory;
+    return running > limits.requestBytesMax / 2;
   }
 
   add(input: SocketInput): void {
@@ -47,8 +47,8 @@ export class InputQueue {
 
   /** While writes wait for a slow flush, turns are short: even one part per turn would fill the memory at once. */
   #schedule(): void {
-    const { requests, limits } = this.#memory;
-    if (requests > limits.requestBytesMax * 0.75) this.#clock.after(PAUSE_MILLIS, this.#work);
+    const { running, limits } = this.#memory;
+    if (running > limits.requestBytesMax * 0.75) this.#clock.after(PAUSE_MILLIS, this.#work);
     else this.#clock.endOfTurn(this.#work);
   }
 
