@@ -1,4 +1,5 @@
 // The client's time. All of its timeouts, pauses and renewals use this clock, so that a test can move it.
+import { canceled } from "./errors.ts";
 
 /** A source of time for a client. */
 export type ClientClock = {
@@ -19,3 +20,19 @@ export const systemClock: ClientClock = {
     return { cancel: () => clearTimeout(timer) };
   },
 };
+
+/** Waits `millis`. Rejects with an RpcError of code Canceled as soon as `signal` aborts. */
+export function sleep(millis: number, signal?: AbortSignal, clock: ClientClock = systemClock): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      timer.cancel();
+      reject(canceled());
+    };
+    const timer = clock.after(millis, () => {
+      signal?.removeEventListener("abort", stop);
+      resolve();
+    });
+    if (signal?.aborted === true) stop();
+    else signal?.addEventListener("abort", stop, { once: true });
+  });
+}

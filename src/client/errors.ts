@@ -38,16 +38,46 @@ export function statusText(code: number, description: string): string {
   return `rpc error: code = ${codeName(code)} desc = ${description}`;
 }
 
+/** One failed try of a call: where, and the text of its error. */
+export type Attempt = { readonly endpoint: string; readonly error: string };
+
+/** Errors whose cause may pass, although their code does not say so. */
+const TEMPORARY = new Set(
+  [errors.tooManyRequests, errors.invalidAuthToken, errors.authOldRevision, errors.deadlineExceeded].map(
+    ({ message }) => message,
+  ),
+);
+
 /** A failed call. `code` is the gRPC status code, `description` the text from the server or the transport. */
 export class RpcError extends Error {
-  override readonly name = "RpcError";
+  override readonly name: string = "RpcError";
   readonly code: number;
   readonly description: string;
+  /** The cause may pass: no connection, no leader, a timeout, too many requests, a stale token. */
+  temporary: boolean;
+  /** A request that must not be applied twice was sent, and its outcome is unknown. */
+  maybeApplied = false;
+  /** What was tried where, oldest first. Only the last tries are kept. */
+  attempts: readonly Attempt[] = [];
+  /** The operating system's reason, such as "ECONNREFUSED", if there is one. */
+  systemCode: string | undefined = undefined;
 
   constructor(code: number, description: string, message?: string) {
     super(message ?? (KNOWN.has(description) ? description : statusText(code, description)));
     this.code = code;
     this.description = description;
+    this.temporary =
+      code === Code.Unavailable || code === Code.DeadlineExceeded || TEMPORARY.has(description);
+  }
+
+  /** Making the same call again is safe and may succeed. */
+  get retryable(): boolean {
+    return this.temporary && !this.maybeApplied;
+  }
+
+  /** The name of `code`, such as "Unavailable". */
+  get codeName(): string {
+    return codeName(this.code);
   }
 
   /** True if this is the given error of etcd. */
@@ -69,6 +99,13 @@ export function deadlineExceeded(description = "context deadline exceeded"): Rpc
 export function canceled(): RpcError {
   return new RpcError(Code.Canceled, "context canceled", "context canceled");
 }
+
+export function clientClosed(): RpcError {
+  return new RpcError(Code.Canceled, "the client is closed", "the client is closed");
+}
+
+/** The server has certainly not begun the call, so it may be sent again even if it writes. */
+export class UnprocessedError extends RpcError {}
 
 /** An error that the client finds before it sends anything. */
 export function clientError(message: string): RpcError {

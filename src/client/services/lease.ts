@@ -17,8 +17,9 @@ import {
   type LeaseRevokeResponse,
   type LeaseTimeToLiveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { sleep } from "../clock.ts";
 import { RpcError } from "../errors.ts";
-import { type CallOptions, decodeMessage, MessageQueue, type Rpc, sleep } from "../transport/rpc.ts";
+import { type CallOptions, decodeMessage, MessageQueue, type Rpc } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Lease/";
 const RETRY_MILLIS = 500;

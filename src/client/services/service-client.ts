@@ -49,13 +49,13 @@ export class ServiceClient {
     this.#rpc.channel.setEndpoints(endpoints);
   }
 
-  /** Replaces the endpoints with the client URLs that the cluster's members advertise, without learners. */
+  /** Adds the usable client URLs that the cluster's members advertise, without learners. */
   async sync(options?: CallOptions): Promise<void> {
     const { members } = await this.cluster.memberList(options);
     const urls = members
       .filter((member) => member.name !== "" && !member.isLearner)
       .flatMap((member) => member.clientUrls);
-    if (urls.length > 0) this.setEndpoints(urls);
+    if (urls.length > 0) await this.#rpc.channel.learnEndpoints(urls);
   }
 
   /**
@@ -79,6 +79,6 @@ export class ServiceClient {
   /** Cancels all watchers and running calls, and closes the connections. */
   close(): void {
     this.#watch.close();
-    this.#rpc.close();
+    void this.#rpc.close();
   }
 }

@@ -10,10 +10,11 @@ import {
   type WatchRequestRequestUnion,
   type WatchResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { sleep } from "../clock.ts";
 import { canceled, RpcError } from "../errors.ts";
 import { type Bytes, type RangeOptions, rangeOf } from "../keys.ts";
 import type { Call } from "../transport/call.ts";
-import { decodeMessage, type Rpc, sleep } from "../transport/rpc.ts";
+import { decodeMessage, type Rpc } from "../transport/rpc.ts";
 
 export type WatchOptions = RangeOptions & {
   /** First revision to report; 0 or absent for new events only. */

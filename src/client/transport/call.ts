@@ -11,7 +11,7 @@ export type Metadata = Readonly<Record<string, string>>;
 export type CallSettings = {
   readonly path: string;
   readonly metadata: Metadata;
-  /** Milliseconds as of Date.now; Infinity for none. */
+  /** A time of the connection's clock; Infinity for none. */
   readonly deadline: number;
   readonly signal: AbortSignal | undefined;
   readonly receiveBytesMax: number;
@@ -43,7 +43,7 @@ export class Call {
   readonly #session: ClientHttp2Session;
   readonly #stream: ClientHttp2Stream;
   readonly #frames: FrameReader;
-  #timer: NodeJS.Timeout | undefined;
+  #timer: { cancel(): void } | undefined;
   #headers: IncomingHttpHeaders = {};
   #trailers: IncomingHttpHeaders | undefined;
   #ended = false;
@@ -55,7 +55,7 @@ export class Call {
     this.#listener = listener;
     this.#frames = new FrameReader(settings.receiveBytesMax);
     const timed = Number.isFinite(settings.deadline);
-    const left = settings.deadline - Date.now();
+    const left = settings.deadline - connection.clock.now();
     this.#session = connection.session!;
     this.#stream = this.#session.request({
       ":method": "POST",
@@ -68,9 +68,14 @@ export class Call {
       ...settings.metadata,
     });
     connection.hold();
-    if (timed) this.#timer = setTimeout(() => this.#finish(deadlineExceeded(), true), Math.max(0, left));
+    if (timed) this.#timer = connection.clock.after(left, () => this.#finish(deadlineExceeded(), true));
     settings.signal?.addEventListener("abort", this.#abort);
     this.#listen();
+  }
+
+  /** The endpoint that serves the call. */
+  get endpoint(): string {
+    return this.#connection.endpoint.text;
   }
 
   #listen(): void {
@@ -129,7 +134,7 @@ export class Call {
   #finish(error: RpcError | undefined, reset: boolean): void {
     if (this.#ended) return;
     this.#ended = true;
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#settings.signal?.removeEventListener("abort", this.#abort);
     this.#connection.release();
     if (reset) this.#stream.close(constants.NGHTTP2_CANCEL);

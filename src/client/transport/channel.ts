@@ -1,110 +1,200 @@
 // Connections to all endpoints of a client. Distributes calls in turn among the ready connections, and waits
 // if none is ready.
 
-import { canceled, deadlineExceeded, type RpcError } from "../errors.ts";
+import { Code } from "../../base/errors.ts";
+import { type ClientClock, systemClock } from "../clock.ts";
+import { canceled, clientClosed, deadlineExceeded, RpcError } from "../errors.ts";
 import { Connection, type ConnectionSettings } from "./connection.ts";
 import { parseEndpoint } from "./endpoint.ts";
+import { LearntEndpoints } from "./learnt-endpoints.ts";
+import { unreachable } from "./plain-errors.ts";
 
-type Waiter = { ready(connection: Connection): void; gone(): void };
+type Waiter = {
+  /** The only connection that will do, if the call names its endpoint. */
+  readonly only: Connection | undefined;
+  settle(result: Connection | RpcError): void;
+};
+
+/** Connections to endpoints outside the list that stay open for further calls. More than a cluster has members. */
+const UNLISTED_MAX = 32;
 
 export class Channel {
   readonly #settings: ConnectionSettings;
-  #connections: Connection[] = [];
+  readonly #clock: ClientClock;
+  #given: Connection[] = [];
+  readonly #learnt: LearntEndpoints;
+  readonly #unlisted = new Map<string, Connection>();
+  /** Every connection that may still have a socket. */
+  readonly #open = new Set<Connection>();
   readonly #waiters = new Set<Waiter>();
   #next = 0;
   #closed = false;
 
   constructor(endpoints: readonly string[], settings: ConnectionSettings) {
     this.#settings = settings;
+    this.#clock = settings.clock ?? systemClock;
+    this.#learnt = new LearntEndpoints({
+      clock: this.#clock,
+      given: () => this.#given,
+      connect: (text) => this.#connect(text),
+      drop: (connection) => this.#drop(connection),
+      changed: () => this.#changed(),
+    });
     this.setEndpoints(endpoints);
   }
 
+  /** The given endpoints, then the learnt ones that have proven to belong to the cluster. */
   get endpoints(): string[] {
-    return this.#connections.map((connection) => connection.endpoint.text);
+    return this.#listed.map((connection) => connection.endpoint.text);
   }
 
-  /** Keeps the connections to endpoints that are also in the new list. */
+  get #listed(): Connection[] {
+    return [...this.#given, ...this.#learnt.proven];
+  }
+
+  /** Keeps the connections to endpoints that are also in the new list. Forgets the learnt endpoints. */
   setEndpoints(endpoints: readonly string[]): void {
-    const before = this.#connections;
-    this.#connections = endpoints.map((text) => {
-      const kept = before.find((connection) => connection.endpoint.text === text);
-      return kept ?? new Connection(parseEndpoint(text), this.#settings, () => this.#changed());
-    });
-    for (const connection of before) if (!this.#connections.includes(connection)) connection.close();
-    if (this.#waiters.size > 0) this.#wake();
+    if (this.#closed) return;
+    const before = this.#given;
+    this.#given = endpoints.map((text) => this.#find(text) ?? this.#connect(text));
+    this.#learnt.forget();
+    for (const connection of before) if (!this.#given.includes(connection)) this.#drop(connection);
+    this.#changed();
   }
 
-  #wake(): void {
-    for (const connection of this.#connections) connection.wake();
+  /**
+   * Replaces the learnt endpoints with the URLs that members advertise. The given endpoints stay. Resolves when
+   * each URL has been tried, or after two seconds; never rejects.
+   */
+  learnEndpoints(urls: readonly string[]): Promise<void> {
+    return this.#closed ? Promise.resolve() : this.#learnt.learn(urls);
+  }
+
+  #find(text: string): Connection | undefined {
+    return this.#given.find((connection) => connection.endpoint.text === text);
+  }
+
+  #connect(text: string): Connection {
+    const connection = new Connection(parseEndpoint(text), this.#settings, () => this.#changed());
+    this.#open.add(connection);
+    return connection;
+  }
+
+  #drop(connection: Connection): void {
+    void connection.close().then(() => this.#open.delete(connection));
+  }
+
+  #named(text: string): Connection {
+    const known = this.#find(text) ?? this.#unlisted.get(text);
+    if (known !== undefined) return known;
+    for (const [name, old] of this.#unlisted) {
+      if (this.#unlisted.size < UNLISTED_MAX) break;
+      if (old.hasCalls || [...this.#waiters].some(({ only }) => only === old)) continue;
+      this.#unlisted.delete(name);
+      this.#drop(old);
+    }
+    const connection = this.#connect(text);
+    this.#unlisted.set(text, connection);
+    return connection;
   }
 
   #changed(): void {
     if (this.#closed) return;
+    this.#learnt.check();
     for (const waiter of [...this.#waiters]) {
-      const connection = this.#pick();
-      if (connection === undefined) break;
-      this.#waiters.delete(waiter);
-      waiter.ready(connection);
+      const connection = this.pick(waiter.only?.endpoint.text);
+      if (connection === undefined) this.#hurry(waiter);
+      else waiter.settle(connection);
     }
-    if (this.#waiters.size > 0) this.#wake();
   }
 
-  #pick(): Connection | undefined {
-    const count = this.#connections.length;
-    for (let i = 0; i < count; i++) {
-      const connection = this.#connections[this.#next++ % count]!;
-      if (connection.ready) return connection;
-    }
-    return undefined;
-  }
-
-  /** Returns the reason why no connection is ready, in the words of grpc-go's balancer. */
-  #lastError(): string {
-    const failed = this.#connections.find((connection) => connection.lastError !== "");
-    if (failed === undefined)
-      return "received context error while waiting for new LB policy update: context deadline exceeded";
-    return `latest balancer error: ${failed.lastError}`;
+  #hurry({ only }: Waiter): void {
+    for (const connection of only === undefined ? this.#listed : [only]) connection.hurry();
   }
 
   /**
-   * Returns a ready connection, and waits for one until `deadline` (milliseconds as of Date.now). Also
-   * connects the other endpoints, so that later calls are distributed.
+   * Returns a connection that is ready now, if possible one that is not being avoided. Also connects the other
+   * endpoints, so that later calls are distributed.
    */
-  ready(deadline: number, signal: AbortSignal | undefined): Promise<Connection> {
-    if (this.#closed || signal?.aborted === true) return Promise.reject(canceled());
-    this.#wake();
-    const connection = this.#pick();
+  pick(endpoint?: string): Connection | undefined {
+    if (this.#closed) return undefined;
+    if (endpoint !== undefined) {
+      const named = this.#named(endpoint);
+      named.wake();
+      return named.ready ? named : undefined;
+    }
+    const given = this.#given;
+    const learnt = this.#learnt.connections;
+    for (const connection of given) connection.wake();
+    for (const connection of learnt) connection.wake();
+    const count = given.length + learnt.length;
+    let avoided: Connection | undefined;
+    for (let i = 0; i < count; i++) {
+      const at = this.#next % count;
+      this.#next = at + 1;
+      const connection = at < given.length ? given[at]! : learnt[at - given.length]!;
+      if (!connection.ready || (at >= given.length && !this.#learnt.trusts(connection))) continue;
+      if (connection.avoidedUntil === 0 || connection.avoidedUntil <= this.#clock.now()) return connection;
+      if (avoided === undefined || connection.avoidedUntil < avoided.avoidedUntil) avoided = connection;
+    }
+    return avoided;
+  }
+
+  /** Says why no connection is ready: plainly, or in the words of grpc-go's balancer. */
+  #notReady({ only }: Waiter, code: number, waitedMillis: number): RpcError {
+    const connections = only === undefined ? this.#listed : [only];
+    if (this.#settings.plainErrors === true) return unreachable(code, connections, waitedMillis);
+    const failure = connections.find((connection) => connection.failure !== undefined)?.failure;
+    const text =
+      failure === undefined
+        ? "received context error while waiting for new LB policy update: context deadline exceeded"
+        : `latest balancer error: ${failure.goText}`;
+    const error = code === Code.Unavailable ? new RpcError(code, text) : deadlineExceeded(text);
+    error.systemCode = failure?.systemCode;
+    return error;
+  }
+
+  /** The error of calls that end or are refused because the channel is closed. */
+  closedError(): RpcError {
+    return this.#settings.plainErrors === true ? clientClosed() : canceled();
+  }
+
+  /** Returns a ready connection. Waits for one until `deadline`, a time of the clock, or the connect timeout. */
+  ready(deadline: number, signal: AbortSignal | undefined, endpoint?: string): Promise<Connection> {
+    if (this.#closed) return Promise.reject(this.closedError());
+    if (signal?.aborted === true) return Promise.reject(canceled());
+    const connection = this.pick(endpoint);
     if (connection !== undefined) return Promise.resolve(connection);
     return new Promise((resolve, reject) => {
-      let timer: NodeJS.Timeout | undefined;
-      const settle = (): void => {
-        clearTimeout(timer);
-        signal?.removeEventListener("abort", abort);
-        this.#waiters.delete(waiter);
-      };
-      const refuse = (error: RpcError): void => {
-        settle();
-        reject(error);
-      };
-      const abort = (): void => refuse(canceled());
+      const abort = (): void => waiter.settle(canceled());
       const waiter: Waiter = {
-        ready: (found) => {
-          settle();
-          resolve(found);
+        only: endpoint === undefined ? undefined : this.#named(endpoint),
+        settle: (result) => {
+          timer.cancel();
+          signal?.removeEventListener("abort", abort);
+          this.#waiters.delete(waiter);
+          if (result instanceof RpcError) reject(result);
+          else resolve(result);
         },
-        gone: abort,
       };
+      const left = Math.max(0, deadline - this.#clock.now());
+      const millis = Math.min(left, this.#settings.connectTimeoutMillis || Number.POSITIVE_INFINITY);
+      const code = millis < left ? Code.Unavailable : Code.DeadlineExceeded;
       // Set a timer even without a deadline: it keeps the process alive while it waits.
-      const left = Number.isFinite(deadline) ? Math.max(0, deadline - Date.now()) : 2 ** 31 - 1;
-      timer = setTimeout(() => refuse(deadlineExceeded(this.#lastError())), left);
+      const timer = this.#clock.after(millis, () => waiter.settle(this.#notReady(waiter, code, millis)));
       signal?.addEventListener("abort", abort);
       this.#waiters.add(waiter);
+      this.#hurry(waiter);
     });
   }
 
-  close(): void {
+  /** Ends all calls at once. Resolves when the sockets are closed. */
+  async close(): Promise<void> {
     this.#closed = true;
-    for (const connection of this.#connections) connection.close();
-    for (const waiter of [...this.#waiters]) waiter.gone();
+    const reason = this.#settings.plainErrors === true ? clientClosed : undefined;
+    const closing = [...this.#open].map((connection) => connection.close(reason));
+    this.#learnt.forget();
+    for (const waiter of [...this.#waiters]) waiter.settle(this.closedError());
+    await Promise.all(closing);
   }
 }

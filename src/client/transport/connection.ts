@@ -4,12 +4,13 @@
 import type { ClientHttp2Session } from "node:http2";
 import { connect as http2Connect } from "node:http2";
 import { isIP, connect as netConnect, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { type ConnectionOptions, type TLSSocket, connect as tlsConnect } from "node:tls";
-import { connectReason, dialledAddress } from "../../base/go/errno.ts";
-import { goQuote } from "../../base/go/quote.ts";
-import { tlsFailureText } from "../../node/tls/failure.ts";
 import { unixPathFits } from "../../node/unix-path.ts";
-import { authorityOf, dialAddress, type Endpoint } from "./endpoint.ts";
+import { type ClientClock, systemClock } from "../clock.ts";
+import type { RpcError } from "../errors.ts";
+import { addressFailure, type ConnectFailure, dialFailure, prefaceFailure } from "./connect-failure.ts";
+import { authorityOf, type Endpoint } from "./endpoint.ts";
 import type { ClientTls, TlsOptions } from "./secure-context.ts";
 
 export type ConnectionSettings = {
@@ -20,6 +21,11 @@ export type ConnectionSettings = {
   readonly keepaliveTimeoutMillis: number;
   /** Also ping while no call is running. */
   readonly pingsWithoutCalls?: boolean;
+  /** This and the following are described in ClientOptions. */
+  readonly clock?: ClientClock;
+  readonly plainErrors?: boolean | undefined;
+  readonly connectTimeoutMillis?: number | undefined;
+  readonly dial?: ((endpoint: string) => Duplex | undefined) | undefined;
 };
 
 const BACKOFF_MILLIS_MIN = 250;
@@ -40,11 +46,16 @@ export class Connection {
   /** Called when the connection becomes ready, fails or is lost. */
   readonly #changed: () => void;
   session: ClientHttp2Session | undefined;
-  /** Text of the last connect error, as grpc-go formats it. */
-  lastError = "";
+  readonly clock: ClientClock;
+  /** Why the last attempt to connect failed; undefined after a success. */
+  failure: ConnectFailure | undefined;
+  /** Until this time of the clock, calls prefer other connections. */
+  avoidedUntil = 0;
+  #failedAt = 0;
+  #isHurried = false;
   #backoff = BACKOFF_MILLIS_MIN;
-  #timer: NodeJS.Timeout | undefined;
-  #pings: NodeJS.Timeout | undefined;
+  #timer: { cancel(): void } | undefined;
+  #pings: { cancel(): void } | undefined;
   #socket: Socket | undefined;
   #closed = false;
   /** Number of running calls. A connection without calls does not keep the process alive. */
@@ -55,6 +66,16 @@ export class Connection {
     this.authority = authorityOf(endpoint);
     this.#settings = settings;
     this.#changed = changed;
+    this.clock = settings.clock ?? systemClock;
+  }
+
+  get hasCalls(): boolean {
+    return this.#calls > 0;
+  }
+
+  get usesTls(): boolean {
+    const { tls } = this.endpoint;
+    return tls === "required" || (tls === "optional" && this.#settings.tls !== undefined);
   }
 
   get ready(): boolean {
@@ -68,13 +89,36 @@ export class Connection {
     this.#dial();
   }
 
+  /** A call waits: shortens the backoff, so that a server that is back is used soon. */
+  hurry(): void {
+    if (this.#timer === undefined || this.#isHurried || this.#closed) return;
+    this.#isHurried = true;
+    this.#retryAfter(Math.max(0, this.#failedAt + BACKOFF_MILLIS_MIN - this.clock.now()));
+  }
+
+  #retryAfter(millis: number): void {
+    const retry = (): void => {
+      this.#timer = undefined;
+      this.wake();
+    };
+    this.#timer?.cancel();
+    this.#timer = this.clock.after(millis, retry, true);
+  }
+
   #dial(): void {
     const { endpoint } = this;
-    if (endpoint.problem !== "") {
-      const text = `transport: Error while dialing: ${dialAddress(endpoint)}: ${endpoint.problem}`;
-      this.#failed(connectionError(text));
-      return;
+    try {
+      const stream = this.#settings.dial?.(endpoint.text);
+      if (stream !== undefined) this.#established(stream as Socket, false);
+      else if (endpoint.problem !== "") this.#failed(addressFailure(endpoint));
+      else this.#dialSocket();
+    } catch (error) {
+      this.#failed(dialFailure(endpoint, error as Error, false));
     }
+  }
+
+  #dialSocket(): void {
+    const { endpoint } = this;
     const tls = this.#tlsOptions();
     const where =
       endpoint.path !== "" ? { path: endpoint.path } : { host: endpoint.host, port: endpoint.port };
@@ -82,12 +126,15 @@ export class Connection {
     this.#socket = socket;
     socket.setNoDelay(true);
     if (!unixPathFits(endpoint.path)) socket.destroy(new Error("connect: invalid argument"));
-    const timer = setTimeout(() => socket.destroy(new Error("i/o timeout")), CONNECT_TIMEOUT_MILLIS);
-    timer.unref();
+    const timer = this.clock.after(
+      CONNECT_TIMEOUT_MILLIS,
+      () => socket.destroy(new Error("i/o timeout")),
+      true,
+    );
     const fail = (error: Error): void => {
-      clearTimeout(timer);
+      timer.cancel();
       socket.removeAllListeners("close");
-      this.#failed(connectErrorText(endpoint, error, tls !== undefined));
+      this.#failed(dialFailure(endpoint, error, tls !== undefined));
     };
     socket.once("error", fail);
     socket.once("close", () => fail(new Error("EOF")));
@@ -97,7 +144,7 @@ export class Connection {
         socket.destroy(new Error(refusal));
         return;
       }
-      clearTimeout(timer);
+      timer.cancel();
       socket.removeListener("error", fail);
       socket.removeAllListeners("close");
       this.#established(socket, tls !== undefined);
@@ -105,14 +152,12 @@ export class Connection {
   }
 
   #tlsOptions(): ConnectionOptions | undefined {
-    const { endpoint } = this;
-    const { tls, secureContext } = this.#settings;
-    if (endpoint.tls === "off" || (tls === undefined && endpoint.tls === "optional")) return undefined;
+    if (!this.usesTls) return undefined;
     return {
       ALPNProtocols: ["h2"],
       servername: isIP(this.#serverName) === 0 ? this.#serverName : "",
       rejectUnauthorized: false,
-      secureContext: secureContext().context,
+      secureContext: this.#settings.secureContext().context,
     };
   }
 
@@ -125,6 +170,7 @@ export class Connection {
   }
 
   #established(socket: Socket, tls: boolean): void {
+    this.#socket = socket;
     // node:http2 requires this URL but does not use it: each call sets its own :authority.
     const session = http2Connect(`${tls ? "https" : "http"}://localhost`, {
       createConnection: () => socket,
@@ -137,8 +183,7 @@ export class Connection {
       if (!isPreface) return;
       isPreface = false;
       destroyLater(session);
-      const reason = error === undefined ? "EOF" : tlsFailureText(error);
-      this.#failed(connectionError(`error reading server preface: ${reason}`));
+      this.#failed(prefaceFailure(this.endpoint, error, tls));
     };
     session.on("error", () => {});
     session.once("close", () => failPreface());
@@ -164,7 +209,7 @@ export class Connection {
     }
     this.session = session;
     this.#backoff = BACKOFF_MILLIS_MIN;
-    this.lastError = "";
+    this.failure = undefined;
     if (this.#calls === 0) session.unref();
     this.#startPings(session);
     this.#changed();
@@ -173,33 +218,34 @@ export class Connection {
   #startPings(session: ClientHttp2Session): void {
     const { keepaliveTimeMillis, keepaliveTimeoutMillis, pingsWithoutCalls = false } = this.#settings;
     if (keepaliveTimeMillis <= 0) return;
-    this.#pings = setInterval(() => {
-      if ((this.#calls === 0 && !pingsWithoutCalls) || session.destroyed) return;
-      const timer = setTimeout(() => session.destroy(), keepaliveTimeoutMillis);
-      timer.unref();
-      session.ping(() => clearTimeout(timer));
-    }, keepaliveTimeMillis);
-    this.#pings.unref();
+    this.#pings = this.clock.after(
+      keepaliveTimeMillis,
+      () => {
+        this.#startPings(session);
+        if ((this.#calls === 0 && !pingsWithoutCalls) || session.destroyed) return;
+        const timer = this.clock.after(keepaliveTimeoutMillis, () => session.destroy(), true);
+        session.ping(() => timer.cancel());
+      },
+      true,
+    );
   }
 
   /** The session accepts no new calls; running calls can still finish. */
   #lost(session: ClientHttp2Session): void {
     if (this.session !== session) return;
     this.session = undefined;
-    clearInterval(this.#pings);
+    this.#pings?.cancel();
     if (!session.closed) session.close();
     this.#changed();
   }
 
-  #failed(text: string): void {
+  #failed(failure: ConnectFailure): void {
     this.#socket = undefined;
-    this.lastError = text;
     if (this.#closed) return;
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined;
-      this.wake();
-    }, this.#backoff);
-    this.#timer.unref();
+    this.failure = failure;
+    this.#failedAt = this.clock.now();
+    this.#isHurried = false;
+    this.#retryAfter(this.#backoff);
     this.#backoff = Math.min(this.#backoff * BACKOFF_FACTOR, BACKOFF_MILLIS_MAX);
     this.#changed();
   }
@@ -213,13 +259,14 @@ export class Connection {
     if (--this.#calls === 0) this.session?.unref();
   }
 
-  close(): void {
+  async close(_reason?: () => RpcError): Promise<void> {
     this.#closed = true;
-    clearTimeout(this.#timer);
-    clearInterval(this.#pings);
+    this.#timer?.cancel();
+    this.#pings?.cancel();
     this.#socket?.destroy();
     if (this.session !== undefined) destroyLater(this.session);
     this.session = undefined;
+    await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
   }
 }
 
@@ -229,24 +276,4 @@ export class Connection {
  */
 function destroyLater(session: ClientHttp2Session): void {
   setImmediate(() => session.destroy());
-}
-
-function connectErrorText(endpoint: Endpoint, error: Error & { code?: string }, tls: boolean): string {
-  const code = error.code ?? "";
-  const reset = !tls && code === "ECONNRESET" ? "read: connection reset by peer" : undefined;
-  const reason = connectReason(code) ?? reset;
-  if (reason !== undefined) {
-    const dialled = endpoint.host !== "" ? dialledAddress(error) : undefined;
-    const where = dialled === undefined ? dialAddress(endpoint) : `dial tcp ${dialled}`;
-    return connectionError(`transport: Error while dialing: ${where}: ${reason}`);
-  }
-  if (code === "ENOTFOUND" || code === "EAI_AGAIN") {
-    return connectionError(`transport: Error while dialing: dial tcp: lookup ${endpoint.host}: no such host`);
-  }
-  if (tls) return connectionError(`transport: authentication handshake failed: ${tlsFailureText(error)}`);
-  return connectionError(`transport: Error while dialing: ${dialAddress(endpoint)}: ${error.message}`);
-}
-
-function connectionError(text: string): string {
-  return `connection error: desc = ${goQuote(text)}`;
 }

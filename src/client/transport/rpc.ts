@@ -1,6 +1,7 @@
 // Sends calls by clientv3's rules: waits for a connection, retries, adds the authentication token, and
 // enforces deadlines and size limits.
 
+import type { Duplex } from "node:stream";
 import { errorText } from "../../base/error-text.ts";
 import { Code, errors } from "../../base/errors.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
@@ -11,10 +12,12 @@ import {
   encodeAuthenticateRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { type ClientClock, systemClock } from "../clock.ts";
-import { canceled, clientError, RpcError } from "../errors.ts";
-import { Call, type CallListener, type CallSettings, callOnce } from "./call.ts";
+import { type Attempt, clientError, deadlineExceeded, RpcError, UnprocessedError } from "../errors.ts";
+import { Call, type CallListener, type CallSettings, callOnce, type Metadata } from "./call.ts";
 import { Channel } from "./channel.ts";
 import type { Connection } from "./connection.ts";
+import { Login } from "./login.ts";
+import { timedOut } from "./plain-errors.ts";
 import { type ClientTls, secureContextOf, type TlsOptions } from "./secure-context.ts";
 
 export type CallOptions = {
@@ -23,6 +26,10 @@ export type CallOptions = {
   readonly signal?: AbortSignal;
   /** Fails with "etcdserver: no leader" if the member has no leader, instead of waiting for one. */
   readonly requireLeader?: boolean;
+  /** Uses only this endpoint. It need not be one of the client's. */
+  readonly endpoint?: string;
+  /** A stream logs in only if there is no token yet. */
+  readonly reuseToken?: boolean;
 };
 
 export type ClientOptions = {
@@ -47,6 +54,12 @@ export type ClientOptions = {
   readonly receiveBytesMax?: number;
   /** The source of time, by default the system's. For tests that move time. */
   readonly clock?: ClientClock;
+  /** Longest wait of a call or stream for a connection in milliseconds; 0 or absent for no limit. */
+  readonly connectTimeoutMillis?: number;
+  /** Words errors as Node does instead of as grpc-go, and steers calls away from members that fail them. */
+  readonly plainErrors?: boolean;
+  /** For tests: returns a connected stream, or undefined for a real socket. Throws if the server is down. */
+  readonly dial?: (endpoint: string) => Duplex | undefined;
   /** Called for each failed attempt, whether it is retried or not. */
   readonly onFailedAttempt?: (attempt: FailedAttempt) => void;
 };
@@ -67,19 +80,45 @@ export type RetryPolicy = "repeatable" | "once";
 const SEND_BYTES_MAX = 2 * 1024 * 1024;
 const RECEIVE_BYTES_MAX = 2 ** 31 - 1;
 const ATTEMPTS_MAX = 100;
+const ATTEMPTS_KEPT = 16;
+/** How long calls prefer other members after one gave no answer or had no leader. */
+const AVOID_MILLIS = 15_000;
 const BACKOFF_MILLIS = 25;
 const BACKOFF_JITTER = 0.1;
 const API_VERSION = "3.7";
 const AUTHENTICATE = "/etcdserverpb.Auth/Authenticate";
 
+/** Temporary errors that a member returns before it proposes a request. */
+const REFUSALS = [
+  errors.noLeader,
+  errors.tooManyRequests,
+  errors.invalidAuthToken,
+  errors.authOldRevision,
+  errors.notSupportedForLearner,
+];
+
+/** A unary call, and the state of its latest attempt. */
+type Unary = {
+  readonly path: string;
+  readonly policy: RetryPolicy;
+  readonly options: CallOptions | undefined;
+  readonly deadline: number;
+  attempt: number;
+  connection: Connection | undefined;
+  token: string;
+  failures: readonly Attempt[] | undefined;
+};
+
 export class Rpc {
   readonly options: ClientOptions;
   readonly channel: Channel;
   readonly clock: ClientClock;
-  #token = "";
-  /** A token was requested. The cluster may have returned none, because authentication is off. */
-  #isTokenRequested = false;
-  #authenticating: Promise<void> | undefined;
+  readonly #login: Login;
+  /** Kept while the token stays, because sessions cache their header blocks by these objects. */
+  #metadata = metadataOf("");
+  /** Each ends one backoff early. */
+  readonly #sleepers = new Set<() => void>();
+  #isClosed = false;
 
   constructor(options: ClientOptions) {
     if (options.endpoints.length === 0) throw clientError("etcdclient: no available endpoints");
@@ -96,12 +135,16 @@ export class Rpc {
     if (options.tls !== undefined) checkTls(secureContext);
     this.options = options;
     this.clock = options.clock ?? systemClock;
-    this.#token = token ?? "";
+    this.#login = new Login(token ?? "", this.clock, (signal) => this.#fetchToken(signal));
     this.channel = new Channel(options.endpoints, {
       tls: options.tls,
       secureContext,
       keepaliveTimeMillis: options.keepaliveTimeMillis ?? 0,
       keepaliveTimeoutMillis: options.keepaliveTimeoutMillis ?? 20_000,
+      clock: this.clock,
+      plainErrors: options.plainErrors,
+      connectTimeoutMillis: options.connectTimeoutMillis,
+      dial: options.dial,
     });
   }
 
@@ -122,39 +165,37 @@ export class Rpc {
    * password sooner.
    */
   authenticate(signal?: AbortSignal): Promise<void> {
-    if (!this.#hasCredentials) return Promise.resolve();
-    this.#authenticating ??= this.#fetchToken(signal).finally(() => {
-      this.#authenticating = undefined;
-    });
-    return this.#authenticating;
+    return this.#logIn(Number.POSITIVE_INFINITY, signal);
   }
 
-  async #fetchToken(signal: AbortSignal | undefined): Promise<void> {
+  async #logIn(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+    if (!this.#hasCredentials) return;
+    if (this.options.plainErrors !== true) return this.#login.renew(deadline, signal, deadlineExceeded);
+    const millis = deadline - this.clock.now();
+    // A caller that gives up before the shared login should still learn why there is no connection.
+    if (this.channel.pick() === undefined) await this.channel.ready(deadline, signal);
+    await this.#login.renew(deadline, signal, () =>
+      timedOut(AUTHENTICATE, this.channel.endpoints.join(", "), millis),
+    );
+  }
+
+  async #fetchToken(signal: AbortSignal): Promise<string> {
     const request = createAuthenticateRequest();
     request.name = this.options.username!;
     request.password = this.options.password!;
-    const timeoutMillis = this.options.dialTimeoutMillis ?? 0;
-    try {
-      const bytes = encodeAuthenticateRequest(request);
-      const options = { timeoutMillis, ...(signal === undefined ? {} : { signal }) };
-      const response = await this.unary(AUTHENTICATE, bytes, decodeAuthenticateResponse, "once", options);
-      this.#token = response.token;
-      this.#isTokenRequested = true;
-    } catch (error) {
-      if (!(error instanceof RpcError) || !error.is(errors.authNotEnabled)) throw error;
-      this.#token = "";
-      this.#isTokenRequested = true;
-    }
+    const { plainErrors = false, dialTimeoutMillis, timeoutMillis = 0 } = this.options;
+    const options = { timeoutMillis: dialTimeoutMillis ?? (plainErrors ? timeoutMillis : 0), signal };
+    const bytes = encodeAuthenticateRequest(request);
+    const policy = plainErrors ? "repeatable" : "once";
+    return (await this.unary(AUTHENTICATE, bytes, decodeAuthenticateResponse, policy, options)).token;
   }
 
   settings(path: string, options: CallOptions | undefined, deadline: number): CallSettings {
+    const token = path === AUTHENTICATE ? "" : this.#login.token;
+    if (this.#metadata.token !== token) this.#metadata = metadataOf(token);
     return {
       path,
-      metadata: {
-        "client-api-version": API_VERSION,
-        ...(this.#token === "" || path === AUTHENTICATE ? {} : { token: this.#token }),
-        ...(options?.requireLeader === true ? { hasleader: "true" } : {}),
-      },
+      metadata: options?.requireLeader === true ? this.#metadata.withLeader : this.#metadata.plain,
       deadline,
       signal: options?.signal,
       sendBytesMax: (this.options.sendBytesMax ?? 0) > 0 ? this.options.sendBytesMax! : SEND_BYTES_MAX,
@@ -165,7 +206,7 @@ export class Rpc {
 
   #deadline(options: CallOptions | undefined): number {
     const millis = options?.timeoutMillis ?? this.options.timeoutMillis ?? 0;
-    return millis > 0 ? Date.now() + millis : Number.POSITIVE_INFINITY;
+    return millis > 0 ? this.clock.now() + millis : Number.POSITIVE_INFINITY;
   }
 
   async unary<T>(
@@ -176,21 +217,57 @@ export class Rpc {
     options?: CallOptions,
   ): Promise<T> {
     const deadline = this.#deadline(options);
-    if (this.#hasCredentials && !this.#isTokenRequested && path !== AUTHENTICATE) await this.authenticate();
-    for (let attempt = 0; ; attempt++) {
-      if (attempt > 0) await this.#backoff(attempt, deadline, options?.signal);
-      const connection: { it: Connection | undefined } = { it: undefined };
+    if (!this.#login.isDone && this.#hasCredentials && path !== AUTHENTICATE)
+      await this.#logIn(deadline, options?.signal);
+    const call: Unary = {
+      path,
+      policy,
+      options,
+      deadline,
+      attempt: 0,
+      connection: undefined,
+      token: "",
+      failures: undefined,
+    };
+    for (; ; call.attempt++) {
       try {
-        connection.it = await this.channel.ready(deadline, options?.signal);
-        const reply = await callOnce(connection.it, this.settings(path, options, deadline), request);
+        call.connection =
+          options?.signal?.aborted === true ? undefined : this.channel.pick(options?.endpoint);
+        call.connection ??= await this.channel.ready(deadline, options?.signal, options?.endpoint);
+        call.token = this.#login.token;
+        const reply = await callOnce(call.connection, this.settings(path, options, deadline), request);
         return decodeMessage(reply, decode);
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
-        this.#report(path, attempt, error, connection.it);
-        if (attempt + 1 >= ATTEMPTS_MAX || !(await this.#mayRetry(error, policy, path, deadline)))
-          throw error;
+        this.#failed(call, error);
+        if (!(await this.#mayRetry(call, error))) throw error;
+        await this.#backoff(call.attempt + 1, deadline);
       }
     }
+  }
+
+  /** Records a failed attempt in its error. */
+  #failed(call: Unary, error: RpcError): void {
+    const { connection } = call;
+    const isUnprocessed = error instanceof UnprocessedError;
+    // grpc-go sends these again by itself, so clientv3 does not log them.
+    if (!isUnprocessed || !error.temporary) this.#report(call.path, call.attempt, error, connection);
+    const latest =
+      connection === undefined
+        ? error.attempts
+        : [{ endpoint: connection.endpoint.text, error: error.message }];
+    call.failures = [...(call.failures ?? []), ...latest].slice(-ATTEMPTS_KEPT);
+    error.attempts = call.failures;
+    if (connection === undefined || isUnprocessed) return;
+    error.maybeApplied = call.policy === "once" && leavesOutcomeOpen(error);
+    this.#avoid(connection, error);
+  }
+
+  #avoid(connection: Connection, error: RpcError | undefined): void {
+    if (this.options.plainErrors !== true || error === undefined) return;
+    const isMemberUnwell = error.code === Code.Unavailable && error.description.startsWith("etcdserver: ");
+    if (isMemberUnwell || error.code === Code.DeadlineExceeded)
+      connection.avoidedUntil = this.clock.now() + AVOID_MILLIS;
   }
 
   #report(path: string, attempt: number, error: RpcError, connection: Connection | undefined): void {
@@ -206,29 +283,39 @@ export class Rpc {
     });
   }
 
-  async #mayRetry(error: RpcError, policy: RetryPolicy, path: string, deadline: number): Promise<boolean> {
-    if (Date.now() >= deadline) return false;
+  async #mayRetry(call: Unary, error: RpcError): Promise<boolean> {
+    const { path, options, deadline, attempt } = call;
+    if (call.connection === undefined || attempt + 1 >= ATTEMPTS_MAX || this.clock.now() >= deadline)
+      return false;
+    if (error instanceof UnprocessedError) return error.temporary;
     if (path !== AUTHENTICATE && (this.options.token ?? "") === "") {
       const stale = error.is(errors.invalidAuthToken) || error.is(errors.authOldRevision);
-      if (error.is(errors.userEmpty) && this.#hasCredentials) {
-        await this.authenticate();
-        return true;
-      }
-      if (stale) {
-        await this.authenticate();
+      if (stale || (error.is(errors.userEmpty) && this.#hasCredentials)) {
+        // Another call may have renewed the token meanwhile.
+        if (call.token === this.#login.token) await this.#logIn(deadline, options?.signal);
         return true;
       }
     }
+    const endpoints = options?.endpoint === undefined ? this.channel.endpoints.length : 1;
     // The member is a learner, which cannot serve this request. Another endpoint may be a voting member.
-    if (error.is(errors.notSupportedForLearner)) return this.channel.endpoints.length > 1;
-    return policy === "repeatable" && error.code === Code.Unavailable;
+    if (error.is(errors.notSupportedForLearner)) return endpoints > 1;
+    if (call.policy === "repeatable") return error.code === Code.Unavailable;
+    const isRefused = options?.requireLeader === true && error.is(errors.noLeader);
+    return isRefused && this.options.plainErrors === true && attempt + 1 < endpoints;
   }
 
-  #backoff(attempt: number, deadline: number, signal: AbortSignal | undefined): Promise<void> {
-    const quorum = quorumOf(this.options.endpoints.length);
-    if (attempt % quorum !== 0) return Promise.resolve();
+  async #backoff(attempt: number, deadline: number): Promise<void> {
+    if (this.#isClosed || attempt % quorumOf(this.options.endpoints.length) !== 0) return;
     const millis = BACKOFF_MILLIS * (1 + BACKOFF_JITTER * (Math.random() * 2 - 1));
-    return sleep(Math.min(millis, Math.max(0, deadline - Date.now())), signal);
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#sleepers.delete(wake);
+        resolve();
+      };
+      const timer = this.clock.after(Math.min(millis, Math.max(0, deadline - this.clock.now())), wake);
+      this.#sleepers.add(wake);
+    });
   }
 
   /**
@@ -237,10 +324,21 @@ export class Rpc {
    */
   async stream(path: string, listener: CallListener, options?: CallOptions): Promise<Call> {
     const deadline =
-      (options?.timeoutMillis ?? 0) > 0 ? Date.now() + options!.timeoutMillis! : Number.POSITIVE_INFINITY;
-    await this.authenticate(options?.signal);
-    const connection = await this.channel.ready(deadline, options?.signal);
-    return new Call(connection, this.settings(path, options, deadline), listener);
+      (options?.timeoutMillis ?? 0) > 0
+        ? this.clock.now() + options!.timeoutMillis!
+        : Number.POSITIVE_INFINITY;
+    if (options?.reuseToken !== true || !this.#login.isDone) await this.#logIn(deadline, options?.signal);
+    const connection = await this.channel.ready(deadline, options?.signal, options?.endpoint);
+    return new Call(connection, this.settings(path, options, deadline), {
+      onMessage: (message) => listener.onMessage(message),
+      onDrain: () => listener.onDrain?.(),
+      onEnd: (error) => {
+        if (error !== undefined)
+          error.attempts = [{ endpoint: connection.endpoint.text, error: error.message }];
+        this.#avoid(connection, error);
+        listener.onEnd(error);
+      },
+    });
   }
 
   /**
@@ -269,9 +367,24 @@ export class Rpc {
     }
   }
 
-  close(): void {
-    this.channel.close();
+  /** Rejects the pending calls. Resolves when no socket or timer is left. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    for (const wake of this.#sleepers) wake();
+    return this.channel.close();
   }
+}
+
+function metadataOf(token: string): { token: string; plain: Metadata; withLeader: Metadata } {
+  const plain = { "client-api-version": API_VERSION, ...(token === "" ? {} : { token }) };
+  return { token, plain, withLeader: { ...plain, hasleader: "true" } };
+}
+
+/** Whether a request that was sent and ended with this error may have been applied. */
+function leavesOutcomeOpen(error: RpcError): boolean {
+  if (error.temporary) return !REFUSALS.some((refusal) => error.is(refusal));
+  // The client's own limit for responses has the same text as the server's for requests: Call marks it.
+  return error.maybeApplied || error.code === Code.Canceled || error.code === Code.Internal;
 }
 
 /** Reports unusable certificates and keys when the client is created, not with its first call. */
@@ -292,21 +405,6 @@ export function decodeMessage<T>(bytes: Uint8Array, decode: (bytes: Uint8Array) 
     const status = messageDecodeError(error);
     throw new RpcError(status.code, status.message);
   }
-}
-
-export function sleep(millis: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const stop = (): void => {
-      clearTimeout(timer);
-      reject(canceled());
-    };
-    const timer = setTimeout(() => {
-      signal?.removeEventListener("abort", stop);
-      resolve();
-    }, millis);
-    if (signal?.aborted === true) stop();
-    else signal?.addEventListener("abort", stop, { once: true });
-  });
 }
 
 /** Number of unread messages at which the stream is paused. */

@@ -4,8 +4,8 @@ import { utf8ToBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Code } from "../../base/errors.ts";
 import { splitHostPort } from "../../base/host-port.ts";
+import { sleep } from "../../client/clock.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
-import { sleep } from "../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { Listener } from "../../node/listener.ts";
@@ -183,7 +183,7 @@ function syncEndpoints(intervalMillis: number, client: ServiceClient, upstream: 
   if (intervalMillis <= 0) return () => undefined;
   const timer = setInterval(() => {
     client.sync({ timeoutMillis: intervalMillis }).then(
-      () => upstream.channel.setEndpoints(client.endpoints),
+      () => upstream.channel.learnEndpoints(client.endpoints),
       // The endpoints stay as they are until the cluster answers.
       () => undefined,
     );

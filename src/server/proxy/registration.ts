@@ -3,9 +3,9 @@
 // clientv3's naming package.
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
+import { sleep } from "../../client/clock.ts";
 import { Session } from "../../client/concurrency.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
-import { sleep } from "../../client/transport/rpc.ts";
 import type { Method } from "../../ports/call.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { createMember, encodeMemberListResponse, type Member } from "../../wire/generated/etcdserverpb.ts";

@@ -1,6 +1,7 @@
 // The proxy's connections to the cluster. Each call carries the metadata of the client that made it, so the
 // cluster judges the client's own token, never one of the proxy.
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import { systemClock } from "../../client/clock.ts";
 import { RpcError } from "../../client/errors.ts";
 import { Call, type CallListener, type CallSettings, callOnce } from "../../client/transport/call.ts";
 import { Channel } from "../../client/transport/channel.ts";
@@ -64,7 +65,7 @@ export class Upstream {
   settings(call: ServerCall, path: string): CallSettings {
     const abort = new AbortController();
     call.onCancel = () => abort.abort();
-    const deadline = Date.now() + call.deadline - this.#options.now();
+    const deadline = systemClock.now() + call.deadline - this.#options.now();
     return this.detached(path, clientMetadata(call), abort.signal, deadline);
   }
 
@@ -98,7 +99,7 @@ export class Upstream {
   }
 
   async #connection({ deadline, signal }: CallSettings): Promise<Connection> {
-    const limit = Date.now() + CONNECT_MILLIS_MAX;
+    const limit = systemClock.now() + CONNECT_MILLIS_MAX;
     try {
       return await this.channel.ready(Math.min(deadline, limit), signal);
     } catch (error) {
@@ -109,7 +110,7 @@ export class Upstream {
   }
 
   close(): void {
-    this.channel.close();
+    void this.channel.close();
   }
 }
 

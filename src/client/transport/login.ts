@@ -1,0 +1,62 @@
+// The token of a client, and the login that its concurrent calls share. One caller's signal or deadline must
+// never end the login for the others.
+import { errors } from "../../base/errors.ts";
+import type { ClientClock } from "../clock.ts";
+import { canceled, RpcError } from "../errors.ts";
+
+type Running = { readonly done: Promise<void>; readonly abort: AbortController; waiters: number };
+
+export class Login {
+  token: string;
+  /** A token was requested. The cluster may have returned none, because authentication is off. */
+  isDone = false;
+  readonly #clock: ClientClock;
+  readonly #request: (signal: AbortSignal) => Promise<string>;
+  #running: Running | undefined;
+
+  constructor(token: string, clock: ClientClock, request: (signal: AbortSignal) => Promise<string>) {
+    this.token = token;
+    this.#clock = clock;
+    this.#request = request;
+  }
+
+  /** Waits for a new token. Rejects with `expired()` at the deadline. The last caller to leave ends the login. */
+  renew(deadline: number, signal: AbortSignal | undefined, expired: () => RpcError): Promise<void> {
+    if (signal?.aborted === true) return Promise.reject(canceled());
+    const running = this.#running ?? this.#start();
+    running.waiters++;
+    let timer: { cancel(): void } | undefined;
+    let abort: () => void;
+    return new Promise<void>((resolve, reject) => {
+      abort = () => reject(canceled());
+      signal?.addEventListener("abort", abort);
+      if (Number.isFinite(deadline))
+        timer = this.#clock.after(deadline - this.#clock.now(), () => reject(expired()));
+      running.done.then(resolve, reject);
+    }).finally(() => {
+      timer?.cancel();
+      signal?.removeEventListener("abort", abort);
+      if (--running.waiters > 0) return;
+      if (this.#running === running) this.#running = undefined;
+      running.abort.abort();
+    });
+  }
+
+  #start(): Running {
+    const abort = new AbortController();
+    this.#running = { done: this.#fetch(abort), abort, waiters: 0 };
+    return this.#running;
+  }
+
+  async #fetch(abort: AbortController): Promise<void> {
+    try {
+      this.token = await this.#request(abort.signal);
+    } catch (error) {
+      if (!(error instanceof RpcError) || !error.is(errors.authNotEnabled)) throw error;
+      this.token = "";
+    } finally {
+      if (this.#running?.abort === abort) this.#running = undefined;
+    }
+    this.isDone = true;
+  }
+}

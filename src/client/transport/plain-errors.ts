@@ -1,0 +1,44 @@
+// Errors of the transport in Node's words, for programs. The command line tools print grpc-go's instead.
+import { Code } from "../../base/errors.ts";
+import { RpcError } from "../errors.ts";
+import type { Connection } from "./connection.ts";
+
+/** The error for a call that found no ready connection: the reason of each endpoint, and what to check. */
+export function unreachable(
+  code: number,
+  connections: readonly Connection[],
+  waitedMillis: number,
+): RpcError {
+  const failures = connections.map(
+    ({ failure, authority }) =>
+      failure ?? {
+        systemCode: "ETIMEDOUT",
+        text: `ETIMEDOUT ${authority}`,
+        advice: "Check the address, firewalls, and that the server is not frozen.",
+      },
+  );
+  const reasons = failures.map(({ text }) => text).join(", ");
+  const advice = [...new Set(failures.map((failure) => failure.advice))].join(" ");
+  const error = plainError(
+    code,
+    `${reasons}: no connection within ${Math.round(waitedMillis)} ms. ${advice}`,
+  );
+  error.systemCode = failures.find(({ systemCode }) => systemCode !== undefined)?.systemCode;
+  error.attempts = connections.map(({ endpoint }, i) => ({
+    endpoint: endpoint.text,
+    error: failures[i]!.text,
+  }));
+  return error;
+}
+
+export function timedOut(path: string, endpoint: string, millis: number): RpcError {
+  const method = path.slice(path.lastIndexOf("/") + 1);
+  return plainError(
+    Code.DeadlineExceeded,
+    `${method} timed out: no answer from ${endpoint} within ${Math.round(millis)} ms. Check that the cluster has a leader, or raise timeoutMillis.`,
+  );
+}
+
+export function plainError(code: number, text: string): RpcError {
+  return new RpcError(code, text, text);
+}
