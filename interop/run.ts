@@ -10,6 +10,7 @@ import { authCases } from "./cases/auth.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { careCases } from "./cases/care.ts";
 import { certificateKindsCases } from "./cases/certificate-kinds.ts";
+import { ownClientCases } from "./cases/client.ts";
 import { clientCases } from "./cases/clientv3.ts";
 import { clusterCases } from "./cases/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster-tls.ts";
@@ -52,6 +53,7 @@ const all: readonly Case[] = [
   ...importCases,
   ...wayBackCases,
   ...clientCases,
+  ...ownClientCases,
   ...otherClientCases,
   ...proxyCases,
   ...authCases,

@@ -21,30 +21,42 @@ export type {
   StatusResponse,
   TxnRequest,
   TxnResponse,
-  WatchResponse,
 } from "../wire/generated/etcdserverpb.ts";
 export {
   AlarmType,
-  createTxnRequest,
   DowngradeAction,
-  FilterType,
   SortOrder,
   SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
-export type { Event, KeyValue } from "../wire/generated/mvccpb.ts";
-export { EventType } from "../wire/generated/mvccpb.ts";
-export { Election, Mutex, Session } from "./concurrency.ts";
-export { RpcError } from "./errors.ts";
+export type { KeyValue } from "../wire/generated/mvccpb.ts";
+export { Client, type ListOptions, type ReadOptions } from "./client.ts";
+export type { ClientClock } from "./clock.ts";
+export type { Election, Leadership } from "./concurrency/election.ts";
+export type { Lock, LockOptions } from "./concurrency/lock.ts";
+export { LostError, type Session, type SessionOptions } from "./concurrency/session.ts";
+export type { Stm, StmOptions } from "./concurrency/stm.ts";
+export type { Entry, Listing, PendingEntry, WatchEvent } from "./entry.ts";
+export { type Attempt, RpcError } from "./errors.ts";
+export type { FollowOptions } from "./follow/follower.ts";
+export type { Informer } from "./follow/informer.ts";
+export type { Mirror } from "./follow/mirror.ts";
 export { type Bytes, prefixEnd, type RangeOptions } from "./keys.ts";
+export type { ClientOptions } from "./options.ts";
+export type { DeleteResult, OperationResult, PutResult, TxnResult } from "./results.ts";
+export type { Auth } from "./services/auth.ts";
+export type { Cluster } from "./services/cluster.ts";
 export {
   type CompareSign,
   compare,
   type DeleteOptions,
   type GetOptions,
+  type Kv,
   op,
   type PutOptions,
+  type Transaction,
 } from "./services/kv.ts";
-export { ServiceClient as Client } from "./services/service-client.ts";
-export { type Watcher, type WatchOptions, watchError } from "./services/watch.ts";
-export type { CallOptions, ClientOptions, FailedAttempt } from "./transport/rpc.ts";
+export type { KeepAliveOptions, Lease, Renewal } from "./services/lease.ts";
+export type { Maintenance } from "./services/maintenance.ts";
+export type { CallOptions, FailedAttempt } from "./transport/rpc.ts";
 export type { TlsOptions } from "./transport/secure-context.ts";
+export { CompactedError, type PendingWatcher, type Watcher, type WatchOptions } from "./watcher.ts";

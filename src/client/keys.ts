@@ -1,11 +1,16 @@
 // Converts keys, prefixes and ranges into the form of the API.
-import { utf8ToBytes } from "../base/bytes.ts";
+import { copyBytes, EMPTY } from "../base/bytes.ts";
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array;
 
 export function toBytes(value: Bytes): Uint8Array {
-  return typeof value === "string" ? utf8ToBytes(value) : value;
+  if (typeof value === "string") return Buffer.from(value);
+  if (ArrayBuffer.isView(value) && value.BYTES_PER_ELEMENT === 1) return value;
+  const kind = value === null ? "null" : typeof value;
+  throw new TypeError(
+    `keys and values are strings or Uint8Arrays, not ${kind}: use String() or JSON.stringify()`,
+  );
 }
 
 /** As a range end: all keys from the start key on. As a start key: the smallest possible key. */
@@ -18,7 +23,7 @@ export const ZERO_BYTE: Uint8Array = Uint8Array.of(0);
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   for (let i = prefix.length - 1; i >= 0; i--) {
     if (prefix[i]! < 0xff) {
-      const end = prefix.slice(0, i + 1);
+      const end = copyBytes(prefix.subarray(0, i + 1));
       end[i]!++;
       return end;
     }
@@ -50,6 +55,6 @@ export function rangeOf(
   if (options?.fromKey === true) return { key: start.length === 0 ? ZERO_BYTE : start, rangeEnd: ZERO_BYTE };
   return {
     key: start,
-    rangeEnd: options?.rangeEnd === undefined ? new Uint8Array(0) : toBytes(options.rangeEnd),
+    rangeEnd: options?.rangeEnd === undefined ? EMPTY : toBytes(options.rangeEnd),
   };
 }

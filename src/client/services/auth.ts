@@ -176,7 +176,7 @@ export class Auth {
   async userAdd(
     name: string,
     password: string,
-    noPassword: boolean,
+    noPassword = false,
     options?: CallOptions,
   ): Promise<AuthUserAddResponse> {
     const bytes = encodeAuthUserAddRequest({ name, password, options: { noPassword }, hashedPassword: "" });

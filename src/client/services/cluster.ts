@@ -64,6 +64,15 @@ export class Cluster {
     return await this.#rpc.unary(`${PATH}MemberList`, bytes, decodeMemberListResponse, "repeatable", options);
   }
 
+  /** @internal Offers the client URLs of the voting members to the channel. */
+  async learnEndpoints(options?: CallOptions): Promise<void> {
+    const { members } = await this.memberList(options);
+    const urls = members
+      .filter((member) => member.name !== "" && !member.isLearner)
+      .flatMap((member) => member.clientUrls);
+    if (urls.length > 0) await this.#rpc.channel.learnEndpoints(urls);
+  }
+
   async memberPromote(id: bigint, options?: CallOptions): Promise<MemberPromoteResponse> {
     const bytes = encodeMemberPromoteRequest({ id });
     return await this.#rpc.unary(`${PATH}MemberPromote`, bytes, decodeMemberPromoteResponse, "once", options);

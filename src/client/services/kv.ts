@@ -1,4 +1,5 @@
 // The KV service: get, put, delete, transactions and compaction. Responses are the decoded protobuf messages.
+import { concatBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import {
   type CompactionResponse,
@@ -35,9 +36,13 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { RpcError } from "../errors.ts";
-import { type Bytes, type RangeOptions, rangeOf, toBytes } from "../keys.ts";
+import { type Bytes, type RangeOptions, rangeOf, toBytes, ZERO_BYTE } from "../keys.ts";
 import type { CallOptions, Rpc } from "../transport/rpc.ts";
+
+/** What sends the calls: the transport, or a namespace in front of it. */
+export type Calls = Pick<Rpc, "unary" | "serverStream">;
 
 export type GetOptions = RangeOptions & {
   readonly limit?: number;
@@ -63,6 +68,22 @@ export type PutOptions = {
 };
 
 export type DeleteOptions = RangeOptions & { readonly prevKv?: boolean };
+
+/** {@link compare} and {@link op} build its parts. */
+export type Transaction = {
+  readonly compare?: readonly Compare[];
+  /** Runs if all comparisons are true. */
+  readonly success?: readonly RequestOp[];
+  readonly failure?: readonly RequestOp[];
+};
+
+function txnRequest({ compare = [], success = [], failure = [], ...rest }: Transaction): TxnRequest {
+  // Misspelt comparisons would make the writes unconditional.
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined)
+    throw new TypeError(`a transaction has compare, success and failure, not "${unknown}"`);
+  return { compare: [...compare], success: [...success], failure: [...failure] };
+}
 
 export function rangeRequest(key: Bytes, options: GetOptions = {}): RangeRequest {
   const request = createRangeRequest();
@@ -114,7 +135,7 @@ export const op = {
   delete: (key: Bytes, options?: DeleteOptions): RequestOp => ({
     request: { case: "requestDeleteRange", value: deleteRequest(key, options) },
   }),
-  txn: (txn: TxnRequest): RequestOp => ({ request: { case: "requestTxn", value: txn } }),
+  txn: (txn: Transaction): RequestOp => ({ request: { case: "requestTxn", value: txnRequest(txn) } }),
 } as const;
 
 export type CompareSign = "=" | "!=" | "<" | ">";
@@ -132,6 +153,7 @@ function compareOf(
   sign: CompareSign,
   union: CompareTargetUnion,
 ): Compare {
+  if (!(sign in SIGNS)) throw new TypeError(`a comparison is "=", "!=", "<" or ">", not "${sign}"`);
   const compare = createCompare();
   Object.assign(compare, rangeOf(key, range));
   compare.target = target;
@@ -156,6 +178,11 @@ export const compare = {
     compareOf(key, range, CompareTarget.LEASE, sign, { case: "lease", value }),
 } as const;
 
+/** Pages start small because values may be large, and grow because etcd counts the rest of the range for each. */
+const PAGE_KEYS_FIRST = 256;
+const PAGE_KEYS_MAX = 10_000;
+const PAGE_BYTES = 4 << 20;
+
 const PATH = "/etcdserverpb.KV/";
 
 /** True if the transaction and its nested transactions only read. */
@@ -170,15 +197,37 @@ function isReadOnly(txn: TxnRequest): boolean {
 
 /** All methods reject with an RpcError if the call fails. */
 export class Kv {
-  readonly #rpc: Rpc;
+  readonly #rpc: Calls;
 
-  constructor(rpc: Rpc) {
+  /** @internal */
+  constructor(rpc: Calls) {
     this.#rpc = rpc;
   }
 
   /** Reads one key, or a range of keys with `options`. */
   async get(key: Bytes, options?: GetOptions & CallOptions): Promise<RangeResponse> {
     return await this.range(rangeRequest(key, options), options);
+  }
+
+  /** Reads a range in pages of one revision. A range in another order than that of its keys is one page. */
+  async *pages(
+    key: Bytes,
+    options?: GetOptions & CallOptions,
+  ): AsyncGenerator<{ kvs: KeyValue[]; revision: number }, void, undefined> {
+    const request = rangeRequest(key, options);
+    const isPaged = request.sortTarget === SortTarget.KEY && request.sortOrder === SortOrder.NONE;
+    let left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
+    for (let pageKeys = PAGE_KEYS_FIRST; ; ) {
+      if (isPaged) request.limit = Math.min(left, pageKeys);
+      const { header, kvs, more } = await this.range(request, options);
+      if (request.revision <= 0) request.revision = header!.revision;
+      yield { kvs, revision: request.revision };
+      left -= kvs.length;
+      if (!isPaged || !more || left <= 0) return;
+      request.key = concatBytes([kvs.at(-1)!.key, ZERO_BYTE]);
+      const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
+      pageKeys = Math.min(PAGE_KEYS_MAX, 4 * pageKeys, Math.ceil((kvs.length * PAGE_BYTES) / bytes));
+    }
   }
 
   /** Sends a RangeRequest as it is; `get` is the shorter form. */
@@ -222,7 +271,8 @@ export class Kv {
   }
 
   /** Runs a transaction. `op` and `compare` build its parts. */
-  async txn(request: TxnRequest, options?: CallOptions): Promise<TxnResponse> {
+  async txn(transaction: Transaction, options?: CallOptions): Promise<TxnResponse> {
+    const request = txnRequest(transaction);
     const policy = isReadOnly(request) ? "repeatable" : "once";
     return await this.#rpc.unary(`${PATH}Txn`, encodeTxnRequest(request), decodeTxnResponse, policy, options);
   }

@@ -17,20 +17,36 @@ import {
   type LeaseRevokeResponse,
   type LeaseTimeToLiveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { pause, whenAborted } from "../background.ts";
 import { sleep } from "../clock.ts";
-import { RpcError } from "../errors.ts";
+import { deadlineExceeded, RpcError } from "../errors.ts";
+import type { Call } from "../transport/call.ts";
 import { type CallOptions, decodeMessage, MessageQueue, type Rpc } from "../transport/rpc.ts";
+import type { Calls } from "./kv.ts";
 
 const PATH = "/etcdserverpb.Lease/";
-const RETRY_MILLIS = 500;
+const RETRY_MILLIS = 200;
 /** How long keepAlive tries to reach a server before it knows the lease's time to live. */
 const FIRST_TTL_MILLIS = 5000;
+/** A renewal gets a third of the remaining time, and at least this, before another member is asked. */
+const RENEWAL_MILLIS_MIN = 500;
+
+export type KeepAliveOptions = CallOptions & {
+  /** @internal Until when the lease is known to live, on the client's clock. */
+  readonly expires?: number;
+};
+
+/** A renewal, and until when the lease now lives at least, in milliseconds of the client's clock. */
+export type Renewal = LeaseKeepAliveResponse & { readonly expires: number };
 
 /** All methods reject with an RpcError if the call fails. */
 export class Lease {
   readonly #rpc: Rpc;
+  readonly #calls: Calls;
 
-  constructor(rpc: Rpc) {
+  /** @internal */
+  constructor(rpc: Rpc, calls: Calls = rpc) {
+    this.#calls = calls;
     this.#rpc = rpc;
   }
 
@@ -40,13 +56,19 @@ export class Lease {
     options?: { readonly id?: bigint } & CallOptions,
   ): Promise<LeaseGrantResponse> {
     const bytes = encodeLeaseGrantRequest({ ttl: ttlSeconds, id: options?.id ?? 0n });
-    return await this.#rpc.unary(`${PATH}LeaseGrant`, bytes, decodeLeaseGrantResponse, "repeatable", options);
+    return await this.#calls.unary(
+      `${PATH}LeaseGrant`,
+      bytes,
+      decodeLeaseGrantResponse,
+      "repeatable",
+      options,
+    );
   }
 
   /** Revokes a lease, which deletes its keys. */
   async revoke(id: bigint, options?: CallOptions): Promise<LeaseRevokeResponse> {
     const bytes = encodeLeaseRevokeRequest({ id });
-    return await this.#rpc.unary(
+    return await this.#calls.unary(
       `${PATH}LeaseRevoke`,
       bytes,
       decodeLeaseRevokeResponse,
@@ -64,7 +86,7 @@ export class Lease {
     options?: { readonly keys?: boolean } & CallOptions,
   ): Promise<LeaseTimeToLiveResponse> {
     const bytes = encodeLeaseTimeToLiveRequest({ id, keys: options?.keys ?? false });
-    return await this.#rpc.unary(
+    return await this.#calls.unary(
       `${PATH}LeaseTimeToLive`,
       bytes,
       decodeLeaseTimeToLiveResponse,
@@ -75,7 +97,7 @@ export class Lease {
 
   async list(options?: CallOptions): Promise<LeaseLeasesResponse> {
     const bytes = encodeLeaseLeasesRequest({});
-    return await this.#rpc.unary(
+    return await this.#calls.unary(
       `${PATH}LeaseLeases`,
       bytes,
       decodeLeaseLeasesResponse,
@@ -85,17 +107,21 @@ export class Lease {
   }
 
   /** Renews a lease once. Rejects if the lease does not exist. */
-  async keepAliveOnce(id: bigint, options?: CallOptions): Promise<LeaseKeepAliveResponse> {
+  async keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
+    const { clock } = this.#rpc;
+    const timeoutMillis = options.timeoutMillis ?? this.#rpc.options.timeoutMillis ?? 0;
+    const deadline = timeoutMillis > 0 ? clock.now() + timeoutMillis : Number.POSITIVE_INFINITY;
+    const stream = new KeepAliveStream(this.#rpc, options);
     for (;;) {
       try {
-        const stream = await this.#open(options);
-        const response = await stream.renew(id);
-        stream.close();
+        const response = await stream.renew(id, deadline - clock.now());
         if (response.ttl <= 0) throw new RpcError(errors.leaseNotFound.code, errors.leaseNotFound.message);
         return response;
       } catch (error) {
-        if (!this.#mayRetry(error)) throw error;
-        await sleep(RETRY_MILLIS, options?.signal);
+        if (!this.#mayRetry(error) || clock.now() + RETRY_MILLIS >= deadline) throw error;
+        await sleep(RETRY_MILLIS, options.signal, clock);
+      } finally {
+        stream.close();
       }
     }
   }
@@ -104,63 +130,86 @@ export class Lease {
    * Renews a lease three times per time to live, for as long as the caller iterates. Ends when the lease has
    * expired or could not be renewed in time.
    */
-  async *keepAlive(
-    id: bigint,
-    options?: CallOptions,
-  ): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
-    let deadline = Date.now() + FIRST_TTL_MILLIS;
-    let stream: KeepAliveStream | undefined;
+  async *keepAlive(id: bigint, options: KeepAliveOptions = {}): AsyncGenerator<Renewal, void, undefined> {
+    const { clock } = this.#rpc;
+    const { signal = new AbortController().signal } = options;
+    let { expires = clock.now() + FIRST_TTL_MILLIS } = options;
+    const stream = new KeepAliveStream(this.#rpc, options);
     try {
-      while (Date.now() < deadline) {
+      for (let sent = clock.now(); sent < expires && !signal.aborted; sent = clock.now()) {
         try {
-          stream ??= await this.#open(options);
-          const response = await stream.renew(id);
+          const response = await stream.renew(id, Math.max(RENEWAL_MILLIS_MIN, (expires - sent) / 3));
           if (response.ttl <= 0) return;
-          deadline = Date.now() + response.ttl * 1000;
-          yield response;
-          await sleep((response.ttl * 1000) / 3, options?.signal);
+          expires = sent + response.ttl * 1000;
+          yield { ...response, expires };
+          await pause(clock, sent + (response.ttl * 1000) / 3 - clock.now(), signal);
         } catch (error) {
-          if (options?.signal?.aborted === true) return;
-          if (!this.#mayRetry(error)) throw error;
-          stream?.close();
-          stream = undefined;
-          await sleep(Math.min(RETRY_MILLIS, Math.max(0, deadline - Date.now())), options?.signal).catch(
-            () => {},
-          );
+          if (!signal.aborted && !this.#mayRetry(error)) throw error;
+          await pause(clock, sent + RETRY_MILLIS - clock.now(), signal);
         }
       }
     } finally {
-      stream?.close();
+      stream.close();
     }
   }
 
-  /** A new stream has a new token. */
+  /** True if a retry, with another member or a new token, can succeed. */
   #mayRetry(error: unknown): boolean {
-    return isTemporary(error) || (error instanceof RpcError && this.#rpc.mayRenewToken(error));
-  }
-
-  async #open(options: CallOptions | undefined): Promise<KeepAliveStream> {
-    const queue = new MessageQueue();
-    const call = await this.#rpc.stream(`${PATH}LeaseKeepAlive`, queue, options);
-    queue.attach(call);
-    return {
-      async renew(id: bigint): Promise<LeaseKeepAliveResponse> {
-        call.send(encodeLeaseKeepAliveRequest({ id }));
-        const bytes = await queue.next();
-        if (bytes === undefined) throw new RpcError(Code.Unavailable, "EOF");
-        return decodeMessage(bytes, decodeLeaseKeepAliveResponse);
-      },
-      close: () => {
-        call.endRequests();
-        call.cancel();
-      },
-    };
+    if (!(error instanceof RpcError)) return false;
+    const isOfMember = error.code === Code.Internal || error.is(errors.notSupportedForLearner);
+    return error.temporary || isOfMember || this.#rpc.mayRenewToken(error);
   }
 }
 
-type KeepAliveStream = { renew(id: bigint): Promise<LeaseKeepAliveResponse>; close(): void };
+/** A stream for renewals. It is opened with the first one, and again after one has failed. */
+class KeepAliveStream {
+  readonly #rpc: Rpc;
+  #options: CallOptions;
+  #stop = new AbortController();
+  #open: { readonly call: Call; readonly queue: MessageQueue } | undefined;
 
-/** True if a retry, possibly with another member, can succeed. */
-function isTemporary(error: unknown): boolean {
-  return error instanceof RpcError && (error.code === Code.Unavailable || error.code === Code.Internal);
+  constructor(rpc: Rpc, options: CallOptions) {
+    this.#rpc = rpc;
+    this.#options = options;
+  }
+
+  async renew(id: bigint, timeoutMillis: number): Promise<LeaseKeepAliveResponse> {
+    let isLate = false;
+    const timer = this.#rpc.clock.after(timeoutMillis, () => {
+      isLate = true;
+      this.close();
+    });
+    const unsubscribe = whenAborted(this.#options.signal, () => this.#stop.abort());
+    try {
+      this.#open ??= await this.#connect();
+      const { call, queue } = this.#open;
+      call.send(encodeLeaseKeepAliveRequest({ id }));
+      const bytes = await queue.next();
+      if (bytes === undefined) throw new RpcError(Code.Unavailable, "EOF");
+      return decodeMessage(bytes, decodeLeaseKeepAliveResponse);
+    } catch (error) {
+      this.close();
+      if (error instanceof RpcError && this.#rpc.mayRenewToken(error))
+        this.#options = { ...this.#options, reuseToken: false };
+      throw isLate ? deadlineExceeded() : error;
+    } finally {
+      timer.cancel();
+      unsubscribe();
+    }
+  }
+
+  close(): void {
+    this.#open?.call.endRequests();
+    this.#open = undefined;
+    this.#stop.abort();
+    this.#stop = new AbortController();
+  }
+
+  async #connect(): Promise<{ call: Call; queue: MessageQueue }> {
+    const queue = new MessageQueue();
+    const options = { ...this.#options, timeoutMillis: 0, signal: this.#stop.signal };
+    const call = await this.#rpc.stream(`${PATH}LeaseKeepAlive`, queue, options);
+    queue.attach(call);
+    return { call, queue };
+  }
 }

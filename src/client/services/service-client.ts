@@ -1,4 +1,6 @@
-// The TypeScript client for Cairn and etcd. Public: package entry "./client".
+// etcd's services with the behaviour and the error texts of clientv3, for command lines and proxies. Programs use
+// ../client.ts.
+import type { ClientClock } from "../clock.ts";
 
 import type { Bytes } from "../keys.ts";
 import { type CallOptions, type ClientOptions, Rpc } from "../transport/rpc.ts";
@@ -11,14 +13,6 @@ import { Watch, type Watcher, type WatchOptions } from "./watch.ts";
 
 /**
  * A client for one cluster, with one property per etcd service. It connects on the first call.
- *
- * @example
- * ```ts
- * const client = new ServiceClient({ endpoints: ["127.0.0.1:2379"] });
- * await client.kv.put("greeting", "hello");
- * for await (const { events } of client.watch("greeting", { revision: 1 })) console.log(events);
- * client.close();
- * ```
  */
 export class ServiceClient {
   readonly #rpc: Rpc;
@@ -40,6 +34,10 @@ export class ServiceClient {
     this.auth = new Auth(this.#rpc);
   }
 
+  get clock(): ClientClock {
+    return this.#rpc.clock;
+  }
+
   get endpoints(): readonly string[] {
     return this.#rpc.channel.endpoints;
   }
@@ -50,12 +48,8 @@ export class ServiceClient {
   }
 
   /** Adds the usable client URLs that the cluster's members advertise, without learners. */
-  async sync(options?: CallOptions): Promise<void> {
-    const { members } = await this.cluster.memberList(options);
-    const urls = members
-      .filter((member) => member.name !== "" && !member.isLearner)
-      .flatMap((member) => member.clientUrls);
-    if (urls.length > 0) await this.#rpc.channel.learnEndpoints(urls);
+  sync(options?: CallOptions): Promise<void> {
+    return this.cluster.learnEndpoints(options);
   }
 
   /**

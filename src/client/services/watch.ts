@@ -15,6 +15,8 @@ import { canceled, RpcError } from "../errors.ts";
 import { type Bytes, type RangeOptions, rangeOf } from "../keys.ts";
 import type { Call } from "../transport/call.ts";
 import { decodeMessage, type Rpc } from "../transport/rpc.ts";
+import type { Namespace } from "./namespace.ts";
+import { requestProgressRegularly } from "./watch-progress.ts";
 
 export type WatchOptions = RangeOptions & {
   /** First revision to report; 0 or absent for new events only. */
@@ -27,6 +29,11 @@ export type WatchOptions = RangeOptions & {
   readonly fragment?: boolean;
   /** Ends the watch if the member loses its leader, instead of waiting for one. */
   readonly requireLeader?: boolean;
+  /**
+   * The watch ends with a temporary error when its stream is lost. It also gets the response that confirms it, and
+   * progress notifications every few seconds.
+   */
+  readonly isResumedByOwner?: boolean;
 };
 
 const NO_ID = -1n;
@@ -55,11 +62,17 @@ export class Watcher implements AsyncIterable<WatchResponse> {
   /** The stream was opened again with a new token for this watch. */
   renewed = false;
   fragments: WatchResponse | undefined;
+  readonly isResumedByOwner: boolean;
+  readonly #namespace: Namespace | undefined;
+  /** The member's revision when it confirmed the watch. */
+  #createdAt = 0;
   readonly #stream: WatchStream;
   readonly #buffer: WatchResponse[] = [];
   #waiting: ((result: IteratorResult<WatchResponse, undefined>) => void) | undefined;
 
-  constructor(stream: WatchStream) {
+  constructor(stream: WatchStream, isResumedByOwner: boolean, namespace: Namespace | undefined) {
+    this.isResumedByOwner = isResumedByOwner;
+    this.#namespace = namespace;
     this.#stream = stream;
   }
 
@@ -74,12 +87,23 @@ export class Watcher implements AsyncIterable<WatchResponse> {
     return this.#buffer.length >= BUFFER_RESPONSES_MAX;
   }
 
+  confirm(response: WatchResponse): void {
+    this.id = response.watchId;
+    this.#createdAt = response.header?.revision ?? 0;
+    if (this.request.startRevision === 0 && response.header !== undefined)
+      this.request.startRevision = this.#createdAt + 1;
+    if (this.isResumedByOwner) this.#push(response);
+  }
+
   deliver(response: WatchResponse): void {
     if (this.ended) return;
-    const events = response.events;
-    const last = events[events.length - 1];
-    if (last?.kv !== undefined) this.request.startRevision = last.kv.modRevision + 1;
-    else if (response.header !== undefined) this.request.startRevision = response.header.revision + 1;
+    const revision = response.events.at(-1)?.kv?.modRevision ?? response.header?.revision ?? 0;
+    // A notification for all watches of the stream may be older than this watch, and then says nothing about it.
+    const isOlder = response.watchId === NO_ID && revision <= this.#createdAt;
+    if (isOlder && this.isResumedByOwner) return;
+    // After a reconnect, a member that lags reports progress that the watch has already passed.
+    if (!isOlder) this.request.startRevision = Math.max(this.request.startRevision, revision + 1);
+    this.#namespace?.unwatched(response);
     this.#push(response);
   }
 
@@ -145,14 +169,16 @@ class WatchStream {
   #paused = false;
   #backoff = 1;
   #progressWanted = 0;
+  /** Ends the regular progress requests on the current call. */
+  #progress: AbortController | undefined;
   /** Counts the calls: the end of an earlier one changes nothing. */
   #opened = 0;
 
-  constructor(rpc: Rpc, requireLeader: boolean, closed: () => void) {
+  constructor(rpc: Rpc, { requireLeader = false, isResumedByOwner }: WatchOptions, closed: () => void) {
     this.#rpc = rpc;
     this.#requireLeader = requireLeader;
     this.#closed = closed;
-    void this.#open();
+    void this.#open(isResumedByOwner);
   }
 
   add(watcher: Watcher): void {
@@ -165,7 +191,7 @@ class WatchStream {
     else this.#send({ case: "progressRequest", value: {} });
   }
 
-  async #open(): Promise<void> {
+  async #open(reuseToken = false): Promise<void> {
     const opened = ++this.#opened;
     try {
       const listener = {
@@ -176,7 +202,7 @@ class WatchStream {
           if (opened === this.#opened) this.#lost(error);
         },
       };
-      const options = { requireLeader: this.#requireLeader, signal: this.#abort.signal };
+      const options = { requireLeader: this.#requireLeader, reuseToken, signal: this.#abort.signal };
       const call = await this.#rpc.stream(PATH, listener, options);
       this.#call = call;
       this.#paused = false;
@@ -205,7 +231,6 @@ class WatchStream {
       response = decodeMessage(bytes, decodeWatchResponse);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      this.#call?.cancel();
       this.#lost(error);
       return;
     }
@@ -218,18 +243,17 @@ class WatchStream {
   #created(response: WatchResponse): void {
     const watcher = this.#pending.shift();
     if (watcher === undefined) return;
-    if (
-      response.canceled &&
-      !watcher.renewed &&
-      this.#rpc.mayRenewToken({ message: response.cancelReason })
-    ) {
+    if (response.canceled && !watcher.renewed && this.#mayHaveStaleToken(watcher, response.cancelReason)) {
       watcher.renewed = true;
-      this.#renewToken(response.cancelReason);
+      this.#reopen();
       return;
     }
     watcher.renewed = false;
     if (response.watchId === NO_ID || (response.canceled && response.cancelReason !== "")) {
-      watcher.end(refusal(response));
+      const error = refusal(response, watcher);
+      // A token that was given to the client cannot be replaced.
+      if (this.#rpc.options.token !== undefined && error.code !== Code.Unavailable) error.temporary = false;
+      watcher.end(error);
       this.#remove(watcher);
       return;
     }
@@ -237,17 +261,26 @@ class WatchStream {
       this.#send({ case: "cancelRequest", value: { watchId: response.watchId } });
       return;
     }
-    watcher.id = response.watchId;
+    watcher.confirm(response);
     this.#byId.set(watcher.id, watcher);
-    if (watcher.request.startRevision === 0 && response.header !== undefined) {
-      watcher.request.startRevision = response.header.revision + 1;
-    }
+    if (!watcher.isResumedByOwner || this.#progress !== undefined) return;
+    this.#progress = new AbortController();
+    void requestProgressRegularly(this.#rpc, this.#call!, this.#progress.signal);
+  }
+
+  #mayHaveStaleToken(watcher: Watcher, reason: string): boolean {
+    if (this.#rpc.mayRenewToken({ message: reason })) return true;
+    // etcd 3.4 reports an expired token as a missing permission.
+    const isDenied = [errors.permissionDenied, errors.userEmpty].some(({ message }) =>
+      reason.endsWith(message),
+    );
+    return isDenied && watcher.isResumedByOwner && this.#rpc.options.username !== undefined;
   }
 
   #canceled(response: WatchResponse): void {
     const watcher = this.#byId.get(response.watchId);
     if (watcher === undefined) return;
-    watcher.end(response.cancelReason === "" ? undefined : refusal(response));
+    watcher.end(response.cancelReason === "" ? undefined : refusal(response, watcher));
     this.#remove(watcher);
   }
 
@@ -293,44 +326,51 @@ class WatchStream {
   cancelWatcher(watcher: Watcher): void {
     if (watcher.id !== NO_ID) this.#send({ case: "cancelRequest", value: { watchId: watcher.id } });
     this.#remove(watcher);
-    this.resumeIfRead();
   }
 
   #remove(watcher: Watcher): void {
     this.#watchers.delete(watcher);
     if (watcher.id !== NO_ID) this.#byId.delete(watcher.id);
     if (this.#watchers.size === 0) this.close();
+    else this.resumeIfRead();
   }
 
   #lost(error: RpcError | undefined): void {
     if (this.#abort.signal.aborted) return;
+    const reason = error ?? new RpcError(Code.Unknown, "EOF", "EOF");
+    const isBroken = reason.code === Code.Unavailable || reason.code === Code.Internal;
+    // A member that stops may also cancel the stream or end it, and a learner refuses it.
+    const isOfMember =
+      isBroken ||
+      error === undefined ||
+      reason.code === Code.Canceled ||
+      reason.is(errors.notSupportedForLearner);
+    const forOwner =
+      isOfMember && !reason.temporary ? new RpcError(Code.Unavailable, reason.description) : reason;
+    for (const watcher of this.#watchers) {
+      if (watcher.isResumedByOwner) watcher.end(forOwner);
+      else if (!isBroken || reason.is(errors.noLeader)) watcher.end(reason);
+      if (watcher.ended) this.#watchers.delete(watcher);
+    }
+    if (this.#watchers.size === 0) this.close();
+    else this.#reopen();
+  }
+
+  /** Continues all watches on another stream, which gets a new token. */
+  #reopen(): void {
+    this.#opened++;
+    this.#call?.cancel();
     this.#call = undefined;
+    this.#progress?.abort();
+    this.#progress = undefined;
     this.#byId = new Map();
     this.#pending = [];
-    const isTemporary = error?.code === Code.Unavailable || error?.code === Code.Internal;
-    if (!isTemporary || error.is(errors.noLeader)) {
-      const reason = error ?? new RpcError(Code.Unknown, "EOF", "EOF");
-      for (const watcher of [...this.#watchers]) watcher.end(reason);
-      this.#watchers.clear();
-      this.close();
-      return;
-    }
     for (const watcher of this.#watchers) watcher.id = NO_ID;
-    void this.#reopen();
-  }
-
-  /** A stream keeps the token with which it was opened, so all its watches continue on another one. */
-  #renewToken(reason: string): void {
-    const call = this.#call;
-    this.#opened++;
-    this.#lost(new RpcError(Code.Unavailable, reason));
-    call?.cancel();
-  }
-
-  async #reopen(): Promise<void> {
-    const millis = this.#backoff;
+    sleep(this.#backoff, this.#abort.signal, this.#rpc.clock).then(
+      () => this.#open(),
+      () => {},
+    );
     this.#backoff = Math.min(this.#backoff * 2, BACKOFF_MILLIS_MAX);
-    await sleep(millis).then(() => (this.#abort.signal.aborted ? undefined : this.#open()));
   }
 
   close(): void {
@@ -338,6 +378,7 @@ class WatchStream {
     this.#closed();
     this.#call?.endRequests();
     this.#abort.abort();
+    this.#progress?.abort();
     for (const watcher of this.#watchers) watcher.end(undefined);
     this.#watchers.clear();
   }
@@ -347,8 +388,9 @@ class WatchStream {
  * Converts the cancel reason of a response into an error. The reason is the text of one of etcd's errors, or
  * any other text.
  */
-function refusal(response: WatchResponse): RpcError {
-  const reason = response.cancelReason;
+function refusal({ cancelReason }: WatchResponse, { isResumedByOwner }: Watcher): RpcError {
+  // etcdctl prints the status around the text, too.
+  const reason = isResumedByOwner ? cancelReason.replace(/^rpc error: code = \w+ desc = /, "") : cancelReason;
   const known = Object.values(errors).find((error) => reason === error.message);
   if (known !== undefined) return new RpcError(known.code, known.message);
   return new RpcError(Code.FailedPrecondition, reason, reason);
@@ -363,25 +405,27 @@ export class Watch {
     this.#rpc = rpc;
   }
 
-  #stream(requireLeader: boolean): WatchStream {
+  #stream(options: WatchOptions = {}): WatchStream {
+    const { requireLeader = false } = options;
     let stream = this.#streams.get(requireLeader);
     if (stream === undefined) {
-      stream = new WatchStream(this.#rpc, requireLeader, () => this.#streams.delete(requireLeader));
+      stream = new WatchStream(this.#rpc, options, () => this.#streams.delete(requireLeader));
       this.#streams.set(requireLeader, stream);
     }
     return stream;
   }
 
-  watch(key: Bytes, options: WatchOptions = {}): Watcher {
+  watch(key: Bytes, options: WatchOptions = {}, namespace?: Namespace): Watcher {
     if (this.#closed) throw canceled();
-    const stream = this.#stream(options.requireLeader ?? false);
-    const watcher = new Watcher(stream);
+    const stream = this.#stream(options);
+    const watcher = new Watcher(stream, options.isResumedByOwner ?? false, namespace);
     Object.assign(watcher.request, rangeOf(key, options));
     watcher.request.startRevision = options.revision ?? 0;
     watcher.request.prevKv = options.prevKv ?? false;
     watcher.request.progressNotify = options.progressNotify ?? false;
     watcher.request.filters = [...(options.filters ?? [])];
     watcher.request.fragment = options.fragment ?? false;
+    namespace?.watched(watcher.request);
     stream.add(watcher);
     return watcher;
   }
@@ -392,7 +436,7 @@ export class Watch {
    */
   requestProgress(options?: { readonly requireLeader?: boolean }): void {
     if (this.#closed) throw canceled();
-    this.#stream(options?.requireLeader ?? false).requestProgress();
+    this.#stream(options).requestProgress();
   }
 
   close(): void {

@@ -2,10 +2,10 @@
 // in memory however long it is.
 import { copyBytes } from "../../base/bytes.ts";
 import type { RpcError } from "../../client/errors.ts";
+import { isRefused, type Rewrite } from "../../client/services/namespace.ts";
 import type { Call, CallListener, CallSettings } from "../../client/transport/call.ts";
 import type { Method, RequestStream, ServerCall } from "../../ports/call.ts";
 import { DecodeError, requestDecodeError } from "../../wire/decode-error.ts";
-import { isRefused, type Rewrite } from "./namespace.ts";
 import { statusOf, type Upstream } from "./upstream.ts";
 
 /** Unread response bytes of one call at which the cluster's stream is paused. */

@@ -5,6 +5,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { Code } from "../../base/errors.ts";
 import { splitHostPort } from "../../base/host-port.ts";
 import { sleep } from "../../client/clock.ts";
+import { Namespace } from "../../client/services/namespace.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { nodeClock } from "../../node/clock.ts";
@@ -29,7 +30,6 @@ import { flagProblem, GRPC_PROXY_FLAGS } from "./grpc-proxy-flags.ts";
 import { clusterTls, type ListenTls, listenTls } from "./grpc-proxy-tls.ts";
 import { proxyHandler } from "./http.ts";
 import { type ProxiedMethods, proxiedMethods } from "./methods.ts";
-import { Namespace } from "./namespace.ts";
 import { proxyMembers, type Registration, register } from "./registration.ts";
 import { Upstream } from "./upstream.ts";
 

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";
+import { Namespace } from "../../client/services/namespace.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import type { RequestStream } from "../../ports/call.ts";
 import { LocalCall, type LocalCallOptions } from "../../service/local-call.ts";
@@ -22,7 +23,6 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { embed, type Server } from "../embed/embed.ts";
 import { type ProxiedMethods, proxiedMethods } from "./methods.ts";
-import { Namespace } from "./namespace.ts";
 import { Upstream } from "./upstream.ts";
 
 type Proxied = ProxiedMethods & { readonly client: ServiceClient; restart(): Promise<void> };

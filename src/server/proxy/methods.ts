@@ -1,8 +1,9 @@
 // All methods that the gRPC proxy serves. Those with an entry of their own share work between clients or answer
 // for the proxy; all others are passed on.
+
+import type { Namespace } from "../../client/services/namespace.ts";
 import type { Method, MethodTable } from "../../ports/call.ts";
 import { type ForwardOptions, forwardBidi, forwardServerStream, forwardUnary } from "./forward.ts";
-import type { Namespace } from "./namespace.ts";
 import { Reads } from "./reads.ts";
 import { SharedWatches } from "./shared-watch.ts";
 import type { Upstream } from "./upstream.ts";

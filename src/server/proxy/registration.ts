@@ -4,7 +4,7 @@
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { sleep } from "../../client/clock.ts";
-import { Session } from "../../client/concurrency.ts";
+import { Session } from "../../client/concurrency/session.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import type { Method } from "../../ports/call.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -31,7 +31,7 @@ export async function register(registration: Registration, signal: AbortSignal):
   const value = JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });
   while (!signal.aborted) {
     try {
-      const session = await Session.open(client, { ttlSeconds });
+      const session = await Session.open(client, { ttlSeconds, timeoutMillis: 0 });
       await client.kv.put(`${prefix}/${address}`, value, { lease: session.lease });
       logger.info("registered session with lease", { addr: address, "lease-ttl": ttlSeconds });
       const left = new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve()));

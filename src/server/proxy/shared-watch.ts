@@ -4,6 +4,7 @@
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
+import type { Namespace } from "../../client/services/namespace.ts";
 import type { Call, CallListener } from "../../client/transport/call.ts";
 import type { Method } from "../../ports/call.ts";
 import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
@@ -15,7 +16,6 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../../wire/generated/etcdserverpb.ts";
-import type { Namespace } from "./namespace.ts";
 import { clientMetadata, isConnectionLost, statusOf, type Upstream } from "./upstream.ts";
 import { NO_WATCH_ID, type Watch, type WatchSource, type WatchSources } from "./watch-contract.ts";
 import { WatchStream } from "./watch-stream.ts";

@@ -2,8 +2,9 @@
 // loss of the session.
 import { spawn } from "node:child_process";
 import { goQuote } from "../../../base/go/quote.ts";
-import { Election, Mutex, Session } from "../../../client/concurrency.ts";
-import { RpcError } from "../../../client/errors.ts";
+import { Queue } from "../../../client/concurrency/queue.ts";
+import { Session } from "../../../client/concurrency/session.ts";
+import { canceled, RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Context, connect, openContext, orExit } from "../context.ts";
 import { Exit, fail } from "../environment.ts";
@@ -15,7 +16,7 @@ import { shownRange } from "./get.ts";
 /** Returns a controller that aborts on SIGINT or SIGTERM. */
 function onSignal(): AbortController {
   const abort = new AbortController();
-  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => abort.abort());
+  for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => abort.abort(canceled()));
   return abort;
 }
 
@@ -51,6 +52,25 @@ function runCommand(
   });
 }
 
+type Turn = { readonly key: string; readonly revision: number; leave(): Promise<unknown> };
+
+/** Waits in the queue of a lock or an election. Like etcdctl, it only deletes its key, and lets the lease expire. */
+async function takeTurn(
+  client: ServiceClient,
+  { name, value, lease }: { name: string; value: string; lease: bigint },
+  signal: AbortSignal,
+): Promise<Turn> {
+  const queue = new Queue(client, name);
+  const ticket = await queue.join(lease, value, signal);
+  const leave = (): Promise<unknown> => client.kv.delete(ticket.key, { timeoutMillis: 0 });
+  try {
+    return { key: ticket.key, revision: await queue.waitForTurn(ticket, signal), leave };
+  } catch (error) {
+    await leave().catch(() => {});
+    throw error;
+  }
+}
+
 export const lock: Run = async (invocation) => {
   const { args, flags } = invocation;
   if (args.length === 0) {
@@ -59,24 +79,23 @@ export const lock: Run = async (invocation) => {
   const [name, ...command] = args as [string, ...string[]];
   const context = await openContext(invocation);
   const client = await connect(context);
-  const session = await orExit(Session.open(client, { ttlSeconds: flags.number("ttl") }));
-  const mutex = new Mutex(session, name);
+  const session = await orExit(Session.open(client, { ttlSeconds: flags.number("ttl"), timeoutMillis: 0 }));
   const abort = onSignal();
-  await orExit(mutex.lock(abort.signal));
+  const turn = await orExit(takeTurn(client, { name, value: "", lease: session.lease }, abort.signal));
   if (command.length > 0) {
-    const environment = { ETCD_LOCK_KEY: mutex.key, ETCD_LOCK_REV: integer(mutex.header?.revision ?? 0) };
+    const environment = { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: integer(turn.revision) };
     const ended = await runCommand(command, environment);
-    const unlocked = mutex.unlock();
+    const unlocked = turn.leave();
     if (ended !== undefined) {
       await unlocked.catch(() => {});
       fail(ended.code, ended.text);
     }
     await orExit(unlocked);
   } else {
-    await holdKey(context, client, mutex.key, "lock lost on init");
+    await holdKey(context, client, turn.key, "lock lost on init");
     const reason = await Promise.race([aborted(abort.signal), session.done]);
     if (reason !== "signal") fail(Exit.Error, "session expired");
-    await orExit(mutex.unlock());
+    await orExit(turn.leave());
   }
   session.orphan();
   client.close();
@@ -107,16 +126,18 @@ export const elect: Run = async (invocation) => {
 };
 
 async function observe(context: Context, client: ServiceClient, name: string): Promise<void> {
-  const session = await orExit(Session.open(client));
+  const { header } = await orExit(client.kv.get(`${name}/`, { countOnly: true, timeoutMillis: 0 }));
   const abort = onSignal();
   try {
-    for await (const response of new Election(session, name).observe(abort.signal)) {
+    for await (const { first, revision } of new Queue(client, name).firsts(abort.signal)) {
+      if (first === undefined) continue;
+      const kvs = [{ ...first, key: first.keyBytes }];
+      const response = { header: { ...header!, revision }, kvs, more: false, count: 0 };
       await show(context, shownRange(context, response));
     }
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
   }
-  session.orphan();
   if (!abort.signal.aborted) fail(Exit.Error, "elect: observer lost");
 }
 
@@ -126,13 +147,12 @@ async function campaign(
   name: string,
   proposal: string,
 ): Promise<void> {
-  const session = await orExit(Session.open(client));
-  const election = new Election(session, name);
+  const session = await orExit(Session.open(client, { timeoutMillis: 0 }));
   const abort = onSignal();
-  await orExit(election.campaign(proposal, abort.signal));
-  await show(context, shownRange(context, await orExit(client.kv.get(election.key))));
+  const turn = await orExit(takeTurn(client, { name, value: proposal, lease: session.lease }, abort.signal));
+  await show(context, shownRange(context, await orExit(client.kv.get(turn.key))));
   const reason = await Promise.race([aborted(abort.signal), session.done]);
   if (reason !== "signal") fail(Exit.Error, "elect: session expired");
-  await orExit(election.resign());
+  await orExit(turn.leave());
   session.orphan();
 }

@@ -5,19 +5,13 @@ import { errors } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { op } from "../../../client/services/kv.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
-import {
-  createTxnRequest,
-  type RequestOp,
-  SortOrder,
-  SortTarget,
-} from "../../../wire/generated/etcdserverpb.ts";
+import type { RequestOp } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
 import { connect, connectWith, credentialsOf, openContext, tlsOf } from "../context.ts";
 import { Exit, fail } from "../environment.ts";
 import type { Run } from "../specs.ts";
 
 const REPORT_MILLIS = 30_000;
-const PAGE_KEYS = 1000;
 
 type Plan = {
   readonly source: ServiceClient;
@@ -43,30 +37,15 @@ function renamer(from: string, to: string): (key: Uint8Array) => Uint8Array {
 /** Copies all current keys with the prefix. Returns the revision that was copied. */
 async function copyBase(plan: Plan): Promise<number> {
   const { source, destination, prefix } = plan;
-  const revision = (await source.kv.get("foo")).header!.revision;
-  let from: Uint8Array = Buffer.from(prefix === "" ? "\0" : prefix);
-  const { rangeEnd } = (await import("../../../client/keys.ts")).rangeOf(prefix, { prefix: true });
-  for (;;) {
-    const page = await source.kv.get(from, {
-      rangeEnd,
-      revision,
-      limit: PAGE_KEYS,
-      sortTarget: SortTarget.KEY,
-      sortOrder: SortOrder.ASCEND,
-    });
+  let revision = 0;
+  for await (const page of source.kv.pages(prefix, { prefix: true })) {
+    revision = page.revision;
     for (const { key, value } of page.kvs) {
       await destination.kv.put(plan.rename(key), value);
       plan.total++;
     }
-    if (!page.more) return revision;
-    from = Buffer.concat([page.kvs[page.kvs.length - 1]!.key, Uint8Array.of(0)]);
   }
-}
-
-async function commit(destination: ServiceClient, ops: RequestOp[]): Promise<void> {
-  const txn = createTxnRequest();
-  txn.success.push(...ops);
-  await destination.kv.txn(txn);
+  return revision;
 }
 
 async function follow(plan: Plan, revision: number): Promise<void> {
@@ -78,7 +57,7 @@ async function follow(plan: Plan, revision: number): Promise<void> {
     for (const event of response.events) {
       const kv = event.kv!;
       if ((last !== 0 && kv.modRevision > last) || ops.length === plan.opsMax) {
-        await commit(plan.destination, ops);
+        await plan.destination.kv.txn({ success: ops });
         ops = [];
       }
       last = kv.modRevision;
@@ -86,7 +65,7 @@ async function follow(plan: Plan, revision: number): Promise<void> {
       ops.push(event.type === EventType.DELETE ? op.delete(key) : op.put(key, kv.value));
       plan.total++;
     }
-    if (ops.length > 0) await commit(plan.destination, ops);
+    if (ops.length > 0) await plan.destination.kv.txn({ success: ops });
   }
 }
 

@@ -1,12 +1,12 @@
-// --namespace: clients of the proxy see only the keys below a prefix, without that prefix. Requests get it,
+// A namespace, for clients and for the gRPC proxy: its users see only the keys below a prefix, without that prefix. Requests get it,
 // and responses lose it, in every position that holds a key.
 import { concatBytes, copyBytes } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
-import { prefixEnd } from "../../client/keys.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import * as election from "../../wire/generated/v3electionpb.ts";
 import * as lock from "../../wire/generated/v3lockpb.ts";
+import { prefixEnd } from "../keys.ts";
 
 /** How the messages of one method change. */
 export type Rewrite = {

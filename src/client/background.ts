@@ -1,0 +1,111 @@
+// What the client's long-running parts share: an owner that closes them, retries, and ways to wait.
+import { Code } from "../base/errors.ts";
+import { type ClientClock, sleep } from "./clock.ts";
+import { RpcError } from "./errors.ts";
+
+type Resource = { close(): Promise<void>; readonly done: Promise<unknown> };
+
+/** The watches, sessions and other parts of one client that still run. */
+export class Resources {
+  readonly #open = new Set<Resource>();
+  readonly #parent: Resources | undefined;
+  #isClosed = false;
+
+  /** `parent` also owns everything that this one does. */
+  constructor(parent?: Resources) {
+    this.#parent = parent;
+  }
+
+  /** Returns the resource. Closes it and throws if the client is closed. */
+  own<T extends Resource>(resource: T): T {
+    const forget = (): boolean => this.#open.delete(resource);
+    resource.done.then(forget, forget);
+    if (this.#isClosed) {
+      void resource.close();
+      throw closedError("client");
+    }
+    this.#open.add(resource);
+    return this.#parent?.own(resource) ?? resource;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#open].map((resource) => resource.close()));
+  }
+}
+
+export function closedError(what: string): RpcError {
+  return new RpcError(Code.Canceled, `the ${what} is closed`, `the ${what} is closed`);
+}
+
+export function timeoutError(what: string, millis: number): RpcError {
+  return new RpcError(Code.DeadlineExceeded, "context deadline exceeded", `${what} within ${millis} ms`);
+}
+
+const BACKOFF_MILLIS_MIN = 10;
+const BACKOFF_MILLIS_MAX = 1000;
+
+/** The pause after this many failures in a row. It is random, so that clients do not come back together. */
+export function backoffMillis(failures: number): number {
+  return Math.min(BACKOFF_MILLIS_MIN * 2 ** failures, BACKOFF_MILLIS_MAX) * (0.5 + Math.random() / 2);
+}
+
+/** Repeats `attempt`, which must be idempotent, after temporary errors. An abort rejects with the signal's reason. */
+export async function retrying<T>(
+  clock: ClientClock,
+  signal: AbortSignal,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    signal.throwIfAborted();
+    try {
+      return await attempt();
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!(error instanceof RpcError && error.temporary)) throw error;
+      await pause(clock, backoffMillis(failures), signal);
+    }
+  }
+}
+
+/** Like `sleep`, but an abort only ends the pause. */
+export function pause(clock: ClientClock, millis: number, signal: AbortSignal): Promise<void> {
+  return sleep(millis, signal, clock).catch(() => {});
+}
+
+/** Calls back when the signal is aborted, at once if it already is. Returns the function that unsubscribes. */
+export function whenAborted(
+  signal: AbortSignal | undefined,
+  callback: (reason: unknown) => void,
+): () => void {
+  const listener = (): void => callback(signal?.reason);
+  if (signal?.aborted === true) listener();
+  else signal?.addEventListener("abort", listener, { once: true });
+  return () => signal?.removeEventListener("abort", listener);
+}
+
+/** A condition variable: `until` checks its condition again after each `changed`. */
+export class Condition {
+  #waiting: (() => void)[] = [];
+
+  async until(holds: () => boolean): Promise<void> {
+    while (!holds()) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  changed(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const resolve of waiting) resolve();
+  }
+}
+
+/** Calls a user's callback. Its exception becomes an uncaught one, as with an EventTarget, and changes nothing here. */
+export function notify<T>(callback: ((value: T) => void) | undefined, value: T): void {
+  try {
+    callback?.(value);
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}

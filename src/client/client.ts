@@ -1,0 +1,369 @@
+// The public client for Cairn and etcd. This file only connects the parts, and documents them for users.
+import { concatBytes, EMPTY } from "../base/bytes.ts";
+import { Resources } from "./background.ts";
+import { Election } from "./concurrency/election.ts";
+import { acquire, type Lock, type LockOptions } from "./concurrency/lock.ts";
+import { Session, type SessionOptions } from "./concurrency/session.ts";
+import { runStm, type Stm, type StmOptions } from "./concurrency/stm.ts";
+import {
+  Entry,
+  entriesOf,
+  entryOf,
+  type Listing,
+  listingOf,
+  type PendingEntry,
+  pendingEntry,
+} from "./entry.ts";
+import type { FollowOptions } from "./follow/follower.ts";
+import { Informer } from "./follow/informer.ts";
+import { Mirror } from "./follow/mirror.ts";
+import { type Bytes, type RangeOptions, toBytes } from "./keys.ts";
+import { type ClientOptions, transportOptions } from "./options.ts";
+import { type DeleteResult, type PutResult, type TxnResult, txnResult } from "./results.ts";
+import { Auth } from "./services/auth.ts";
+import { Cluster } from "./services/cluster.ts";
+import { type KeyServices, keyServices } from "./services/key-services.ts";
+import type { DeleteOptions, GetOptions, Kv, PutOptions, Transaction } from "./services/kv.ts";
+import type { Lease } from "./services/lease.ts";
+import { Maintenance } from "./services/maintenance.ts";
+import { Watch } from "./services/watch.ts";
+import { checkedSnapshot } from "./snapshot.ts";
+import { type CallOptions, Rpc } from "./transport/rpc.ts";
+import { type PendingWatcher, pendingWatcher, Watcher, type WatchOptions } from "./watcher.ts";
+
+export type ReadOptions = Pick<GetOptions, "revision" | "serializable"> & CallOptions;
+export type ListOptions = Omit<GetOptions, "prefix" | "countOnly"> & CallOptions;
+
+/** What a namespace takes from its client. */
+class Parent {
+  readonly client: Client;
+  readonly prefix: Uint8Array;
+
+  constructor(client: Client, prefix: Uint8Array) {
+    this.client = client;
+    this.prefix = prefix;
+  }
+}
+
+/**
+ * A client for one cluster of Cairn or of etcd 3.4 to 3.7. It connects with the first call, and reconnects by itself.
+ * Keys and values are strings (UTF-8) or bytes. Calls reject with an {@link RpcError}.
+ *
+ * @example
+ * ```ts
+ * import { Client } from "cairnd/client";
+ *
+ * const client = new Client({ endpoints: ["127.0.0.1:2379"] });
+ * await client.put("greeting", "hello");
+ * console.log(await client.get("greeting").text());
+ * await client.close();
+ * ```
+ */
+export class Client {
+  /** etcd's KV service, with its protobuf messages. */
+  readonly kv: Kv;
+  /** etcd's Lease service. For a lease that is renewed, see {@link Client.session}. */
+  readonly lease: Lease;
+  /** etcd's Cluster service: the members. */
+  readonly cluster: Cluster;
+  /** etcd's Maintenance service: status, alarms, hashes. */
+  readonly maintenance: Maintenance;
+  /** etcd's Auth service: users and roles. Its keys are never within a namespace. */
+  readonly auth: Auth;
+  readonly #rpc: Rpc;
+  readonly #watch: Watch;
+  readonly #services: KeyServices;
+  readonly #prefix: Uint8Array;
+  readonly #resources: Resources;
+  readonly #ownsConnections: boolean;
+  #closing: Promise<void> | undefined;
+
+  /**
+   * @param options Options, or just the endpoints. Default: 127.0.0.1:2379.
+   * @throws TypeError for an unknown option, and RpcError for an unusable one, such as a damaged certificate.
+   */
+  constructor(options?: ClientOptions | string | readonly string[]) {
+    const parent = options instanceof Parent ? options : undefined;
+    this.#ownsConnections = parent === undefined;
+    this.#rpc = parent === undefined ? new Rpc(transportOptions(options)) : parent.client.#rpc;
+    this.#watch = parent === undefined ? new Watch(this.#rpc) : parent.client.#watch;
+    this.#resources = new Resources(parent === undefined ? undefined : parent.client.#resources);
+    this.#prefix = parent?.prefix ?? EMPTY;
+    this.#services = keyServices(this.#rpc, this.#watch, this.#prefix);
+    this.kv = this.#services.kv;
+    this.lease = this.#services.lease;
+    this.cluster = new Cluster(this.#rpc);
+    this.maintenance = new Maintenance(this.#rpc);
+    this.auth = new Auth(this.#rpc);
+  }
+
+  /**
+   * Reads one key.
+   *
+   * @example
+   * ```ts
+   * await client.put("limits", JSON.stringify({ pods: 110 }));
+   * assert.deepEqual(await client.get("limits").json(), { pods: 110 });
+   * assert.equal((await client.get("limits"))?.version, 1);
+   * assert.equal(await client.get("missing").text(), undefined);
+   * ```
+   */
+  get(key: Bytes, options?: ReadOptions): PendingEntry {
+    return pendingEntry(this.kv.get(key, options).then(({ kvs }) => entryOf(kvs[0])));
+  }
+
+  /** Writes one key. A write that may have arrived is never sent again: see {@link RpcError.maybeApplied}. */
+  async put(key: Bytes, value: Bytes, options?: PutOptions & CallOptions): Promise<PutResult> {
+    const { header, prevKv } = await this.kv.put(key, value, options);
+    return { revision: header!.revision, previous: entryOf(prevKv) };
+  }
+
+  /** Deletes one key, or several with `prefix`, `rangeEnd` or `fromKey`. */
+  async delete(key: Bytes, options?: DeleteOptions & CallOptions): Promise<DeleteResult> {
+    const { header, deleted, prevKvs } = await this.kv.delete(key, options);
+    return { revision: header!.revision, deleted, previous: entriesOf(prevKvs) };
+  }
+
+  /**
+   * Reads all keys with a prefix at one revision, in pages. With `rangeEnd` or `fromKey`, `prefix` is the first key.
+   *
+   * @example
+   * ```ts
+   * await client.put("users/ada", "admin");
+   * for (const user of await client.list("users/")) console.log(user.key, user.text());
+   * ```
+   */
+  async list(prefix: Bytes = "", options?: ListOptions): Promise<Listing> {
+    const entries: Entry[] = [];
+    let revision = 0;
+    for await (const page of this.kv.pages(prefix, byPrefix(options))) {
+      revision = page.revision;
+      for (const kv of page.kvs) entries.push(new Entry(kv));
+    }
+    return listingOf(entries, revision);
+  }
+
+  /** Like `list`, with only one page in memory. Throws if its revision is compacted meanwhile. */
+  async *scan(prefix: Bytes = "", options?: ListOptions): AsyncGenerator<Entry, void, undefined> {
+    for await (const { kvs } of this.kv.pages(prefix, byPrefix(options))) yield* entriesOf(kvs);
+  }
+
+  /** Counts the keys with a prefix, or of a range as in `list`. */
+  async count(prefix: Bytes = "", options?: ReadOptions & Omit<RangeOptions, "prefix">): Promise<number> {
+    return (await this.kv.get(prefix, { ...byPrefix(options), countOnly: true })).count;
+  }
+
+  /**
+   * Runs `success` if all comparisons are true, otherwise `failure`, as one atomic step.
+   *
+   * @example
+   * ```ts
+   * const { succeeded } = await client.txn({
+   *   compare: [compare.version("owner", "=", 0)],
+   *   success: [op.put("owner", "me")],
+   *   failure: [op.get("owner")],
+   * });
+   * assert.ok(succeeded);
+   * ```
+   */
+  async txn(transaction: Transaction, options?: CallOptions): Promise<TxnResult> {
+    const response = await this.kv.txn(transaction, options);
+    return txnResult(response, response.header!.revision);
+  }
+
+  /**
+   * Runs a function as a serializable transaction, and again if a key that it has read was changed meanwhile. So it
+   * should have no other effects. If it throws, nothing is written. Servers allow 128 reads and 128 writes by default.
+   *
+   * @example
+   * ```ts
+   * await client.stm(async (stm) => {
+   *   const visits = (await stm.get("visits").json<number>()) ?? 0;
+   *   stm.put("visits", `${visits + 1}`);
+   * });
+   * ```
+   */
+  stm<T>(body: (stm: Stm) => T | Promise<T>, options?: StmOptions): Promise<T> {
+    return runStm(this.#services, body, options);
+  }
+
+  /**
+   * Watches one key, or several with `prefix`, `rangeEnd` or `fromKey`. Once awaited, it reports every later change.
+   *
+   * @example
+   * ```ts
+   * const watcher = await client.watch("jobs/", { prefix: true });
+   * await client.put("jobs/1", "build");
+   * for await (const event of watcher) {
+   *   if (event.type === "put") console.log(event.key, event.entry.text());
+   *   break;
+   * }
+   * ```
+   */
+  watch(key: Bytes, options: WatchOptions = {}): PendingWatcher {
+    const timeoutMillis = options.timeoutMillis ?? this.#rpc.options.timeoutMillis ?? 0;
+    const start = async () =>
+      this.#resources.own(new Watcher(this.#services, key, options)).started(timeoutMillis);
+    return pendingWatcher(start());
+  }
+
+  /**
+   * Keeps a copy of a prefix in memory. Resolves when it is filled.
+   *
+   * @example
+   * ```ts
+   * const flags = await client.informer("flags/");
+   * flags.on("change", (event) => console.log(event.type, event.key));
+   * await client.put("flags/dark", "on");
+   * await flags.sync();
+   * assert.equal(flags.get("flags/dark")?.text(), "on");
+   * ```
+   */
+  async informer(prefix: Bytes = "", options: FollowOptions = {}): Promise<Informer> {
+    return await this.#resources.own(new Informer(this.#services, prefix, options)).started();
+  }
+
+  /**
+   * Grants a lease and keeps it alive.
+   *
+   * @example
+   * ```ts
+   * const session = await client.session({ ttlSeconds: 10 });
+   * await client.put("workers/1", "ready", { lease: session.lease });
+   * await session.close();
+   * assert.equal(await client.get("workers/1"), undefined);
+   * ```
+   */
+  async session(options?: SessionOptions & CallOptions): Promise<Session> {
+    return this.#resources.own(await Session.open(this.#services, options));
+  }
+
+  /**
+   * Waits for a lock; callers get it in the order in which they came. It is not reentrant. The lock `a` owns all
+   * keys below `a/`, so keep neither data nor a lock `a/b` there. Rejects with a {@link LostError} if the cluster is
+   * out of reach for the time to live during the wait.
+   *
+   * @example
+   * ```ts
+   * const lock = await client.lock("locks/report", { ttlSeconds: 10 });
+   * try {
+   *   await client.txn({ compare: [lock.isOwner], success: [op.put("report", "done")] });
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
+   */
+  async lock(name: string, options?: LockOptions): Promise<Lock> {
+    return (await acquire(this.#services, this.#resources, { ...options, name, value: "", waits: true }))!;
+  }
+
+  /** Takes a lock if it is free. Resolves with undefined if it is not. */
+  tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+    return acquire(this.#services, this.#resources, { ...options, name, value: "", waits: false });
+  }
+
+  /**
+   * An election, to campaign in or to observe. Like a lock, it owns all keys below its name.
+   *
+   * @example
+   * ```ts
+   * const election = client.election("elections/scheduler");
+   * const leadership = await election.campaign("host-1");
+   * assert.equal(await election.leader().text(), "host-1");
+   * await leadership.resign();
+   * ```
+   */
+  election(name: string): Election {
+    return new Election(this.#services, this.#resources, name);
+  }
+
+  /**
+   * A client that sees only the keys with this prefix, without the prefix. It shares this client's connections, and
+   * needs no `close` of its own; that would end only its watches, locks and sessions.
+   *
+   * @example
+   * ```ts
+   * await client.namespace("team-a/").put("name", "A");
+   * assert.equal(await client.get("team-a/name").text(), "A");
+   * ```
+   */
+  namespace(prefix: Bytes): Client {
+    return new Client(new Parent(this, concatBytes([this.#prefix, toBytes(prefix)])) as ClientOptions);
+  }
+
+  /**
+   * Copies the keys with a prefix to another client, and then each change. Resolves after the first copy. Namespaces
+   * rename the keys. The destination must not lie within the source.
+   *
+   * @example
+   * ```ts
+   * await client.put("live/a", "1");
+   * const mirror = await client.namespace("live/").mirror("", client.namespace("copy/"));
+   * assert.equal(await client.get("copy/a").text(), "1");
+   * await mirror.close();
+   * ```
+   */
+  async mirror(prefix: Bytes, destination: Client, options: FollowOptions = {}): Promise<Mirror> {
+    return await this.#resources
+      .own(new Mirror(this.#services, prefix, destination.#services, options))
+      .started();
+  }
+
+  /**
+   * Streams a member's whole database, as `etcdctl snapshot save` writes it. Throws at the end if the checksum is
+   * wrong. It has no timeout unless one is given. `Readable.from` and `ReadableStream.from` take it, too.
+   *
+   * @example
+   * ```ts
+   * const { writeFile } = await import("node:fs/promises");
+   * await writeFile("backup.db", client.snapshot());
+   * ```
+   */
+  snapshot(options?: CallOptions): AsyncGenerator<Uint8Array, void, undefined> {
+    return checkedSnapshot(this.maintenance.snapshot(options));
+  }
+
+  /** The endpoints in use. */
+  get endpoints(): readonly string[] {
+    return this.#rpc.channel.endpoints;
+  }
+
+  /** Replaces the endpoints. Connections to endpoints in both lists are kept. */
+  setEndpoints(endpoints: readonly string[]): void {
+    this.#rpc.channel.setEndpoints(endpoints);
+  }
+
+  /** Also uses the URLs that the members advertise, as far as this cluster answers there. The given endpoints stay. */
+  sync(options?: CallOptions): Promise<void> {
+    return this.cluster.learnEndpoints(options);
+  }
+
+  /** Logs in now instead of with the first call, so that a wrong password shows at once. */
+  authenticate(): Promise<void> {
+    return this.#rpc.authenticate();
+  }
+
+  /**
+   * Releases locks, revokes sessions, ends watches and running calls, and closes the connections. Afterwards no
+   * socket or timer is left. Never rejects, and takes at most two seconds.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    await this.#resources.close();
+    if (!this.#ownsConnections) return;
+    this.#watch.close();
+    await this.#rpc.close();
+  }
+}
+
+function byPrefix(options: ListOptions = {}): GetOptions & CallOptions {
+  return { ...options, prefix: options.rangeEnd === undefined && options.fromKey !== true };
+}

@@ -1,0 +1,95 @@
+// Locks. Each attempt has a session of its own, so two callers in one process exclude each other, and a request
+// that arrives after the release finds no lease.
+import type { Compare } from "../../wire/generated/etcdserverpb.ts";
+import { type Resources, timeoutError, whenAborted } from "../background.ts";
+import type { Bytes } from "../keys.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import { Queue, type Ticket } from "./queue.ts";
+import { Session, type SessionOptions } from "./session.ts";
+
+export type LockOptions = SessionOptions & {
+  /** Aborting it ends the wait, which rejects with the signal's reason. It does not release a held lock. */
+  readonly signal?: AbortSignal;
+  /** The longest wait for other holders, in milliseconds. Default: no limit. */
+  readonly timeoutMillis?: number;
+};
+
+/** A held lock. Any process can be paused for longer than its lease, so protect writes with `fencingToken` or `isOwner`. */
+export type Lock = {
+  /** The key that stands for this holder. */
+  readonly key: string;
+  /** Its lease. Keys that are put with it are deleted with the lock. */
+  readonly lease: bigint;
+  /** Higher for each later holder. Send it with writes to other systems, which refuse lower ones than they know. */
+  readonly fencingToken: number;
+  /** A comparison for transactions, true only while this holder has the lock. */
+  readonly isOwner: Compare;
+  /** Fires when the lock is released or lost. After a loss its reason is a {@link LostError}. */
+  readonly signal: AbortSignal;
+  /** False once the lock may be lost. Unlike the signal, it is also right while the event loop is blocked. */
+  readonly held: boolean;
+  /** Releases the lock. Never rejects: without a cluster, the lease expires instead. */
+  release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+};
+
+export type LockRequest = LockOptions & {
+  readonly name: string;
+  readonly value: Bytes;
+  /** False: give up if somebody else is first. */
+  readonly waits: boolean;
+};
+
+/** Undefined only if the request does not wait. Whatever fails, nothing stays in the queue. */
+export async function acquire(
+  services: KeyServices,
+  resources: Resources,
+  request: LockRequest,
+): Promise<Lock | undefined> {
+  const { name, value, waits, ttlSeconds = 0, timeoutMillis = 0 } = request;
+  const wait = new AbortController();
+  const { signal } = wait;
+  const abort = (reason: unknown): void => wait.abort(reason);
+  const late = (): void => abort(timeoutError(`${JSON.stringify(name)} was not acquired`, timeoutMillis));
+  const timer = timeoutMillis > 0 ? services.clock.after(timeoutMillis, late) : undefined;
+  const unsubscribe = whenAborted(request.signal, abort);
+  let session: Session | undefined;
+  try {
+    session = resources.own(await Session.open(services, { ttlSeconds, signal }));
+    whenAborted(session.signal, abort);
+    const queue = new Queue(services, name);
+    const ticket = await queue.join(session.lease, value, signal);
+    const ahead = await queue.ahead(ticket, signal);
+    if (ahead.key !== undefined && !waits) return void (await session.close());
+    const revision = ahead.key === undefined ? ahead.revision : await queue.waitForTurn(ticket, signal);
+    signal.throwIfAborted();
+    return heldLock(session, ticket, queue.waitForRemoval(ticket, revision, session.signal));
+  } catch (error) {
+    const reason: unknown = signal.aborted ? signal.reason : error;
+    await session?.close();
+    throw reason;
+  } finally {
+    timer?.cancel();
+    unsubscribe();
+  }
+}
+
+function heldLock(session: Session, { key, createRevision, exists }: Ticket, removed: Promise<void>): Lock {
+  removed.then(
+    () => session.lose(`the key ${JSON.stringify(key)} was deleted`),
+    (error: unknown) => session.lose(`the key ${JSON.stringify(key)} cannot be watched`, error),
+  );
+  const release = (): Promise<void> => session.close();
+  return {
+    key,
+    lease: session.lease,
+    fencingToken: createRevision,
+    isOwner: exists,
+    signal: session.signal,
+    get held() {
+      return session.alive;
+    },
+    release,
+    [Symbol.asyncDispose]: release,
+  };
+}

@@ -1,0 +1,124 @@
+// The queue behind locks and elections: each session writes one key below the name, and the oldest key is first. The
+// keys are those of clientv3's concurrency package, so all clients compete for the same locks.
+import { latin1FromBytes } from "../../base/bytes.ts";
+import {
+  type Compare,
+  type RangeResponse,
+  SortOrder,
+  SortTarget,
+  type TxnResponse,
+} from "../../wire/generated/etcdserverpb.ts";
+import { retrying } from "../background.ts";
+import { type Entry, entryOf } from "../entry.ts";
+import { ListWatch } from "../follow/list-watch.ts";
+import type { Bytes } from "../keys.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import { compare, op, type Transaction } from "../services/kv.ts";
+import type { CallOptions } from "../transport/rpc.ts";
+import { CompactedError, Watcher } from "../watcher.ts";
+import { LostError } from "./session.ts";
+
+/** One key in the queue. */
+export type Ticket = {
+  readonly key: string;
+  readonly createRevision: number;
+  /** True while this key exists. */
+  readonly exists: Compare;
+};
+
+const BY_AGE = { prefix: true, sortTarget: SortTarget.CREATE, limit: 1 } as const;
+
+/** Methods with a signal retry until it is aborted, and then reject with its reason. */
+export class Queue {
+  readonly #services: KeyServices;
+  readonly #prefix: string;
+
+  constructor(services: KeyServices, name: string) {
+    this.#services = services;
+    this.#prefix = `${name}/`;
+  }
+
+  async join(lease: bigint, value: Bytes, signal: AbortSignal): Promise<Ticket> {
+    const key = `${this.#prefix}${BigInt.asUintN(64, lease).toString(16)}`;
+    const response = await this.#txn(signal, {
+      compare: [compare.createRevision(key, "=", 0)],
+      success: [op.put(key, value, { lease }), op.get(key)],
+      // An earlier attempt has written it.
+      failure: [op.get(key)],
+    });
+    const { createRevision } = lastRange(response).kvs[0]!;
+    return { key, createRevision, exists: compare.createRevision(key, "=", createRevision) };
+  }
+
+  /** The key just ahead of the ticket, and the revision at which that was read. Rejects if the ticket is gone. */
+  async ahead(
+    ticket: Ticket,
+    signal: AbortSignal,
+  ): Promise<{ key: Uint8Array | undefined; revision: number }> {
+    const older = { ...BY_AGE, sortOrder: SortOrder.DESCEND, maxCreateRevision: ticket.createRevision - 1 };
+    const success = [op.get(this.#prefix, older)];
+    const response = await this.#txn(signal, { compare: [ticket.exists], success });
+    if (!response.succeeded) throw new LostError("mutex: session is expired");
+    return { key: lastRange(response).kvs[0]?.key, revision: response.header!.revision };
+  }
+
+  /** Waits until the ticket is first. Returns the revision at which it was. */
+  async waitForTurn(ticket: Ticket, signal: AbortSignal): Promise<number> {
+    for (;;) {
+      const { key, revision } = await this.ahead(ticket, signal);
+      if (key === undefined) return revision;
+      await this.#sawDeletion(key, revision, signal);
+    }
+  }
+
+  /** Waits until the ticket's key, which existed at `revision`, is deleted. */
+  async waitForRemoval(ticket: Ticket, revision: number, signal: AbortSignal): Promise<void> {
+    let existedAt = revision;
+    while (!(await this.#sawDeletion(ticket.key, existedAt, signal))) {
+      const { succeeded, header } = await this.#txn(signal, { compare: [ticket.exists] });
+      if (!succeeded) return;
+      existedAt = header!.revision;
+    }
+  }
+
+  async first(options?: CallOptions): Promise<Entry | undefined> {
+    const oldest = { ...options, ...BY_AGE, sortOrder: SortOrder.ASCEND };
+    return entryOf((await this.#services.kv.get(this.#prefix, oldest)).kvs[0]);
+  }
+
+  /** Yields the first key now and whenever it or its value changes, until the signal is aborted. */
+  async *firsts(signal: AbortSignal): AsyncGenerator<{ first: Entry | undefined; revision: number }> {
+    const waiting = new Map<string, Entry>();
+    let reported: number | undefined = -1;
+    for await (const { events, revision } of new ListWatch(this.#services, this.#prefix, signal).updates()) {
+      for (const { keyBytes, entry } of events) {
+        if (entry === undefined) waiting.delete(latin1FromBytes(keyBytes));
+        else waiting.set(latin1FromBytes(keyBytes), entry);
+      }
+      const [first] = [...waiting.values()].sort((a, b) => a.createRevision - b.createRevision);
+      if (revision === undefined || first?.modRevision === reported) continue;
+      reported = first?.modRevision;
+      yield { first, revision };
+    }
+  }
+
+  /** False: the signal was aborted or the events are compacted, so the caller must read again. */
+  async #sawDeletion(key: Bytes, after: number, signal: AbortSignal): Promise<boolean> {
+    const watcher = new Watcher(this.#services, key, { revision: after + 1, only: "delete", signal });
+    try {
+      for await (const _ of watcher) return true;
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
+    }
+    return false;
+  }
+
+  #txn(signal: AbortSignal, transaction: Transaction): Promise<TxnResponse> {
+    const { clock, kv } = this.#services;
+    return retrying(clock, signal, () => kv.txn(transaction, { signal }));
+  }
+}
+
+function lastRange({ responses }: TxnResponse): RangeResponse {
+  return responses.at(-1)!.response!.value as RangeResponse;
+}

@@ -1,0 +1,141 @@
+// A lease that is kept alive. Its signal must fire before the server can expire the lease, also when the server is
+// silent: the time to live counts from the moment a renewal was sent.
+import { Code } from "../../base/errors.ts";
+import { closedError, pause, retrying } from "../background.ts";
+import { RpcError } from "../errors.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import type { CallOptions } from "../transport/rpc.ts";
+
+export type SessionOptions = {
+  /** Seconds for which the lease outlives a crash of this process, or a lost connection. Default: 60. */
+  readonly ttlSeconds?: number;
+};
+
+/** The reason of a signal that fired because a session, a lock or a leadership was lost. */
+export class LostError extends RpcError {
+  override readonly name = "LostError";
+
+  /** @internal */
+  constructor(message: string, cause?: unknown) {
+    super(Code.Aborted, message, message);
+    if (cause !== undefined) this.cause = cause;
+  }
+}
+
+const DEFAULT_TTL_SECONDS = 60;
+/** The signal fires this share of the time to live early, for clocks that drift and for work that must stop. */
+const MARGIN_SHARE = 0.1;
+/** How long `close` tries to revoke. The lease also ends without that. */
+const REVOKE_MILLIS = 2000;
+
+/** A lease that this client renews until the session is closed or lost. Its keys are deleted when it ends. */
+export class Session {
+  /** The id of the lease, for the option `lease` of a put. */
+  readonly lease: bigint;
+  /** The time to live that the server has granted. */
+  readonly ttlSeconds: number;
+  /** Fires when the session ends. If it was lost and not closed, its reason is a {@link LostError}. */
+  readonly signal: AbortSignal;
+  /** Resolves when the session has ended, for whatever reason. */
+  readonly done: Promise<void>;
+  readonly #services: KeyServices;
+  readonly #stop = new AbortController();
+  #safeUntil = 0;
+  #timer: { cancel(): void } | undefined;
+  #revoking: Promise<void> | undefined;
+
+  private constructor(services: KeyServices, lease: bigint, ttlSeconds: number, sent: number) {
+    this.#services = services;
+    this.lease = lease;
+    this.ttlSeconds = ttlSeconds;
+    this.signal = this.#stop.signal;
+    this.done = this.#keepAlive(sent).then(() => this.#revoking);
+  }
+
+  /** @internal */
+  static async open(services: KeyServices, options: SessionOptions & CallOptions = {}): Promise<Session> {
+    const wanted = Math.ceil(options.ttlSeconds ?? 0);
+    let sent = services.clock.now();
+    const { id, ttl } = await services.lease.grant(wanted > 0 ? wanted : DEFAULT_TTL_SECONDS, options);
+    // After a slow grant, for example during an election, too little of the time to live is certain.
+    if (services.clock.now() - sent > (ttl * 1000) / 3) {
+      sent = services.clock.now();
+      await services.lease.keepAliveOnce(id, options);
+    }
+    return new Session(services, id, ttl, sent);
+  }
+
+  /** False once the lease may have ended. Unlike the signal, it is also right while the event loop is blocked. */
+  get alive(): boolean {
+    return !this.signal.aborted && this.#services.clock.now() < this.#safeUntil;
+  }
+
+  /** Stops renewing without revoking the lease, which then expires. */
+  orphan(): void {
+    this.#end(closedError("session"));
+  }
+
+  /** Revokes the lease, which deletes its keys. Never rejects: without a cluster, the lease expires instead. */
+  close(): Promise<void> {
+    this.orphan();
+    this.#revoking ??= this.#revoke();
+    return this.#revoking;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal Also revokes: the lease may still exist, and others may be waiting for its end. */
+  lose(message: string, cause?: unknown): void {
+    if (this.signal.aborted) return;
+    this.#end(new LostError(message, cause));
+    void this.close();
+  }
+
+  #end(reason: RpcError): void {
+    this.#timer?.cancel();
+    this.#stop.abort(reason);
+  }
+
+  get #name(): string {
+    return `lease ${BigInt.asUintN(64, this.lease).toString(16)}`;
+  }
+
+  async #keepAlive(sent: number): Promise<void> {
+    const { clock, lease } = this.#services;
+    const { signal } = this;
+    const ttlMillis = this.ttlSeconds * 1000;
+    const expires = sent + ttlMillis;
+    this.#extend(expires);
+    await pause(clock, sent + ttlMillis / 3 - clock.now(), signal);
+    try {
+      const options = { signal, expires, requireLeader: true, reuseToken: true };
+      for await (const renewal of lease.keepAlive(this.lease, options)) this.#extend(renewal.expires);
+      this.lose(`${this.#name} has expired or was revoked`);
+    } catch (error) {
+      this.lose(`${this.#name} cannot be renewed`, error);
+    }
+  }
+
+  #extend(expires: number): void {
+    if (this.signal.aborted) return;
+    const { clock } = this.#services;
+    this.#safeUntil = expires - MARGIN_SHARE * this.ttlSeconds * 1000;
+    this.#timer?.cancel();
+    this.#timer = clock.after(this.#safeUntil - clock.now(), () =>
+      this.lose(
+        `${this.#name} was not renewed within its ${this.ttlSeconds} s: no member with a leader answered`,
+      ),
+    );
+  }
+
+  async #revoke(): Promise<void> {
+    const { clock, lease } = this.#services;
+    const limit = new AbortController();
+    const { signal } = limit;
+    const timer = clock.after(REVOKE_MILLIS, () => limit.abort());
+    await retrying(clock, signal, () => lease.revoke(this.lease, { signal })).catch(() => {});
+    timer.cancel();
+  }
+}

@@ -1,0 +1,112 @@
+// Software transactional memory: a function reads at one revision and buffers its writes, which are committed only
+// if nothing that it has read has changed. A commit whose outcome is unknown must never be repeated.
+import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
+import { Code, errors } from "../../base/errors.ts";
+import { backoffMillis } from "../background.ts";
+import { sleep } from "../clock.ts";
+import { Entry, entryOf, type PendingEntry, pendingEntry } from "../entry.ts";
+import { RpcError } from "../errors.ts";
+import { type Bytes, toBytes } from "../keys.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import { compare, type Kv, op } from "../services/kv.ts";
+import type { CallOptions } from "../transport/rpc.ts";
+
+export type StmOptions = CallOptions & {
+  /** How often the function may run. Default: 100. */
+  readonly attemptsMax?: number;
+};
+
+/** What the function of {@link Client.stm} reads and writes with. */
+export type Stm = {
+  /** Reads a key. All reads see one revision, and the function's own writes, whose revisions are 0. */
+  get(key: Bytes): PendingEntry;
+  put(key: Bytes, value: Bytes, options?: { readonly lease?: bigint }): void;
+  delete(key: Bytes): void;
+};
+
+const ATTEMPTS_MAX = 100;
+
+class Attempt implements Stm {
+  readonly #kv: Kv;
+  readonly #options: CallOptions;
+  /** Both by keys in latin1. A write of undefined is a deletion. */
+  readonly #reads = new Map<string, Promise<Entry | undefined>>();
+  readonly #writes = new Map<string, Entry | undefined>();
+  #firstRead: ReturnType<Kv["get"]> | undefined;
+  #isOver = false;
+
+  constructor(kv: Kv, options: CallOptions) {
+    this.#kv = kv;
+    this.#options = options;
+  }
+
+  get(key: Bytes): PendingEntry {
+    const name = this.#nameOf(key);
+    if (this.#writes.has(name)) return pendingEntry(Promise.resolve(this.#writes.get(name)));
+    if (!this.#reads.has(name)) this.#reads.set(name, this.#read(key));
+    return pendingEntry(this.#reads.get(name)!);
+  }
+
+  put(key: Bytes, value: Bytes, { lease = 0n } = {}): void {
+    const kv = {
+      key: toBytes(key),
+      value: toBytes(value),
+      lease,
+      createRevision: 0,
+      modRevision: 0,
+      version: 0,
+    };
+    this.#writes.set(this.#nameOf(key), new Entry(kv));
+  }
+
+  delete(key: Bytes): void {
+    this.#writes.set(this.#nameOf(key), undefined);
+  }
+
+  /** False: a key that was read has changed, and nothing was written. */
+  async commit(): Promise<boolean> {
+    this.#isOver = true;
+    if (this.#writes.size === 0) return true;
+    const unchanged = [...this.#reads].map(async ([name, read]) =>
+      compare.modRevision(latin1ToBytes(name), "=", (await read)?.modRevision ?? 0),
+    );
+    const success = [...this.#writes].map(([name, entry]) =>
+      entry === undefined
+        ? op.delete(latin1ToBytes(name))
+        : op.put(entry.keyBytes, entry.value, { lease: entry.lease }),
+    );
+    return (await this.#kv.txn({ compare: await Promise.all(unchanged), success }, this.#options)).succeeded;
+  }
+
+  #nameOf(key: Bytes): string {
+    if (this.#isOver) throw new TypeError("the transaction is over: its function must await all of its work");
+    return latin1FromBytes(toBytes(key));
+  }
+
+  async #read(key: Bytes): Promise<Entry | undefined> {
+    const revision = this.#firstRead === undefined ? 0 : (await this.#firstRead).header!.revision;
+    const read = this.#kv.get(key, { ...this.#options, revision });
+    this.#firstRead ??= read;
+    return entryOf((await read).kvs[0]);
+  }
+}
+
+export async function runStm<T>(
+  { kv, clock }: KeyServices,
+  body: (stm: Stm) => T | Promise<T>,
+  options: StmOptions = {},
+): Promise<T> {
+  const { attemptsMax = ATTEMPTS_MAX } = options;
+  for (let conflicts = 0; conflicts < attemptsMax; conflicts++) {
+    if (conflicts > 1) await sleep(backoffMillis(conflicts - 2), options.signal, clock);
+    const attempt = new Attempt(kv, options);
+    try {
+      const result = await body(attempt);
+      if (await attempt.commit()) return result;
+    } catch (error) {
+      if (!(error instanceof RpcError && error.is(errors.compacted))) throw error;
+    }
+  }
+  const text = `the transaction conflicted with other writes ${attemptsMax} times: use a lock for these keys`;
+  throw new RpcError(Code.Aborted, text, text);
+}

@@ -1,0 +1,127 @@
+// A copy of a prefix in memory. A reader must never see part of a transaction or part of a listing, nor the data of
+// an informer that has stopped.
+import { copyBytes, equalBytes, latin1FromBytes } from "../../base/bytes.ts";
+import { notify } from "../background.ts";
+import { deleteEvent, Entry, type Listing, listingOf, putEvent, type WatchEvent } from "../entry.ts";
+import { type Bytes, toBytes } from "../keys.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import { Follower, type FollowOptions } from "./follower.ts";
+import type { Update } from "./list-watch.ts";
+
+/**
+ * All keys of a prefix, in memory. The copy always equals the prefix at `revision`. It may be behind the cluster:
+ * `sync` waits until it is current. After a compaction it lists again, and reports the differences as events.
+ */
+export class Informer {
+  /** Resolves after `close`. Rejects if the informer cannot continue, for example without permission. */
+  readonly done: Promise<void>;
+  readonly #follower: Follower;
+  /** By their keys in latin1. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #listeners = new Set<(event: WatchEvent) => void>();
+  /** The last event of each key, until its revision or listing is complete. */
+  readonly #staged = new Map<string, WatchEvent>();
+  #revision = 0;
+
+  /** @internal */
+  constructor(services: KeyServices, prefix: Bytes, options: FollowOptions) {
+    const copy = { name: "informer", apply: (update: Update) => this.#apply(update) };
+    this.#follower = new Follower(services, prefix, copy, options);
+    this.done = this.#follower.done;
+  }
+
+  /** @internal */
+  async started(): Promise<this> {
+    await this.#follower.listed();
+    return this;
+  }
+
+  /** The revision that the copy shows. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** False while no changes can arrive. */
+  get connected(): boolean {
+    return this.#follower.connected;
+  }
+
+  /** One key, by its whole name. Throws if the informer has stopped. */
+  get(key: Bytes): Entry | undefined {
+    this.#follower.check();
+    return this.#entries.get(latin1FromBytes(toBytes(key)));
+  }
+
+  /** All keys, or those with a longer prefix, in the server's order. Throws if the informer has stopped. */
+  list(prefix: Bytes = ""): Listing {
+    this.#follower.check();
+    const start = latin1FromBytes(toBytes(prefix));
+    const keys = [...this.#entries.keys()].filter((key) => key.startsWith(start)).sort();
+    return listingOf(
+      keys.map((key) => this.#entries.get(key)!),
+      this.#revision,
+    );
+  }
+
+  /**
+   * Calls `listener` for each later change, when its whole revision is in the copy. Events have `previous`.
+   *
+   * @returns The function that removes the listener.
+   */
+  on<T extends "put" | "delete" | "change">(
+    type: T,
+    listener: (event: T extends "change" ? WatchEvent : WatchEvent & { type: T }) => void,
+  ): () => void {
+    if (!["put", "delete", "change"].includes(type))
+      throw new TypeError(`an informer has the events "put", "delete" and "change", not "${type}"`);
+    const filtered = (event: WatchEvent): void => {
+      if (type === "change" || type === event.type) listener(event as never);
+    };
+    this.#listeners.add(filtered);
+    return () => void this.#listeners.delete(filtered);
+  }
+
+  /**
+   * Resolves when the copy has every change that was made before the call. Costs the server one pass over the
+   * prefix. Rejects with an RpcError after `timeoutMillis` (10,000).
+   */
+  sync(options?: { readonly timeoutMillis?: number }): Promise<void> {
+    return this.#follower.sync(options?.timeoutMillis);
+  }
+
+  close(): Promise<void> {
+    return this.#follower.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #apply({ events, revision }: Update): void {
+    for (const event of events) this.#staged.set(latin1FromBytes(event.keyBytes), event);
+    if (revision === undefined) return;
+    const changes = [...this.#staged].flatMap(([key, event]) => this.#change(key, event) ?? []);
+    this.#staged.clear();
+    this.#revision = revision;
+    const listeners = [...this.#listeners];
+    for (const event of changes)
+      for (const listener of listeners) if (this.#listeners.has(listener)) notify(listener, event);
+  }
+
+  /** Returns the event for listeners, or undefined if the copy already was like this. */
+  #change(key: string, { entry, keyBytes, revision }: WatchEvent): WatchEvent | undefined {
+    const previous = this.#entries.get(key);
+    if (entry === undefined)
+      return this.#entries.delete(key) ? deleteEvent(keyBytes, revision, previous) : undefined;
+    if (previous?.modRevision === revision && equalBytes(previous.value, entry.value)) return undefined;
+    // A view would keep its whole response in memory.
+    const kept = new Entry({ ...entry, key: copyBytes(keyBytes), value: copyBytes(entry.value) });
+    this.#entries.set(key, kept);
+    return putEvent(kept, previous);
+  }
+}

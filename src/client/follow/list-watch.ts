@@ -1,0 +1,99 @@
+// Follows a prefix: lists its keys, watches from there, and lists again when the events in between are gone.
+import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
+import { errors } from "../../base/errors.ts";
+import { backoffMillis, notify, pause } from "../background.ts";
+import { deleteEvent, entriesOf, putEvent, type WatchEvent } from "../entry.ts";
+import { RpcError } from "../errors.ts";
+import type { Bytes } from "../keys.ts";
+import type { KeyServices } from "../services/key-services.ts";
+import { Watcher } from "../watcher.ts";
+
+/** The events of one revision, or one page of a listing. A listing has a put for every key, changed or not. */
+export type Update = {
+  readonly events: readonly WatchEvent[];
+  /** With all updates up to this one, a copy equals the prefix at this revision. Undefined within a listing. */
+  readonly revision: number | undefined;
+};
+
+export class ListWatch {
+  readonly #services: KeyServices;
+  readonly #prefix: Bytes;
+  readonly #signal: AbortSignal;
+  readonly #onInterrupted: (error: RpcError) => void;
+  /** The keys that were reported and not deleted, in latin1. */
+  readonly #keys = new Set<string>();
+  #watcher: Watcher | undefined;
+
+  constructor(
+    services: KeyServices,
+    prefix: Bytes,
+    signal: AbortSignal,
+    onInterrupted: (error: RpcError) => void = () => {},
+  ) {
+    this.#services = services;
+    this.#prefix = prefix;
+    this.#signal = signal;
+    this.#onInterrupted = onInterrupted;
+  }
+
+  get connected(): boolean {
+    return this.#watcher?.connected ?? false;
+  }
+
+  /** The number of keys after the last update. */
+  get size(): number {
+    return this.#keys.size;
+  }
+
+  /** Ends when the signal is aborted. Throws if the first listing fails; later only for lasting errors. */
+  async *updates(): AsyncGenerator<Update, void, undefined> {
+    let hasListed = false;
+    for (let failures = 0; !this.#signal.aborted; failures++) {
+      try {
+        const revision = yield* this.#list();
+        hasListed = true;
+        failures = 0;
+        yield* this.#watch(revision + 1);
+      } catch (error) {
+        if (this.#signal.aborted) return;
+        if (!(error instanceof RpcError)) throw error;
+        const isGone = error.is(errors.compacted) || error.is(errors.futureRevision);
+        if (!isGone && !(hasListed && error.temporary)) throw error;
+        notify(this.#onInterrupted, error);
+        await pause(this.#services.clock, backoffMillis(failures), this.#signal);
+      }
+    }
+  }
+
+  async *#list(): AsyncGenerator<Update, number, undefined> {
+    const gone = new Set(this.#keys);
+    let revision = 0;
+    for await (const page of this.#services.kv.pages(this.#prefix, { prefix: true, signal: this.#signal })) {
+      revision = page.revision;
+      for (const { key } of page.kvs) gone.delete(latin1FromBytes(key));
+      yield this.#update(
+        entriesOf(page.kvs).map((entry) => putEvent(entry)),
+        undefined,
+      );
+    }
+    yield this.#update(
+      [...gone].map((key) => deleteEvent(latin1ToBytes(key), revision)),
+      revision,
+    );
+    return revision;
+  }
+
+  async *#watch(revision: number): AsyncGenerator<Update, void, undefined> {
+    const options = { prefix: true, revision, signal: this.#signal, onInterrupted: this.#onInterrupted };
+    this.#watcher = new Watcher(this.#services, this.#prefix, options);
+    for await (const events of this.#watcher.revisions()) yield this.#update(events, events[0]!.revision);
+  }
+
+  #update(events: readonly WatchEvent[], revision: number | undefined): Update {
+    for (const { type, keyBytes } of events) {
+      if (type === "put") this.#keys.add(latin1FromBytes(keyBytes));
+      else this.#keys.delete(latin1FromBytes(keyBytes));
+    }
+    return { events, revision };
+  }
+}

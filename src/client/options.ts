@@ -1,0 +1,50 @@
+// The options of the public client, and their defaults: no call may wait for ever unless the user asks for it.
+import type { ClientOptions as TransportOptions } from "./transport/rpc.ts";
+
+export type ClientOptions = Pick<
+  TransportOptions,
+  "tls" | "username" | "password" | "token" | "sendBytesMax" | "receiveBytesMax" | "clock" | "onFailedAttempt"
+> & {
+  /** Each as host:port, http://…, https://…, unix:path or unixs:path; in one string with commas. Default: 127.0.0.1:2379. */
+  readonly endpoints?: string | readonly string[];
+  /** The longest time of a call with all of its retries, in milliseconds; 0 for no limit. Default: 10,000. */
+  readonly timeoutMillis?: number;
+  /** How long a call waits while no endpoint can be reached, in milliseconds. Default: 3,000. */
+  readonly connectTimeoutMillis?: number;
+  /** Milliseconds between pings, which find dead connections; 0 for none. Default: 10,000. etcd refuses less than 5,000. */
+  readonly keepaliveTimeMillis?: number;
+  /** Milliseconds to wait for the answer to a ping. Default: 5,000. */
+  readonly keepaliveTimeoutMillis?: number;
+  /** @internal */
+  readonly dial?: TransportOptions["dial"];
+};
+
+const DEFAULTS = {
+  // More than the server's own 7 s, so that its error arrives.
+  timeoutMillis: 10_000,
+  // Less than the 5 s after which Jest and Vitest end a test without a reason.
+  connectTimeoutMillis: 3000,
+  keepaliveTimeMillis: 10_000,
+  keepaliveTimeoutMillis: 5000,
+};
+const NAMES = [
+  ...["endpoints", "tls", "username", "password", "token", ...Object.keys(DEFAULTS)],
+  ...["sendBytesMax", "receiveBytesMax", "clock", "onFailedAttempt"],
+];
+
+export function transportOptions(given: ClientOptions | string | readonly string[] = {}): TransportOptions {
+  const options = (
+    typeof given === "string" || Array.isArray(given) ? { endpoints: given } : given
+  ) as ClientOptions;
+  // A misspelt `endpoints` would connect to the wrong cluster.
+  const unknown = Object.keys(options).find((name) => !NAMES.includes(name) && name !== "dial");
+  if (unknown !== undefined)
+    throw new TypeError(`a Client has no option "${unknown}"; its options are ${NAMES.join(", ")}`);
+  const { endpoints = "127.0.0.1:2379" } = options;
+  return {
+    ...DEFAULTS,
+    ...Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)),
+    endpoints: typeof endpoints === "string" ? endpoints.split(",").map((text) => text.trim()) : endpoints,
+    plainErrors: true,
+  };
+}

@@ -1,0 +1,30 @@
+// Asks a watch stream for its progress at intervals. A watch on quiet keys then resumes at a recent revision, and
+// not at that of its last event, which may be compacted by now.
+import { encodeWatchRequest } from "../../wire/generated/etcdserverpb.ts";
+import { sleep } from "../clock.ts";
+import type { Call } from "../transport/call.ts";
+import type { Rpc } from "../transport/rpc.ts";
+import { Maintenance } from "./maintenance.ts";
+
+const INTERVAL_MILLIS = 5000;
+
+/** Before 3.4.31 and 3.5.13, etcd could report progress before the events up to it; Kubernetes draws the same line. */
+export function reportsProgressInOrder(version: string): boolean {
+  const [major = 0, minor = 0, patch = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
+  if (major !== 3) return major > 3;
+  return minor > 5 || (minor === 5 && patch >= 13) || (minor === 4 && patch >= 31);
+}
+
+/** Runs until the signal is aborted. Never rejects: a watch is also correct without progress. */
+export async function requestProgressRegularly(rpc: Rpc, call: Call, signal: AbortSignal): Promise<void> {
+  try {
+    await sleep(INTERVAL_MILLIS, signal, rpc.clock);
+    const { version } = await new Maintenance(rpc).status({ endpoint: call.endpoint, signal });
+    while (reportsProgressInOrder(version)) {
+      call.send(encodeWatchRequest({ requestUnion: { case: "progressRequest", value: {} } }));
+      await sleep(INTERVAL_MILLIS, signal, rpc.clock);
+    }
+  } catch {
+    // The stream has ended, or this user may not ask for the member's version.
+  }
+}

@@ -1,0 +1,241 @@
+// A watch that resumes by itself. It must never skip or repeat an event: where it cannot know what happened, it
+// fails. The server's history is its buffer, so a slow reader delays no other watch and needs bounded memory.
+import { Code, errors } from "../base/errors.ts";
+import { FilterType, type WatchResponse } from "../wire/generated/etcdserverpb.ts";
+import { backoffMillis, Condition, notify, pause, timeoutError, whenAborted } from "./background.ts";
+import { eventOf, type WatchEvent } from "./entry.ts";
+import { RpcError } from "./errors.ts";
+import { type Bytes, type RangeOptions, rangeOf } from "./keys.ts";
+import type { KeyServices } from "./services/key-services.ts";
+
+export type WatchOptions = RangeOptions & {
+  /** The first revision to report. Default: changes after the watch has started. */
+  readonly revision?: number;
+  /** Events carry `previous`. */
+  readonly prevKv?: boolean;
+  /** Reports only events of this type. */
+  readonly only?: "put" | "delete";
+  /** Aborting it ends the loop over the events, like `close`. */
+  readonly signal?: AbortSignal;
+  /** The longest wait for the start, in milliseconds. Default: the client's. A started watch has no timeout. */
+  readonly timeoutMillis?: number;
+  /** Called with the reason whenever the watch is interrupted, or fails to resume. It keeps trying. */
+  readonly onInterrupted?: (error: RpcError) => void;
+};
+
+/** A watch that is starting. Await it to know that it has started, or loop over it at once. */
+export type PendingWatcher = Promise<Watcher> & AsyncIterable<WatchEvent>;
+
+/**
+ * The events that a watch needs no longer exist: they were compacted, or the cluster was restored from an older
+ * backup. List the keys again and watch from the listing's revision, or use an informer, which does so itself.
+ */
+export class CompactedError extends RpcError {
+  override readonly name = "CompactedError";
+  /** The revision from which the cluster has a history. */
+  readonly compactRevision: number;
+
+  /** @internal */
+  constructor(compactRevision: number, message?: string) {
+    super(errors.compacted.code, errors.compacted.message, message);
+    this.compactRevision = compactRevision;
+  }
+}
+
+/** Unread events of this size suspend the watch until they are read. */
+const BUFFER_BYTES_MAX = 8 << 20;
+/** Approximate memory of an event without its key and values. */
+const EVENT_BYTES = 512;
+
+/**
+ * The events of a watch, in order, each exactly once. It resumes after any loss of connection, leader or member.
+ * The loop ends after `close`, and leaving the loop closes the watch. The loop throws a {@link CompactedError} if
+ * events are gone, and an {@link RpcError} if the server refuses the watch.
+ */
+export class Watcher implements AsyncIterable<WatchEvent> {
+  /** Resolves when the watch has ended, for whatever reason. */
+  readonly done: Promise<void>;
+  readonly #services: KeyServices;
+  readonly #range: ReturnType<typeof rangeOf>;
+  readonly #options: WatchOptions;
+  readonly #stop = new AbortController();
+  readonly #state = new Condition();
+  /** Unread events, one list for each revision. */
+  #unread: WatchEvent[][] = [];
+  #unreadBytes = 0;
+  /** The first revision that has not arrived; 0 until it is known. */
+  #next: number;
+  /** The highest revision that a member has reported. */
+  #highest = 0;
+  #hasStarted = false;
+  #isConnected = false;
+  #hasReader = false;
+  #failures = 0;
+  #interruption: RpcError | undefined;
+  #error: unknown;
+
+  /** @internal */
+  constructor(services: KeyServices, key: Bytes, options: WatchOptions) {
+    this.#services = services;
+    this.#range = rangeOf(key, options);
+    this.#options = options;
+    this.#next = options.revision ?? 0;
+    const unsubscribe = whenAborted(options.signal, () => this.#end(undefined));
+    this.done = this.#run()
+      .catch((error: unknown) => this.#end(error))
+      .finally(unsubscribe);
+  }
+
+  /** False while the watch is interrupted or waits for its reader, and after its end. */
+  get connected(): boolean {
+    return this.#isConnected;
+  }
+
+  /** @internal Resolves when the server has confirmed the watch. */
+  async started(timeoutMillis: number): Promise<this> {
+    const giveUp = (): void =>
+      this.#end(this.#interruption ?? timeoutError("the watch did not start", timeoutMillis));
+    const timer = timeoutMillis > 0 ? this.#services.clock.after(timeoutMillis, giveUp) : undefined;
+    await this.#state.until(() => this.#hasStarted || this.#hasEnded);
+    timer?.cancel();
+    if (!this.#hasStarted && this.#error !== undefined) throw this.#error;
+    return this;
+  }
+
+  /** The same events, in one list for each revision: a transaction arrives as a whole. */
+  async *revisions(): AsyncGenerator<WatchEvent[], void, undefined> {
+    if (this.#hasReader) throw new TypeError("a watch has one loop over its events: start another watch");
+    this.#hasReader = true;
+    try {
+      for (;;) {
+        await this.#state.until(() => this.#unread.length > 0 || this.#hasEnded);
+        const unread = this.#unread;
+        if (unread.length === 0) break;
+        this.#unread = [];
+        this.#unreadBytes = 0;
+        this.#state.changed();
+        for (const events of unread) {
+          if (this.#hasEnded && this.#error === undefined) return;
+          yield events;
+        }
+      }
+      if (this.#error !== undefined) throw this.#error;
+    } finally {
+      this.#end(undefined);
+    }
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
+    for await (const events of this.revisions()) yield* events;
+  }
+
+  /** Ends the watch and its loop. Unread revisions are dropped. */
+  close(): Promise<void> {
+    this.#end(undefined);
+    return this.done;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  get #hasEnded(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  #end(error: unknown): void {
+    if (this.#hasEnded) return;
+    this.#error = error;
+    this.#stop.abort();
+    this.#state.changed();
+  }
+
+  async #run(): Promise<void> {
+    // A follower that lags would start in the past, and report what the caller has already seen.
+    if (this.#next === 0) this.#next = (await this.#clusterRevision()) + 1;
+    while (!this.#hasEnded) {
+      try {
+        await this.#receive();
+      } catch (error) {
+        if (!(error instanceof RpcError && error.temporary) || this.#hasEnded) throw error;
+        this.#interruption = error;
+        notify(this.#options.onInterrupted, error);
+        await pause(this.#services.clock, backoffMillis(this.#failures++), this.#stop.signal);
+      }
+      await this.#state.until(() => this.#unreadBytes < BUFFER_BYTES_MAX || this.#hasEnded);
+    }
+  }
+
+  async #clusterRevision(): Promise<number> {
+    const options = { countOnly: true, signal: this.#stop.signal };
+    return (await this.#services.kv.get(this.#range.key, options)).header!.revision;
+  }
+
+  /** Receives on one stream, until the buffer is full or the watch is closed. Throws why the stream ended. */
+  async #receive(): Promise<void> {
+    const { prevKv = false, only } = this.#options;
+    const responses = this.#services.watch(this.#range.key, {
+      rangeEnd: this.#range.rangeEnd,
+      revision: this.#next,
+      prevKv,
+      filters: only === undefined ? [] : [only === "put" ? FilterType.NODELETE : FilterType.NOPUT],
+      fragment: true,
+      // Without it, a member that is cut off from its cluster would stay silent.
+      requireLeader: true,
+      isResumedByOwner: true,
+    });
+    const unsubscribe = whenAborted(this.#stop.signal, () => responses.cancel());
+    try {
+      for await (const response of responses) {
+        if (response.compactRevision !== 0) throw new CompactedError(response.compactRevision);
+        if (response.canceled) break;
+        const { revision } = response.header!;
+        if (response.created) await this.#confirm(revision);
+        else if (response.events.length > 0) this.#take(response);
+        else this.#next = Math.max(this.#next, revision + 1);
+        this.#highest = Math.max(this.#highest, revision);
+        if (this.#unreadBytes >= BUFFER_BYTES_MAX) return;
+      }
+      throw responses.error ?? new RpcError(Code.Unavailable, "the server ended the watch");
+    } finally {
+      unsubscribe();
+      this.#isConnected = false;
+    }
+  }
+
+  /** A member with a lower revision than the last one either lags, or its cluster has lost history. */
+  async #confirm(memberRevision: number): Promise<void> {
+    const revision = memberRevision < this.#highest ? await this.#clusterRevision() : memberRevision;
+    if (revision < this.#highest) {
+      const what = `the cluster's revision fell from ${this.#highest} to ${revision}`;
+      throw new CompactedError(revision, `${what}: it was restored or replaced; list the keys again`);
+    }
+    this.#failures = 0;
+    this.#hasStarted = true;
+    this.#isConnected = true;
+    this.#state.changed();
+  }
+
+  #take({ events }: WatchResponse): void {
+    let ofRevision: WatchEvent[] = [];
+    for (const event of events.map(eventOf)) {
+      if (ofRevision[0]?.revision !== event.revision) {
+        ofRevision = [];
+        this.#unread.push(ofRevision);
+      }
+      ofRevision.push(event);
+      const valueBytes = (event.entry?.value.length ?? 0) + (event.previous?.value.length ?? 0);
+      this.#unreadBytes += EVENT_BYTES + event.keyBytes.length + valueBytes;
+      this.#next = event.revision + 1;
+    }
+    this.#state.changed();
+  }
+}
+
+export function pendingWatcher(starting: Promise<Watcher>): PendingWatcher {
+  return Object.assign(starting, {
+    async *[Symbol.asyncIterator]() {
+      yield* await starting;
+    },
+  });
+}
