@@ -37,12 +37,13 @@ const RANKS: readonly (readonly string[])[] = [
   ["tools/etcdctl", "tools/etcdutl"],
   ["tools/cairn"],
   ["sim"],
+  ["testkit"],
   ["main.ts"],
 ];
 /** Synchronous and pure. */
 const CORE: ReadonlySet<string> = new Set(["base", "wire", "core", "storage/bbolt"]);
 /** The only code that names `node:` modules and packages. */
-const EDGE: ReadonlySet<string> = new Set(["node", "client", "server", "tools", "main.ts"]);
+const EDGE: ReadonlySet<string> = new Set(["node", "client", "server", "tools", "testkit", "main.ts"]);
 /** More public names than a reader can hold. Split one and take it off; none may be added, none may grow. */
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
@@ -100,6 +101,7 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/tools/cairn/lab/engine/slow-disk.ts",
   "src/tools/etcdctl/main.ts",
   "src/tools/etcdutl/main.ts",
+  "src/testkit/index.ts",
   "src/base/globals.d.ts",
 ]);
 /** Made and tested, and waiting for what will use it. The list may only shrink. */
@@ -192,7 +194,7 @@ test("only member/open.ts knows which engine a member runs on", () => {
 });
 
 test("jobs and services get the parts that they need, never the whole member", () => {
-  const wiring = /^src\/(member\/open\.ts|server\/(embed|metrics)\/|sim\/|main\.ts)/;
+  const wiring = /^src\/(member\/open\.ts|server\/(embed|metrics)\/|sim\/|testkit\/|main\.ts)/;
   const wrong = product
     .filter((source) => !wiring.test(source.path) && importsOf(source).includes("src/member/member.ts"))
     .map(({ path }) => `${path} imports member.ts: take the replica, or the few parts that it needs`);

@@ -1,6 +1,7 @@
 // The Clock port with Node's timers. All callbacks of one turn share a single setImmediate: they run
 // together, in order, after the readable sockets of this turn have been read. Callbacks that they register
 // run in the next turn.
+import { setImmediate } from "node:timers";
 import { type Millis, millis } from "../base/brand.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 

@@ -41,6 +41,8 @@ export type ListenerOptions = {
    * served.
    */
   readonly onHttp1: ((socket: Socket) => void) | undefined;
+  /** Sees every accepted connection before its protocol is known. */
+  readonly onConnection?: ((socket: Socket) => void) | undefined;
   readonly logger: Logger;
   /** Maximum number of open connections; further ones are closed. Absent = no limit. */
   readonly connectionsMax?: number;
@@ -82,6 +84,7 @@ export class Listener {
     this.#pending = new PendingConnections(options.pendingMax);
     this.#secure = options.tls === undefined ? undefined : this.#tlsAcceptor(options.tls);
     this.#server = createServer(this.#socketOptions, (socket) => {
+      options.onConnection?.(socket);
       if (this.#takesPlain) this.#sniff(socket);
       else this.#startHandshake(socket);
     });

@@ -10,7 +10,6 @@ import type { Network } from "../member/network/network.ts";
 import type { PeerService, SnapshotBody, Transport, TransportReceiver } from "../member/network/transport.ts";
 import type { Clock } from "../ports/clock.ts";
 import { decodeMessage, encodeMessage } from "../wire/generated/raftpb.ts";
-import type { SimClock } from "./clock.ts";
 import { NO_ANSWER, type Responder, simPeerClient } from "./peer-client.ts";
 import type { SeededRandom } from "./random.ts";
 
@@ -52,7 +51,7 @@ type Endpoint = Responder & {
 };
 
 export class SimNetwork {
-  readonly #clock: SimClock;
+  readonly #clock: Pick<Clock, "now" | "after">;
   readonly #random: SeededRandom;
   readonly #endpoints = new Map<MemberId, Endpoint>();
   readonly #cut = new Set<string>();
@@ -66,7 +65,7 @@ export class SimNetwork {
    */
   readonly #reportsCopies: boolean;
 
-  constructor(clock: SimClock, random: SeededRandom) {
+  constructor(clock: Pick<Clock, "now" | "after">, random: SeededRandom) {
     this.#clock = clock;
     this.#random = random;
     this.#reportsCopies = random.once(2);
@@ -115,6 +114,10 @@ export class SimNetwork {
   /** Drops all messages from `from` to `to`. */
   cut(from: MemberId, to: MemberId): void {
     this.#cut.add(`${from}>${to}`);
+  }
+
+  isCut(from: MemberId, to: MemberId): boolean {
+    return this.#cut.has(`${from}>${to}`);
   }
 
   /** Cuts all links between members of different groups. */

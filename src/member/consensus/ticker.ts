@@ -98,6 +98,10 @@ export class Ticker {
   }
 
   #tick(): void {
+    if (this.#options.clock.jumps === true) {
+      this.#due = this.#options.clock.now();
+      this.#heartbeatAt = undefined;
+    }
     const late = this.#options.clock.now() - this.#due;
     this.#checkHeartbeat();
     const applying = this.#applyingMillis;

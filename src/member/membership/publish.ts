@@ -17,15 +17,18 @@ const RETRY_MILLIS = 100 as Millis;
 /**
  * Resolves when the cluster knows this member's name and URLs. Retries until then, or until the member stops.
  */
-export function publish(replica: Replica): Promise<void> {
+export function publish(
+  replica: Replica,
+  clientUrls: readonly string[] = replica.options.clientUrls,
+): Promise<void> {
   const { options, localId, membership, logger, clock } = replica;
   const body = encodeClusterMemberAttrSetRequest({
     memberId: localId,
-    memberAttributes: { name: options.name, clientUrls: [...options.clientUrls] },
+    memberAttributes: { name: options.name, clientUrls: [...clientUrls] },
   });
   const fields = {
     "local-member-id": hexId(localId),
-    "local-member-attributes": `{Name:${options.name} ClientURLs:[${options.clientUrls.join(" ")}]}`,
+    "local-member-attributes": `{Name:${options.name} ClientURLs:[${clientUrls.join(" ")}]}`,
   };
   const timeout = { "publish-timeout": goDuration(requestTimeoutMillis(options)) };
   replica.settled = false;
@@ -46,8 +49,7 @@ export function publish(replica: Replica): Promise<void> {
     // A snapshot may contain the entry. Then it is never applied here, and its waiter gets no result.
     const forget = replica.replaced.add(() => {
       const known = replica.membership.member(localId);
-      if (known?.name === options.name && String(known.clientUrls) === String(options.clientUrls))
-        published();
+      if (known?.name === options.name && String(known.clientUrls) === String(clientUrls)) published();
     });
     const attempt = (): void => {
       if (done) return;

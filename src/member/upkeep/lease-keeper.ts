@@ -54,7 +54,7 @@ export class LeaseKeeper implements Job {
     this.#timer = every(
       this.#replica.clock,
       EXPIRY_INTERVAL_MILLIS,
-      () => this.#proposeWhatIsDue(),
+      () => this.proposeWhatIsDue(),
       (error) => this.#replica.fatal(error),
     );
   }
@@ -259,7 +259,7 @@ export class LeaseKeeper implements Job {
   }
 
   /** Due leases are taken from the lessor only after this member has proved that it leads. */
-  #proposeWhatIsDue(): void {
+  proposeWhatIsDue(): void {
     const { lessor, clock, logger, localId } = this.#replica;
     if (this.#proving || !lessor.hasDue(clock.now())) return;
     this.#proving = true;

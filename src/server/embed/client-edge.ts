@@ -12,7 +12,8 @@ import { GrpcMetrics } from "../../node/metrics/grpc.ts";
 import { fileDescriptorLimit, type ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import type { TlsContext } from "../../node/tls/context.ts";
-import type { EndpointUrl } from "../../node/urls.ts";
+import { type EndpointUrl, urlTexts } from "../../node/urls.ts";
+import type { MethodTable } from "../../ports/call.ts";
 import type { HealthService } from "../../service/health.ts";
 import { methodTable } from "../../service/methods.ts";
 import { MESSAGE_OVERHEAD_BYTES } from "../../service/watch.ts";
@@ -46,6 +47,8 @@ export type ClientEdgeOptions = {
   readonly tracing: Tracing | undefined;
   /** The command line, for /debug/vars. */
   readonly args: readonly string[];
+  /** For injected faults: replaces methods, and sees every connection. */
+  readonly intercept?: { methods(table: MethodTable): MethodTable; connection(socket: Socket): void };
 };
 
 type Shared = GatewayOptions & Pick<GrpcServerOptions, "clock">;
@@ -106,6 +109,22 @@ export class ClientEdge {
     );
   }
 
+  /** --advertise-client-urls. Nobody can dial port 0, so it stands for the port that the system chose. */
+  get advertisedUrls(): string[] {
+    const chosen = this.#clientListeners.filter(
+      ({ target: { address } }) => address.kind === "tcp" && address.port === 0,
+    );
+    return urlTexts(this.#options.config.advertiseClientUrls).map((url) => {
+      const serving = chosen.filter(({ target }) =>
+        url.startsWith("https:") ? target.secure : target.plain,
+      );
+      const sameHost = serving.find(({ listener }) =>
+        url.endsWith(`//${listener.address.replace(/\d+$/, "0")}`),
+      );
+      return url.replace(/(?<=^http.*):0$/, `:${(sameHost ?? serving[0])?.listener.port ?? 0}`);
+    });
+  }
+
   /** Logs the lines that tools wait for before they connect. */
   announce(logger: NodeLogger): void {
     for (const { listener, target, traffic } of this.#clientListeners) {
@@ -137,6 +156,7 @@ export class ClientEdge {
       address: target.address,
       tls: target.secure ? tls : undefined,
       alsoPlain: target.plain,
+      onConnection: this.#options.intercept?.connection,
       onHttp2: traffic === "http" ? undefined : (socket, head) => this.grpc.accept(socket, head),
       onHttp1: traffic === "grpc" ? undefined : (socket: Socket) => http.emit("connection", socket),
       logger: logger.named("node/listener.ts"),
@@ -154,11 +174,12 @@ export async function probeAddresses(config: Config): Promise<void> {
 }
 
 /** What gRPC and the JSON gateway have in common: methods, limits and counters. */
-function sharedByProtocols({ config, member, health, metrics }: ClientEdgeOptions): Shared {
+function sharedByProtocols({ config, member, health, metrics, intercept }: ClientEdgeOptions): Shared {
   const maxReceiveBytes = config.member.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
   const memory = new HeldMemory(memoryLimits(memoryLimit(), maxReceiveBytes));
+  const methods = methodTable(member, health, memory);
   return {
-    methods: methodTable(member, health, memory),
+    methods: intercept?.methods(methods) ?? methods,
     memory,
     clientRequests: clientRequestCounters(metrics),
     methodStats: new GrpcMetrics(metrics, config.metricsExtensive).method,

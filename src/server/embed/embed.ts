@@ -1,11 +1,8 @@
 // The package's main entry: runs a server inside the caller's process. Takes etcd's flags and ignores the
 // environment. Prints nothing, and logs only to --log-outputs.
-import { readFileSync } from "node:fs";
-import { findDefaultHost } from "../../node/default-route.ts";
 import { createLogger } from "../../node/logger/logger.ts";
-import { parseConfig } from "../config/parse.ts";
+import { configOf } from "./flags.ts";
 import { type Server, startServer } from "./server.ts";
-import { StartError } from "./start-error.ts";
 
 export type { Server } from "./server.ts";
 // biome-ignore lint/performance/noBarrelFile: the public entry of the package, for users only.
@@ -27,20 +24,10 @@ export { StartError } from "./start-error.ts";
  */
 export async function embed(flags: readonly string[]): Promise<Server> {
   const args = ["etcd", ...flags];
-  const outcome = parseConfig({
-    args,
-    environment: {},
-    readFile: (path) => readFileSync(path, "utf8"),
-    defaultHost: findDefaultHost,
-  });
-  if (outcome.kind === "printed") throw new StartError((outcome.stderr || outcome.stdout).trim(), {});
-  if (outcome.kind === "failed") {
-    const last = outcome.logged.lines.at(-1);
-    throw new StartError(last?.message ?? "failed to start etcd", last?.fields ?? {});
-  }
-  const logger = createLogger(outcome.config.logging, "server/embed/embed.ts");
+  const config = configOf(args);
+  const logger = createLogger(config.logging, "server/embed/embed.ts");
   try {
-    const server = await startServer(outcome.config, logger, args);
+    const server = await startServer(config, logger, args);
     return {
       ...server,
       close: async () => {

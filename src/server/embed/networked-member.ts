@@ -136,7 +136,7 @@ async function checkCorruption(member: Member, config: Config, logger: NodeLogge
   throw new StartError("failed to start etcd", { error: problem, ...advice(why, [HEAL_STEP]) });
 }
 
-function memberOptions(config: Config, cluster: InitialCluster | undefined): MemberOptions {
+export function memberOptions(config: Config, cluster: InitialCluster | undefined): MemberOptions {
   return {
     ...config.member,
     name: config.name,

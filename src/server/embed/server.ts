@@ -49,10 +49,7 @@ export async function startServer(
 ): Promise<Server> {
   if (config.memoryMlock) requireUnswappedMemory();
   const tracing = config.tracing === undefined ? undefined : await openTracing(config.tracing, logger);
-  const metrics = new MetricsRegistry();
-  metrics.declare(ETCD_METRICS);
-  registerFeatureMetrics(metrics, config.featureGates);
-  const processMetrics = registerProcessMetrics(metrics);
+  const { metrics, processMetrics } = serverMetrics(config);
   const world = nodeWorld(config, logger, metrics, await signedTokens(config, logger));
   const tls = await clientTlsContext(config, logger).catch((error: unknown) =>
     cannotStartFor("listener failed", error),
@@ -74,14 +71,14 @@ export async function startServer(
   registerTransport(metrics, edge.grpc.stats);
   processMetrics.serving();
   void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
-  await Promise.race([publish(member.replica), removal.promise]);
+  await Promise.race([publish(member.replica, edge.advertisedUrls), removal.promise]);
   announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts"));
   const close = async (): Promise<void> => {
     const fields = {
       name: config.name,
       "data-dir": config.dataDir,
       "advertise-peer-urls": urlTexts(config.advertisePeerUrls),
-      "advertise-client-urls": urlTexts(config.advertiseClientUrls),
+      "advertise-client-urls": edge.advertisedUrls,
     };
     logger.info("closing etcd server", fields);
     health.setServing(false);
@@ -106,6 +103,15 @@ export async function startServer(
   };
 }
 
+/** The metrics that exist before the member does. */
+export function serverMetrics(config: Config): Pick<ClientEdgeOptions, "metrics" | "processMetrics"> {
+  const metrics = new MetricsRegistry();
+  metrics.declare(ETCD_METRICS);
+  registerFeatureMetrics(metrics, config.featureGates);
+  const processMetrics = registerProcessMetrics(metrics);
+  return { metrics, processMetrics };
+}
+
 /** --memory-mlock. Like etcd, refuses to start if the memory cannot be kept in RAM. */
 function requireUnswappedMemory(): void {
   const problem = swapProblem();
@@ -116,7 +122,10 @@ function requireUnswappedMemory(): void {
 }
 
 /** Undefined if tokens are simple. */
-async function signedTokens({ authToken }: Config, logger: NodeLogger): Promise<SignedTokens | undefined> {
+export async function signedTokens(
+  { authToken }: Config,
+  logger: NodeLogger,
+): Promise<SignedTokens | undefined> {
   const [kind, ...options] = authToken.split(",");
   if (kind !== "jwt") return undefined;
   const named = logger.named("node/auth/jwt-tokens.ts");
@@ -182,7 +191,7 @@ function announce(config: Config, localId: MemberId, edge: ClientEdge, logger: N
     "local-member-id": hexId(localId),
     "initial-advertise-peer-urls": urlTexts(config.advertisePeerUrls),
     "listen-peer-urls": urlTexts(config.listenPeerUrls),
-    "advertise-client-urls": urlTexts(config.advertiseClientUrls),
+    "advertise-client-urls": edge.advertisedUrls,
     "listen-client-urls": urlTexts(config.listenClientUrls),
     "listen-metrics-urls": urlTexts(config.listenMetricsUrls),
   });

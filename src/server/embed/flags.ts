@@ -1,0 +1,22 @@
+// Reads the flags of a server that runs inside another program. Ignores the environment and prints nothing.
+import { readFileSync } from "node:fs";
+import { findDefaultHost } from "../../node/default-route.ts";
+import type { Config } from "../config/config.ts";
+import { parseConfig } from "../config/parse.ts";
+import { StartError } from "./start-error.ts";
+
+/** `args` begins with the program's name. Throws a StartError if the flags are wrong. */
+export function configOf(args: readonly string[]): Config {
+  const outcome = parseConfig({
+    args,
+    environment: {},
+    readFile: (path) => readFileSync(path, "utf8"),
+    defaultHost: findDefaultHost,
+  });
+  if (outcome.kind === "printed") throw new StartError((outcome.stderr || outcome.stdout).trim(), {});
+  if (outcome.kind === "failed") {
+    const last = outcome.logged.lines.at(-1);
+    throw new StartError(last?.message ?? "failed to start etcd", last?.fields ?? {});
+  }
+  return outcome.config;
+}

@@ -1,0 +1,210 @@
+// The machine of one member in a test: its disk and port, which last, and the server that runs on them now. A
+// fatal error ends that server, never the process (decision 113).
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { errorText } from "../base/error-text.ts";
+import type { Member } from "../member/member.ts";
+import type { InitialCluster } from "../member/membership/initial-cluster.ts";
+import { publish } from "../member/membership/publish.ts";
+import { openMember } from "../member/open.ts";
+import type { World } from "../member/world.ts";
+import { nodeDigest } from "../node/digest.ts";
+import { createLogger, type NodeLogger } from "../node/logger/logger.ts";
+import type { MetricsRegistry } from "../node/metrics/registry.ts";
+import { urlTexts } from "../node/urls.ts";
+import type { MethodTable } from "../ports/call.ts";
+import type { Disk } from "../ports/disk.ts";
+import type { Config } from "../server/config/config.ts";
+import { ClientEdge } from "../server/embed/client-edge.ts";
+import { memberOptions } from "../server/embed/networked-member.ts";
+import { serverMetrics, signedTokens } from "../server/embed/server.ts";
+import { nodeWorld } from "../server/embed/world.ts";
+import { registerMember, registerTransport } from "../server/metrics/member.ts";
+import { HealthService } from "../service/health.ts";
+import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
+import type { PeerLinks } from "./peer-links.ts";
+import { Sandbox } from "./sandbox.ts";
+import { SlowFlushes } from "./slow-flushes.ts";
+import type { Timeline } from "./timeline.ts";
+
+/** Small files, for many members in one process. No flush blocks the thread, so that each can be delayed. */
+const TEST_LOG_LIMITS: LogLimits = {
+  ...LOG_LIMITS,
+  segmentBytesFirst: 64 << 10,
+  segmentBytesMax: 8 << 20,
+  cacheBytesMax: 4 << 20,
+  reserveBytes: 16 << 10,
+  inlineFlushBytesMax: -1,
+};
+/** A member that has not stopped after this time is killed, as a service manager would do. */
+const STOP_MILLIS_MAX = 30_000;
+
+export type HostPlan = {
+  readonly name: string;
+  readonly cluster: InitialCluster;
+  /** Undefined: the real one. */
+  readonly disk: Disk | undefined;
+  readonly config: (port: number) => Config;
+};
+export type Surroundings = {
+  readonly timeline: Timeline;
+  readonly links: PeerLinks;
+  readonly methods: (table: MethodTable) => MethodTable;
+};
+type Run = {
+  readonly sandbox: Sandbox;
+  readonly logger: NodeLogger;
+  member?: Member;
+  edge?: ClientEdge | undefined;
+};
+
+export class Host {
+  readonly plan: HostPlan;
+  readonly flushes: SlowFlushes;
+  readonly #around: Surroundings;
+  readonly #sockets = new Set<Duplex>();
+  #run: Run | undefined;
+  #ended: Promise<void> = Promise.resolve();
+  port = 0;
+  /** The first fatal error of any run. */
+  failure: Error | undefined;
+
+  constructor(plan: HostPlan, around: Surroundings) {
+    this.plan = plan;
+    this.#around = around;
+    this.flushes = new SlowFlushes(around.timeline);
+  }
+
+  /** Undefined while it is down. */
+  get member(): Member | undefined {
+    return this.#run?.member;
+  }
+
+  /** Whether it runs and reaches a majority. */
+  get hasQuorum(): boolean {
+    if (this.member === undefined) return false;
+    const { engine, localId } = this.member.replica;
+    const { voters } = engine.confState;
+    const ids = voters.length > 0 ? voters : this.plan.cluster.members.map(({ id }) => id);
+    return 2 * ids.filter((id) => this.#around.links.reaches(localId, id)).length > ids.length;
+  }
+
+  /** Resolves when it listens. It may not have joined the others yet. */
+  async start(): Promise<void> {
+    await this.#ended;
+    if (this.#run !== undefined) return;
+    this.flushes.set(0);
+    const config = this.plan.config(this.port);
+    const logger = createLogger(config.logging, "testkit/host.ts");
+    const run: Run = {
+      logger,
+      sandbox: new Sandbox(this.#around.timeline, (error) => this.#failed(run, error)),
+    };
+    this.#run = run;
+    try {
+      // The disk of a run that fails meanwhile never answers.
+      await Promise.race([this.#open(run, config), run.sandbox.ended]);
+      if (!run.sandbox.isAlive)
+        throw this.failure ?? new Error(`${this.plan.name} was removed from the cluster`);
+    } catch (error) {
+      await this.kill();
+      throw error;
+    }
+  }
+
+  async stop(): Promise<void> {
+    const run = this.#run;
+    if (run === undefined) return;
+    const { edge, member } = run;
+    run.edge = undefined;
+    let isStopped = false;
+    const close = async (): Promise<void> => {
+      await edge?.close();
+      await member?.close();
+      isStopped = true;
+    };
+    close().catch((error: unknown) => this.#failed(run, error));
+    await this.#around.timeline.run(STOP_MILLIS_MAX, () => isStopped || !run.sandbox.isAlive);
+    await this.kill();
+  }
+
+  kill(): Promise<void> {
+    const run = this.#run;
+    if (run === undefined) return this.#ended;
+    this.#run = undefined;
+    this.disconnect();
+    this.#ended = run.sandbox.end().then(async () => {
+      await run.logger.flush();
+      run.logger.close();
+    });
+    void run.edge?.close();
+    void run.member?.replica.network.transport.close();
+    run.member?.stop();
+    return this.#ended;
+  }
+
+  /** Takes a connection that bypasses the port. False while nothing listens. */
+  accept(socket: Duplex): boolean {
+    const edge = this.#run?.edge;
+    if (edge === undefined) return false;
+    this.#remember(socket);
+    edge.grpc.accept(socket as Socket, Buffer.alloc(0));
+    return true;
+  }
+
+  disconnect(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  readonly #remember = (socket: Duplex): void => {
+    this.#sockets.add(socket);
+    socket.once("close", () => this.#sockets.delete(socket));
+  };
+
+  async #open(run: Run, config: Config): Promise<void> {
+    const { metrics, processMetrics } = serverMetrics(config);
+    // The event loop is the test's, and sampling it for each member would keep it busy.
+    processMetrics.stop();
+    const world = await this.#world(run, config, metrics);
+    const member = await openMember(memberOptions(config, this.plan.cluster), world);
+    run.member = member;
+    member.wasRemoved.add(() => void this.kill());
+    registerMember(metrics, member);
+    const intercept = { methods: this.#around.methods, connection: this.#remember };
+    const parts = { config, member, metrics, processMetrics, intercept, logger: run.logger };
+    const edge = new ClientEdge({
+      ...parts,
+      health: new HealthService(),
+      tls: undefined,
+      tracing: undefined,
+      args: [],
+    });
+    run.edge = edge;
+    await edge.listen();
+    this.port = edge.clientPorts[0]!;
+    registerTransport(metrics, edge.grpc.stats);
+    void publish(member.replica, edge.advertisedUrls);
+  }
+
+  async #world(run: Run, config: Config, metrics: MetricsRegistry): Promise<World> {
+    const { sandbox, logger } = run;
+    const real = nodeWorld(config, logger, metrics, await signedTokens(config, logger));
+    return {
+      ...real,
+      clock: sandbox.clock,
+      digest: nodeDigest(),
+      disk: sandbox.disk(this.plan.disk ?? real.disk, this.flushes.wait),
+      passwords: sandbox.passwords(real.passwords),
+      connect: this.#around.links.connector(urlTexts(config.advertisePeerUrls), sandbox.clock),
+      logLimits: TEST_LOG_LIMITS,
+      onFatal: (error) => this.#failed(run, error),
+    };
+  }
+
+  #failed(run: Run, cause: unknown): void {
+    if (this.#run !== run) return;
+    this.failure ??= new Error(`${this.plan.name} ended with a fatal error: ${errorText(cause)}`, { cause });
+    run.logger.error(this.failure.message);
+    void this.kill();
+  }
+}

@@ -1,0 +1,90 @@
+// Goal: members of a test are whole servers that come, go and leave nothing. Method: use them as a test would.
+import assert from "node:assert/strict";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Client } from "../client/client.ts";
+import { embed } from "../server/embed/embed.ts";
+import type { SimDisk } from "../sim/disk.ts";
+import { Clients } from "./clients.ts";
+import { Cluster } from "./cluster.ts";
+import { startCairn } from "./index.ts";
+import { planHosts } from "./plan.ts";
+import { started } from "./testing/started.ts";
+
+async function advertised(endpoint: string): Promise<string[]> {
+  const response = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
+  const { members } = (await response.json()) as { members: { clientURLs: string[] }[] };
+  return members.flatMap((member) => member.clientURLs).sort();
+}
+
+test("close leaves no handle, also in the middle of faults", async () => {
+  const handles = () => process.getActiveResourcesInfo().filter((name) => /TCP|Timeout/.test(name));
+  const before = handles();
+  const cairn = await startCairn({ members: 3, storage: "disk" });
+  await cairn.client().session();
+  cairn.faults.slowDisk(60_000);
+  await cairn.members[0]!.kill();
+  const restart = Promise.allSettled([cairn.members[1]!.restart()]);
+  await Promise.all([cairn.close(), cairn[Symbol.asyncDispose](), restart]);
+  assert.deepEqual(handles(), before);
+  assert.throws(() => cairn.client(), /closed/);
+});
+
+for (const storage of ["memory", "disk"] as const) {
+  test(`${storage}: data and advertised ports outlast restarts and kills`, async (t) => {
+    const { cairn, client } = await started(t, { members: 3, storage });
+    const value = "v".repeat(300_000);
+    await client.put("a", value);
+    for (const member of cairn.members) await member.restart();
+    for (const member of cairn.members) await member.kill();
+    await assert.rejects(fetch(cairn.endpoint));
+    for (const member of cairn.members) await member.start();
+    const outside = new Client({ endpoints: cairn.endpoints, timeoutMillis: 0 });
+    assert.equal(
+      await outside
+        .get("a")
+        .text()
+        .finally(() => outside.close()),
+      value,
+    );
+    assert.deepEqual(await advertised(cairn.endpoint), cairn.endpoints.toSorted());
+  });
+}
+
+test("dataDir is locked and kept, and a server on it advertises its chosen port", async (t) => {
+  const dataDir = await mkdtemp(join(tmpdir(), "cairn-kept-"));
+  const first = await started(t, { dataDir });
+  t.after(() => rm(dataDir, { recursive: true }));
+  await first.client.put("a", "1");
+  await assert.rejects(startCairn({ dataDir }), /lock|in use/);
+  await first.cairn.close();
+  const second = await started(t, { dataDir });
+  assert.equal(await second.client.get("a").text(), "1");
+  await second.cairn.close();
+  const urls = ["listen-client", "advertise-client", "listen-peer"].map(
+    (name) => `--${name}-urls=http://127.0.0.1:0`,
+  );
+  const server = await embed([`--data-dir=${dataDir}/member-0`, "--log-outputs=/dev/null", ...urls]);
+  const endpoint = `http://127.0.0.1:${server.clientPorts[0]}`;
+  assert.deepEqual(await advertised(endpoint).finally(() => server.close()), [endpoint]);
+});
+
+test("wrong options say what is wrong", async () => {
+  await assert.rejects(startCairn({ members: 2 as 3 }), /one of 1, 3, 5/);
+  await assert.rejects(startCairn({ flags: ["--name=a"] }), /use embed/);
+  await assert.rejects(startCairn({ flags: ["--nonsense"] }), /not defined: -nonsense/);
+});
+
+test("a fatal error ends the member, not the process", async (t) => {
+  const plans = planHosts({}, undefined);
+  const cluster = new Cluster(plans, false);
+  const clients = new Clients(cluster);
+  t.after(() => clients.close().then(() => cluster.close()));
+  await cluster.start();
+  (plans[0]!.disk as SimDisk).fault = (kind) => (kind === "sync" ? { code: "EIO" } : undefined);
+  await Promise.all([assert.rejects(clients.create().put("a", "1")), cluster.simulate(11_000)]);
+  assert.match(String(cluster.failure), /member-0 ended with a fatal error.*EIO/);
+  await assert.rejects(cluster.members[0]!.start(), /EIO/);
+});

@@ -1,0 +1,123 @@
+// What a process is to a real server: the clock and the open files of one run of a member. After its end no
+// callback of that run is called and nothing more is written, as after kill -9.
+import type { Millis } from "../base/brand.ts";
+import { nodeClock } from "../node/clock.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Passwords } from "../ports/credentials.ts";
+import type { Disk, DiskFile } from "../ports/disk.ts";
+import type { Timeline } from "./timeline.ts";
+
+export class Sandbox {
+  readonly clock: Clock;
+  readonly #timeline: Timeline;
+  readonly #operations = new Set<Promise<unknown>>();
+  /** Each closes a file or releases a lock. */
+  readonly #releases = new Set<() => Promise<void>>();
+  #isAlive = true;
+  #onEnded = (): void => {};
+  readonly ended = new Promise<void>((resolve) => {
+    this.#onEnded = resolve;
+  });
+
+  /** `onFatal` gets what a callback of the clock throws. */
+  constructor(timeline: Timeline, onFatal: (error: unknown) => void) {
+    this.#timeline = timeline;
+    const turns = nodeClock();
+    const guarded = (callback: () => void) => (): void => {
+      if (!this.#isAlive) return;
+      timeline.touch();
+      try {
+        callback();
+      } catch (error) {
+        onFatal(error);
+      }
+    };
+    this.clock = {
+      jumps: true,
+      now: () => timeline.now() as Millis,
+      wall: () => Math.floor(timeline.epoch + timeline.now()) as Millis,
+      after: (delay, callback) => timeline.after(delay, guarded(callback), "routine"),
+      endOfTurn: (callback) => turns.endOfTurn(guarded(callback)),
+      lastOfTurn: (callback) => turns.lastOfTurn(guarded(callback)),
+      yield: () => new Promise((resolve) => turns.endOfTurn(guarded(resolve))),
+    };
+  }
+
+  get isAlive(): boolean {
+    return this.#isAlive;
+  }
+
+  /** Every flush of a file waits for `beforeFlush`. */
+  disk(disk: Disk, beforeFlush: () => Promise<void>): Disk {
+    return {
+      open: (path, mode) => this.#run(async () => this.#file(await disk.open(path, mode), beforeFlush)),
+      exists: (path) => this.#run(() => disk.exists(path)),
+      list: (path) => this.#run(() => disk.list(path)),
+      rename: (from, to) => this.#run(() => disk.rename(from, to)),
+      remove: (path) => this.#run(() => disk.remove(path)),
+      makeDirectory: (path) => this.#run(() => disk.makeDirectory(path)),
+      syncDirectory: (path) => this.#run(() => disk.syncDirectory(path)),
+      freeBytes: (path) => this.#run(() => disk.freeBytes(path)),
+      lock: (path) =>
+        this.#run(async () => {
+          const lock = await disk.lock(path);
+          return { unlock: this.#own(() => lock.unlock()) };
+        }),
+    };
+  }
+
+  /** The same passwords, for which moved time waits. */
+  passwords(passwords: Passwords): Passwords {
+    const wait = <T>(begin: (done: (result: T) => void) => void, done: (result: T) => void): void =>
+      void this.#run(() => new Promise<T>(begin)).then(done);
+    return {
+      hash: (password, cost, done) => wait((ended) => passwords.hash(password, cost, ended), done),
+      matches: (password, hash, done) => wait((ended) => passwords.matches(password, hash, ended), done),
+    };
+  }
+
+  /** Takes effect at once. Resolves when all files are closed. */
+  async end(): Promise<void> {
+    this.#isAlive = false;
+    this.#onEnded();
+    await Promise.allSettled(this.#operations);
+    const releases = [...this.#releases];
+    this.#releases.clear();
+    await Promise.allSettled(releases.map((release) => release()));
+  }
+
+  #file(file: DiskFile, beforeFlush: () => Promise<void>): DiskFile {
+    return {
+      path: file.path,
+      write: (chunks, position) => this.#run(() => file.write(chunks, position)),
+      writeSync: (chunks, position) => (this.#isAlive ? file.writeSync(chunks, position) : undefined),
+      sync: () => beforeFlush().then(() => this.#run(() => file.sync())),
+      syncSync: () => (this.#isAlive ? file.syncSync() : undefined),
+      read: (into, position) => this.#run(() => file.read(into, position)),
+      readSync: (into, position) => file.readSync(into, position),
+      sizeSync: () => file.sizeSync(),
+      truncate: (size) => this.#run(() => file.truncate(size)),
+      allocate: (size) => this.#run(() => file.allocate(size)),
+      close: this.#own(() => file.close()),
+    };
+  }
+
+  #own(release: () => Promise<void>): () => Promise<void> {
+    this.#releases.add(release);
+    return () => this.#run(async () => (this.#releases.delete(release) ? release() : undefined));
+  }
+
+  /** Never settles after the end, so that the code that waits for it does not go on. */
+  #run<T>(begin: () => Promise<T>): Promise<T> {
+    return new Promise((resolve) => {
+      if (!this.#isAlive) return;
+      const operation = this.#timeline.track(begin());
+      const ended = (): void => {
+        this.#operations.delete(operation);
+        if (this.#isAlive) resolve(operation);
+      };
+      this.#operations.add(operation);
+      operation.then(ended, ended);
+    });
+  }
+}

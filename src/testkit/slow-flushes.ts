@@ -1,0 +1,31 @@
+// The delay of one member's flushes, on the cluster's clock.
+import type { Timeline } from "./timeline.ts";
+
+export class SlowFlushes {
+  readonly #timeline: Timeline;
+  readonly #waiting = new Set<() => void>();
+  #millis = 0;
+
+  constructor(timeline: Timeline) {
+    this.#timeline = timeline;
+  }
+
+  /** 0 also ends the flushes that wait now. */
+  set(millis: number): void {
+    this.#millis = millis;
+    if (millis === 0) for (const end of this.#waiting) end();
+  }
+
+  readonly wait = async (): Promise<void> => {
+    if (this.#millis === 0) return;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        this.#waiting.delete(end);
+        resolve();
+      };
+      const timer = this.#timeline.after(this.#millis, end, "exact");
+      this.#waiting.add(end);
+    });
+  };
+}
