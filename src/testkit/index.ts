@@ -50,7 +50,8 @@ function publicCluster(cluster: Cluster, release: () => Promise<void>): Cairn {
   const endpoints = cluster.members.map(({ endpoint }) => endpoint);
   const closeAll = async (): Promise<void> => {
     faults.heal();
-    await clients.close().finally(release);
+    await clients.close();
+    await release();
     if (cluster.failure !== undefined) throw cluster.failure;
   };
   let closing: Promise<void> | undefined;
