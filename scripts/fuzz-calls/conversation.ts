@@ -1,9 +1,9 @@
 // The hostile or unusual traffic of one connection: gRPC calls with frames in random order, or HTTP/1
 // requests. What is sent depends only on the seed.
 import { gzipSync } from "node:zlib";
+import { Flag, FRAME_BYTES, FrameType, PREFACE, Setting } from "../../src/node/http2/protocol.ts";
 import { Dice } from "../../src/server/grpc/testing/dice.ts";
 import { frame, message, request, u32 } from "../../src/server/grpc/testing/wire.ts";
-import { Flag, FRAME_BYTES, FrameType, PREFACE, Setting } from "../../src/server/http2/protocol.ts";
 import { isRequestStream, someMethod, someRequest } from "./messages.ts";
 import { plainRequests } from "./plain-requests.ts";
 

@@ -1,8 +1,7 @@
 // Runs one conversation with a member over a real socket: sends its parts as flow control allows, reads the
 // answers and counts them. It always ends within TALK_MILLIS_MAX.
 import { connect, type Socket } from "node:net";
-import { frame, u32 } from "../../src/server/grpc/testing/wire.ts";
-import { HpackDecoder } from "../../src/server/http2/hpack-decoder.ts";
+import { HpackDecoder } from "../../src/node/http2/hpack-decoder.ts";
 import {
   ErrorCode,
   Flag,
@@ -10,7 +9,8 @@ import {
   FrameType,
   INITIAL_WINDOW_BYTES,
   Setting,
-} from "../../src/server/http2/protocol.ts";
+} from "../../src/node/http2/protocol.ts";
+import { frame, u32 } from "../../src/server/grpc/testing/wire.ts";
 import type { Conversation } from "./conversation.ts";
 
 /** The maximal duration of a conversation. */

@@ -1,8 +1,6 @@
 // One HTTP/2 connection to one endpoint. It connects on demand, reconnects with exponential backoff, and
 // checks the server with pings.
 
-import type { ClientHttp2Session } from "node:http2";
-import { connect as http2Connect } from "node:http2";
 import { isIP, connect as netConnect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type ConnectionOptions, type TLSSocket, connect as tlsConnect } from "node:tls";
@@ -11,6 +9,11 @@ import { type ClientClock, systemClock } from "../clock.ts";
 import type { RpcError } from "../errors.ts";
 import { addressFailure, type ConnectFailure, dialFailure, prefaceFailure } from "./connect-failure.ts";
 import { authorityOf, type Endpoint } from "./endpoint.ts";
+import { keepAlive } from "./http2/keepalive.ts";
+import { RequestHeaders } from "./http2/request-headers.ts";
+import { EOF, Session, type Wire } from "./http2/session.ts";
+import type { Loss } from "./http2/stream.ts";
+import { RunningCalls } from "./running-calls.ts";
 import type { ClientTls, TlsOptions } from "./secure-context.ts";
 
 export type ConnectionSettings = {
@@ -32,11 +35,8 @@ const BACKOFF_MILLIS_MIN = 250;
 const BACKOFF_MILLIS_MAX = 10_000;
 const BACKOFF_FACTOR = 1.6;
 const CONNECT_TIMEOUT_MILLIS = 20_000;
-/**
- * HTTP/2 receive window of the connection and of each stream. One stream may use all of it, because lists and
- * snapshots arrive on a single stream.
- */
-const WINDOW_BYTES = 4 * 1024 * 1024;
+/** By default etcd closes a connection whose pings are less than 5 s apart. */
+const PING_MILLIS_MIN = 6000;
 
 export class Connection {
   readonly endpoint: Endpoint;
@@ -45,7 +45,9 @@ export class Connection {
   readonly #settings: ConnectionSettings;
   /** Called when the connection becomes ready, fails or is lost. */
   readonly #changed: () => void;
-  session: ClientHttp2Session | undefined;
+  /** The session that takes new calls. */
+  session: Session | undefined;
+  readonly calls: RunningCalls;
   readonly clock: ClientClock;
   /** Why the last attempt to connect failed; undefined after a success. */
   failure: ConnectFailure | undefined;
@@ -55,11 +57,13 @@ export class Connection {
   #isHurried = false;
   #backoff = BACKOFF_MILLIS_MIN;
   #timer: { cancel(): void } | undefined;
-  #pings: { cancel(): void } | undefined;
-  #socket: Socket | undefined;
+  #pingMillis: number;
+  /** Limits the time until the server's settings arrive. Undefined unless the connection is being made. */
+  #connectTimer: { cancel(): void } | undefined;
+  /** Also those that are starting, or finishing their last calls. */
+  readonly #sessions = new Set<Session>();
+  readonly #sockets = new Set<Wire>();
   #closed = false;
-  /** Number of running calls. A connection without calls does not keep the process alive. */
-  #calls = 0;
 
   constructor(endpoint: Endpoint, settings: ConnectionSettings, changed: () => void) {
     this.endpoint = endpoint;
@@ -67,10 +71,16 @@ export class Connection {
     this.#settings = settings;
     this.#changed = changed;
     this.clock = settings.clock ?? systemClock;
+    this.calls = new RunningCalls(this.clock);
+    this.#pingMillis = Math.max(settings.keepaliveTimeMillis, PING_MILLIS_MIN);
+  }
+
+  get hasPlainErrors(): boolean {
+    return this.#settings.plainErrors === true;
   }
 
   get hasCalls(): boolean {
-    return this.#calls > 0;
+    return [...this.#sessions].some((session) => session.hasStreams);
   }
 
   get usesTls(): boolean {
@@ -79,12 +89,17 @@ export class Connection {
   }
 
   get ready(): boolean {
-    return this.session !== undefined && !this.session.closed && !this.session.destroyed;
+    return this.session !== undefined;
   }
 
   /** Starts to connect, unless the connection is ready, connecting or waiting to retry. */
   wake(): void {
-    if (this.#closed || this.session !== undefined || this.#socket !== undefined || this.#timer !== undefined)
+    if (
+      this.#closed ||
+      this.session !== undefined ||
+      this.#connectTimer !== undefined ||
+      this.#timer !== undefined
+    )
       return;
     this.#dial();
   }
@@ -109,12 +124,27 @@ export class Connection {
     const { endpoint } = this;
     try {
       const stream = this.#settings.dial?.(endpoint.text);
-      if (stream !== undefined) this.#established(stream as Socket, false);
+      if (stream !== undefined) this.#established(this.#track(stream), false);
       else if (endpoint.problem !== "") this.#failed(addressFailure(endpoint));
       else this.#dialSocket();
     } catch (error) {
       this.#failed(dialFailure(endpoint, error as Error, false));
     }
+  }
+
+  #track(socket: Wire): Wire {
+    this.#sockets.add(socket);
+    socket.once("close", () => this.#sockets.delete(socket));
+    // An error after the first one has no other listener.
+    socket.on("error", () => {});
+    const expire = (): void =>
+      void socket.destroy(
+        Object.assign(new Error("i/o timeout"), this.hasPlainErrors ? { code: "ETIMEDOUT" } : {}),
+      );
+    this.#connectTimer = this.clock.after(CONNECT_TIMEOUT_MILLIS, expire, true);
+    // The timer of a waiting call keeps the process alive, unless a test supplies the clock.
+    if (this.clock === systemClock) socket.unref?.();
+    return socket;
   }
 
   #dialSocket(): void {
@@ -123,30 +153,24 @@ export class Connection {
     const where =
       endpoint.path !== "" ? { path: endpoint.path } : { host: endpoint.host, port: endpoint.port };
     const socket: Socket = tls === undefined ? netConnect(where) : tlsConnect({ ...where, ...tls });
-    this.#socket = socket;
+    this.#track(socket);
     socket.setNoDelay(true);
     if (!unixPathFits(endpoint.path)) socket.destroy(new Error("connect: invalid argument"));
-    const timer = this.clock.after(
-      CONNECT_TIMEOUT_MILLIS,
-      () => socket.destroy(new Error("i/o timeout")),
-      true,
-    );
+    const closed = (): void => fail(new Error("EOF"));
     const fail = (error: Error): void => {
-      timer.cancel();
-      socket.removeAllListeners("close");
+      socket.removeListener("close", closed);
       this.#failed(dialFailure(endpoint, error, tls !== undefined));
     };
     socket.once("error", fail);
-    socket.once("close", () => fail(new Error("EOF")));
+    socket.once("close", closed);
     socket.once(tls === undefined ? "connect" : "secureConnect", () => {
       const refusal = tls === undefined ? undefined : this.#refusal(socket as TLSSocket);
       if (refusal !== undefined) {
         socket.destroy(new Error(refusal));
         return;
       }
-      timer.cancel();
       socket.removeListener("error", fail);
-      socket.removeAllListeners("close");
+      socket.removeListener("close", closed);
       this.#established(socket, tls !== undefined);
     });
   }
@@ -169,78 +193,57 @@ export class Connection {
     return this.#settings.secureContext().refusal(socket, this.#serverName);
   }
 
-  #established(socket: Socket, tls: boolean): void {
-    this.#socket = socket;
-    // node:http2 requires this URL but does not use it: each call sets its own :authority.
-    const session = http2Connect(`${tls ? "https" : "http"}://localhost`, {
-      createConnection: () => socket,
-      maxSessionMemory: 1000,
-      settings: { initialWindowSize: WINDOW_BYTES, enablePush: false },
+  #established(socket: Wire, tls: boolean): void {
+    let stopPings: (() => void) | undefined;
+    const session: Session = new Session(socket, new RequestHeaders(tls ? "https" : "http", this.authority), {
+      ready: () => {
+        stopPings = this.#startPings(session);
+        this.#ready(session);
+      },
+      retired: (loss) => {
+        if (this.session === session) this.#lost(loss);
+        else this.#failed(prefaceFailure(this.endpoint, loss.cause, tls));
+      },
+      ended: () => {
+        stopPings?.();
+        this.#sessions.delete(session);
+      },
     });
-    session.setLocalWindowSize(WINDOW_BYTES);
-    let isPreface = true;
-    const failPreface = (error?: Error): void => {
-      if (!isPreface) return;
-      isPreface = false;
-      destroyLater(session);
-      this.#failed(prefaceFailure(this.endpoint, error, tls));
-    };
-    session.on("error", () => {});
-    session.once("close", () => failPreface());
-    // After a TLS alert only the socket reports an error; the session neither fails nor closes (Node 20 to
-    // 24).
-    socket.on("error", (error) => (isPreface ? failPreface(error) : this.#lost(session)));
-    // The connection is ready when the server has sent its settings. A server that expects TLS closes it
-    // instead.
-    session.once("remoteSettings", () => {
-      isPreface = false;
-      session.on("error", () => this.#lost(session));
-      session.on("goaway", () => this.#lost(session));
-      session.on("close", () => this.#lost(session));
-      this.#ready(session);
-    });
+    this.#sessions.add(session);
   }
 
-  #ready(session: ClientHttp2Session): void {
-    this.#socket = undefined;
-    if (this.#closed) {
-      destroyLater(session);
-      return;
-    }
+  #ready(session: Session): void {
+    this.#endConnecting();
     this.session = session;
     this.#backoff = BACKOFF_MILLIS_MIN;
     this.failure = undefined;
-    if (this.#calls === 0) session.unref();
-    this.#startPings(session);
     this.#changed();
   }
 
-  #startPings(session: ClientHttp2Session): void {
+  #startPings(session: Session): (() => void) | undefined {
     const { keepaliveTimeMillis, keepaliveTimeoutMillis, pingsWithoutCalls = false } = this.#settings;
-    if (keepaliveTimeMillis <= 0) return;
-    this.#pings = this.clock.after(
-      keepaliveTimeMillis,
-      () => {
-        this.#startPings(session);
-        if ((this.#calls === 0 && !pingsWithoutCalls) || session.destroyed) return;
-        const timer = this.clock.after(keepaliveTimeoutMillis, () => session.destroy(), true);
-        session.ping(() => timer.cancel());
-      },
-      true,
-    );
+    if (keepaliveTimeMillis <= 0) return undefined;
+    return keepAlive(session, this.clock, {
+      intervalMillis: this.#pingMillis,
+      timeoutMillis: keepaliveTimeoutMillis,
+      withoutCalls: pingsWithoutCalls,
+    });
   }
 
   /** The session accepts no new calls; running calls can still finish. */
-  #lost(session: ClientHttp2Session): void {
-    if (this.session !== session) return;
+  #lost({ cause }: Loss): void {
     this.session = undefined;
-    this.#pings?.cancel();
-    if (!session.closed) session.close();
-    this.#changed();
+    if (cause?.message === "GOAWAY too_many_pings") this.#pingMillis *= 2;
+    if (!this.#closed) this.#changed();
+  }
+
+  #endConnecting(): void {
+    this.#connectTimer?.cancel();
+    this.#connectTimer = undefined;
   }
 
   #failed(failure: ConnectFailure): void {
-    this.#socket = undefined;
+    this.#endConnecting();
     if (this.#closed) return;
     this.failure = failure;
     this.#failedAt = this.clock.now();
@@ -250,30 +253,17 @@ export class Connection {
     this.#changed();
   }
 
-  /** Counts a running call, which keeps the process alive. */
-  hold(): void {
-    if (this.#calls++ === 0) this.session?.ref();
-  }
-
-  release(): void {
-    if (--this.#calls === 0) this.session?.unref();
-  }
-
-  async close(_reason?: () => RpcError): Promise<void> {
+  /** Ends the running calls, with `error` or as if the server had closed. Resolves when no socket is left. */
+  async close(error?: () => RpcError): Promise<void> {
     this.#closed = true;
     this.#timer?.cancel();
-    this.#pings?.cancel();
-    this.#socket?.destroy();
-    if (this.session !== undefined) destroyLater(this.session);
-    this.session = undefined;
-    await new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
+    this.#endConnecting();
+    const sockets = [...this.#sockets].filter((socket) => !socket.closed);
+    const closed = sockets.map((socket) => new Promise((resolve) => socket.once("close", resolve)));
+    for (const socket of sockets) socket.ref?.();
+    for (const session of [...this.#sessions]) session.destroy({ text: EOF, error });
+    for (const socket of sockets) socket.destroy();
+    this.calls.cancelTimed();
+    await Promise.all(closed);
   }
-}
-
-/**
- * Destroys a session in the next turn of the event loop. Destroying it while it reads, for example because a
- * caller closes the client as soon as it has an answer, corrupts the process's memory (Node 20).
- */
-function destroyLater(session: ClientHttp2Session): void {
-  setImmediate(() => session.destroy());
 }

@@ -1,6 +1,7 @@
 // Errors of the transport in Node's words, for programs. The command line tools print grpc-go's instead.
 import { Code } from "../../base/errors.ts";
 import { RpcError } from "../errors.ts";
+import type { SystemError } from "./connect-failure.ts";
 import type { Connection } from "./connection.ts";
 
 /** The error for a call that found no ready connection: the reason of each endpoint, and what to check. */
@@ -37,6 +38,15 @@ export function timedOut(path: string, endpoint: string, millis: number): RpcErr
     Code.DeadlineExceeded,
     `${method} timed out: no answer from ${endpoint} within ${Math.round(millis)} ms. Check that the cluster has a leader, or raise timeoutMillis.`,
   );
+}
+
+export function connectionLost(endpoint: string, cause: SystemError | undefined): RpcError {
+  const error = plainError(
+    Code.Unavailable,
+    `the connection to ${endpoint} was lost (${cause?.message ?? "closed by the server"})`,
+  );
+  error.systemCode = cause?.code;
+  return error;
 }
 
 export function plainError(code: number, text: string): RpcError {

@@ -13,9 +13,10 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { type ClientClock, systemClock } from "../clock.ts";
 import { type Attempt, clientError, deadlineExceeded, RpcError, UnprocessedError } from "../errors.ts";
-import { Call, type CallListener, type CallSettings, callOnce, type Metadata } from "./call.ts";
+import { Call, type CallListener, type CallSettings, callOnce } from "./call.ts";
 import { Channel } from "./channel.ts";
 import type { Connection } from "./connection.ts";
+import type { Metadata } from "./http2/request-headers.ts";
 import { Login } from "./login.ts";
 import { timedOut } from "./plain-errors.ts";
 import { type ClientTls, secureContextOf, type TlsOptions } from "./secure-context.ts";
@@ -44,7 +45,7 @@ export type ClientOptions = {
   readonly timeoutMillis?: number;
   /** Timeout of the authentication request in milliseconds; 0 or absent for none. */
   readonly dialTimeoutMillis?: number;
-  /** Interval of pings to the server in milliseconds; 0 or absent for none. */
+  /** Interval of pings to a silent server in milliseconds, at least 6 s; 0 or absent for none. */
   readonly keepaliveTimeMillis?: number;
   /** Time to wait for the answer to a ping in milliseconds, by default 20 s. */
   readonly keepaliveTimeoutMillis?: number;
@@ -197,6 +198,7 @@ export class Rpc {
       path,
       metadata: options?.requireLeader === true ? this.#metadata.withLeader : this.#metadata.plain,
       deadline,
+      timeoutMillis: options?.timeoutMillis ?? this.options.timeoutMillis,
       signal: options?.signal,
       sendBytesMax: (this.options.sendBytesMax ?? 0) > 0 ? this.options.sendBytesMax! : SEND_BYTES_MAX,
       receiveBytesMax:
@@ -383,7 +385,7 @@ function metadataOf(token: string): { token: string; plain: Metadata; withLeader
 /** Whether a request that was sent and ended with this error may have been applied. */
 function leavesOutcomeOpen(error: RpcError): boolean {
   if (error.temporary) return !REFUSALS.some((refusal) => error.is(refusal));
-  // The client's own limit for responses has the same text as the server's for requests: Call marks it.
+  // The client's own limit for responses has the same text as the server's for requests, so it comes marked.
   return error.maybeApplied || error.code === Code.Canceled || error.code === Code.Internal;
 }
 

@@ -2,10 +2,10 @@
 // This is the server's hot path: no closures, promises or timers per call, and all fields always set.
 import { gunzipSync } from "node:zlib";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
+import { ErrorCode } from "../../node/http2/protocol.ts";
 import type { BidiMethod, MessageSource, RequestStream, ServerCall, UnaryMethod } from "../../ports/call.ts";
 import type { Connection } from "../http2/connection.ts";
 import { CALL_BYTES, UNREAD_BYTES_MAX } from "../http2/limits.ts";
-import { ErrorCode } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { Stream, StreamOwner } from "../http2/stream.ts";
 import type { Deadlined, DeadlineWheel } from "./deadline-wheel.ts";

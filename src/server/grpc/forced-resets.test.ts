@@ -3,8 +3,8 @@
 // an in-memory socket.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ErrorCode, Flag, FrameType } from "../../node/http2/protocol.ts";
 import { IDLE_FRAMES_BURST, RESETS_BURST, STREAMS_PER_FRAME } from "../http2/limits.ts";
-import { ErrorCode, Flag, FrameType } from "../http2/protocol.ts";
 import { PeerSession } from "./testing/peer-session.ts";
 import { type Frame, frame, message, request, u32 } from "./testing/wire.ts";
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { Code } from "../../base/errors.ts";
+import { ErrorCode, Flag, FrameType } from "../../node/http2/protocol.ts";
 import {
   CONTINUATION_FRAMES_MAX,
   IDLE_FRAMES_BURST,
@@ -12,7 +13,6 @@ import {
   QUEUED_BYTES_REFUSE,
   RESETS_BURST,
 } from "../http2/limits.ts";
-import { ErrorCode, Flag, FrameType } from "../http2/protocol.ts";
 import type { MethodStats } from "./stats.ts";
 import { MAX_RECEIVE, PeerSession, testMethods } from "./testing/peer-session.ts";
 import { type Frame, frame, headerBlock, message, REQUEST, request, u32 } from "./testing/wire.ts";

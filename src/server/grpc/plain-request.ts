@@ -1,9 +1,10 @@
 // A request on an HTTP/2 connection that is not gRPC; etcd serves its HTTP endpoints there too. By default it
 // collects the body up to a limit, calls the handler, and sends one response. For the JSON gateway, body and
 // response pass in parts.
+
+import { ErrorCode, Flag, FrameType } from "../../node/http2/protocol.ts";
 import type { Connection } from "../http2/connection.ts";
 import { CALL_BYTES, DRAIN_BYTES, PLAIN_BODY_BYTES_MAX } from "../http2/limits.ts";
-import { ErrorCode, Flag, FrameType } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { Stream, StreamOwner } from "../http2/stream.ts";
 import { writePlainHeaders } from "./header-blocks.ts";

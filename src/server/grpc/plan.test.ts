@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Code, type EtcdError, errors } from "../../base/errors.ts";
+import { FieldKind, HeaderField } from "../../node/http2/header-field.ts";
 import type { ServerCall } from "../../ports/call.ts";
-import { FieldKind, HeaderField } from "../http2/header-field.ts";
 import { RequestHead } from "../http2/request-head.ts";
 import { planRequest, routesOf } from "./plan.ts";
 import { uncounted } from "./stats.ts";

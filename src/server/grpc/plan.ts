@@ -2,9 +2,9 @@
 // cached in head.route, so a repeated header block is checked once. Error texts and the order of checks are
 // grpc-go's (http2_server.go operateHeaders, server.go handleStream).
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import { FieldKind } from "../../node/http2/header-field.ts";
 import type { Method, MethodTable } from "../../ports/call.ts";
 import type { Counter } from "../../ports/metrics.ts";
-import { FieldKind } from "../http2/header-field.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { type ClientRequests, type MethodStats, type MethodStatsSource, uncountedClients } from "./stats.ts";
 import { quote, unknownMethod } from "./status.ts";

@@ -4,8 +4,20 @@
 import type { Socket } from "node:net";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { IdTable } from "../../base/id-table.ts";
+import { FrameReader, type FrameSink } from "../../node/http2/frame-reader.ts";
+import type { SlabPool } from "../../node/http2/output.ts";
+import {
+  ErrorCode,
+  Flag,
+  FRAME_BYTES,
+  FRAME_BYTES_MAX,
+  FrameType,
+  HEADER_TABLE_BYTES,
+  Setting,
+  STREAM_ID_MAX,
+  WINDOW_BYTES_MAX,
+} from "../../node/http2/protocol.ts";
 import { Floods } from "./floods.ts";
-import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { HeaderIntake } from "./header-intake.ts";
 import { Keepalive } from "./keepalive.ts";
 import {
@@ -17,19 +29,7 @@ import {
   STREAM_WINDOW_BYTES,
   STREAMS_PER_FRAME,
 } from "./limits.ts";
-import type { SlabPool } from "./output.ts";
 import { type PingLimits, PingPolicy } from "./ping-policy.ts";
-import {
-  ErrorCode,
-  Flag,
-  FRAME_BYTES,
-  FRAME_BYTES_MAX,
-  FrameType,
-  HEADER_TABLE_BYTES,
-  Setting,
-  STREAM_ID_MAX,
-  WINDOW_BYTES_MAX,
-} from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
 import { Sender, type SenderHost } from "./sender.ts";
 import { sendSettings } from "./server-settings.ts";

@@ -4,11 +4,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { HpackDecoder } from "../../node/http2/hpack-decoder.ts";
+import { huffmanDecode, huffmanEncode } from "../../node/http2/huffman.ts";
+import { STATIC_TABLE } from "../../node/http2/static-table.ts";
 import { HeaderMemo } from "./header-memo.ts";
-import { HpackDecoder } from "./hpack-decoder.ts";
-import { huffmanDecode, huffmanEncode } from "./huffman.ts";
 import { RequestHead } from "./request-head.ts";
-import { STATIC_TABLE } from "./static-table.ts";
 
 const RUNS = Number(process.env["FUZZ_RUNS"] ?? 300);
 const SEED = process.env["FUZZ_SEED"] === undefined ? {} : { seed: Number(process.env["FUZZ_SEED"]) };

@@ -55,14 +55,6 @@ export const LONG_INPUT_BYTES = 4 << 10;
 export const LONG_ANSWERS_MILLIS = 5;
 /** A call's onDrain is called when its queue falls below this size. */
 export const DRAIN_BYTES = 64 << 10;
-/**
- * Byte arrays up to this length are copied into the output slab. Longer ones are passed to the socket without
- * a copy.
- */
-export const COPY_BYTES_MAX = 2048;
-export const OUTPUT_SLAB_BYTES = 8 << 10;
-/** Free slabs that a server keeps for reuse. */
-export const OUTPUT_SLABS_KEPT = 512;
 
 /**
  * Resets of unanswered streams, by the client or by us because of invalid frames: burst, and rate per second.

@@ -1,7 +1,7 @@
 // The validated header list of one request (RFC 9113, section 8). Requests with the same header block share
 // it (header-memo.ts), so it is immutable except for `route`, where the gRPC layer caches the method it
 // found.
-import { FieldKind, type HeaderField } from "./header-field.ts";
+import { FieldKind, type HeaderField } from "../../node/http2/header-field.ts";
 
 export class RequestHead {
   readonly fields: readonly HeaderField[];

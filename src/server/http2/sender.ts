@@ -4,9 +4,7 @@
 import type { Socket } from "node:net";
 import { assert } from "../../base/assert.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
-import type { MessageSource } from "../../ports/call.ts";
-import { DRAIN_BYTES, OUTPUT_BYTES_HIGH, OUTPUT_BYTES_LOW, OUTPUT_BYTES_MAX } from "./limits.ts";
-import { Output, type SlabPool } from "./output.ts";
+import { Output, type SlabPool } from "../../node/http2/output.ts";
 import {
   type ErrorCode,
   Flag,
@@ -14,7 +12,9 @@ import {
   FrameType,
   INITIAL_WINDOW_BYTES,
   WINDOW_BYTES_MAX,
-} from "./protocol.ts";
+} from "../../node/http2/protocol.ts";
+import type { MessageSource } from "../../ports/call.ts";
+import { DRAIN_BYTES, OUTPUT_BYTES_HIGH, OUTPUT_BYTES_LOW, OUTPUT_BYTES_MAX } from "./limits.ts";
 import type { SocketInput } from "./socket-input.ts";
 import { NO_ROOM, QueuedSource, type QueueItem, type Stream } from "./stream.ts";
 

@@ -1,7 +1,8 @@
 // The first frames that a server sends: its SETTINGS, and the connection's window.
+
+import type { Output } from "../../node/http2/output.ts";
+import { FrameType, INITIAL_WINDOW_BYTES, Setting } from "../../node/http2/protocol.ts";
 import { CONNECTION_WINDOW_BYTES, HEADER_LIST_BYTES_MAX, STREAM_WINDOW_BYTES } from "./limits.ts";
-import type { Output } from "./output.ts";
-import { FrameType, INITIAL_WINDOW_BYTES, Setting } from "./protocol.ts";
 import type { Sender } from "./sender.ts";
 
 export function sendSettings(sender: Sender, maxConcurrentStreams: number): void {

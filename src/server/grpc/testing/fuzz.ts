@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { HeldMemory } from "../../../base/held-memory.ts";
-import { Flag, FrameType } from "../../http2/protocol.ts";
+import { Flag, FrameType } from "../../../node/http2/protocol.ts";
 import { Dice } from "./dice.ts";
 import { MAX_RECEIVE, PeerSession } from "./peer-session.ts";
 import { type Frame, frame, headerBlock, message, REQUEST, request, u32 } from "./wire.ts";

@@ -1,7 +1,7 @@
 // A hand-written HTTP/2 client of a GrpcServer over a FakeSocket: sends frames and collects the server's.
 
+import { FrameType, PREFACE } from "../../../node/http2/protocol.ts";
 import type { Method, ServerCall } from "../../../ports/call.ts";
-import { FrameType, PREFACE } from "../../http2/protocol.ts";
 import { GrpcServer, type GrpcServerOptions } from "../server.ts";
 import { FakeSocket, type Frame, frame, frames, HeaderReader, ManualClock } from "./wire.ts";
 

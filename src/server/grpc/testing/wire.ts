@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import { type Millis, millis } from "../../../base/brand.ts";
+import { HpackDecoder } from "../../../node/http2/hpack-decoder.ts";
+import { FrameType } from "../../../node/http2/protocol.ts";
 import type { Timer } from "../../../ports/clock.ts";
-import { HpackDecoder } from "../../http2/hpack-decoder.ts";
-import { FrameType } from "../../http2/protocol.ts";
 
 export class ManualClock {
   time = 1000;

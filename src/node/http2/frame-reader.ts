@@ -9,9 +9,9 @@ import { FRAME_BYTES, FRAME_HEADER_BYTES, PREFACE } from "./protocol.ts";
 export interface FrameSink {
   frame(type: number, flags: number, streamId: number, buffer: Buffer, start: number, end: number): boolean;
   /** The connection does not begin with the HTTP/2 preface. */
-  badPreface(): void;
+  badPreface?(): void;
   frameTooLong(type: number, streamId: number): void;
-  preface(): void;
+  preface?(): void;
 }
 
 export class FrameReader {
@@ -21,7 +21,9 @@ export class FrameReader {
   #partial: Buffer | undefined = undefined;
   #partialLength = 0;
 
-  constructor(sink: FrameSink) {
+  /** Only what a client sends begins with the preface. */
+  constructor(sink: FrameSink, hasPreface = true) {
+    if (!hasPreface) this.#prefaceSeen = PREFACE.length;
     this.#sink = sink;
   }
 
@@ -70,11 +72,11 @@ export class FrameReader {
     const count = Math.min(PREFACE.length - this.#prefaceSeen, buffer.length);
     for (let i = 0; i < count; i++) {
       if (buffer[i] === PREFACE.charCodeAt(this.#prefaceSeen + i)) continue;
-      this.#sink.badPreface();
+      this.#sink.badPreface?.();
       return -1;
     }
     this.#prefaceSeen += count;
-    if (this.started) this.#sink.preface();
+    if (this.started) this.#sink.preface?.();
     return count;
   }
 

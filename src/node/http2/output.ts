@@ -1,7 +1,15 @@
 // Output buffer of one connection: frames are written into a slab and passed to the socket in one write per
 // turn. Long byte arrays are passed by reference, and must not change until the socket has sent them.
-import type { Socket } from "node:net";
-import { COPY_BYTES_MAX, OUTPUT_SLAB_BYTES, OUTPUT_SLABS_KEPT } from "./limits.ts";
+import type { Writable } from "node:stream";
+
+/**
+ * Byte arrays up to this length are copied into the output slab. Longer ones are passed to the socket without
+ * a copy.
+ */
+const COPY_BYTES_MAX = 2048;
+const OUTPUT_SLAB_BYTES = 8 << 10;
+/** Free slabs that a server keeps for reuse. */
+const OUTPUT_SLABS_KEPT = 512;
 
 /** Free slabs for all connections of a server. An idle connection holds none. */
 export class SlabPool {
@@ -126,7 +134,7 @@ export class Output {
   }
 
   /** Passes everything to the socket. `written` is called when all of it has gone to the kernel. */
-  writeTo(socket: Socket, written: () => void): void {
+  writeTo(socket: Writable, written: () => void): void {
     if (this.#chunks.length === 0) {
       const bytes = this.#slab.subarray(this.#start, this.#at);
       this.#start = this.#at;

@@ -1,0 +1,47 @@
+// The state of one HTTP/2 stream of a client, and what its owner is told.
+import type { HeaderField } from "../../../node/http2/header-field.ts";
+import type { RpcError } from "../../errors.ts";
+import type { RequestHeaders } from "./request-headers.ts";
+
+/** After `onRemoteEnd`, `onReset` or `onLost` the stream is closed. */
+export interface StreamOwner {
+  /** Called when the stream gets its turn to open. */
+  headerBlock(encoder: RequestHeaders): Uint8Array;
+  onHeaders(fields: readonly HeaderField[]): void;
+  /** `buffer` is only valid during the call. */
+  onData(buffer: Buffer, start: number, end: number): void;
+  onDrain(): void;
+  onRemoteEnd(): void;
+  onReset(code: number): void;
+  /** `isUnprocessed`: the server has certainly not begun the request. */
+  onLost(loss: Loss, isUnprocessed: boolean): void;
+}
+
+/** Why a session ended. */
+export type Loss = {
+  /** In grpc-go's words. */
+  readonly text: string;
+  readonly cause?: (Error & { code?: string }) | undefined;
+  /** Makes the error for each call, if the client itself ended the session. */
+  readonly error?: (() => RpcError) | undefined;
+};
+
+export class Stream {
+  readonly owner: StreamOwner;
+  /** 0 until the stream is opened. */
+  id = 0;
+  sendWindow = 0;
+  /** Bytes that wait for a window or for the socket. */
+  readonly queue: Uint8Array[] = [];
+  queuedBytes = 0;
+  needsDrain = false;
+  sending: "open" | "ending" | "ended" = "open";
+  /** Received bytes for which the server has no new window yet. */
+  uncreditedBytes = 0;
+  isPaused = false;
+  isClosed = false;
+
+  constructor(owner: StreamOwner) {
+    this.owner = owner;
+  }
+}
