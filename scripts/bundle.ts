@@ -1,10 +1,11 @@
 // Bundles each program into one file in dist/bin, which halves its start time compared with the five hundred
-// files that tsc writes. `npm run build` runs it; tests and the package's exports use tsc's files.
+// files that tsc writes. `npm run build` runs it; tests use tsc's files.
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { findingFiles } from "../src/tools/cairn/doctor/findings/all.ts";
+import { bundleLibrary } from "./bundle-library.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const OUT = `${ROOT}dist/bin`;
@@ -47,6 +48,8 @@ const { metafile } = await build({
     // Started by file name from the same directory, see node/hash-thread.ts and node/auth/password-thread.ts.
     "hash-worker": "dist/src/node/hash-worker.js",
     "password-worker": "dist/src/node/auth/password-worker.js",
+    // Loaded into the members of a lab, see tools/cairn/lab/engine/disk-faults.ts.
+    "slow-disk": "dist/src/tools/cairn/lab/engine/slow-disk.js",
   },
   outdir: OUT,
   bundle: true,
@@ -67,3 +70,5 @@ const { metafile } = await build({
 // keep their names.
 const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)));
 for (const name of readdirSync(OUT)) if (!made.has(name)) rmSync(`${OUT}/${name}`);
+
+await bundleLibrary(ROOT);

@@ -1,4 +1,9 @@
 // The entry `cairnd/testing`: a cluster inside a test, with time that the test moves and faults that it injects.
+/**
+ * A cluster inside a test. Start with {@link startCairn}.
+ * @module cairnd/testing
+ */
+
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

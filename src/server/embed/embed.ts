@@ -1,10 +1,16 @@
 // The package's main entry: runs a server inside the caller's process. Takes etcd's flags and ignores the
 // environment. Prints nothing, and logs only to --log-outputs.
+/**
+ * A server inside your process. Start with {@link embed}.
+ * @module cairnd
+ */
+
 import { createLogger } from "../../node/logger/logger.ts";
 import { configOf } from "./flags.ts";
-import { type Server, startServer } from "./server.ts";
+import type { Server } from "./running-server.ts";
+import { startServer } from "./server.ts";
 
-export type { Server } from "./server.ts";
+export type { Server } from "./running-server.ts";
 // biome-ignore lint/performance/noBarrelFile: the public entry of the package, for users only.
 export { StartError } from "./start-error.ts";
 
@@ -18,24 +24,30 @@ export { StartError } from "./start-error.ts";
  * @throws StartError if the flags are wrong or the server cannot start.
  * @example
  * ```ts
- * const server = await embed(["--data-dir", directory, "--log-outputs", "/dev/null"]);
+ * import { embed } from "cairnd";
+ *
+ * const server = await embed([
+ *   "--data-dir=embedded.etcd",
+ *   "--listen-client-urls=http://127.0.0.1:0",
+ *   "--advertise-client-urls=http://127.0.0.1:0",
+ *   "--listen-peer-urls=http://127.0.0.1:0",
+ * ]);
+ * console.log(`listening on port ${server.clientPorts[0]}`);
  * await server.close();
  * ```
  */
-export async function embed(flags: readonly string[]): Promise<Server> {
+export async function embed(flags: readonly string[]): Promise<Server & AsyncDisposable> {
   const args = ["etcd", ...flags];
   const config = configOf(args);
   const logger = createLogger(config.logging, "server/embed/embed.ts");
   try {
     const server = await startServer(config, logger, args);
-    return {
-      ...server,
-      close: async () => {
-        await server.close();
-        await logger.flush();
-        logger.close();
-      },
+    const close = async () => {
+      await server.close();
+      await logger.flush();
+      logger.close();
     };
+    return { ...server, close, [Symbol.asyncDispose]: close };
   } catch (error) {
     logger.flushSync();
     logger.close();

@@ -26,20 +26,10 @@ import type { PeerNetwork } from "../peer/network.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
 import { healIfAsked, openNetworkedMember } from "./networked-member.ts";
 import { openPeers } from "./peers.ts";
+import type { Server } from "./running-server.ts";
 import { cannotStart, cannotStartFor, StartError } from "./start-error.ts";
 import { openTracing } from "./tracing.ts";
 import { nodeWorld } from "./world.ts";
-
-export type Server = {
-  readonly member: Member;
-  readonly metrics: MetricsRegistry;
-  /** The bound ports of --listen-client-urls, in order and without duplicates; 0 for unix sockets. */
-  readonly clientPorts: readonly number[];
-  /** Resolves when this member has been removed from its cluster. The caller should then close the server. */
-  readonly removed: Promise<void>;
-  /** Graceful stop: sends GOAWAY to clients, writes a last checkpoint, and releases the data directory. */
-  close(): Promise<void>;
-};
 
 /** Rejects with a StartError if the server cannot start. */
 export async function startServer(

@@ -45,7 +45,8 @@ async function load<T>(name: string): Promise<T> {
   try {
     return (await import(name)) as T;
   } catch (error) {
-    if (!(error instanceof Error && "code" in error && error.code === "ERR_MODULE_NOT_FOUND")) throw error;
+    if (!(error instanceof Error && "code" in error && /^(ERR_)?MODULE_NOT_FOUND$/.test(String(error.code))))
+      throw error;
     throw new StartError("--enable-distributed-tracing needs packages that are not installed", {
       error: `${name} is missing`,
       help: INSTALL,

@@ -12,7 +12,7 @@ import type { Lab } from "./lab.ts";
 import { memberPaths } from "./layout.ts";
 
 const NOWHERE = "/dev/null";
-const MODULE = "dist/src/tools/cairn/lab/engine/slow-disk.js";
+const MODULE = "dist/bin/slow-disk.js";
 /** etcd preallocates its log in steps of 64 MB. */
 const VOLUME_MEGABYTES = 200;
 

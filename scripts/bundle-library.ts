@@ -1,0 +1,95 @@
+// Builds what programs import from the package into dist/lib (decision 116). The code exists once, as
+// CommonJS in shared chunks, and each ES module only re-exports it: a class must never exist twice.
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { build, transform } from "esbuild";
+import { declarationsOf } from "./library-types.ts";
+
+/** The name in dist/lib, and the source in src without its extension. */
+const ENTRIES = Object.entries({
+  embed: "server/embed/embed",
+  client: "client/index",
+  testing: "testkit/index",
+});
+
+/**
+ * Jest runs modules in a realm of their own, where the errors and buffers of Node's modules are no instances
+ * of the global classes. Anywhere else these are the plain classes, and cost nothing.
+ */
+const RUNTIME = `"use strict";
+const { types } = require("node:util");
+const { pathToFileURL } = require("node:url");
+const isMainRealm = pathToFileURL instanceof Function;
+const inAnyRealm = (own, test) =>
+  isMainRealm ? own : { [Symbol.hasInstance]: (value) => value instanceof own || test(value) };
+exports.Error = inAnyRealm(Error, types.isNativeError);
+exports.AggregateError = inAnyRealm(AggregateError, (value) => value?.name === "AggregateError");
+exports.Uint8Array = inAnyRealm(Uint8Array, types.isUint8Array);
+exports.Promise = inAnyRealm(Promise, types.isPromise);
+// The programs of worker threads are found relative to this.
+exports.url = new URL("../bin/etcd.js", pathToFileURL(__filename)).href;
+`;
+
+async function toCommonJs(module: string): Promise<string> {
+  const { code } = await transform(module, {
+    format: "cjs",
+    target: "node20",
+    // Jest refuses import() unless Node has an experimental flag.
+    supported: { "dynamic-import": false },
+    define: { "import.meta.url": "__runtime.url" },
+    banner: '"use strict";\nconst __runtime = require("./runtime.cjs");',
+    // Plain properties instead of getters, which every call into another chunk would pay for.
+    footer: 'module.exports = Object.defineProperty({ ...module.exports }, "__esModule", { value: true });',
+  });
+  return code.replace(/ instanceof (Error|AggregateError|Uint8Array|Promise)\b/g, " instanceof __runtime.$1");
+}
+
+/** Leaves equal files alone, because a running program may be loading them. */
+function replaceFolder(folder: string, files: ReadonlyMap<string, string>): void {
+  for (const [name, text] of files) {
+    const path = join(folder, name);
+    mkdirSync(dirname(path), { recursive: true });
+    if (!existsSync(path) || readFileSync(path, "utf8") !== text) writeFileSync(path, text);
+  }
+  for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" }))
+    if (!files.has(name) && statSync(join(folder, name)).isFile()) rmSync(join(folder, name));
+}
+
+/** Reads the output of tsc below `root`, the project's folder. */
+export async function bundleLibrary(root: string): Promise<void> {
+  // esbuild splits only ES modules into chunks, so these are converted afterwards.
+  const { outputFiles, metafile } = await build({
+    absWorkingDir: root,
+    entryPoints: ENTRIES.map(([name, source]) => ({ in: `dist/src/${source}.js`, out: name })),
+    outdir: "dist/lib",
+    outExtension: { ".js": ".cjs" },
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    platform: "node",
+    target: "node20",
+    external: ["ws"],
+    minifySyntax: true,
+    logLevel: "warning",
+    metafile: true,
+    write: false,
+  });
+  for (const path of Object.keys(metafile.inputs))
+    if (path.startsWith("dist/") && /^export let /m.test(readFileSync(join(root, path), "utf8")))
+      throw new Error(`${path}: other chunks would not see "export let" change; export a function instead`);
+  const files = declarationsOf(
+    join(root, "dist/src"),
+    ENTRIES.map(([, source]) => source),
+  );
+  files.set("runtime.cjs", RUNTIME);
+  for (const { path, text } of outputFiles) files.set(basename(path), await toCommonJs(text));
+  for (const [name, source] of ENTRIES) {
+    const names = metafile.outputs[`dist/lib/${name}.cjs`]!.exports.join(", ");
+    // Node finds the named exports of CommonJS by reading its text.
+    files.set(`${name}.cjs`, `${files.get(`${name}.cjs`)}0 && (module.exports = { ${names} });\n`);
+    files.set(`${name}.js`, `export { ${names} } from "./${name}.cjs";\n`);
+    for (const kind of ["ts", "cts"])
+      files.set(`${name}.d.${kind}`, `export * from "./types/${source}.cjs";\n`);
+  }
+  replaceFolder(join(root, "dist/lib"), files);
+}
