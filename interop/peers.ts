@@ -26,6 +26,8 @@ interface Peer {
   readonly coldSeconds: number;
   /** Built only when a case needs it. */
   readonly rare?: boolean;
+  /** The program is the tests of the package. */
+  readonly isTest?: boolean;
 }
 
 const peers = {
@@ -42,6 +44,8 @@ const peers = {
   differential: { module: "interop", package: "./differential", coldSeconds: 30 },
   clusterload: { module: "interop", package: "./clusterload", coldSeconds: 30 },
   "kube-apiserver": { module: "interop/apiserver", package: ".", links: ["kubectl"], coldSeconds: 600 },
+  // Has the module versions of kube-apiserver, so that Go reuses what it compiled for that.
+  envtest: { module: "interop/envtest", package: ".", isTest: true, coldSeconds: 120 },
 } as const satisfies Record<string, Peer>;
 
 export type PeerName = keyof typeof peers;
@@ -98,14 +102,15 @@ function stampOf(moduleDir: string, pkg: string): string {
   return hash.update(pkg).update(buildFlags.join(" ")).digest("hex");
 }
 
-function build(name: string, cwd: string, pkg: string, target: string, coldSeconds: number): Promise<void> {
+function build(name: PeerName, cwd: string, pkg: string, target: string, coldSeconds: number): Promise<void> {
   const started = Date.now();
   const seconds = (): string => ((Date.now() - started) / 1000).toFixed(0);
   console.log(`building ${name} (about ${coldSeconds} s when nothing is cached)`);
   const progress = setInterval(() => console.log(`building ${name}: ${seconds()} s`), 30_000);
   const part = `${target}.${process.pid}.part`;
+  const verb = (peers[name] as Peer).isTest === true ? ["test", "-c", "-vet=off"] : ["build"];
   return new Promise((resolve, reject) => {
-    const child = spawn("go", ["build", ...buildFlags, "-o", part, pkg], {
+    const child = spawn("go", [...verb, ...buildFlags, "-o", part, pkg], {
       cwd,
       env: { ...process.env, CGO_ENABLED: "0", GOFLAGS: "-mod=readonly" },
       stdio: ["ignore", "inherit", "inherit"],

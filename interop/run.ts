@@ -34,6 +34,7 @@ import { memoryCases } from "./cases/memory.ts";
 import { metricsCases } from "./cases/metrics.ts";
 import { otherClientCases } from "./cases/other-clients.ts";
 import { overloadCases } from "./cases/overload.ts";
+import { packageCases } from "./cases/package.ts";
 import { peerCases } from "./cases/peer.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
@@ -55,6 +56,7 @@ const all: readonly Case[] = [
   ...clientCases,
   ...ownClientCases,
   ...otherClientCases,
+  ...packageCases,
   ...proxyCases,
   ...authCases,
   ...metricsCases,
