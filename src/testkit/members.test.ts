@@ -88,3 +88,18 @@ test("a fatal error ends the member, not the process", async (t) => {
   assert.match(String(cluster.failure), /member-0 ended with a fatal error.*EIO/);
   await assert.rejects(cluster.members[0]!.start(), /EIO/);
 });
+
+test("with authentication, faults need no user and clients outlast their tokens", async (t) => {
+  const { cairn, client, faults } = await started(t);
+  const post = async (path: string, body: object) =>
+    (await fetch(`${cairn.endpoint}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).text();
+  await post("user/add", { name: "root", password: "secret" });
+  await post("user/grant", { user: "root", role: "root" });
+  await post("enable", {});
+  await assert.rejects(client.put("a", "1"), /user name is empty/);
+  const root = cairn.client({ username: "root", password: "secret" });
+  await root.put("a", "1");
+  await cairn.advance(600_000);
+  await Promise.all([root.put("a", "2"), cairn.simulate(1000)]);
+  assert.equal(await faults.compact(), 3);
+});

@@ -109,9 +109,18 @@ export class Timeline {
     });
   }
 
-  /** Jumps to `target`, or to an earlier exact timer. Call it while time is held. */
+  /** Jumps to `target`, or to an earlier exact timer that causes work. Call it while time is held. */
   async jump(target: number): Promise<void> {
-    this.#now = Math.max(this.#now, Math.min(target, this.#exact.nextDue));
+    let isIdle = true;
+    // Most timers of an idle client do nothing, and need no round of heartbeats.
+    while (isIdle && this.#exact.nextDue < target) {
+      this.#now = Math.max(this.#now, this.#exact.nextDue);
+      const before = this.#activity;
+      this.#exact.fire(this.#now);
+      await this.settle();
+      isIdle = this.#activity === before && !this.#isClosed;
+    }
+    if (isIdle) this.#now = Math.max(this.#now, target);
     this.#fire();
     await this.settle();
   }

@@ -17,6 +17,8 @@ export { StartError } from "./start-error.ts";
 /**
  * Starts a server and resolves when it is ready.
  *
+ * Port 0 in the client URLs takes a free port, which is then advertised too.
+ *
  * A running server ends the process if it cannot continue safely: if a flush of its log fails, because the
  * content of the disk is then unknown, or if it cannot apply a committed entry.
  *
