@@ -1,10 +1,12 @@
 // This package's client against each supported release of etcd, logged in as a user: all of its behaviours, a
-// restart that ends its token, and a lock that the real etcdctl must wait for.
+// restart that ends its token, and a lock that the real etcdctl must wait for. And one simulated hour of faults.
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../src/client/testing/behaviours.ts";
-import { type Case, check, equal, withServer } from "../lib/case.ts";
+import { runTurbulence } from "../../src/client/testing/turbulence.ts";
+import { SeededRandom } from "../../src/sim/random.ts";
+import { type Case, check, equal, type Settings, withServer } from "../lib/case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { cacheDir } from "../lib/paths.ts";
 import { realEtcd, type Server, type ServerCommand } from "../lib/server.ts";
@@ -64,7 +66,23 @@ async function behaves(command: ServerCommand): Promise<void> {
   });
 }
 
+async function simulatedHour({ seed }: Settings): Promise<void> {
+  console.log(`        --seed ${seed}`);
+  const random = new SeededRandom(seed);
+  const counts = await runTurbulence(60, (bound) => random.below(bound));
+  console.log(`        ${JSON.stringify(counts)}`);
+  check(
+    Object.values(counts).every((count) => count > 0),
+    "each kind of incident has happened",
+  );
+}
+
 export const ownClientCases: readonly Case[] = [
+  {
+    name: "client: one simulated hour of restarts, partitions and compactions",
+    repeats: true,
+    run: simulatedHour,
+  },
   { name: "client: all behaviours on etcd 3.7", run: async () => behaves(await realEtcd()) },
   { name: "client: all behaviours on etcd 3.6", run: async () => behaves(await realEtcd("etcd-3.6")) },
   {
