@@ -87,7 +87,7 @@ cargo build -q --locked`,
   run: ["target/debug/rust-client"],
 };
 
-const npmEtcd3: ClientProgram = {
+export const npmEtcd3: ClientProgram = {
   folder: "npm",
   needs: [["npm", "--version"]],
   build: "npm ci --no-audit --no-fund --ignore-scripts",

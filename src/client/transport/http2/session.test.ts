@@ -1,0 +1,129 @@
+// Goal: any frames of a server end calls with the right error, and timers do their work and are gone after close.
+// Method: the test writes the server's frames by hand into a stream in memory, and moves the clock.
+import assert from "node:assert/strict";
+import { Duplex } from "node:stream";
+import { test } from "node:test";
+import { setImmediate as turn } from "node:timers/promises";
+import { FrameType } from "../../../node/http2/protocol.ts";
+import type { RpcError } from "../../errors.ts";
+import { type CallOptions, Rpc } from "../rpc.ts";
+
+const frame = (type: number, flags: number, id: number, ...payload: number[]): Buffer =>
+  Buffer.of(0, 0, payload.length, type, flags, 0, 0, 0, id, ...payload);
+const ZEROS = [0, 0, 0, 0, 0, 0, 0, 0];
+/** A padded response with the message [7]. */
+const answer = (id: number): Buffer =>
+  Buffer.concat([
+    frame(FrameType.Headers, 4, id, 0x88),
+    frame(FrameType.Data, 8, id, 2, 0, 0, 0, 0, 1, 7, 0, 0),
+    frame(FrameType.Headers, 5, id, ...Buffer.from("\0\x0bgrpc-status\x010")),
+  ]);
+
+function setUp() {
+  const state = { now: 0, isDown: false, pings: 0 };
+  const timers = new Set<{ at: number; run(): void }>();
+  const wires: Duplex[] = [];
+  const after = (millis: number, run: () => void) => {
+    const timer = { at: state.now + millis, run };
+    timers.add(timer);
+    return { cancel: () => void timers.delete(timer) };
+  };
+  const write = (chunk: Buffer, _: string, done: () => void): void => {
+    if (chunk[3] === FrameType.Ping) state.pings++;
+    done();
+  };
+  const dial = (): Duplex => {
+    if (state.isDown) throw Object.assign(new Error("down"), { code: "ECONNREFUSED" });
+    wires.push(new Duplex({ read() {}, write }));
+    wires.at(-1)!.push(frame(FrameType.Settings, 0, 0));
+    return wires.at(-1)!;
+  };
+  const clock = { now: () => state.now, after };
+  const rpc = new Rpc({
+    endpoints: ["a:1"],
+    plainErrors: true,
+    keepaliveTimeMillis: 1000,
+    keepaliveTimeoutMillis: 1000,
+    dial,
+    clock,
+  });
+  const pass = async (millis: number): Promise<void> => {
+    await turn();
+    for (const end = state.now + millis; state.now < end; await turn()) {
+      state.now += 250;
+      for (const timer of [...timers]) if (timer.at <= state.now && timers.delete(timer)) timer.run();
+    }
+  };
+  const put = (options?: CallOptions) =>
+    rpc.unary("/KV/Put", Buffer.of(), String, "once", options).catch((error: RpcError) => error.message);
+  return { state, timers, wires, rpc, pass, put };
+}
+
+test("after GOAWAY the begun write finishes and the later one is sent again", async () => {
+  const { wires, pass, put } = setUp();
+  const calls = [put(), put()];
+  await pass(0);
+  wires[0]!.push(frame(FrameType.Goaway, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0));
+  await pass(250);
+  for (const wire of wires) for (const byte of answer(1)) wire.push(Buffer.of(byte));
+  assert.deepEqual(await Promise.all(calls), ["7", "7"]);
+  assert.deepEqual(
+    wires.map((wire) => wire.destroyed),
+    [true, false],
+  );
+});
+
+test("a frame that breaks the protocol ends the session", async () => {
+  for (const bytes of [
+    Buffer.from("HTTP/1.1 400 Bad Request\r\n"),
+    frame(FrameType.Data, 8, 1, 9),
+    frame(FrameType.Data, 0, 99),
+    frame(FrameType.Headers, 4, 1, 0xfe),
+    frame(FrameType.WindowUpdate, 0, 0, 127, 255, 255, 255),
+    Buffer.concat([frame(FrameType.Headers, 0, 1), frame(FrameType.Ping, 0, 0, ...ZEROS)]),
+    ...[3, 4, 5, 6, 7, 8, 9].map((type) => frame(type, 0, 0, 1)),
+  ]) {
+    const { wires, pass, put } = setUp();
+    const call = put();
+    await pass(0);
+    wires[0]!.push(bytes);
+    assert.match(await call, /was lost \(http2: /);
+  }
+});
+
+test("pings keep etcd's distance, and find a frozen server", async () => {
+  const { state, wires, pass, put } = setUp();
+  const call = put();
+  await pass(6000);
+  wires[0]!.push(frame(FrameType.Ping, 1, 0, ...ZEROS));
+  await pass(5500);
+  assert.equal(state.pings, 1);
+  await pass(1500);
+  assert.match(await call, /no answer to a ping/);
+});
+
+test("a waiting call finds a restarted server soon, however long it was down", async () => {
+  const { state, wires, pass, put } = setUp();
+  state.isDown = true;
+  const first = put({ timeoutMillis: 500 });
+  await pass(30_000);
+  assert.match(await first, /^ECONNREFUSED a:1/);
+  const second = put();
+  await pass(1000);
+  state.isDown = false;
+  await pass(250);
+  wires[0]!.push(answer(1));
+  assert.equal(await second, "7");
+});
+
+test("each call has its own deadline, and close leaves nothing", async () => {
+  const { timers, wires, rpc, pass, put } = setUp();
+  const calls = [1000, 500, 5000].map((timeoutMillis) => put({ timeoutMillis }));
+  await pass(500);
+  assert.match(await calls[1]!, /within 500 ms/);
+  await pass(500);
+  assert.match(await calls[0]!, /within 1000 ms/);
+  await rpc.close();
+  assert.deepEqual([await calls[2], await put()], ["the client is closed", "the client is closed"]);
+  assert.deepEqual([timers.size, wires[0]!.closed], [0, true]);
+});
