@@ -6,12 +6,17 @@ import { embed, StartError } from "cairnd";
 import { Client, RpcError } from "cairnd/client";
 import { startCairn } from "cairnd/testing";
 
-const cairn = await startCairn();
+const cairn = await startCairn({ members: 3 });
 const tested = cairn.client();
 assert.ok(tested instanceof Client);
 await assert.rejects(async () => await tested.put("", "no key"), RpcError);
+const watcher = await tested.watch("bytes");
+const lock = await tested.lock("lock");
+await cairn.faults.changeLeader();
 await tested.put(Buffer.from("bytes"), new TextEncoder().encode("hello"));
 assert.equal(await tested.get("bytes").text(), "hello");
+assert.equal((await watcher[Symbol.asyncIterator]().next()).value.type, "put");
+await lock[Symbol.asyncDispose]();
 await cairn[Symbol.asyncDispose]();
 
 const dir = mkdtempSync("probe-");
@@ -21,15 +26,17 @@ writeFileSync(`${dir}/secret`, "s".repeat(32));
 writeFileSync(
   `${dir}/etcd.yaml`,
   `data-dir: ${dir}/data
-listen-client-urls: http://127.0.0.1:0
-advertise-client-urls: http://127.0.0.1:0
+listen-client-urls: https://127.0.0.1:0
+advertise-client-urls: https://127.0.0.1:0
 listen-peer-urls: http://127.0.0.1:0
 log-outputs: [${dir}/log]
+client-transport-security: { auto-tls: true }
 bcrypt-cost: 4
 auth-token: jwt,priv-key=${dir}/secret,sign-method=HS256`,
 );
+const tls = { insecureSkipVerify: true };
 const first = await embed(flags);
-const admin = new Client({ endpoints: [`127.0.0.1:${first.clientPorts[0]}`] });
+const admin = new Client({ tls, endpoints: [`127.0.0.1:${first.clientPorts[0]}`] });
 await admin.put("greeting", "hello");
 await admin.auth.userAdd("root", "password");
 await admin.auth.userGrantRole("root", "root");
@@ -39,11 +46,11 @@ await first.close();
 
 const second = await embed(flags);
 const endpoints = [`127.0.0.1:${second.clientPorts[0]}`];
-const root = new Client({ endpoints, username: "root", password: "password" });
+const root = new Client({ tls, endpoints, username: "root", password: "password" });
 console.log(await root.get("greeting").text());
 await root.close();
-await second.close();
+await second[Symbol.asyncDispose]();
 
-const late = new Client({ endpoints });
+const late = new Client({ tls, endpoints });
 await assert.rejects(late.get("greeting", { timeoutMillis: 1000 }).text(), /ECONNREFUSED/);
 await late.close();

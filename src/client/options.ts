@@ -1,6 +1,10 @@
 // The options of the public client, and their defaults: no call may wait for ever unless the user asks for it.
 import type { ClientOptions as TransportOptions } from "./transport/rpc.ts";
 
+/**
+ * The options of `new Client`.
+ * @interface
+ */
 export type ClientOptions = Pick<
   TransportOptions,
   "tls" | "username" | "password" | "token" | "sendBytesMax" | "receiveBytesMax" | "clock" | "onFailedAttempt"
