@@ -4,6 +4,7 @@
 import { Code } from "../../base/errors.ts";
 import { type ClientClock, systemClock } from "../clock.ts";
 import { canceled, clientClosed, deadlineExceeded, RpcError } from "../errors.ts";
+import { AbortListeners } from "./abort-listeners.ts";
 import { Connection, type ConnectionSettings } from "./connection.ts";
 import { parseEndpoint } from "./endpoint.ts";
 import { LearntEndpoints } from "./learnt-endpoints.ts";
@@ -27,6 +28,7 @@ export class Channel {
   /** Every connection that may still have a socket. */
   readonly #open = new Set<Connection>();
   readonly #waiters = new Set<Waiter>();
+  readonly #aborts = new AbortListeners();
   #next = 0;
   #closed = false;
 
@@ -166,12 +168,12 @@ export class Channel {
     const connection = this.pick(endpoint);
     if (connection !== undefined) return Promise.resolve(connection);
     return new Promise((resolve, reject) => {
-      const abort = (): void => waiter.settle(canceled());
+      const abort = { cancel: (): void => waiter.settle(canceled()) };
       const waiter: Waiter = {
         only: endpoint === undefined ? undefined : this.#named(endpoint),
         settle: (result) => {
           timer.cancel();
-          signal?.removeEventListener("abort", abort);
+          this.#aborts.delete(abort, signal);
           this.#waiters.delete(waiter);
           if (result instanceof RpcError) reject(result);
           else resolve(result);
@@ -182,7 +184,7 @@ export class Channel {
       const code = millis < left ? Code.Unavailable : Code.DeadlineExceeded;
       // Set a timer even without a deadline: it keeps the process alive while it waits.
       const timer = this.#clock.after(millis, () => waiter.settle(this.#notReady(waiter, code, millis)));
-      signal?.addEventListener("abort", abort);
+      this.#aborts.add(abort, signal);
       this.#waiters.add(waiter);
       this.#hurry(waiter);
     });

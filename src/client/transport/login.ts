@@ -3,6 +3,7 @@
 import { errors } from "../../base/errors.ts";
 import type { ClientClock } from "../clock.ts";
 import { canceled, RpcError } from "../errors.ts";
+import { AbortListeners } from "./abort-listeners.ts";
 
 type Running = { readonly done: Promise<void>; readonly abort: AbortController; waiters: number };
 
@@ -12,6 +13,7 @@ export class Login {
   isDone = false;
   readonly #clock: ClientClock;
   readonly #request: (signal: AbortSignal) => Promise<string>;
+  readonly #aborts = new AbortListeners();
   #running: Running | undefined;
 
   constructor(token: string, clock: ClientClock, request: (signal: AbortSignal) => Promise<string>) {
@@ -26,16 +28,16 @@ export class Login {
     const running = this.#running ?? this.#start();
     running.waiters++;
     let timer: { cancel(): void } | undefined;
-    let abort: () => void;
+    let abort: { cancel(): void };
     return new Promise<void>((resolve, reject) => {
-      abort = () => reject(canceled());
-      signal?.addEventListener("abort", abort);
+      abort = { cancel: () => reject(canceled()) };
+      this.#aborts.add(abort, signal);
       if (Number.isFinite(deadline))
         timer = this.#clock.after(deadline - this.#clock.now(), () => reject(expired()));
       running.done.then(resolve, reject);
     }).finally(() => {
       timer?.cancel();
-      signal?.removeEventListener("abort", abort);
+      this.#aborts.delete(abort, signal);
       if (--running.waiters > 0) return;
       if (this.#running === running) this.#running = undefined;
       running.abort.abort();

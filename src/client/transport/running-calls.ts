@@ -1,13 +1,14 @@
 // The calls of one connection that have a deadline or a signal. They share one timer, and one listener per
-// signal: a timer per call costs time, and Node warns of a leak at the eleventh listener.
+// signal: a timer per call costs time.
 import type { ClientClock } from "../clock.ts";
+import { AbortListeners } from "./abort-listeners.ts";
 
 type Running = { readonly deadline: number; expire(): void; cancel(): void };
 
 export class RunningCalls {
   readonly #clock: ClientClock;
   readonly #timed = new Set<Running>();
-  readonly #signaled = new Map<AbortSignal, { readonly calls: Set<Running>; readonly abort: () => void }>();
+  readonly #aborts = new AbortListeners();
   #timer: { cancel(): void } | undefined;
   #firesAt = Number.POSITIVE_INFINITY;
 
@@ -18,23 +19,12 @@ export class RunningCalls {
   add(call: Running, signal: AbortSignal | undefined): void {
     if (Number.isFinite(call.deadline)) this.#timed.add(call);
     if (call.deadline < this.#firesAt) this.#arm(call.deadline);
-    if (signal === undefined || this.#signaled.get(signal)?.calls.add(call) !== undefined) return;
-    const calls = new Set([call]);
-    const abort = (): void => {
-      for (const each of calls) each.cancel();
-    };
-    this.#signaled.set(signal, { calls, abort });
-    signal.addEventListener("abort", abort);
+    this.#aborts.add(call, signal);
   }
 
   delete(call: Running, signal: AbortSignal | undefined): void {
     if (this.#timed.delete(call) && this.#timed.size === 0) this.#arm(Number.POSITIVE_INFINITY);
-    if (signal === undefined) return;
-    const shared = this.#signaled.get(signal);
-    shared?.calls.delete(call);
-    if (shared?.calls.size !== 0) return;
-    this.#signaled.delete(signal);
-    signal.removeEventListener("abort", shared.abort);
+    this.#aborts.delete(call, signal);
   }
 
   /** Expiry no longer matters: the connection is closed. Ends the calls that hold unread messages. */

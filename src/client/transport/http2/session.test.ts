@@ -1,6 +1,7 @@
 // Goal: any frames of a server end calls with the right error, and timers do their work and are gone after close.
 // Method: the test writes the server's frames by hand into a stream in memory, and moves the clock.
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import { Duplex } from "node:stream";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
@@ -126,4 +127,17 @@ test("each call has its own deadline, and close leaves nothing", async () => {
   await rpc.close();
   assert.deepEqual([await calls[2], await put()], ["the client is closed", "the client is closed"]);
   assert.deepEqual([timers.size, wires[0]!.closed], [0, true]);
+});
+
+test("waiting and running calls share one listener on their signal", async () => {
+  const { pass, put } = setUp();
+  const abort = new AbortController();
+  const listeners = (): number => getEventListeners(abort.signal, "abort").length;
+  const calls = Array.from({ length: 20 }, () => put({ signal: abort.signal }));
+  assert.equal(listeners(), 1);
+  await pass(0);
+  assert.equal(listeners(), 1);
+  abort.abort();
+  assert.deepEqual(new Set(await Promise.all(calls)), new Set(["context canceled"]));
+  assert.equal(listeners(), 0);
 });
