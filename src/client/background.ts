@@ -1,6 +1,6 @@
 // What the client's long-running parts share: an owner that closes them, retries, and ways to wait.
 import { Code } from "../base/errors.ts";
-import { type ClientClock, sleep } from "./clock.ts";
+import type { ClientClock } from "./clock.ts";
 import { RpcError } from "./errors.ts";
 
 type Resource = { close(): Promise<void>; readonly done: Promise<unknown> };
@@ -68,9 +68,26 @@ export async function retrying<T>(
   }
 }
 
-/** Like `sleep`, but an abort only ends the pause. */
-export function pause(clock: ClientClock, millis: number, signal: AbortSignal): Promise<void> {
-  return sleep(millis, signal, clock).catch(() => {});
+/** Waits `millis`, or until one of the signals is aborted. */
+export async function pause(
+  clock: ClientClock,
+  millis: number,
+  ...signals: (AbortSignal | undefined)[]
+): Promise<void> {
+  const cleanups: (() => void)[] = [];
+  await new Promise<void>((resolve) => {
+    const timer = clock.after(millis, resolve);
+    cleanups.push(() => timer.cancel(), ...signals.map((signal) => whenAborted(signal, () => resolve())));
+  });
+  for (const cleanup of cleanups) cleanup();
+}
+
+/** A signal gets one listener for all of its callbacks, because Node warns of a leak at the eleventh. */
+const abortCallbacks = new WeakMap<AbortSignal, Set<() => void>>();
+
+function runAbortCallbacks(this: AbortSignal): void {
+  for (const callback of abortCallbacks.get(this) ?? []) callback();
+  abortCallbacks.delete(this);
 }
 
 /** Calls back when the signal is aborted, at once if it already is. Returns the function that unsubscribes. */
@@ -80,8 +97,14 @@ export function whenAborted(
 ): () => void {
   const listener = (): void => callback(signal?.reason);
   if (signal?.aborted === true) listener();
-  else signal?.addEventListener("abort", listener, { once: true });
-  return () => signal?.removeEventListener("abort", listener);
+  if (signal === undefined || signal.aborted) return () => {};
+  const callbacks = abortCallbacks.get(signal) ?? new Set();
+  if (callbacks.size === 0) signal.addEventListener("abort", runAbortCallbacks, { once: true });
+  abortCallbacks.set(signal, callbacks.add(listener));
+  return () => {
+    callbacks.delete(listener);
+    if (callbacks.size === 0) signal.removeEventListener("abort", runAbortCallbacks);
+  };
 }
 
 /** A condition variable: `until` checks its condition again after each `changed`. */

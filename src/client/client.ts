@@ -1,5 +1,5 @@
 // The public client for Cairn and etcd. This file only connects the parts, and documents them for users.
-import { concatBytes, EMPTY } from "../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes } from "../base/bytes.ts";
 import { Resources } from "./background.ts";
 import { Election } from "./concurrency/election.ts";
 import { acquire, type Lock, type LockOptions } from "./concurrency/lock.ts";
@@ -76,6 +76,7 @@ export class Client {
   readonly #prefix: Uint8Array;
   readonly #resources: Resources;
   readonly #ownsConnections: boolean;
+  readonly #closed: AbortController;
   #closing: Promise<void> | undefined;
 
   /**
@@ -89,7 +90,8 @@ export class Client {
     this.#watch = parent === undefined ? new Watch(this.#rpc) : parent.client.#watch;
     this.#resources = new Resources(parent === undefined ? undefined : parent.client.#resources);
     this.#prefix = parent?.prefix ?? EMPTY;
-    this.#services = keyServices(this.#rpc, this.#watch, this.#prefix);
+    this.#closed = parent === undefined ? new AbortController() : parent.client.#closed;
+    this.#services = keyServices(this.#rpc, this.#watch, this.#prefix, this.#closed.signal);
     this.kv = this.#services.kv;
     this.lease = this.#services.lease;
     this.cluster = new Cluster(this.#rpc);
@@ -235,7 +237,11 @@ export class Client {
    * ```
    */
   async session(options?: SessionOptions & CallOptions): Promise<Session> {
-    return this.#resources.own(await Session.open(this.#services, options));
+    const session = await Session.open(this.#services, options);
+    // A session that has ended is being revoked, or is an orphan, whose lease must stay.
+    const close = (): Promise<void> => (session.signal.aborted ? session.done : session.close());
+    this.#resources.own({ done: session.done, close });
+    return session;
   }
 
   /**
@@ -304,6 +310,10 @@ export class Client {
    * ```
    */
   async mirror(prefix: Bytes, destination: Client, options: FollowOptions = {}): Promise<Mirror> {
+    const from = concatBytes([this.#prefix, toBytes(prefix)]);
+    const to = concatBytes([destination.#prefix, toBytes(prefix)]);
+    if (destination.#rpc === this.#rpc && equalBytes(to.subarray(0, from.length), from))
+      throw new TypeError("the mirror would copy its own writes: choose a destination outside of its source");
     return await this.#resources
       .own(new Mirror(this.#services, prefix, destination.#services, options))
       .started();
@@ -361,6 +371,7 @@ export class Client {
     if (!this.#ownsConnections) return;
     this.#watch.close();
     await this.#rpc.close();
+    this.#closed.abort();
   }
 }
 

@@ -1,7 +1,10 @@
 // A watch that resumes by itself. It must never skip or repeat an event: where it cannot know what happened, it
 // fails. The server's history is its buffer, so a slow reader delays no other watch and needs bounded memory.
+
+import { copyBytes } from "../base/bytes.ts";
 import { Code, errors } from "../base/errors.ts";
 import { FilterType, type WatchResponse } from "../wire/generated/etcdserverpb.ts";
+import { wholeNumber, wrongArgument } from "./arguments.ts";
 import { backoffMillis, Condition, notify, pause, timeoutError, whenAborted } from "./background.ts";
 import { eventOf, type WatchEvent } from "./entry.ts";
 import { RpcError } from "./errors.ts";
@@ -77,7 +80,10 @@ export class Watcher implements AsyncIterable<WatchEvent> {
   /** @internal */
   constructor(services: KeyServices, key: Bytes, options: WatchOptions) {
     this.#services = services;
-    this.#range = rangeOf(key, options);
+    checkOptions(options);
+    // Each resumption sends the range again, when the caller may have reused its buffers.
+    const range = rangeOf(key, options);
+    this.#range = { key: copyBytes(range.key), rangeEnd: copyBytes(range.rangeEnd) };
     this.#options = options;
     this.#next = options.revision ?? 0;
     const unsubscribe = whenAborted(options.signal, () => this.#end(undefined));
@@ -230,6 +236,13 @@ export class Watcher implements AsyncIterable<WatchEvent> {
     }
     this.#state.changed();
   }
+}
+
+/** A request that cannot be encoded would break the stream that all watches share. */
+function checkOptions({ revision, only }: WatchOptions): void {
+  if (wholeNumber("revision", revision ?? 0) < 0) throw wrongArgument("revision must be 0 or more", revision);
+  if (only !== undefined && only !== "put" && only !== "delete")
+    throw wrongArgument('only must be "put" or "delete"', only);
 }
 
 export function pendingWatcher(starting: Promise<Watcher>): PendingWatcher {

@@ -8,6 +8,7 @@ import {
   SortTarget,
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { wrongArgument } from "../arguments.ts";
 import { retrying } from "../background.ts";
 import { type Entry, entryOf } from "../entry.ts";
 import { ListWatch } from "../follow/list-watch.ts";
@@ -34,6 +35,8 @@ export class Queue {
   readonly #prefix: string;
 
   constructor(services: KeyServices, name: string) {
+    if (typeof name !== "string")
+      throw wrongArgument("the name of a lock or election must be a string", name);
     this.#services = services;
     this.#prefix = `${name}/`;
   }

@@ -1,11 +1,10 @@
 // Software transactional memory: a function reads at one revision and buffers its writes, which are committed only
 // if nothing that it has read has changed. A commit whose outcome is unknown must never be repeated.
-import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
+import { copyBytes, latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { Code, errors } from "../../base/errors.ts";
-import { backoffMillis } from "../background.ts";
-import { sleep } from "../clock.ts";
+import { backoffMillis, pause } from "../background.ts";
 import { Entry, entryOf, type PendingEntry, pendingEntry } from "../entry.ts";
-import { RpcError } from "../errors.ts";
+import { canceled, RpcError } from "../errors.ts";
 import { type Bytes, toBytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { compare, type Kv, op } from "../services/kv.ts";
@@ -43,14 +42,19 @@ class Attempt implements Stm {
   get(key: Bytes): PendingEntry {
     const name = this.#nameOf(key);
     if (this.#writes.has(name)) return pendingEntry(Promise.resolve(this.#writes.get(name)));
-    if (!this.#reads.has(name)) this.#reads.set(name, this.#read(key));
+    if (!this.#reads.has(name)) {
+      const read = this.#read(latin1ToBytes(name));
+      // Reads fail together, and the function ends at the first one that it awaits.
+      read.catch(() => {});
+      this.#reads.set(name, read);
+    }
     return pendingEntry(this.#reads.get(name)!);
   }
 
   put(key: Bytes, value: Bytes, { lease = 0n } = {}): void {
     const kv = {
-      key: toBytes(key),
-      value: toBytes(value),
+      key: copyBytes(toBytes(key)),
+      value: copyBytes(toBytes(value)),
       lease,
       createRevision: 0,
       modRevision: 0,
@@ -98,7 +102,8 @@ export async function runStm<T>(
 ): Promise<T> {
   const { attemptsMax = ATTEMPTS_MAX } = options;
   for (let conflicts = 0; conflicts < attemptsMax; conflicts++) {
-    if (conflicts > 1) await sleep(backoffMillis(conflicts - 2), options.signal, clock);
+    if (conflicts > 1) await pause(clock, backoffMillis(conflicts - 2), options.signal);
+    if (options.signal?.aborted === true) throw canceled();
     const attempt = new Attempt(kv, options);
     try {
       const result = await body(attempt);

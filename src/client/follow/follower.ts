@@ -1,8 +1,10 @@
 // Runs a list-watch in the background for an informer or a mirror, and knows how far their copy has come.
+
+import { copyBytes } from "../../base/bytes.ts";
 import { SortOrder, SortTarget } from "../../wire/generated/etcdserverpb.ts";
 import { Condition, closedError, timeoutError } from "../background.ts";
 import type { RpcError } from "../errors.ts";
-import type { Bytes } from "../keys.ts";
+import { type Bytes, toBytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { ListWatch, type Update } from "./list-watch.ts";
 
@@ -35,9 +37,9 @@ export class Follower {
 
   constructor(services: KeyServices, prefix: Bytes, copy: Copy, options: FollowOptions) {
     this.#services = services;
-    this.#prefix = prefix;
+    this.#prefix = copyBytes(toBytes(prefix));
     this.#copy = copy;
-    this.#source = new ListWatch(services, prefix, this.#stop.signal, options.onInterrupted);
+    this.#source = new ListWatch(services, this.#prefix, this.#stop.signal, options.onInterrupted);
     this.done = this.#run();
   }
 

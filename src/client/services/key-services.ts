@@ -15,13 +15,13 @@ export type KeyServices = {
   watch(key: Bytes, options?: WatchOptions): Watcher;
 };
 
-/** An empty prefix stands for the whole key space. */
-export function keyServices(rpc: Rpc, watch: Watch, prefix: Uint8Array): KeyServices {
+/** An empty prefix stands for the whole key space. `closed` fires when `rpc` has been closed. */
+export function keyServices(rpc: Rpc, watch: Watch, prefix: Uint8Array, closed?: AbortSignal): KeyServices {
   const namespace = prefix.length === 0 ? undefined : new Namespace(prefix);
   const calls = namespace === undefined ? rpc : callsWithin(namespace, rpc);
   return {
     kv: new Kv(calls),
-    lease: new Lease(rpc, calls),
+    lease: new Lease(rpc, calls, closed),
     clock: rpc.clock,
     watch: (key, options) => watch.watch(key, options, namespace),
   };

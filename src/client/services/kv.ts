@@ -37,6 +37,7 @@ import {
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
+import { leaseId, wholeNumber, wrongArgument } from "../arguments.ts";
 import { RpcError } from "../errors.ts";
 import { type Bytes, type RangeOptions, rangeOf, toBytes, ZERO_BYTE } from "../keys.ts";
 import type { CallOptions, Rpc } from "../transport/rpc.ts";
@@ -82,14 +83,17 @@ function txnRequest({ compare = [], success = [], failure = [], ...rest }: Trans
   const [unknown] = Object.keys(rest);
   if (unknown !== undefined)
     throw new TypeError(`a transaction has compare, success and failure, not "${unknown}"`);
+  for (const each of [...success, ...failure])
+    if (!("request" in Object(each)))
+      throw wrongArgument("an operation must come from op, such as op.put()", each);
   return { compare: [...compare], success: [...success], failure: [...failure] };
 }
 
 export function rangeRequest(key: Bytes, options: GetOptions = {}): RangeRequest {
   const request = createRangeRequest();
   Object.assign(request, rangeOf(key, options));
-  request.limit = options.limit ?? 0;
-  request.revision = options.revision ?? 0;
+  request.limit = options.limit === Number.POSITIVE_INFINITY ? 0 : wholeNumber("limit", options.limit ?? 0);
+  request.revision = wholeNumber("revision", options.revision ?? 0);
   const target = options.sortTarget ?? SortTarget.KEY;
   const order = options.sortOrder ?? SortOrder.NONE;
   // Ascending by key is the default order. If it is requested explicitly, older servers read the whole range
@@ -99,10 +103,10 @@ export function rangeRequest(key: Bytes, options: GetOptions = {}): RangeRequest
   request.serializable = options.serializable ?? false;
   request.keysOnly = options.keysOnly ?? false;
   request.countOnly = options.countOnly ?? false;
-  request.minModRevision = options.minModRevision ?? 0;
-  request.maxModRevision = options.maxModRevision ?? 0;
-  request.minCreateRevision = options.minCreateRevision ?? 0;
-  request.maxCreateRevision = options.maxCreateRevision ?? 0;
+  request.minModRevision = wholeNumber("minModRevision", options.minModRevision ?? 0);
+  request.maxModRevision = wholeNumber("maxModRevision", options.maxModRevision ?? 0);
+  request.minCreateRevision = wholeNumber("minCreateRevision", options.minCreateRevision ?? 0);
+  request.maxCreateRevision = wholeNumber("maxCreateRevision", options.maxCreateRevision ?? 0);
   return request;
 }
 
@@ -110,7 +114,7 @@ export function putRequest(key: Bytes, value: Bytes, options: PutOptions = {}): 
   const request = createPutRequest();
   request.key = toBytes(key);
   request.value = toBytes(value);
-  request.lease = options.lease ?? 0n;
+  request.lease = leaseId(options.lease ?? 0n);
   request.prevKv = options.prevKv ?? false;
   request.ignoreValue = options.ignoreValue ?? false;
   request.ignoreLease = options.ignoreLease ?? false;
@@ -154,6 +158,7 @@ function compareOf(
   union: CompareTargetUnion,
 ): Compare {
   if (!(sign in SIGNS)) throw new TypeError(`a comparison is "=", "!=", "<" or ">", not "${sign}"`);
+  if (union.case !== "value" && union.case !== "lease") wholeNumber(union.case, union.value);
   const compare = createCompare();
   Object.assign(compare, rangeOf(key, range));
   compare.target = target;
@@ -175,7 +180,7 @@ export const compare = {
   value: (key: Bytes, sign: CompareSign, value: Bytes, range?: RangeOptions): Compare =>
     compareOf(key, range, CompareTarget.VALUE, sign, { case: "value", value: toBytes(value) }),
   lease: (key: Bytes, sign: CompareSign, value: bigint, range?: RangeOptions): Compare =>
-    compareOf(key, range, CompareTarget.LEASE, sign, { case: "lease", value }),
+    compareOf(key, range, CompareTarget.LEASE, sign, { case: "lease", value: leaseId(value) }),
 } as const;
 
 /** Pages start small because values may be large, and grow because etcd counts the rest of the range for each. */
@@ -283,7 +288,7 @@ export class Kv {
     options?: { physical?: boolean } & CallOptions,
   ): Promise<CompactionResponse> {
     const request = createCompactionRequest();
-    request.revision = revision;
+    request.revision = wholeNumber("revision", revision);
     request.physical = options?.physical ?? false;
     const bytes = encodeCompactionRequest(request);
     return await this.#rpc.unary(`${PATH}Compact`, bytes, decodeCompactionResponse, "once", options);

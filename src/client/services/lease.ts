@@ -17,6 +17,7 @@ import {
   type LeaseRevokeResponse,
   type LeaseTimeToLiveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { leaseId, wholeNumber } from "../arguments.ts";
 import { pause, whenAborted } from "../background.ts";
 import { sleep } from "../clock.ts";
 import { deadlineExceeded, RpcError } from "../errors.ts";
@@ -43,9 +44,12 @@ export type Renewal = LeaseKeepAliveResponse & { readonly expires: number };
 export class Lease {
   readonly #rpc: Rpc;
   readonly #calls: Calls;
+  /** Fires when the client has been closed. */
+  readonly #closed: AbortSignal | undefined;
 
   /** @internal */
-  constructor(rpc: Rpc, calls: Calls = rpc) {
+  constructor(rpc: Rpc, calls: Calls = rpc, closed?: AbortSignal) {
+    this.#closed = closed;
     this.#calls = calls;
     this.#rpc = rpc;
   }
@@ -55,7 +59,10 @@ export class Lease {
     ttlSeconds: number,
     options?: { readonly id?: bigint } & CallOptions,
   ): Promise<LeaseGrantResponse> {
-    const bytes = encodeLeaseGrantRequest({ ttl: ttlSeconds, id: options?.id ?? 0n });
+    const bytes = encodeLeaseGrantRequest({
+      ttl: wholeNumber("ttlSeconds", ttlSeconds),
+      id: leaseId(options?.id ?? 0n),
+    });
     return await this.#calls.unary(
       `${PATH}LeaseGrant`,
       bytes,
@@ -67,7 +74,7 @@ export class Lease {
 
   /** Revokes a lease, which deletes its keys. */
   async revoke(id: bigint, options?: CallOptions): Promise<LeaseRevokeResponse> {
-    const bytes = encodeLeaseRevokeRequest({ id });
+    const bytes = encodeLeaseRevokeRequest({ id: leaseId(id) });
     return await this.#calls.unary(
       `${PATH}LeaseRevoke`,
       bytes,
@@ -85,7 +92,7 @@ export class Lease {
     id: bigint,
     options?: { readonly keys?: boolean } & CallOptions,
   ): Promise<LeaseTimeToLiveResponse> {
-    const bytes = encodeLeaseTimeToLiveRequest({ id, keys: options?.keys ?? false });
+    const bytes = encodeLeaseTimeToLiveRequest({ id: leaseId(id), keys: options?.keys ?? false });
     return await this.#calls.unary(
       `${PATH}LeaseTimeToLive`,
       bytes,
@@ -142,10 +149,10 @@ export class Lease {
           if (response.ttl <= 0) return;
           expires = sent + response.ttl * 1000;
           yield { ...response, expires };
-          await pause(clock, sent + (response.ttl * 1000) / 3 - clock.now(), signal);
+          await pause(clock, sent + (response.ttl * 1000) / 3 - clock.now(), signal, this.#closed);
         } catch (error) {
           if (!signal.aborted && !this.#mayRetry(error)) throw error;
-          await pause(clock, sent + RETRY_MILLIS - clock.now(), signal);
+          await pause(clock, sent + RETRY_MILLIS - clock.now(), signal, this.#closed);
         }
       }
     } finally {
@@ -183,7 +190,7 @@ class KeepAliveStream {
     try {
       this.#open ??= await this.#connect();
       const { call, queue } = this.#open;
-      call.send(encodeLeaseKeepAliveRequest({ id }));
+      call.send(encodeLeaseKeepAliveRequest({ id: leaseId(id) }));
       const bytes = await queue.next();
       if (bytes === undefined) throw new RpcError(Code.Unavailable, "EOF");
       return decodeMessage(bytes, decodeLeaseKeepAliveResponse);
