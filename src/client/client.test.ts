@@ -25,6 +25,9 @@ test("mistakes that would otherwise write the wrong thing are TypeErrors", async
   assert.throws(() => new Client({ hosts: "a:1" } as never), /no option "hosts"/);
   await assert.rejects(client.put("a", 1 as never), /not number: use String/);
   await assert.rejects(client.txn({ if: [] } as never), /not "if"/);
+  assert.throws(() => new Client({ timeoutMillis: Number.NaN }), /timeoutMillis must be/);
+  await assert.rejects(client.session(5 as never), /ttlSeconds: 10/);
+  await assert.rejects(client.tryLock("l", { ttl: 5 } as never), /ttlSeconds: 10/);
   assert.throws(() => compare.version("a", ">=" as never, 1), /not ">="/);
 });
 

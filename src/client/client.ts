@@ -3,7 +3,7 @@ import { concatBytes, EMPTY, equalBytes } from "../base/bytes.ts";
 import { Resources } from "./background.ts";
 import { Election } from "./concurrency/election.ts";
 import { acquire, type Lock, type LockOptions } from "./concurrency/lock.ts";
-import { Session, type SessionOptions } from "./concurrency/session.ts";
+import { checkedSessionOptions, Session, type SessionOptions } from "./concurrency/session.ts";
 import { runStm, type Stm, type StmOptions } from "./concurrency/stm.ts";
 import {
   Entry,
@@ -237,7 +237,7 @@ export class Client {
    * ```
    */
   async session(options?: SessionOptions & CallOptions): Promise<Session> {
-    const session = await Session.open(this.#services, options);
+    const session = await Session.open(this.#services, checkedSessionOptions(options));
     // A session that has ended is being revoked, or is an orphan, whose lease must stay.
     const close = (): Promise<void> => (session.signal.aborted ? session.done : session.close());
     this.#resources.own({ done: session.done, close });
@@ -260,12 +260,22 @@ export class Client {
    * ```
    */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
-    return (await acquire(this.#services, this.#resources, { ...options, name, value: "", waits: true }))!;
+    return (await acquire(this.#services, this.#resources, {
+      ...checkedSessionOptions(options),
+      name,
+      value: "",
+      waits: true,
+    }))!;
   }
 
   /** Takes a lock if it is free. Resolves with undefined if it is not. */
-  tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
-    return acquire(this.#services, this.#resources, { ...options, name, value: "", waits: false });
+  async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
+    return await acquire(this.#services, this.#resources, {
+      ...checkedSessionOptions(options),
+      name,
+      value: "",
+      waits: false,
+    });
   }
 
   /**

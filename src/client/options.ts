@@ -44,6 +44,12 @@ export function transportOptions(given: ClientOptions | string | readonly string
   const unknown = Object.keys(options).find((name) => !NAMES.includes(name) && name !== "dial");
   if (unknown !== undefined)
     throw new TypeError(`a Client has no option "${unknown}"; its options are ${NAMES.join(", ")}`);
+  for (const name of Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[]) {
+    const millis = options[name] ?? 0;
+    // NaN, as from a missing environment variable, would mean no limit.
+    if (typeof millis !== "number" || !(millis >= 0))
+      throw new TypeError(`${name} must be 0 or more, not ${millis}`);
+  }
   const { endpoints = "127.0.0.1:2379" } = options;
   return {
     ...DEFAULTS,

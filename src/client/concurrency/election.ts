@@ -7,7 +7,7 @@ import { op } from "../services/kv.ts";
 import type { CallOptions } from "../transport/rpc.ts";
 import { acquire, type Lock, type LockOptions } from "./lock.ts";
 import { Queue } from "./queue.ts";
-import { LostError } from "./session.ts";
+import { checkedSessionOptions, LostError } from "./session.ts";
 
 /** The lock of an election's leader. */
 export type Leadership = Lock & {
@@ -34,7 +34,7 @@ export class Election {
 
   /** Becomes a candidate with this value, and waits until elected. Rejects like {@link Client.lock}. */
   async campaign(value: Bytes, options?: LockOptions): Promise<Leadership> {
-    const request = { ...options, name: this.#name, value, waits: true };
+    const request = { ...checkedSessionOptions(options), name: this.#name, value, waits: true };
     const lock = (await acquire(this.#services, this.#resources, request))!;
     const proclaim = async (next: Bytes, call?: CallOptions): Promise<void> => {
       const success = [op.put(lock.key, next, { lease: lock.lease })];

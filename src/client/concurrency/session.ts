@@ -28,6 +28,13 @@ const MARGIN_SHARE = 0.1;
 /** How long `close` tries to revoke. The lease also ends without that. */
 const REVOKE_MILLIS = 2000;
 
+/** A time to live in the wrong place would silently become the default. */
+export function checkedSessionOptions<T extends SessionOptions>(options: T | undefined): T | undefined {
+  if (options === undefined) return undefined;
+  if (typeof options === "object" && !("ttl" in options) && (options.ttlSeconds ?? 1) > 0) return options;
+  throw new TypeError("give the time to live as a positive number of seconds, such as { ttlSeconds: 10 }");
+}
+
 /** A lease that this client renews until the session is closed or lost. Its keys are deleted when it ends. */
 export class Session {
   /** The id of the lease, for the option `lease` of a put. */

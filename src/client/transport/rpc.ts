@@ -242,7 +242,11 @@ export class Rpc {
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
         this.#failed(call, error);
-        if (!(await this.#mayRetry(call, error))) throw error;
+        if (!(await this.#mayRetry(call, error))) {
+          // It was created in a callback of a socket or timer. From here the stack leads to the caller.
+          Error.captureStackTrace(error);
+          throw error;
+        }
         await this.#backoff(call.attempt + 1, deadline);
       }
     }
