@@ -10,7 +10,8 @@ import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { clustered, offline, online, type Step, secure } from "./ctl-compare-steps.ts";
 import { type Certificates, makeCertificates } from "./lib/certificates.ts";
-import { binDir, makeRunDir, projectRoot, removeRunDirs } from "./lib/paths.ts";
+import { ownProgram } from "./lib/own-programs.ts";
+import { binDir, makeRunDir, removeRunDirs } from "./lib/paths.ts";
 import { type PeerName, peer } from "./peers.ts";
 
 const PARTS = ["offline", "online", "secure", "clustered", "served"];
@@ -230,7 +231,7 @@ function differences(step: Step, real: Result, ours: Result): string[] {
 
 async function main(words: readonly string[]): Promise<void> {
   const real = [await program("etcdctl")];
-  const ours = [process.execPath, join(projectRoot, "bin/etcdctl")];
+  const ours = [ownProgram("etcdctl")];
   const parts = words.filter((word) => PARTS.includes(word));
   const wanted = (part: string): boolean => parts.length === 0 || parts.includes(part);
   const shown = words.filter((word) => !parts.includes(word));
@@ -267,7 +268,7 @@ async function main(words: readonly string[]): Promise<void> {
   }
   if (parts.includes("served")) {
     const results: Result[][] = [];
-    for (const server of [await program("etcd"), join(projectRoot, "bin/etcd")]) {
+    for (const server of [await program("etcd"), ownProgram("etcd")]) {
       const started = await startEtcd(undefined, server);
       try {
         results.push(await runAll(real, online));

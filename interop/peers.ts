@@ -63,6 +63,11 @@ export function peer(name: PeerName): Promise<string> {
   return building;
 }
 
+/** From now on the cases get `path` when they ask for this program. */
+export function replacePeer(name: PeerName, path: string): void {
+  built.set(name, Promise.resolve(path));
+}
+
 /** kubectl is a link to the kube-apiserver program, which checks the name it is called by. */
 export async function kubectl(): Promise<string> {
   await peer("kube-apiserver");

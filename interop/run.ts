@@ -24,6 +24,7 @@ import { doctorMembersCases } from "./cases/doctor-members.ts";
 import { etcdFilesCases } from "./cases/etcd-files.ts";
 import { etcdctlCases } from "./cases/etcdctl.ts";
 import { etcdctlClusterCases } from "./cases/etcdctl-cluster.ts";
+import { executableCases } from "./cases/executable.ts";
 import { failoverCases } from "./cases/failover.ts";
 import { framingCases } from "./cases/framing.ts";
 import { garbageCases } from "./cases/garbage.ts";
@@ -42,8 +43,10 @@ import { snapshotCases } from "./cases/snapshot.ts";
 import { wayBackCases } from "./cases/way-back.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { withOwnChildren } from "./lib/children.ts";
+import { executableFolder, ownProgram, PROGRAMS_VARIABLE } from "./lib/own-programs.ts";
 import { runProgram } from "./lib/run-program.ts";
 import { subject } from "./lib/server.ts";
+import { replacePeer } from "./peers.ts";
 
 const defaultLimitMs = 180_000;
 
@@ -57,6 +60,7 @@ const all: readonly Case[] = [
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
+  ...executableCases,
   ...proxyCases,
   ...authCases,
   ...metricsCases,
@@ -96,12 +100,16 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --ops N           operations of the differential case (100,000)
   --rounds N        rounds of kills and failovers (50)
   --seconds N       seconds of load (60)
+  --executable      builds the single executable, and tests it instead of the scripts of bin/
+  --own-tools       uses our etcdctl and etcdutl where the cases use the real ones
   --subject COMMAND tests another program instead of bin/etcd`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     subject: { type: "string" },
+    executable: { type: "boolean", default: false },
+    "own-tools": { type: "boolean", default: false },
     quick: { type: "boolean", default: false },
     seed: { type: "string" },
     ops: { type: "string" },
@@ -203,6 +211,9 @@ async function main(): Promise<void> {
     for (const { name } of chosen) console.log(name);
     return;
   }
+  if (values.executable) process.env[PROGRAMS_VARIABLE] = await executableFolder();
+  if (values["own-tools"])
+    for (const name of ["etcdctl", "etcdutl"] as const) replacePeer(name, ownProgram(name));
   const settings: Settings = {
     subject: await subject(values.subject),
     quick: values.quick,

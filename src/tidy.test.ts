@@ -273,6 +273,14 @@ test("what only Linux has is asked for in src/node alone", () => {
   none(wrong);
 });
 
+test("our own files are reached in a way that also works in the single executable", () => {
+  const byPath = /new Worker\(|process\.execPath|readFile(Sync)?\(\s*(new URL|join\(packageRoot)/;
+  const wrong = product
+    .filter(({ path, text }) => path !== "src/node/own-files.ts" && byPath.test(text))
+    .map(({ path }) => `${path}: use readOwnFile, startThread or ownCommand of src/node/own-files.ts`);
+  none(wrong);
+});
+
 test("every file says at its head what it is", () => {
   const wrong: string[] = [];
   for (const { path, text } of files) {

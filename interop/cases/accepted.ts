@@ -3,7 +3,6 @@
 // users, which members under test do not store. An entry that etcd cannot apply has the same result on all
 // members: it is refused, or it ends them.
 import { connect } from "node:http2";
-import { join } from "node:path";
 import { bytesField, message } from "../../bench/load/protobuf.ts";
 import { paths, put, range, txnOfPuts } from "../../bench/load/requests.ts";
 import { utf8ToBytes } from "../../src/base/bytes.ts";
@@ -14,7 +13,7 @@ import { type Case, check, equal, match } from "../lib/case.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
-import { projectRoot } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
 import { proposeEntry } from "../lib/propose-entry.ts";
 import { realEtcd, type ServerCommand } from "../lib/server.ts";
 
@@ -182,7 +181,7 @@ async function fatalEntry(cluster: Cluster, [, type, data, why]: (typeof FATAL)[
     check(skip !== null, "the log names the way out");
     const force = skip![3] === undefined ? [] : ["--force"];
     const words = ["entry", "skip", "--data-dir", skip![1]!, "--index", skip![2]!, ...force];
-    await mustRun([process.execPath, join(projectRoot, "bin", "cairn"), ...words]);
+    await mustRun([ownProgram("cairn"), ...words]);
   }
   for (const { server } of ours) server.spawn();
   for (const { server } of ours) await server.waitReady();

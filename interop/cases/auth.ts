@@ -18,7 +18,8 @@ import { type Case, check, equal, withBoth } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { until, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
+import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { RawClient } from "../lib/raw-client.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
 import { peer } from "../peers.ts";
@@ -316,7 +317,7 @@ async function thereAndBack(subject: ServerCommand): Promise<void> {
     const file = join(dir, "backup");
     await mustRun([etcdctl, ...server.clientFlags, "--user", `root:${PASSWORD}`, "snapshot", "save", file]);
     await server.stop();
-    const own = [process.execPath, join(projectRoot, "bin", "etcdutl")];
+    const own = [ownProgram("etcdutl")];
     for (const [command, restore] of [
       [real, [etcdutl]],
       [real, own],

@@ -11,7 +11,8 @@ import { CairnMember } from "../lib/cairn-member.ts";
 import { type Case, check, equal, match } from "../lib/case.ts";
 import { mustRun } from "../lib/command.ts";
 import { fillMixed, hashKv } from "../lib/fill.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
+import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
 import { peer } from "../peers.ts";
@@ -210,7 +211,7 @@ export const bodyCases: readonly Case[] = [
   })),
   {
     name: "bodies: two Cairn members and a real etcd start a cluster that our etcdutl restored",
-    run: async () => restoredThree(join(projectRoot, "bin", "etcdutl")),
+    run: async () => restoredThree(ownProgram("etcdutl")),
   },
   {
     name: "bodies: two Cairn members and a real etcd start a cluster that the real etcdutl restored",

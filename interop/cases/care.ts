@@ -10,7 +10,7 @@ import { type Case, check, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { times, until, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
-import { projectRoot } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
 import { realEtcd } from "../lib/server.ts";
 
 async function fill(cluster: Cluster, keys: number): Promise<void> {
@@ -125,7 +125,7 @@ function repairsCorruption({ subject }: Settings): Promise<void> {
       `the alarm names exactly that member: ${alarms}`,
     );
     const endpoints = ["m1", "m3"].map((name) => cluster.member(name).server.endpoint).join(",");
-    const command = [join(projectRoot, "bin", "cairn"), "heal", "--data-dir", server.options.dataDir];
+    const command = [ownProgram("cairn"), "heal", "--data-dir", server.options.dataDir];
     console.log((await mustRun([...command, "--endpoints", endpoints])).trim().replace(/^/gm, "        "));
     await server.restart();
     await until(
@@ -174,7 +174,7 @@ function findsDifference({ subject }: Settings): Promise<void> {
       await server.stop();
       server.more = [];
       const endpoints = ["m1", "m3"].map((name) => cluster.member(name).server.endpoint).join(",");
-      const command = [join(projectRoot, "bin", "cairn"), "heal", "--data-dir", server.options.dataDir];
+      const command = [ownProgram("cairn"), "heal", "--data-dir", server.options.dataDir];
       await mustRun([...command, "--endpoints", endpoints]);
       await server.restart();
       await until(

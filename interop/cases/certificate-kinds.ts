@@ -8,7 +8,8 @@ import { type Case, check, equal, type Settings } from "../lib/case.ts";
 import { type Certificates, makeCertificates } from "../lib/certificates.ts";
 import { compareHashes, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
+import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
 import { peer } from "../peers.ts";
 
@@ -135,7 +136,7 @@ async function serversOfEveryKind(): Promise<void> {
     const bundle = writeBundle(kinds, dir);
     const expected = await trustedBy(await peer("etcdctl"), kinds, bundle);
     check(expected.length > 0 && expected.length < kinds.length, `etcdctl trusts ${expected.length} servers`);
-    const got = await trustedBy(join(projectRoot, "bin", "etcdctl"), kinds, bundle);
+    const got = await trustedBy(ownProgram("etcdctl"), kinds, bundle);
     equal(got, expected, "servers that are trusted");
   });
 }

@@ -10,7 +10,8 @@ import type { Cluster, ClusterMember } from "../lib/cluster.ts";
 import { compareHashes, times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
 import type { ClusterLoad } from "../lib/cluster-load.ts";
 import { mustRun } from "../lib/command.ts";
-import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { ownProgram } from "../lib/own-programs.ts";
+import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
 import { peer } from "../peers.ts";
 
@@ -174,7 +175,7 @@ function withIntermediate(commands: readonly ServerCommand[]): Promise<void> {
 async function answersBoth(command: ServerCommand, tls: Certificates, dataDir: string): Promise<void> {
   const server = await Server.start(command, { dataDir, tls });
   try {
-    for (const program of [await peer("etcdctl"), join(projectRoot, "bin", "etcdctl")]) {
+    for (const program of [await peer("etcdctl"), ownProgram("etcdctl")]) {
       const put = await mustRun([program, ...server.clientFlags, "put", "trust", "k"]);
       equal(put, "OK\n", `${program} at ${command.label}`);
     }

@@ -8,6 +8,7 @@ import { type Case, check, match, type Settings } from "../lib/case.ts";
 import { endWithRun } from "../lib/children.ts";
 import { until } from "../lib/cluster-case.ts";
 import { runCommand } from "../lib/command.ts";
+import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
 import { peer } from "../peers.ts";
 
@@ -19,7 +20,7 @@ async function run({ seed, quick }: Settings, etcd: readonly string[]): Promise<
   const lessons = quick ? SHORT.slice(0, 3) : SHORT;
   const dir = makeRunDir("lab");
   const report = join(dir, "report.json");
-  const cairn = [process.execPath, join(projectRoot, "bin/cairn"), "lab"];
+  const cairn = [ownProgram("cairn"), "lab"];
   const flags = [`--dir=${join(dir, "lab")}`, `--json=${report}`, `--seed=${seed}`, ...etcd];
   try {
     const { code, stdout, stderr } = await runCommand([...cairn, "run", ...flags, ...lessons], {

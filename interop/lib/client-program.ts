@@ -22,7 +22,7 @@ export interface ClientProgram {
 const buildLimitMs = 900_000;
 
 /** The first command that the program needs and that does not work here. */
-export async function missingTool({ needs }: ClientProgram): Promise<string | undefined> {
+export async function missingTool({ needs }: Pick<ClientProgram, "needs">): Promise<string | undefined> {
   for (const argv of needs) {
     const works = await runCommand(argv).then(
       ({ code }) => code === 0,

@@ -1,7 +1,6 @@
 // Runs `cairn doctor` of this checkout, which must look only at the cluster that its flags name.
-import { join } from "node:path";
 import { type CommandOptions, type CommandResult, runCommand } from "./command.ts";
-import { projectRoot } from "./paths.ts";
+import { ownProgram } from "./own-programs.ts";
 
 /** A finding of `--output=json`. */
 export interface Finding {
@@ -24,6 +23,6 @@ export function doctor(
   args: readonly string[],
   options: Omit<CommandOptions, "env"> = {},
 ): Promise<CommandResult> {
-  const argv = [process.execPath, join(projectRoot, "bin/cairn"), "doctor", ...args];
+  const argv = [ownProgram("cairn"), "doctor", ...args];
   return runCommand(argv, { ...options, env: NO_CLUSTER });
 }

@@ -4,14 +4,13 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { get as httpGet } from "node:http";
 import { get as httpsGet } from "node:https";
-import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { peer } from "../peers.ts";
 import type { Certificates } from "./certificates.ts";
 import { endWithRun } from "./children.ts";
 import { tail } from "./command.ts";
 import { isHealthy, type Place } from "./network.ts";
-import { projectRoot } from "./paths.ts";
+import { ownProgram } from "./own-programs.ts";
 import { freePort } from "./ports.ts";
 
 /** A program with its first arguments; etcd's flags follow. */
@@ -56,7 +55,7 @@ const readyTimeoutMs = 30_000;
  * mean the real ones.
  */
 export async function subject(text = process.env["CAIRN_SUBJECT"]): Promise<ServerCommand> {
-  if (text === undefined || text === "") return { label: "cairn", argv: [join(projectRoot, "bin", "etcd")] };
+  if (text === undefined || text === "") return { label: "cairn", argv: [ownProgram("etcd")] };
   if (text === "etcd" || text === "etcd-3.6") return { label: text, argv: [await peer(text)] };
   return { label: "subject", argv: text.split(" ") };
 }

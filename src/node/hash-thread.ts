@@ -2,9 +2,10 @@
 // it. All streams of a server share one thread, which starts with the first stream and ends with the last.
 // Chunks are in shared memory and not copied. If the thread fails, each of its streams gets one error, and
 // the next stream starts a new thread.
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import type { HashAnswer, HashCommand } from "./hash-worker.ts";
+import { startThread } from "./own-files.ts";
 
 const WORKER = new URL("./hash-worker.js", import.meta.url);
 
@@ -54,7 +55,7 @@ class HashThread {
   }
 
   #start(): Worker {
-    const worker = new Worker(this.#program);
+    const worker = startThread(this.#program);
     worker.on("message", ({ stream, digest }: HashAnswer) => {
       if (worker === this.#worker) this.#streams.get(stream)?.finished(digest);
     });

@@ -2,6 +2,7 @@
 // `node`. If the system does not allow it, the old name stays; it must never prevent a start.
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
+import { IS_EXECUTABLE } from "./own-files.ts";
 
 /** `args` is the program followed by its arguments. */
 export function nameProcess(args: readonly string[]): void {
@@ -21,6 +22,8 @@ export function nameProcess(args: readonly string[]): void {
 
 /** The script as it was typed, after `node` and its options. process.argv has the absolute path instead. */
 function typedCommand(): string | undefined {
+  // It has no script, and process.argv has its name as typed.
+  if (IS_EXECUTABLE) return undefined;
   try {
     const words = readFileSync("/proc/self/cmdline", "utf8").split("\0");
     return words[1 + process.execArgv.length] || undefined;

@@ -1,9 +1,10 @@
 // The Passwords port: one thread computes all hashes, one after the other, so that a flood of logins costs other
 // requests little. A password that matched is recognized without a new hash, as long as it is not changed.
 import { createHmac, randomBytes } from "node:crypto";
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { Passwords } from "../../ports/credentials.ts";
+import { startThread } from "../own-files.ts";
 import type { PasswordJob, PasswordResult } from "./password-worker.ts";
 
 const WORKER = new URL("./password-worker.js", import.meta.url);
@@ -99,7 +100,7 @@ class PasswordThread {
   }
 
   #start(): Worker {
-    const worker = new Worker(this.#program);
+    const worker = startThread(this.#program);
     worker.on("message", ({ id, result }: PasswordResult) => {
       const done = this.#waiting.get(id);
       this.#waiting.delete(id);

@@ -2,6 +2,7 @@
 // directory. Never printed when stdout carries log lines.
 import { basename, isAbsolute, join, relative, resolve } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../base/version.ts";
+import { IS_EXECUTABLE, ownCommand } from "../../node/own-files.ts";
 import { packageRoot } from "../../node/package-root.ts";
 import { type EndpointUrl, isSecure, isUnix } from "../../node/urls.ts";
 import type { Config } from "../config/config.ts";
@@ -65,6 +66,7 @@ function clientFlags(config: Config, url: EndpointUrl, endpoint: string): string
 
 /** Returns the path of one of our executables as typed in `directory`. */
 function command(name: string, directory: string): string {
+  if (IS_EXECUTABLE) return ownCommand(name).join(" ");
   const path = join(packageRoot(), "bin", name);
   const near = relative(directory, path);
   return near.startsWith("..") || isAbsolute(near) ? path : near;

@@ -2,7 +2,7 @@
 // starts nothing.
 import { chmodSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { packageRoot } from "../../../../node/package-root.ts";
+import { ownCommand } from "../../../../node/own-files.ts";
 import { AUTHORITY, makeAuthority, writeCertificates } from "./certificates.ts";
 import { environmentText, labEnvironment } from "./environment.ts";
 import { type LabState, MEMBER_NAMES, memberPaths, paths, writeState } from "./layout.ts";
@@ -74,8 +74,7 @@ function writePrograms(bin: string, etcd: string): void {
       symlinkSync(real, join(bin, name));
       continue;
     }
-    const path = join(packageRoot(), "bin", name);
-    writeFileSync(join(bin, name), `#!/bin/sh\nexec '${process.execPath}' '${path}' "$@"\n`);
+    writeFileSync(join(bin, name), `#!/bin/sh\nexec '${ownCommand(name).join("' '")}' "$@"\n`);
     chmodSync(join(bin, name), 0o755);
   }
 }

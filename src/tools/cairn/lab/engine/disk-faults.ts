@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { IS_EXECUTABLE } from "../../../../node/own-files.ts";
 import { packageRoot } from "../../../../node/package-root.ts";
 import { seenBy } from "../../../../node/process-mark.ts";
 import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
@@ -37,8 +38,11 @@ export async function speedUp(lab: Lab, name: string): Promise<void> {
 }
 
 function importing(delay: DiskDelay): string[] {
+  const variable = `${DISK_DELAY_VARIABLE}=${JSON.stringify(delay)}`;
+  // Its launcher loads the module when the variable is set.
+  if (IS_EXECUTABLE) return ["env", variable];
   const module = pathToFileURL(join(packageRoot(), MODULE)).href;
-  return ["env", `NODE_OPTIONS=--import=${module}`, `${DISK_DELAY_VARIABLE}=${JSON.stringify(delay)}`];
+  return ["env", `NODE_OPTIONS=--import=${module}`, variable];
 }
 
 function tracing({ millis, every }: DiskDelay): string[] {

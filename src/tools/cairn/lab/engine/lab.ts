@@ -6,7 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../../../base/error-text.ts";
 import { ServiceClient } from "../../../../client/services/service-client.ts";
 import type { TlsOptions } from "../../../../client/transport/secure-context.ts";
-import { packageRoot } from "../../../../node/package-root.ts";
+import { ownCommand } from "../../../../node/own-files.ts";
 import { isRunning, signalGroup } from "../../../../node/process-mark.ts";
 import { type Answer, ask, type MemberStatus, type MemberVerb, type Request } from "./control.ts";
 import { createLab, type LabOptions } from "./create-lab.ts";
@@ -99,13 +99,7 @@ export class Lab {
 
   /** Starts a helper process of the lab: `cairn lab work …` (see work.ts). */
   async work(id: string, what: unknown): Promise<void> {
-    const command = [
-      process.execPath,
-      join(packageRoot(), "bin/cairn"),
-      "lab",
-      "work",
-      `--dir=${this.directory}`,
-    ];
+    const command = [...ownCommand("cairn"), "lab", "work", `--dir=${this.directory}`];
     await this.ask({ op: "run", id, command: [...command, JSON.stringify(what)] });
   }
 
@@ -252,14 +246,14 @@ export class Lab {
 
 function supervise(directory: string, owner: number): void {
   const log = openSync(paths(directory).log, "a");
-  const words = [
-    join(packageRoot(), "bin/cairn"),
+  const [command, ...words] = [
+    ...ownCommand("cairn"),
     "lab",
     "supervise",
     `--dir=${directory}`,
     `--owner=${owner}`,
   ];
-  const child = spawn(process.execPath, words, { detached: true, stdio: ["ignore", log, log] });
+  const child = spawn(command, words, { detached: true, stdio: ["ignore", log, log] });
   closeSync(log);
   child.unref();
 }

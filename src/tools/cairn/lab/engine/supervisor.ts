@@ -3,9 +3,8 @@
 // process that owns it has ended.
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, rmSync } from "node:fs";
-import { join } from "node:path";
 import { hostProcesses, processVariables } from "../../../../node/host-processes.ts";
-import { packageRoot } from "../../../../node/package-root.ts";
+import { ownCommand } from "../../../../node/own-files.ts";
 import { isRunning, markOf, type ProcessMark, signalGroup } from "../../../../node/process-mark.ts";
 import { socketOwner } from "../../../../node/socket-owner.ts";
 import { type Answer, type MemberVerb, type Request, serveControl } from "./control.ts";
@@ -28,7 +27,7 @@ export class Supervisor {
   private constructor(directory: string, state: LabState) {
     this.#directory = directory;
     this.#state = state;
-    const program = state.etcd === "" ? [process.execPath, join(packageRoot(), "bin/etcd")] : [state.etcd];
+    const program = state.etcd === "" ? ownCommand("etcd") : [state.etcd];
     for (const plan of state.members) {
       this.#members.set(plan.name, new MemberProcess(plan, memberPaths(directory, plan.name), program));
       const link = (from: string, to: string) => linkState(this.#rules, from, to);

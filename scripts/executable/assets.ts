@@ -1,0 +1,89 @@
+// Collects what the single executable contains: bin/, dist/bin, and every dependency of package.json, also
+// the optional ones. It has no list of programs or packages, so a new one needs no change here.
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import { type BuildOptions, build, type Plugin } from "esbuild";
+import { LAUNCHER_ASSET } from "../../src/node/executable-layout.ts";
+
+export type Contents = {
+  /** The file of each asset, by its key. */
+  readonly assets: Record<string, string>;
+  /** The licences of the bundled packages, as one text. */
+  readonly licences: string;
+};
+
+const COMMON_JS = {
+  bundle: true,
+  format: "cjs",
+  platform: "node",
+  target: "node24",
+  outExtension: { ".js": ".cjs" },
+  logLevel: "warning",
+} as const satisfies BuildOptions;
+/** The scripts check with it that the project is built. */
+const BUILD_CHECK = 'import { existsSync } from "node:fs";';
+
+/** Reads the built project in `root`, and writes the files that only the executable has into `scratch`. */
+export async function collectContents(root: string, scratch: string): Promise<Contents> {
+  const launcher = join(root, "dist/scripts/executable/launcher.js");
+  await build({
+    ...COMMON_JS,
+    absWorkingDir: root,
+    entryPoints: [launcher],
+    outfile: join(scratch, LAUNCHER_ASSET),
+  });
+  writeFileSync(join(scratch, "import.cjs"), "module.exports = (url) => import(url);\n");
+  const sources = await bundlePackages(root, join(scratch, "packages"));
+  const assets = { ...filesBelow(scratch, scratch), ...filesBelow(join(root, "dist/bin"), root) };
+  for (const name of readdirSync(join(root, "bin"))) {
+    const script = readFileSync(join(root, "bin", name), "utf8");
+    writeFileSync(join(scratch, name), script.replace(BUILD_CHECK, "const existsSync = () => true;"));
+    assets[`bin/${name}`] = join(scratch, name);
+  }
+  return { assets, licences: licencesOf(root, sources) };
+}
+
+function filesBelow(folder: string, base: string): Record<string, string> {
+  const paths = readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .map((name) => join(folder, name))
+    .filter((path) => !path.endsWith(".map") && statSync(path).isFile());
+  return Object.fromEntries(paths.map((path) => [relative(base, path), path]));
+}
+
+/** Writes one file for each package, and returns the paths of all their sources. */
+async function bundlePackages(root: string, outdir: string): Promise<string[]> {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+  const names = Object.keys({ ...dependencies, ...peerDependencies });
+  const required: Plugin = {
+    name: "required",
+    setup({ onResolve, resolve }) {
+      onResolve({ filter: new RegExp(`^(${names.join("|")})$`) }, ({ path, kind, importer }) => {
+        if (kind === "entry-point") return resolve(path, { kind: "require-call", resolveDir: root });
+        // One copy for all: @opentelemetry/api has state.
+        return importer === "" ? undefined : { path, external: true };
+      });
+    },
+  };
+  const { metafile } = await build({
+    ...COMMON_JS,
+    absWorkingDir: root,
+    entryPoints: names.map((name) => ({ in: name, out: name })),
+    outdir,
+    metafile: true,
+    plugins: [required],
+  });
+  return Object.keys(metafile.inputs);
+}
+
+function licencesOf(root: string, sources: readonly string[]): string {
+  const folders = new Set(
+    sources.flatMap((path) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
+  );
+  const texts = [...folders].sort().map((folder) => {
+    const read = (file: string): string => readFileSync(join(root, folder, file), "utf8");
+    const { name, version, license } = JSON.parse(read("package.json"));
+    const files = readdirSync(join(root, folder)).filter((file) => /^(licen[sc]e|notice)/i.test(file));
+    return [`== ${name} ${version} (${license})`, ...files.map(read)].join("\n\n");
+  });
+  return texts.join("\n");
+}

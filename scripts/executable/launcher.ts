@@ -1,0 +1,91 @@
+// The main script of the single executable and of its worker threads. It lets Node load modules from the
+// executable's assets, then runs the file of bin/ whose name the executable has. It must never write a file or
+// load code from the disk.
+import { basename } from "node:path";
+import { isMainThread } from "node:worker_threads";
+import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "../../src/node/executable-layout.ts";
+import { DISK_DELAY_VARIABLE } from "../../src/tools/cairn/lab/engine/disk-delay.ts";
+
+type Context = { readonly parentURL?: string; readonly conditions: Iterable<string> };
+type Next = (name: string, context: Context) => object;
+type Hook = (name: string, context: Context, next: Next) => object;
+
+// The project has the types of Node 20, which lack these functions.
+const { getAsset, getAssetKeys } = require("node:sea") as {
+  getAsset(key: string, encoding: "utf8"): string;
+  getAssetKeys(): string[];
+};
+const { createRequire, isBuiltin, registerHooks } = require("node:module") as typeof import("node:module") & {
+  registerHooks(hooks: { resolve: Hook; load: Hook }): void;
+};
+
+/** Ends the URL of a package that is imported and not required. */
+const AS_MODULE = "?module";
+const keys = new Set(getAssetKeys());
+const requireAsset = createRequire(EXECUTABLE_ROOT);
+const keyOf = (url: string): string => url.slice(EXECUTABLE_ROOT.length);
+
+const resolve: Hook = (name, context, next) => {
+  if (isBuiltin(name)) return next(name, context);
+  const isPackage = !/^(\.|\/|file:)/.test(name);
+  const url = isPackage ? `${EXECUTABLE_ROOT}packages/${name}.cjs` : new URL(name, context.parentURL).href;
+  if (!url.startsWith(EXECUTABLE_ROOT) || !keys.has(keyOf(url)))
+    throw Object.assign(new Error(`the executable does not contain ${name}`), { code: "MODULE_NOT_FOUND" });
+  const isImported = isPackage && [...context.conditions].includes("import");
+  return { url: isImported ? url + AS_MODULE : url, shortCircuit: true };
+};
+
+const load: Hook = (url, context, next) => {
+  if (!url.startsWith(EXECUTABLE_ROOT)) return next(url, context);
+  const source = url.endsWith(AS_MODULE)
+    ? reexporting(url.slice(0, -AS_MODULE.length))
+    : getAsset(keyOf(url), "utf8");
+  return { source, format: url.endsWith(".cjs") ? "commonjs" : "module", shortCircuit: true };
+};
+
+/** An ES module with the exports of a bundled package, which Node cannot find by reading the bundle. */
+function reexporting(url: string): string {
+  const names = Object.keys(requireAsset(url)).filter((name) => name !== "default");
+  return [
+    'import { createRequire } from "node:module";',
+    `const all = createRequire("${EXECUTABLE_ROOT}")("${url}");`,
+    "export default all.default ?? all;",
+    ...names.map((name, at) => `const e${at} = all["${name}"]; export { e${at} as "${name}" };`),
+  ].join("\n");
+}
+
+/** Returns the name of a file in bin/, and makes process.argv what that script expects. */
+function chooseProgram(): string {
+  if (!process.argv[2]?.startsWith(PROGRAM_FLAG)) {
+    process.argv[1] = process.argv0;
+    // Installations add versions to names: etcd-3.7, etcdctl.new.
+    const name = basename(process.argv0).replace(/[^a-z].*/s, "");
+    return keys.has(`bin/${name}`) ? name : "cairn";
+  }
+  const name = process.argv[2].slice(PROGRAM_FLAG.length);
+  if (!keys.has(`bin/${name}`)) {
+    const known = [...keys].filter((key) => key.startsWith("bin/")).map((key) => basename(key));
+    process.stderr.write(`cairn: ${PROGRAM_FLAG}${name}: choose one of ${known.sort().join(", ")}\n`);
+    process.exit(2);
+  }
+  process.argv.splice(1, 2, name);
+  return name;
+}
+
+async function start(): Promise<unknown> {
+  registerHooks({ resolve, load });
+  // import() in an executable's main script only knows Node's modules.
+  const importAsset = requireAsset("./import.cjs") as (url: string) => Promise<unknown>;
+  if (!isMainThread) return await importAsset(process.argv.at(-1)!);
+  // As the shell line of the scripts does (decision 035).
+  delete process.env["NODE_EXTRA_CA_CERTS"];
+  if (process.env[DISK_DELAY_VARIABLE] !== undefined) await importAsset("./dist/bin/slow-disk.js");
+  return await importAsset(`./bin/${chooseProgram()}`);
+}
+
+// A failure becomes an uncaught exception, as it is in a script.
+start().catch((error: unknown) =>
+  process.nextTick(() => {
+    throw error;
+  }),
+);

@@ -1,0 +1,33 @@
+// Reaches Cairn's own files and programs, which are on disk in the package and assets in the single
+// executable (decision 124). Other code must never open, spawn or start them by their path.
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import type * as Threads from "node:worker_threads";
+import { EXECUTABLE_ROOT, LAUNCHER_ASSET, PROGRAM_FLAG } from "./executable-layout.ts";
+import { packageRoot } from "./package-root.ts";
+
+/** True in Cairn's single executable, false in another program's that embeds Cairn. */
+export const IS_EXECUTABLE: boolean = import.meta.url.startsWith(EXECUTABLE_ROOT);
+
+const builtin = (name: string): unknown => createRequire(import.meta.url)(name);
+
+/** Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. */
+export function readOwnFile(url: URL): Buffer {
+  if (!IS_EXECUTABLE) return readFileSync(url);
+  const { getAsset } = builtin("node:sea") as { getAsset(key: string): ArrayBuffer };
+  return Buffer.from(getAsset(url.href.slice(EXECUTABLE_ROOT.length)));
+}
+
+/** Starts a module of dist/bin as a worker thread. */
+export function startThread(module: URL): Threads.Worker {
+  const { Worker } = builtin("node:worker_threads") as typeof Threads;
+  if (!IS_EXECUTABLE) return new Worker(module);
+  const launcher = readOwnFile(new URL(LAUNCHER_ASSET, EXECUTABLE_ROOT)).toString();
+  return new Worker(launcher, { eval: true, argv: [module.href] });
+}
+
+/** The first words of a command line that starts a program of bin/: `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
+export function ownCommand(name: string): readonly [string, string] {
+  return [process.execPath, IS_EXECUTABLE ? PROGRAM_FLAG + name : join(packageRoot(), "bin", name)];
+}
