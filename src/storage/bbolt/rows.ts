@@ -30,15 +30,16 @@ export type Row = { readonly key: Uint8Array; readonly value: Uint8Array };
 class ListCursor implements RowCursor {
   keyLength = 0;
   valueLength = 0;
-  readonly #rows: readonly Row[];
-  #index = -1;
+  readonly #rows: Iterator<Row, undefined>;
+  #row: Row | undefined;
 
-  constructor(rows: readonly Row[]) {
-    this.#rows = rows;
+  constructor(rows: Iterable<Row>) {
+    this.#rows = rows[Symbol.iterator]();
   }
 
   next(): boolean {
-    const row = this.#rows[++this.#index];
+    const row = this.#rows.next().value;
+    this.#row = row;
     if (row === undefined) return false;
     this.keyLength = row.key.length;
     this.valueLength = row.value.length;
@@ -46,12 +47,17 @@ class ListCursor implements RowCursor {
   }
 
   copyKey(into: ByteBuffer, at: number): void {
-    into.bytes.set(this.#rows[this.#index]!.key, at);
+    into.bytes.set(this.#row!.key, at);
   }
 
   copyValue(into: ByteBuffer, at: number): void {
-    into.bytes.set(this.#rows[this.#index]!.value, at);
+    into.bytes.set(this.#row!.value, at);
   }
+}
+
+/** A cursor over rows that are in the order of their keys. */
+export function cursorOfRows(rows: Iterable<Row>): RowCursor {
+  return new ListCursor(rows);
 }
 
 /**

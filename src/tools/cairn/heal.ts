@@ -7,13 +7,12 @@ import type { ServiceClient } from "../../client/services/service-client.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
-import { type Command, type CommandSpec, ExitError, type Invocation } from "../cli/command.ts";
-import { commandTree, execute } from "../cli/execute.ts";
+import { type CommandSpec, ExitError, type Invocation } from "../cli/command.ts";
 import { type Context, connect, openContext } from "../etcdctl/context.ts";
-import { SilentExit } from "../etcdctl/environment.ts";
 import { GLOBAL_FLAGS } from "../etcdctl/global-flags.ts";
 import { string } from "../etcdctl/specs.ts";
 import { type HealCluster, HealError, type HealMember, heal } from "./heal-steps.ts";
+import { runCommands } from "./run-commands.ts";
 
 const LONG = `
 Replaces the data of a corrupt member with the cluster's data: for a member that has a CORRUPT
@@ -54,17 +53,7 @@ const ROOT: CommandSpec = {
 
 export async function main(words: readonly string[]): Promise<number> {
   reportUnexpected("cairn heal");
-  const tree: Command = commandTree(ROOT, {});
-  const output = {
-    out: (text: string | Uint8Array) => void process.stdout.write(text),
-    err: (text: string) => void process.stderr.write(text),
-  };
-  try {
-    return (await execute(tree, words, output)).code;
-  } catch (error) {
-    if (error instanceof SilentExit) return error.code;
-    throw error;
-  }
+  return await runCommands(ROOT, words);
 }
 
 async function run(invocation: Invocation): Promise<void> {

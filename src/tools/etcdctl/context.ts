@@ -33,9 +33,11 @@ export type Context = {
 /**
  * etcdctl's clientConfigFromCmd. The order of the checks matters, because only the first error is printed.
  */
-export async function openContext(invocation: Invocation): Promise<Context> {
+export async function openContext(
+  invocation: Invocation,
+  globals = invocation.command.inheritedFlags,
+): Promise<Context> {
   const { command, flags, args } = invocation;
-  const globals = command.inheritedFlags;
   const silent = command.name === "watch" ? ["watch-key", "watch-range-end"] : [];
   applyEnvironment(flags, globals, silent);
   if (flags.bool("debug")) printFlags(flags, [...globals.map((flag) => flag.spec.name), ...silent]);

@@ -6,32 +6,13 @@ import { COMPLETION_SHELLS, completionScript } from "../cli/completion.ts";
 import type { FlagSpec } from "../cli/flag.ts";
 import { defrag } from "./defrag.ts";
 import { hashKv } from "./hash-kv.ts";
+import { MEMBER_FLAGS } from "./initial-cluster.ts";
 import { migrate } from "./migrate.ts";
 import { snapshotRestore } from "./snapshot-restore.ts";
 import { snapshotStatus } from "./snapshot-status.ts";
 
 const RESTORE_FLAGS: readonly FlagSpec[] = [
-  { name: "data-dir", kind: "string", usage: "Path to the output data directory" },
-  { name: "wal-dir", kind: "string", usage: "Path to the WAL directory (use --data-dir if none given)" },
-  {
-    name: "initial-cluster",
-    kind: "string",
-    value: "default=http://localhost:2380",
-    usage: "Initial cluster configuration for restore bootstrap",
-  },
-  {
-    name: "initial-cluster-token",
-    kind: "string",
-    value: "etcd-cluster",
-    usage: "Initial cluster token for the etcd cluster during restore bootstrap",
-  },
-  {
-    name: "initial-advertise-peer-urls",
-    kind: "string",
-    value: "http://localhost:2380",
-    usage: "List of this member's peer URLs to advertise to the rest of the cluster",
-  },
-  { name: "name", kind: "string", value: "default", usage: "Human-readable name for this member" },
+  ...MEMBER_FLAGS,
   {
     name: "skip-hash-check",
     kind: "bool",

@@ -31,7 +31,7 @@ function openError(size: number, error: FormatError): string {
 }
 
 /** Implements only the methods that FileSource calls. */
-function readOnlyFile(path: string, fd: number): DiskFile {
+export function readOnlyFile(path: string, fd: number): DiskFile {
   const file: Pick<DiskFile, "path" | "readSync" | "sizeSync"> = {
     path,
     readSync: (into, position) => fs.readSync(fd, into, 0, into.length, position),
@@ -109,7 +109,7 @@ export function writeDatabase(path: string, buckets: readonly BucketSource[]): v
   }
 }
 
-function writeAll(fd: number, bytes: Uint8Array): void {
+export function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) at += fs.writeSync(fd, bytes, at, bytes.length - at);
 }
 

@@ -4,6 +4,7 @@ import { statSync } from "node:fs";
 import { latin1FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { errors } from "../../base/errors.ts";
+import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
@@ -19,11 +20,14 @@ const FIRST_REVISION = 1;
 const NOT_KEPT = -1;
 
 /** Returns the revisions that a store has after it is restored from this file. */
-export function revisionsOf(file: BoltFile): { current: number; compacted: number } {
+function* revisionsOf(file: BoltFile, pace: Pace): Steps<{ current: number; compacted: number }> {
   const tables = readTables(file);
   const keys = new KeyCursor(file);
   let current = FIRST_REVISION;
-  while (keys.next()) current = keys.revision.main;
+  while (keys.next()) {
+    current = keys.revision.main;
+    if (--pace.left <= 0) yield;
+  }
   // A restored store first finishes an interrupted compaction.
   const compacted = Math.max(
     tables.finishedCompactRevision ?? NEVER_COMPACTED,
@@ -37,11 +41,12 @@ export function revisionsOf(file: BoltFile): { current: number; compacted: numbe
  * it is a tombstone. A key deleted at `revision` itself keeps no row, even if the same transaction wrote it
  * again, because etcd looks at the generation that ended.
  */
-function keptRows(file: BoltFile, revision: number): Set<number> {
+function* keptRows(file: BoltFile, revision: number, pace: Pace): Steps<Set<number>> {
   const newest = new Map<string, number>();
   const ended = new Set<string>();
   const keys = new KeyCursor(file);
   for (let position = 0; keys.next() && keys.revision.main <= revision; position++) {
+    if (--pace.left <= 0) yield;
     const { main, tombstone } = keys.revision;
     const name = latin1FromBytes(keys.fields.key);
     if (tombstone && main === revision) ended.add(name);
@@ -54,17 +59,18 @@ function keptRows(file: BoltFile, revision: number): Set<number> {
 }
 
 /** Computes the hash at `revision`; 0 for the current one. */
-export function hashKvOf(file: BoltFile, revision: number): HashKv {
-  const { current, compacted } = revisionsOf(file);
+export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Steps<HashKv> {
+  const { current, compacted } = yield* revisionsOf(file, pace);
   if (revision > 0 && revision < compacted)
     throw new ExitError(ExitCode.Error, mvccText(errors.compacted.message));
   if (revision > 0 && revision > current)
     throw new ExitError(ExitCode.Error, mvccText(errors.futureRevision.message));
   const at = revision === 0 ? current : revision;
-  const kept = compacted > 0 ? keptRows(file, at) : new Set<number>();
+  const kept = compacted > 0 ? yield* keptRows(file, at, pace) : new Set<number>();
   let hash = crc32c(utf8ToBytes(BucketName.Key));
   const keys = new KeyCursor(file);
   for (let position = 0; keys.next(); position++) {
+    if (--pace.left <= 0) yield;
     const { main, tombstone } = keys.revision;
     if (main > at) break;
     if (main <= compacted && kept.size > 0 && !kept.has(position)) continue;
@@ -84,5 +90,7 @@ export async function hashKv({ args, flags, output }: Invocation): Promise<void>
   const printer = printerOf(flags.string("write-out"), output);
   fileCall("stat", path, () => statSync(path));
   const database = await openDatabase(path, "exclusive", flags.durationMillis("timeout"), ExitCode.Panic);
-  printer.hashKv(await withDatabase(database, ({ file }) => hashKvOf(file, flags.number("rev"))));
+  printer.hashKv(
+    await withDatabase(database, ({ file }) => finish(hashKvSteps(file, flags.number("rev"), UNPACED))),
+  );
 }

@@ -39,7 +39,6 @@ const LOG_MODE = 0o600;
 const SNAP_MODE = 0o666;
 
 type Target = {
-  readonly dataDirectory: string;
   readonly walDirectory: string;
   readonly snapDirectory: string;
 };
@@ -61,7 +60,7 @@ function targetOf(dataDirectory: string, walDirectory: string): Target {
     fail(`data-dir ${goQuote(dataDirectory)} not empty or could not be read`);
   }
   if (fs.existsSync(walDirectory)) fail(`wal-dir ${goQuote(walDirectory)} exists`);
-  return { dataDirectory, walDirectory, snapDirectory: join(dataDirectory, "member", "snap") };
+  return { walDirectory, snapDirectory: join(dataDirectory, "member", "snap") };
 }
 
 /**
@@ -194,12 +193,7 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   const name = flags.string("name");
   const dataDirectory = flags.string("data-dir") || `${name}.etcd`;
   const walDirectory = flags.string("wal-dir") || join(dataDirectory, "member", "wal");
-  const cluster = await initialCluster({
-    name,
-    token: flags.string("initial-cluster-token"),
-    cluster: flags.string("initial-cluster"),
-    peerUrls: flags.string("initial-advertise-peer-urls"),
-  });
+  const cluster = await initialCluster(flags);
   const target = targetOf(dataDirectory, walDirectory);
   const log = consoleLog(output);
   const fields = {
@@ -211,34 +205,31 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   };
   log("info", CALLER, "restoring snapshot", fields);
   verifySnapshot(path, flags.bool("skip-hash-check"), log);
-  await restore(path, target, cluster, bump, flags.durationMillis("timeout"), log);
+  const database = await openDatabase(path, "shared", flags.durationMillis("timeout"), ExitCode.Panic);
+  await withDatabase(database, ({ file }) => writeMember(file, { ...target, cluster, bump }, log));
   log("info", CALLER, "restored snapshot", fields);
 }
 
-async function restore(
-  path: string,
-  target: Target,
-  cluster: InitialCluster,
-  bump: number,
-  timeoutMillis: number,
+/** Writes the database and the log of a new cluster's member. */
+export function writeMember(
+  file: BoltFile,
+  target: Target & { readonly cluster: InitialCluster; readonly bump: number },
   log: ConsoleLog,
-): Promise<void> {
-  const database = await openDatabase(path, "shared", timeoutMillis, ExitCode.Panic);
-  await withDatabase(database, ({ file }) => {
-    const changes = changesFor(file, cluster, bump, log);
-    for (const directory of [target.snapDirectory, target.walDirectory]) {
-      fileCall("mkdir", directory, () => fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE }));
-    }
-    writeDatabase(join(target.snapDirectory, "db"), copyBuckets(file, changes));
-    for (const member of cluster.members) {
-      log("info", CALLER, "added member", {
-        "cluster-id": hexId(cluster.clusterId),
-        "local-member-id": "0",
-        "added-peer-id": hexId(member.id),
-        "added-peer-peer-urls": member.peerUrls,
-        "added-peer-is-learner": false,
-      });
-    }
-    writeLog(target, cluster);
-  });
+): void {
+  const { cluster, bump } = target;
+  const changes = changesFor(file, cluster, bump, log);
+  for (const directory of [target.snapDirectory, target.walDirectory]) {
+    fileCall("mkdir", directory, () => fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE }));
+  }
+  writeDatabase(join(target.snapDirectory, "db"), copyBuckets(file, changes));
+  for (const member of cluster.members) {
+    log("info", CALLER, "added member", {
+      "cluster-id": hexId(cluster.clusterId),
+      "local-member-id": "0",
+      "added-peer-id": hexId(member.id),
+      "added-peer-peer-urls": member.peerUrls,
+      "added-peer-is-learner": false,
+    });
+  }
+  writeLog(target, cluster);
 }
