@@ -41,6 +41,8 @@ const { metafile } = await build({
     etcd: "dist/src/main.js",
     etcdctl: "dist/src/tools/etcdctl/main.js",
     etcdutl: "dist/src/tools/etcdutl/main.js",
+    backup: "dist/src/tools/cairn/backup/main.js",
+    restore: "dist/src/tools/cairn/backup/main.js",
     heal: "dist/src/tools/cairn/heal.js",
     entry: "dist/src/tools/cairn/entry.js",
     doctor: "dist/src/tools/cairn/doctor/main.js",

@@ -94,6 +94,7 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/main.ts",
   "src/client/index.ts",
   "src/server/embed/embed.ts",
+  "src/tools/cairn/backup/main.ts",
   "src/tools/cairn/doctor/main.ts",
   "src/tools/cairn/entry.ts",
   "src/tools/cairn/heal.ts",

@@ -1,0 +1,143 @@
+// The clean-up. It must never delete what a point of the window needs, at whichever step it is interrupted. It does
+// not read the clock: ages are counted back from the newest base, so neither a jump nor a stopped backup empties a store.
+import { Catalog, PARALLEL_MAX } from "./catalog.ts";
+import { DamageError, isStoreError } from "./errors.ts";
+import {
+  type Base,
+  type Kind,
+  pieceName,
+  RECORD_NAME,
+  SNAPSHOT_NAME,
+  type Stored,
+  type Window,
+} from "./format/records.ts";
+import type { Work } from "./progress.ts";
+import type { Store } from "./store/store.ts";
+import { windowProblems } from "./verify.ts";
+
+export type Retention = {
+  /** For this long, every revision can be restored. */
+  readonly windowMillis: number;
+  /** The last base of so many hours, days and weeks is kept. Periods without a base do not count. */
+  readonly hourly: number;
+  readonly daily: number;
+  readonly weekly: number;
+};
+
+const HOUR = 3_600_000;
+const DAY = 24 * HOUR;
+/** 1970 began on a Thursday, and weeks begin on Mondays. */
+const WEEK_OFFSET = 3 * DAY;
+/** More than a cluster has members, each of which notes its restore. */
+const RESTORES_KEPT = 32;
+
+type Dated = Pick<Stored<Base>, "number" | "time" | "elapsedMillis">;
+
+/** `bases`: at least one, the oldest first. The window cannot begin before `earliest`, whose log is gone. */
+export function windowOf(bases: readonly Dated[], retention: Retention, earliest: number): Window {
+  let at = bases.length - 1;
+  for (let age = 0; age < retention.windowMillis && at > 0 && bases[at - 1]!.number >= earliest; at--)
+    age += bases[at]!.elapsedMillis;
+  const from = Math.max(earliest, bases[at]!.number);
+  const grid = [
+    ...lastOfPeriods(bases, HOUR, retention.hourly),
+    ...lastOfPeriods(bases, DAY, retention.daily),
+    ...lastOfPeriods(bases, 7 * DAY, retention.weekly),
+    bases.at(-1)!.number,
+  ];
+  return { from, kept: [...new Set(grid)].filter((number) => number < from).sort((a, b) => a - b) };
+}
+
+function lastOfPeriods(bases: readonly Dated[], millis: number, count: number): number[] {
+  const last = new Map<number, number>();
+  for (const { number, time } of bases.toReversed()) {
+    const period = Math.floor((time + WEEK_OFFSET) / millis);
+    if (last.size < count && !last.has(period)) last.set(period, number);
+  }
+  return [...last.values()];
+}
+
+/** Returns the number of deleted objects. Rejects with a DamageError if the window is not whole afterwards. */
+export async function prune(catalog: Catalog, retention: Retention, work: Work): Promise<number> {
+  const { repository, records } = catalog;
+  const { store } = repository;
+  await store.sweep();
+  if (records.bases.length === 0) return 0;
+  const window = windowOf(records.bases, retention, records.windows.at(-1)?.from ?? 0);
+  const start = records.bases.find(({ number }) => number >= window.from) ?? records.bases.at(-1)!;
+  const isSurplus = (number: number): boolean => number < window.from && !window.kept.includes(number);
+  const bases = recordNames(catalog, "bases", isSurplus);
+  const snapshots = surplusSnapshots(catalog, isSurplus);
+  const pieces = surplusPieces(catalog, start);
+  const old = oldRecords(catalog, start);
+  if (bases.length + snapshots.length + pieces.length === 0) return deleteAll(store, [old], work);
+  // Older bases and the log could stand in for a damaged one, but not after they are deleted.
+  await repository.readSnapshot(start, () => {}, work);
+  const record = { ...window, number: catalog.nextNumber("windows"), time: Date.now() };
+  await repository.writeRecord("windows", record).catch(async (error: unknown) => {
+    if (!isStoreError(error, "failed")) throw error;
+    // A full store has no room even for this record.
+    await deleteAll(store, [bases, snapshots], work);
+    await repository.writeRecord("windows", record);
+  });
+  const deleted = await deleteAll(store, [bases, snapshots, pieces, old], work);
+  const [problem] = await windowProblems(await Catalog.load(repository), work);
+  if (problem !== undefined) throw new DamageError(`${problem}; cairn backup verify lists all damage`);
+  return deleted;
+}
+
+function recordNames(catalog: Catalog, kind: Kind, selects: (number: number) => boolean): string[] {
+  return [...catalog.sizes.keys()].filter((name) => {
+    const found = RECORD_NAME.exec(name);
+    return found?.[1] === kind && selects(Number(found[2]));
+  });
+}
+
+/** Also those that an interrupted attempt left, once another one has their number. */
+function surplusSnapshots({ sizes, records }: Catalog, isSurplus: (number: number) => boolean): string[] {
+  return [...sizes.keys()].filter((name) => {
+    const number = Number(SNAPSHOT_NAME.exec(name)?.[1]);
+    return (
+      isSurplus(number) || records.bases.some((base) => base.number === number && base.snapshot !== name)
+    );
+  });
+}
+
+/** A timeline in the window keeps its last piece, which the next one is chained to. */
+function surplusPieces({ pieces }: Catalog, start: Stored<Base>): string[] {
+  return [...pieces].flatMap(([timeline, firsts]) => {
+    if (timeline > start.timeline) return [];
+    const needed =
+      timeline < start.timeline
+        ? firsts.length
+        : firsts.findLastIndex((first) => first <= start.revision + 1);
+    return firsts.slice(0, Math.max(0, needed)).map((first) => pieceName(timeline, first));
+  });
+}
+
+function oldRecords(catalog: Catalog, start: Stored<Base>): string[] {
+  const { proofs, windows } = catalog.records;
+  const proven = proofs.findLast(({ failure }) => failure === "")?.number ?? 0;
+  return [
+    ...recordNames(
+      catalog,
+      "timelines",
+      (number) => number < start.timeline && catalog.basesOf(number).length === 0,
+    ),
+    ...recordNames(catalog, "proofs", (number) => number < proven),
+    ...recordNames(catalog, "windows", (number) => number < (windows.at(-1)?.number ?? 0)),
+    ...recordNames(catalog, "restores", (number) => number < catalog.nextNumber("restores") - RESTORES_KEPT),
+  ];
+}
+
+/** One group after the other. */
+async function deleteAll(store: Store, groups: readonly (readonly string[])[], work: Work): Promise<number> {
+  for (const names of groups) {
+    for (let at = 0; at < names.length; at += PARALLEL_MAX) {
+      work.signal.throwIfAborted();
+      work.progress("deleting old objects", at, names.length);
+      await Promise.all(names.slice(at, at + PARALLEL_MAX).map((name) => store.delete(name)));
+    }
+  }
+  return groups.flat().length;
+}

@@ -1,0 +1,66 @@
+// Checks a store without its cluster: that every byte is unchanged, and that nothing is missing which the window needs.
+import { Catalog } from "./catalog.ts";
+import { DamageError } from "./errors.ts";
+import { type Base, pieceName, type Stored } from "./format/records.ts";
+import type { Work } from "./progress.ts";
+import type { Repository } from "./repository.ts";
+
+const ATTEMPTS_MAX = 5;
+
+/** Returns one line for each problem. */
+export async function verify(
+  repository: Repository,
+  work: Work,
+): Promise<{ catalog: Catalog; problems: string[] }> {
+  let catalog = await Catalog.existing(repository);
+  for (let attempt = 1; ; attempt++) {
+    const problems = await allProblems(catalog, work);
+    if (problems.length === 0 || attempt === ATTEMPTS_MAX) return { catalog, problems };
+    // What a running backup has cleaned up meanwhile is not lost.
+    const later = await Catalog.load(repository);
+    const isSame = later.nextNumber("windows") === catalog.nextNumber("windows");
+    if (isSame && [...catalog.sizes.keys()].every((name) => later.sizes.has(name)))
+      return { catalog, problems };
+    catalog = later;
+  }
+}
+
+/** Reads the window's log, but not the snapshots. `seen` gets the names of the good pieces. */
+export async function windowProblems(
+  catalog: Catalog,
+  work: Work,
+  seen = new Set<string>(),
+): Promise<string[]> {
+  const problems = [...catalog.damage, ...catalog.missing().map((name) => `${name} is missing`)];
+  const follow = async ({ timeline, revision }: Stored<Base>): Promise<void> => {
+    const end = catalog.witnessed(timeline);
+    for await (const { first } of catalog.log(timeline, revision)) {
+      work.signal.throwIfAborted();
+      work.progress(`checking the log of timeline ${timeline}`, first - revision, end - revision);
+      seen.add(pieceName(timeline, first));
+    }
+  };
+  for (const base of catalog.windowStarts) await follow(base).catch(noteIn(problems));
+  return problems;
+}
+
+async function allProblems(catalog: Catalog, work: Work): Promise<string[]> {
+  const { repository, records } = catalog;
+  const seen = new Set<string>();
+  const problems = await windowProblems(catalog, work, seen);
+  if (records.bases.length === 0) problems.push("there is no base, so nothing can be restored");
+  for (const base of records.bases)
+    await repository.readSnapshot(base, () => {}, work).catch(noteIn(problems));
+  for (const [timeline, firsts] of catalog.pieces) {
+    for (const first of firsts.filter((each) => !seen.has(pieceName(timeline, each))))
+      await repository.readPiece(timeline, first).catch(noteIn(problems));
+  }
+  return [...new Set(problems)];
+}
+
+function noteIn(problems: string[]): (error: unknown) => void {
+  return (error) => {
+    if (!(error instanceof DamageError)) throw error;
+    problems.push(error.message);
+  };
+}
