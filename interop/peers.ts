@@ -46,6 +46,7 @@ const peers = {
   "kube-apiserver": { module: "interop/apiserver", package: ".", links: ["kubectl"], coldSeconds: 600 },
   // Has the module versions of kube-apiserver, so that Go reuses what it compiled for that.
   envtest: { module: "interop/envtest", package: ".", isTest: true, coldSeconds: 120 },
+  informer: { module: "interop/apiserver", package: "./informer", coldSeconds: 120 },
 } as const satisfies Record<string, Peer>;
 
 export type PeerName = keyof typeof peers;

@@ -7,6 +7,9 @@ import { errorText } from "../src/base/error-text.ts";
 import { acceptedCases } from "./cases/accepted.ts";
 import { apiserverCases } from "./cases/apiserver.ts";
 import { authCases } from "./cases/auth.ts";
+import { backupCases } from "./cases/backup.ts";
+import { backupRestoreCases } from "./cases/backup-restore.ts";
+import { backupS3Cases } from "./cases/backup-s3.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { careCases } from "./cases/care.ts";
 import { certificateKindsCases } from "./cases/certificate-kinds.ts";
@@ -54,6 +57,9 @@ const all: readonly Case[] = [
   ...etcdctlCases,
   ...etcdctlClusterCases,
   ...snapshotCases,
+  ...backupCases,
+  ...backupRestoreCases,
+  ...backupS3Cases,
   ...importCases,
   ...wayBackCases,
   ...clientCases,

@@ -1,8 +1,6 @@
 // Failover: the leader is killed, frozen or isolated, or a member's disk is full. Writes must resume and no
 // acknowledged write may be lost. Prints how long the cluster accepted no writes; etcd's default election
 // timeout is one second.
-import { spawnSync } from "node:child_process";
-import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
@@ -11,7 +9,7 @@ import { compareHashes, times, underLoad, until, withCluster } from "../lib/clus
 import type { ClusterLoad } from "../lib/cluster-load.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { Network } from "../lib/network.ts";
-import { makeRunDir, removeRunDir } from "../lib/paths.ts";
+import { withVolume } from "../lib/volume.ts";
 
 const electionMillis = 1000;
 /** Writes count as resumed after this many acknowledgements. */
@@ -115,22 +113,11 @@ async function withSmallVolume(
   { subject }: Settings,
   body: (cluster: Cluster, volume: string) => Promise<void>,
 ): Promise<void> {
-  const dir = makeRunDir("small-volume");
-  const volume = join(dir, "volume");
-  mkdirSync(volume);
-  await mustRun(["mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", volume]);
-  // Unmounts the volume even when the suite is interrupted. The members on it are killed after this handler.
-  const detach = (): void => void spawnSync("umount", ["--lazy", volume]);
-  process.prependListener("exit", detach);
-  try {
-    await withCluster(times(3, subject), (cluster) => body(cluster, volume), {
+  await withVolume(64, (volume) =>
+    withCluster(times(3, subject), (cluster) => body(cluster, volume), {
       dataDir: (name) => (name === "m1" ? join(volume, name) : undefined),
-    });
-  } finally {
-    process.off("exit", detach);
-    await runCommand(["umount", volume]);
-    removeRunDir(dir);
-  }
+    }),
+  );
 }
 
 /** Fills one member's volume repeatedly while the others write. `role`: the role of that member. */

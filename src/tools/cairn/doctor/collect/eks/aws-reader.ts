@@ -1,8 +1,8 @@
 // Calls AWS through its official clients, with the same credentials and profiles as the `aws` command. Only
 // read operations can be called. Every call has a timeout, also if a credential helper or a login hangs.
-import { fileURLToPath } from "node:url";
+import { installCommand, loadAwsPackage } from "../../../aws-package.ts";
 import type { Deadline } from "../deadline.ts";
-import { globalRegion, installCommand, SERVICES, type ServiceName } from "./aws-services.ts";
+import { globalRegion, SERVICES, type ServiceName } from "./aws-services.ts";
 
 export type AwsOptions = {
   /** "" = the region of the profile, or AWS_REGION. */
@@ -28,7 +28,8 @@ export class MissingSdk extends Error {
   readonly command: string;
   constructor(name: string) {
     super(`the package ${name} is not installed`);
-    this.command = installCommand(fileURLToPath(import.meta.url));
+    const packages = Object.values(SERVICES).map((service) => service.package);
+    this.command = installCommand(packages, "doctor --eks NAME");
   }
 }
 
@@ -90,16 +91,8 @@ export class AwsReader {
 
   async #load(name: ServiceName): Promise<{ readonly sdk: Sdk; readonly client: Client }> {
     const service = SERVICES[name];
-    // Without this, the clients print warnings about Node versions into the report.
-    process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] ??= "true";
-    let sdk: Sdk;
-    try {
-      sdk = (await import(service.package)) as Sdk;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ERR_MODULE_NOT_FOUND")
-        throw new MissingSdk(service.package);
-      throw error;
-    }
+    const sdk = await loadAwsPackage<Sdk>(service.package);
+    if (sdk === undefined) throw new MissingSdk(service.package);
     const { profile, endpoint } = this.#options;
     const region = service.isGlobal ? globalRegion(this.#region) : this.#region;
     const client = new sdk[service.client]!({

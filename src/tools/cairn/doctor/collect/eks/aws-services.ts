@@ -24,12 +24,3 @@ export function globalRegion(region: string): string {
   if (region.startsWith("cn-")) return "cn-northwest-1";
   return region.startsWith("us-gov-") ? "us-gov-west-1" : "us-east-1";
 }
-
-/** `folder` contains this program. The packages must be installed where Node looks for them from there. */
-export function installCommand(folder: string): string {
-  const packages = Object.values(SERVICES).map((service) => service.package);
-  if (/[\\/]_npx[\\/]/.test(folder))
-    return `npx ${["cairnd", ...packages].map((name) => `-p ${name}`).join(" ")} cairn doctor --eks NAME`;
-  const isGlobal = /[\\/]lib[\\/]node_modules[\\/]/.test(folder);
-  return `npm install ${isGlobal ? "--global " : ""}${packages.join(" ")}`;
-}

@@ -1,0 +1,191 @@
+// `cairn backup` and `cairn restore` of this checkout as processes, on one store. Only their command lines are
+// used, as a user would.
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { errorText } from "../../src/base/error-text.ts";
+import type { Status } from "../../src/tools/cairn/backup/status.ts";
+import { peer } from "../peers.ts";
+import type { Point } from "./backup-load.ts";
+import { type Case, check, equal, match } from "./case.ts";
+import { endWithRun } from "./children.ts";
+import type { Cluster } from "./cluster.ts";
+import { until } from "./cluster-case.ts";
+import { type CommandOptions, type CommandResult, mustRun, runCommand, tail } from "./command.ts";
+import { ownProgram } from "./own-programs.ts";
+import { makeRunDir, removeRunDir } from "./paths.ts";
+import { realEtcd, type Server } from "./server.ts";
+
+const WAIT_MILLIS = 90_000;
+/** Bases, test restores and clean-ups follow each other without a pause, so that faults hit them. */
+export const BRISK = ["--base-interval=2s", "--prove-interval=2s"];
+export const PROMPT = ["--flush-interval=200ms"];
+
+export function cairn(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+  return runCommand([ownProgram("cairn"), ...args], options);
+}
+
+/** Returns the flags for a new encryption key. */
+export function makeKey(dir: string): string[] {
+  const path = join(dir, "backup.key");
+  writeFileSync(path, randomBytes(32).toString("hex"));
+  return ["--encryption-key-file", path];
+}
+
+/** The flags with which `cairn restore` replaces the data of this member. */
+export function memberFlags(cluster: Cluster, { options, peerUrl }: Server): string[] {
+  return [
+    `--name=${options.name}`,
+    `--data-dir=${options.dataDir}`,
+    `--initial-cluster=${cluster.initialCluster()}`,
+    `--initial-advertise-peer-urls=${peerUrl}`,
+  ];
+}
+
+/** The case, and the same case on a real etcd. */
+export function alsoOnEtcd(one: Case): Case[] {
+  const run: Case["run"] = async (settings) => one.run({ ...settings, subject: await realEtcd() });
+  return [one, { ...one, name: one.name.replace("backup:", "backup of etcd:"), repeats: true, run }];
+}
+
+/** The store is a new directory, unless `storeFlags` name another. */
+export async function withBackup(
+  storeFlags: readonly string[],
+  body: (backup: BackupProcess) => Promise<void>,
+): Promise<void> {
+  const backup = new BackupProcess(storeFlags);
+  try {
+    await body(backup);
+    check(!backup.log.includes("test restore failed"), "a test restore failed");
+  } catch (error) {
+    throw new Error(`${errorText(error)}\nlog of the backup:\n${tail(backup.log)}`);
+  } finally {
+    await backup.kill();
+    removeRunDir(backup.dir);
+  }
+}
+
+export class BackupProcess {
+  readonly dir = makeRunDir("backup");
+  /** Of all starts. */
+  log = "";
+  readonly #storeFlags: readonly string[];
+  #runFlags: readonly string[] = [];
+  #child: ChildProcess | undefined;
+  #closed: Promise<unknown> | undefined;
+  #readUpTo = 0;
+
+  constructor(storeFlags: readonly string[]) {
+    this.#storeFlags = ["--store", join(this.dir, "store"), ...storeFlags];
+  }
+
+  /** Starts `cairn backup run`, by default with the flags of the last start. */
+  start(flags = this.#runFlags): void {
+    this.#runFlags = flags;
+    this.skipOutput();
+    this.#child = this.spawn(["backup", "run", ...flags]);
+    this.#closed = once(this.#child, "close");
+    for (const stream of [this.#child.stdout!, this.#child.stderr!])
+      stream.on("data", (chunk) => {
+        this.log += chunk;
+      });
+  }
+
+  spawn(args: readonly string[]): ChildProcess {
+    const child = spawn(ownProgram("cairn"), [...args, ...this.#storeFlags], {
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    endWithRun(child);
+    return child;
+  }
+
+  async kill(): Promise<void> {
+    this.#child?.kill("SIGKILL");
+    await this.#closed;
+  }
+
+  async stop(): Promise<void> {
+    this.#child!.kill();
+    await this.#closed;
+    equal(this.#child!.exitCode, 0, "the exit code after SIGTERM");
+  }
+
+  expectRunning(): void {
+    equal(this.#child!.exitCode ?? this.#child!.signalCode, null, "the backup has ended by itself");
+  }
+
+  skipOutput(): void {
+    this.#readUpTo = this.log.length;
+  }
+
+  /** Waits for output that follows the last start, match or skip. */
+  async prints(pattern: RegExp): Promise<void> {
+    const isPrinted = async (): Promise<boolean> => {
+      this.expectRunning();
+      const found = pattern.exec(this.log.slice(this.#readUpTo));
+      if (found !== null) this.#readUpTo += found.index + found[0].length;
+      return found !== null;
+    };
+    await until(isPrinted, `the output ${pattern}`, WAIT_MILLIS);
+  }
+
+  run(args: readonly string[]): Promise<CommandResult> {
+    return cairn([...args, ...this.#storeFlags]);
+  }
+
+  must(args: readonly string[]): Promise<string> {
+    return mustRun([ownProgram("cairn"), ...args, ...this.#storeFlags]);
+  }
+
+  async ranges(): Promise<Status["ranges"]> {
+    const { stdout } = await this.run(["backup", "status", "--json"]);
+    return stdout === "" ? [] : (JSON.parse(stdout) as Status).ranges;
+  }
+
+  async reaches(revision: number): Promise<void> {
+    const isStored = async (): Promise<boolean> => {
+      this.expectRunning();
+      return ((await this.ranges()).at(-1)?.to.revision ?? 0) >= revision;
+    };
+    await until(isStored, `revision ${revision} in the backup`, WAIT_MILLIS, 500);
+  }
+
+  /** Restores a snapshot file and returns what the real etcdutl finds in it. */
+  async restoredHash(flags: readonly string[]): Promise<{ hash: number; hashRevision: number }> {
+    const file = join(this.dir, "restored.db");
+    rmSync(file, { force: true });
+    const output = await this.must(["restore", "--snapshot-out", file, ...flags]);
+    const found = JSON.parse(await mustRun([await peer("etcdutl"), "hashkv", file, "-w", "json"]));
+    equal(Number(match(output, /HashKV (\d+)/, "the restore")[1]), found.hash, "the HashKV that is printed");
+    return found;
+  }
+
+  /** Restores `count` different points of the window, or all if it has fewer. */
+  async checkPoints(points: readonly Point[], count: number, next: () => number): Promise<void> {
+    const left = (await this.ranges()).flatMap(({ timeline, from, to }) =>
+      points
+        .filter(({ revision }) => revision >= from.revision && revision <= to.revision)
+        .map((point) => ({ ...point, timeline })),
+    );
+    check(left.length > 0, "the window has no point of the load");
+    const chosen = Math.min(count, left.length);
+    for (let n = 0; n < chosen; n++) {
+      const { timeline, revision, compactRevision, hash } = left.splice(
+        Math.floor(next() * left.length),
+        1,
+      )[0]!;
+      const flags = [
+        `--timeline=${timeline}`,
+        `--revision=${revision}`,
+        `--compact-revision=${Math.max(0, compactRevision)}`,
+      ];
+      equal((await this.restoredHash(flags)).hash, hash, `the HashKV of ${flags.join(" ")}`);
+    }
+    const cleanUps = this.log.split("cleaned up").length - 1;
+    console.log(
+      `        ${chosen} random points have the cluster's HashKV in etcdutl, after ${cleanUps} clean-ups`,
+    );
+  }
+}

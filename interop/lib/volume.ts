@@ -1,0 +1,23 @@
+// A small file system that a case can fill or remount. It needs root, and must never stay mounted.
+import { spawnSync } from "node:child_process";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { mustRun } from "./command.ts";
+import { makeRunDir, removeRunDir } from "./paths.ts";
+
+export async function withVolume(mebibytes: number, body: (volume: string) => Promise<void>): Promise<void> {
+  const dir = makeRunDir("small-volume");
+  const volume = join(dir, "volume");
+  mkdirSync(volume);
+  await mustRun(["mount", "-t", "tmpfs", "-o", `size=${mebibytes}m`, "tmpfs", volume]);
+  // Unmounts the volume even when the suite is interrupted. The processes on it are killed after this handler.
+  const detach = (): void => void spawnSync("umount", ["--lazy", volume]);
+  process.prependListener("exit", detach);
+  try {
+    await body(volume);
+  } finally {
+    process.off("exit", detach);
+    detach();
+    removeRunDir(dir);
+  }
+}

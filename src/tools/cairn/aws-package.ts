@@ -1,0 +1,24 @@
+// Loads AWS's clients, which are installed by those who need them (docs/decisions/070). Their names must stay
+// strings that neither compiler nor bundler resolves.
+import { fileURLToPath } from "node:url";
+
+/** Undefined if the package is not installed. */
+export async function loadAwsPackage<T>(name: string): Promise<T | undefined> {
+  // Without this, the clients print warnings about Node versions into our output.
+  process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] ??= "true";
+  try {
+    return (await import(name)) as T;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ERR_MODULE_NOT_FOUND") return undefined;
+    throw error;
+  }
+}
+
+/** The command that puts packages where this program finds them. `words` follow `cairn` if it was run by npx. */
+export function installCommand(packages: readonly string[], words: string): string {
+  const program = fileURLToPath(import.meta.url);
+  if (/[\\/]_npx[\\/]/.test(program))
+    return `npx ${["cairnd", ...packages].map((name) => `-p ${name}`).join(" ")} cairn ${words}`;
+  const isGlobal = /[\\/]lib[\\/]node_modules[\\/]/.test(program);
+  return `npm install ${isGlobal ? "--global " : ""}${packages.join(" ")}`;
+}

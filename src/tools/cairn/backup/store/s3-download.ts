@@ -1,0 +1,68 @@
+// Reads one object of a bucket, and resumes at the same byte when a connection breaks or falls silent. It must
+// never end early without an error, and never join the bytes of two versions.
+import type { Readable } from "node:stream";
+import { type Bucket, type Place, urlOf } from "./s3-bucket.ts";
+import { StoreError } from "./store.ts";
+
+type Answer = { readonly stream: Readable; readonly chunks: AsyncIterator<Uint8Array> };
+
+export class Download {
+  readonly #bucket: Bucket;
+  readonly #place: Place;
+  #offset = 0;
+  /** From the first answer. */
+  #object: { readonly size: number | undefined; readonly tag: string | undefined } | undefined;
+  #answer: Answer | undefined;
+
+  constructor(bucket: Bucket, place: Place) {
+    this.#bucket = bucket;
+    this.#place = place;
+  }
+
+  /** Each chunk has attempts of its own, so only a lack of progress fails, and a slow reader does not. */
+  async *chunks(): AsyncGenerator<Uint8Array> {
+    const request = { action: `read ${urlOf(this.#place)}` };
+    try {
+      for (;;) {
+        const chunk = await this.#bucket.attempts.run(request, (signal) => this.#next(signal));
+        if (chunk === undefined) return;
+        this.#offset += chunk.length;
+        yield chunk;
+      }
+    } finally {
+      this.#answer?.stream.destroy();
+    }
+  }
+
+  async #next(signal: AbortSignal): Promise<Uint8Array | undefined> {
+    if (this.#answer === undefined && this.#offset === this.#object?.size) return undefined;
+    const answer = this.#answer ?? (await this.#open(signal));
+    // Only an attempt that succeeds hands the answer on to the next.
+    this.#answer = undefined;
+    signal.addEventListener("abort", () => answer.stream.destroy());
+    const { done, value } = await answer.chunks.next();
+    signal.throwIfAborted();
+    if (done !== true) {
+      this.#answer = answer;
+      return value;
+    }
+    if (this.#offset < (this.#object?.size ?? 0)) throw new Error("the answer ended early");
+    return undefined;
+  }
+
+  async #open(abortSignal: AbortSignal): Promise<Answer> {
+    const offset = this.#offset;
+    const range = offset === 0 ? {} : { Range: `bytes=${offset}-` };
+    const found = await this.#bucket.client.getObject({ ...this.#place, ...range }, { abortSignal });
+    const stream = found.Body as Readable;
+    this.#object ??= { size: found.ContentLength, tag: found.ETag };
+    const isSame = found.ETag === this.#object.tag;
+    if (isSame && (offset === 0 || found.ContentRange?.startsWith(`bytes ${offset}-`) === true))
+      return { stream, chunks: stream[Symbol.asyncIterator]() };
+    stream.destroy();
+    const why = isSame
+      ? "the connection broke, and the server does not resume. Try again"
+      : "it was replaced meanwhile. Find out who else writes to this store";
+    throw new StoreError("failed", `cannot read ${urlOf(this.#place)}: ${why}.`);
+  }
+}
