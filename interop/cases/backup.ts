@@ -35,6 +35,9 @@ type Scene = {
   readonly next: () => number;
 };
 
+/** Checking a password takes seconds on a busy machine. */
+const PATIENT = ["--dial-timeout=30s", "--command-timeout=30s"];
+
 const VICTIMS = [
   "everything",
   "the backup's member",
@@ -173,15 +176,15 @@ async function secured(cluster: Cluster, backup: BackupProcess): Promise<void> {
   const { server } = cluster.members[0]!;
   const key = makeKey(backup.dir);
   const root = (words: string): Promise<string> =>
-    cluster.etcdctl(["--user=root:secret", ...words.split(" ")]);
+    cluster.etcdctl(["--user=root:secret", ...PATIENT, ...words.split(" ")]);
   for (const words of [
     "user add root:secret",
     "user grant-role root root",
     "user add guest:secret",
     "auth enable",
   ])
-    await cluster.etcdctl(words.split(" "));
-  const flags = [...cluster.clientFlags, ...PROMPT, ...key];
+    await cluster.etcdctl([...PATIENT, ...words.split(" ")]);
+  const flags = [...cluster.clientFlags, ...PROMPT, ...PATIENT, ...key];
   match(
     (await backup.run(["backup", "run", ...flags, "--user=guest:secret"])).stderr,
     /role root/,
@@ -203,7 +206,7 @@ async function secured(cluster: Cluster, backup: BackupProcess): Promise<void> {
   equal(await root("get k --print-value-only"), "confidential\n", "the restored value");
   equal(await root("user list"), "guest\nlate\nroot\n", "the restored users");
   match(
-    (await cluster.tryEtcdctl(["--user=guest:secret", "get", "k"])).stderr,
+    (await cluster.tryEtcdctl(["--user=guest:secret", ...PATIENT, "get", "k"])).stderr,
     /permission denied/,
     "a guest's read",
   );

@@ -1,7 +1,9 @@
 // Goal: damage is found, failures of store and cluster lose nothing and raise an alarm that clears, and no backup is
 // mixed with another history. Method: a member in this process, and a directory whose calls and files are tampered with.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MetricsRegistry } from "../../../node/metrics/registry.ts";
@@ -171,5 +173,53 @@ test("a change of users starts a base", async (context) => {
   await cairn.client().auth.roleAdd("new");
   const backup = rig.start(cairn);
   await rig.line(/base 2 stored/);
+  await backup.stop();
+});
+
+test("a second restore raises the revision again, also if the store has no note of the first", async (context) => {
+  const rig = new Rig(context);
+  await rig.once(await rig.cluster());
+  const restore = ["restore", "--data-dir", join(rig.directory, "data")];
+  const apply = [...restore, "--apply", "--plan", "b1-r1-n2000000000"];
+  assert.equal((await rig.command(...apply)).code, 0);
+  rmSync(join(rig.store.url, "restores"), { recursive: true });
+  assert.match((await rig.command(...apply)).text, /already restored with this plan/);
+  assert.match((await rig.command(...restore)).text, /continues at 4000000000/);
+});
+
+test("a sweep that is denied fails the clean-up, but old bases still go", async (context) => {
+  const rig = new Rig(context);
+  await threeRounds(rig);
+  rig.store.sweep = () => Promise.reject(new Error("denied"));
+  const retention = { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 };
+  await assert.rejects(prune(await Catalog.load(rig.repository), retention, WORK), /denied/);
+  assert.equal((await Catalog.load(rig.repository)).records.bases.length, 1);
+});
+
+test("a silent member is left when the others answer, without waiting for a timeout", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster(3);
+  const leader = await cairn.leader();
+  const [first, second] = cairn.members.filter((member) => member !== leader);
+  const sockets: Socket[] = [];
+  const link = createServer((near) => {
+    const far = connect(Number(first!.endpoint.split(":").at(-1)), "127.0.0.1");
+    sockets.push(...[near, far].map((socket) => socket.on("error", () => {})));
+    near.pipe(far).pipe(near);
+  }).listen(0, "127.0.0.1");
+  await once(link, "listening");
+  context.after(() => {
+    link.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await second!.stop();
+  const backup = rig.start({
+    endpoints: [`127.0.0.1:${(link.address() as AddressInfo).port}`, second!.endpoint],
+  });
+  await rig.line(/test restore passed/);
+  for (const socket of sockets) socket.unpipe();
+  await second!.start();
+  await rig.line(/ALARM cluster: .* is silent/);
+  await rig.line(/cleared cluster/);
   await backup.stop();
 });

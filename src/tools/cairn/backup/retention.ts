@@ -59,9 +59,16 @@ function lastOfPeriods(bases: readonly Dated[], millis: number, count: number): 
 
 /** Returns the number of deleted objects. Rejects with a DamageError if the window is not whole afterwards. */
 export async function prune(catalog: Catalog, retention: Retention, work: Work): Promise<number> {
+  // The sweep needs rights of its own in S3. Its failure is reported, but must not let the store fill up.
+  const [swept] = await Promise.allSettled([catalog.repository.store.sweep()]);
+  const deleted = await deleteSurplus(catalog, retention, work);
+  if (swept.status === "rejected") throw swept.reason;
+  return deleted;
+}
+
+async function deleteSurplus(catalog: Catalog, retention: Retention, work: Work): Promise<number> {
   const { repository, records } = catalog;
   const { store } = repository;
-  await store.sweep();
   if (records.bases.length === 0) return 0;
   const window = windowOf(records.bases, retention, records.windows.at(-1)?.from ?? 0);
   const start = records.bases.find(({ number }) => number >= window.from) ?? records.bases.at(-1)!;

@@ -13,7 +13,7 @@ import { BackupError, DamageError, isExpected } from "../errors.ts";
 import { count, STORE_FLAGS, type Task, withRepository } from "../flags.ts";
 import { timeText } from "../format/records.ts";
 import { createFile } from "../store/directory.ts";
-import { type Destination, install, replacedBy, whileStopped } from "./data-directory.ts";
+import { type Destination, install, replacedBy, restoredRevision, whileStopped } from "./data-directory.ts";
 import { findPoint, raisedRevision, type Wish } from "./point.ts";
 import { type Point, type Rebuilt, rebuild } from "./rebuild.ts";
 
@@ -90,6 +90,16 @@ async function destinationOf(flags: FlagSet): Promise<Destination> {
   return { dataDirectory: resolve(flags.string("data-dir")), walDirectory: wal && resolve(wal), cluster };
 }
 
+/** `planned`: 0 without a plan. One that is used twice would let the revision fall. */
+function newRevisionOf(catalog: Catalog, destination: Destination, planned: number): number {
+  const earlier = restoredRevision(destination);
+  if (planned === 0) return raisedRevision(catalog, earlier);
+  if (planned > earlier) return planned;
+  throw new BackupError(
+    `${destination.dataDirectory} was already restored with this plan or a later one. Start the member; or, to restore again, get a new plan for all members from a dry run here`,
+  );
+}
+
 async function restore(task: Task): Promise<void> {
   const { flags, repository, work, print } = task;
   const wish = wishOf(flags);
@@ -98,7 +108,7 @@ async function restore(task: Task): Promise<void> {
   for (const line of catalog.damage) print(`Warning: ${line}, and is left out.`);
   const point = await findPoint(catalog, wish);
   if (destination === undefined) return writeSnapshotFile(task, catalog, point);
-  const newRevision = wish.newRevision || raisedRevision(catalog);
+  const newRevision = newRevisionOf(catalog, destination, wish.newRevision);
   const target = { ...point, compactRevision: point.revision, newRevision };
   const build = (then: (rebuilt: Rebuilt) => void | Promise<void>): Promise<void> =>
     rebuild(catalog, target, work, (rebuilt) => {
@@ -116,7 +126,8 @@ async function restore(task: Task): Promise<void> {
     );
   await whileStopped(destination, () =>
     build(async (rebuilt) => {
-      for (const old of await install(destination, rebuilt)) print(`The old data is now in ${old}.`);
+      for (const old of await install(destination, rebuilt, newRevision))
+        print(`The old data is now in ${old}.`);
     }),
   );
   await noteRestore(task, { clusterId: hexId(destination.cluster.clusterId), revision: newRevision });

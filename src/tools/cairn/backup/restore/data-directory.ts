@@ -9,6 +9,7 @@ import { NOTICE_NAME } from "../../../../member/snapshot/etcd-claim.ts";
 import { ticketPath } from "../../../../member/upkeep/heal-ticket.ts";
 import { tryLockDatabase } from "../../../../node/database-lock.ts";
 import { lockFile } from "../../../../node/disk-lock.ts";
+import { readText } from "../../../../node/read-text.ts";
 import { checkFile } from "../../../../storage/bbolt/check.ts";
 import { BoltFile } from "../../../../storage/bbolt/reader.ts";
 import { isDiskErrorCode } from "../../../../storage/log/errors.ts";
@@ -27,6 +28,14 @@ export type Destination = {
   readonly walDirectory: string;
   readonly cluster: InitialCluster;
 };
+
+/** In the member's directory, so that it comes and goes with the data. The store may have no note of a restore. */
+const RESTORED_NAME = "restored-revision";
+
+/** The revision at which an earlier restore let the present data continue; 0 if there was none. */
+export function restoredRevision({ dataDirectory }: Destination): number {
+  return Number(readText(join(dataDirectory, "member", RESTORED_NAME))) || 0;
+}
 
 /** Runs `use` while no member of etcd or Cairn can start on the directory. Rejects if one runs. */
 export async function whileStopped<T>(
@@ -56,7 +65,11 @@ export function replacedBy({ dataDirectory, walDirectory }: Destination): string
 }
 
 /** Returns where the old data now is. */
-export async function install(destination: Destination, { snapshot, hashKv }: Rebuilt): Promise<string[]> {
+export async function install(
+  destination: Destination,
+  { snapshot, hashKv }: Rebuilt,
+  newRevision: number,
+): Promise<string[]> {
   const { dataDirectory, walDirectory, cluster } = destination;
   const paths = replacedBy(destination);
   const member = staged(join(dataDirectory, "member"));
@@ -72,6 +85,8 @@ export async function install(destination: Destination, { snapshot, hashKv }: Re
       walDirectory: walDirectory === "" ? join(member, "wal") : staged(walDirectory),
     };
     writeMember(new BoltFile(snapshot), { ...target, cluster, bump: 0 }, () => {});
+    const note = join(member, RESTORED_NAME);
+    fileCall("write", note, () => fs.writeFileSync(note, `${newRevision}\n`, { flush: true }));
     syncDirectory(member);
     await readBack(join(snapDirectory, "db"), hashKv);
   } catch (error) {

@@ -30,10 +30,14 @@ export async function findPoint(catalog: Catalog, wish: Wish): Promise<Point> {
 }
 
 /** Far above every revision that clients of any timeline, or of an earlier restore, can have seen. */
-export function raisedRevision(catalog: Catalog): number {
+export function raisedRevision(catalog: Catalog, restoredBefore: number): number {
   const { timelines, bases, restores } = catalog.records;
   const recorded = [...timelines, ...bases, ...restores].map(({ revision }) => revision);
-  const highest = Math.max(...recorded, ...[...catalog.pieces.keys()].map((each) => catalog.witnessed(each)));
+  const highest = Math.max(
+    restoredBefore,
+    ...recorded,
+    ...[...catalog.pieces.keys()].map((each) => catalog.witnessed(each)),
+  );
   return (Math.floor(highest / BUMP) + 2) * BUMP;
 }
 

@@ -112,10 +112,13 @@ export class Shipper {
 
   /** Also finds a member that is frozen, whose watch would only be silent. */
   async #poll(signal: AbortSignal): Promise<void> {
+    const ask = async (own: AbortSignal): Promise<void> => {
+      const mark = await this.#mark(own);
+      if (this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+    };
     for (;;) {
       await pause(systemClock, this.#flushMillis / 2, signal);
-      const mark = await this.#mark(signal);
-      if (this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+      await together(signal, [ask, (own) => this.#source.watchSilence(own)]);
       this.#advance();
     }
   }

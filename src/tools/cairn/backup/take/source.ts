@@ -11,6 +11,8 @@ export type Head = { readonly clusterId: string; readonly revision: number };
 
 /** How long the choice waits for a follower once the leader has answered. */
 const FOLLOWER_MILLIS = 300;
+/** A member that is silent for this long is compared with the others, and then has as long again to answer. */
+const SILENT_MILLIS = 400;
 
 export class Source {
   readonly #members: readonly ServiceClient[];
@@ -45,6 +47,25 @@ export class Source {
   /** A linearizable read: the member then has everything that was acknowledged before. */
   head(signal: AbortSignal): Promise<Head> {
     return headOf(this.#member, signal);
+  }
+
+  /**
+   * Runs beside a call to the member, until the signal is aborted. Rejects if another member answers well before:
+   * the cluster then takes writes that the backup does not see. A cluster that is slow as a whole is waited for.
+   */
+  async watchSilence(signal: AbortSignal): Promise<void> {
+    const { clock, endpoints } = this.#member;
+    const others = this.#members.filter((member) => member !== this.#member);
+    for (let hasAnswer = false; ; ) {
+      await pause(clock, SILENT_MILLIS, signal);
+      signal.throwIfAborted();
+      if (hasAnswer)
+        throw new RpcError(Code.Unavailable, `${endpoints[0]} is silent while other members answer`);
+      hasAnswer = await Promise.any(others.map((member) => headOf(member, signal))).then(
+        () => true,
+        () => false,
+      );
+    }
   }
 
   /** Changes with every change of users and roles. etcd 3.4 cannot tell. */
