@@ -94,6 +94,12 @@ test("a learner joins, refuses linearizable reads, is promoted through a followe
   const linearizable = await cluster.fails(learner, "KV/Range", encodeRangeRequest(rangeRequest("k1")));
   assert.equal(linearizable.message, "etcdserver: rpc not supported for learner");
 
+  // A learner applies entries before it has flushed and acknowledged them.
+  const { engine } = leader.member.replica;
+  await cluster.until(
+    "the leader knows",
+    () => engine.status.progress.get(learner.id)!.match >= engine.appliedIndex,
+  );
   const follower = others(cluster, leader)[0]!;
   const promotion = encodeMemberPromoteRequest({ id: learner.id });
   const promoted = await cluster.call(
