@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { findingFiles } from "../src/tools/cairn/doctor/findings/all.ts";
 import { bundleLibrary } from "./bundle-library.ts";
+import { bundlePage } from "./bundle-page.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const OUT = `${ROOT}dist/bin`;
@@ -35,6 +36,8 @@ for (const folder of ["src", "interop", "scripts", "bench"])
     if (source !== name && !existsSync(`${ROOT}${folder}/${source}`)) rmSync(`${ROOT}dist/${folder}/${name}`);
   }
 
+await bundlePage(ROOT);
+
 const { metafile } = await build({
   absWorkingDir: ROOT,
   entryPoints: {
@@ -45,6 +48,7 @@ const { metafile } = await build({
     restore: "dist/src/tools/cairn/backup/main.js",
     heal: "dist/src/tools/cairn/heal.js",
     entry: "dist/src/tools/cairn/entry.js",
+    dashboard: "dist/src/tools/cairn/dashboard/main.js",
     doctor: "dist/src/tools/cairn/doctor/main.js",
     lab: "dist/src/tools/cairn/lab/main.js",
     // Started by file name from the same directory, see node/hash-thread.ts and node/auth/password-thread.ts.

@@ -33,7 +33,11 @@ async function serve(): Promise<void> {
   // A signal and not a URL, so that a client cannot fill the disk with log lines.
   process.on("SIGUSR2", () => logger.toggleDebug());
   try {
-    const server = await startServer(config, logger, args);
+    const server = await startServer(config, logger, args, async (host) => {
+      // Loaded only with --listen-dashboard-url.
+      const { memberDashboard } = await import("./tools/cairn/dashboard/member-source.ts");
+      return memberDashboard(host);
+    });
     tuneEngineForClients();
     handleSignals(logger, () => server.close());
     // As in etcd, a member that was removed from its cluster exits with code 0, so that its supervisor does not

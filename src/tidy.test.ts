@@ -95,6 +95,9 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/client/index.ts",
   "src/server/embed/embed.ts",
   "src/tools/cairn/backup/main.ts",
+  "src/tools/cairn/dashboard/main.ts",
+  "src/tools/cairn/dashboard/page-files.d.ts",
+  "src/tools/cairn/dashboard/page/app.tsx",
   "src/tools/cairn/doctor/main.ts",
   "src/tools/cairn/entry.ts",
   "src/tools/cairn/heal.ts",
@@ -110,7 +113,7 @@ const WAITING: ReadonlyMap<string, string> = new Map([]);
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), "..", "..");
 const FOLDERS = ["src", "scripts", "bench", "interop", "bin", "docs", ".ci"];
-const TEXT = /\.(ts|md|json|proto|go|mod|txt)$|^(bin|\.ci)\/[a-z]+$/;
+const TEXT = /\.(tsx?|md|json|proto|go|mod|txt)$|^(bin|\.ci)\/[a-z]+$/;
 const IMPORT = /(?:^(?:import|export|\})[^"]* from |^import |\bimport\()"([^"\n]+)"/gm;
 
 type Source = { readonly path: string; readonly text: string };
@@ -126,7 +129,7 @@ function read(): Source[] {
 }
 
 const files = read();
-const code = files.filter(({ path }) => path.endsWith(".ts"));
+const code = files.filter(({ path }) => /\.tsx?$/.test(path));
 const isTest = (path: string): boolean => path.endsWith(".test.ts") || path.includes("/testing/");
 const product = code.filter(({ path }) => path.startsWith("src/") && !isTest(path));
 const folderOf = (path: string): string => path.split("/")[1]!;
@@ -285,7 +288,7 @@ test("our own files are reached in a way that also works in the single executabl
 test("every file says at its head what it is", () => {
   const wrong: string[] = [];
   for (const { path, text } of files) {
-    if (!/\.(ts|go)$|^bin\//.test(path)) continue;
+    if (!/\.(tsx?|go)$|^bin\//.test(path)) continue;
     // An executable's first lines are for the kernel and the shell.
     const head = text.replace(/^#!.*\n(":" .*\n)?/, "").trimStart();
     if (/^(\/\/|\/\*)/.test(head)) continue;

@@ -96,6 +96,9 @@ export type Config = {
   /** If not empty, listenClientUrls serve only gRPC, and these serve only HTTP. */
   readonly listenClientHttpUrls: readonly EndpointUrl[];
   readonly listenMetricsUrls: readonly EndpointUrl[];
+  /** None or one. */
+  readonly listenDashboardUrls: readonly EndpointUrl[];
+  readonly dashboardAllowWrites: boolean;
   readonly advertisePeerUrls: readonly EndpointUrl[];
   readonly advertiseClientUrls: readonly EndpointUrl[];
 

@@ -270,6 +270,8 @@ const MONITORING = section("Profiling and Monitoring", [
     "",
     "Additional URLs that serve only /metrics and /health. https URLs use the client certificate.",
   ],
+  ["listen-dashboard-url", "urls", "", "URL of the web dashboard, with the TLS settings and users of the client URLs. Cairn only."],
+  ["dashboard-allow-writes", "bool", "false", "Let users of the dashboard change keys. Cairn only."],
 ]);
 
 const LOGGING = section("Logging", [

@@ -2,7 +2,7 @@
 
 import { formatDuration } from "../../base/go/duration.ts";
 import { goQuote } from "../../base/go/quote.ts";
-import { bindProblem, type EndpointUrl, hostUrlProblem } from "../../node/urls.ts";
+import { bindProblem, type EndpointUrl, hostUrlProblem, isSecure } from "../../node/urls.ts";
 import type { FlagValues } from "./flag-values.ts";
 import { tlsRangeProblem, tlsVersionProblem } from "./tls-checks.ts";
 
@@ -40,7 +40,7 @@ function checkUrls(values: FlagValues, warn: Warn): string | undefined {
   if (values.urls("listen-client-http-urls").length === 0) {
     warn("Running http and grpc server on single port. This is not recommended for production.");
   }
-  const metrics = bindProblem(values.urls("listen-metrics-urls"));
+  const metrics = bindProblem(values.urls("listen-metrics-urls")) ?? dashboardProblem(values);
   if (metrics !== undefined) return metrics;
   const peers = values.urls("initial-advertise-peer-urls");
   const peerHost = hostUrlProblem(peers);
@@ -146,4 +146,13 @@ function checkTls(values: FlagValues): string | undefined {
     tlsVersionProblem(highest) ??
     tlsRangeProblem(lowest, highest, values.texts("cipher-suites"))
   );
+}
+
+function dashboardProblem(values: FlagValues): string | undefined {
+  const urls = values.urls("listen-dashboard-url");
+  if (urls.length > 1) return "--listen-dashboard-url takes one URL";
+  const needsCertificate = values.bool("client-cert-auth") || values.text("trusted-ca-file") !== "";
+  if (needsCertificate && !urls.every(isSecure))
+    return "--listen-dashboard-url without TLS would bypass the check of client certificates: use https";
+  return bindProblem(urls);
 }

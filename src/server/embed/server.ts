@@ -25,6 +25,8 @@ import { registerMember, registerTransport } from "../metrics/member.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
 import { healIfAsked, openNetworkedMember } from "./networked-member.ts";
+import { serveDashboard } from "./dashboard-edge.ts";
+import type { OpenDashboard } from "../../node/dashboard-host.ts";
 import { openPeers } from "./peers.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStart, cannotStartFor, StartError } from "./start-error.ts";
@@ -36,7 +38,10 @@ export async function startServer(
   config: Config,
   logger: NodeLogger,
   args: readonly string[],
+  openDashboard?: OpenDashboard,
 ): Promise<Server> {
+  if (config.listenDashboardUrls.length > 0 && openDashboard === undefined)
+    cannotStart(new Error("an embedded server has no --listen-dashboard-url: run cairn dashboard beside it"));
   if (config.memoryMlock) requireUnswappedMemory();
   const tracing = config.tracing === undefined ? undefined : await openTracing(config.tracing, logger);
   const { metrics, processMetrics } = serverMetrics(config);
@@ -57,7 +62,7 @@ export async function startServer(
   if (config.bootstrapDefragThresholdMegabytes > 0) skipDefragmentation(config, member.replica, logger);
   const health = new HealthService();
   const parts = { config, member, health, tls, metrics, processMetrics, logger, tracing, args };
-  const edge = await openEdge(parts, peers);
+  const { edge, closeDashboard } = await openEdge(parts, peers, openDashboard);
   registerTransport(metrics, edge.grpc.stats);
   processMetrics.serving();
   void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
@@ -72,6 +77,7 @@ export async function startServer(
     };
     logger.info("closing etcd server", fields);
     health.setServing(false);
+    await closeDashboard?.();
     await edge.close();
     await tracing?.close();
     await member.close();
@@ -123,12 +129,13 @@ export async function signedTokens(
 }
 
 /** Closes the member and the peer network if a socket cannot be opened. */
-async function openEdge(options: ClientEdgeOptions, peers: PeerNetwork): Promise<ClientEdge> {
+async function openEdge(options: ClientEdgeOptions, peers: PeerNetwork, openDashboard: OpenDashboard | undefined): Promise<{ edge: ClientEdge; closeDashboard?: () => Promise<void> }> {
   let edge: ClientEdge | undefined;
   try {
     edge = new ClientEdge(options);
     await edge.listen();
-    return edge;
+    if (options.config.listenDashboardUrls.length === 0) return { edge };
+    return { edge, closeDashboard: await serveDashboard(options, edge, openDashboard!) };
   } catch (error) {
     await edge?.close();
     await options.member.close();

@@ -12,7 +12,9 @@ export class Peer {
   #commonName: string | undefined = undefined;
   #commonNameKnown = false;
 
-  constructor(socket: Socket) {
+  /** `verifiedName`: for a connection in memory, the common name that another listener has verified. */
+  constructor(socket: Socket, verifiedName?: string) {
+    this.#commonName = verifiedName;
     this.#socket = socket;
   }
 

@@ -123,13 +123,13 @@ export class GrpcServer implements ConnectionHost, CallHost {
   }
 
   /** Takes over a socket that speaks HTTP/2. `head`: bytes that were already read from it. */
-  accept(socket: Socket, head: Buffer): void {
+  accept(socket: Socket, head: Buffer, verifiedName?: string): void {
     if (this.#stopped || this.#onDrained !== undefined) {
       socket.destroy();
       return;
     }
     const connection = new Connection(socket, this);
-    connection.peer = new Peer(socket);
+    connection.peer = new Peer(socket, verifiedName);
     this.#connections.add(connection);
     this.stats.connections++;
     if (this.#sweepTimer === undefined) this.#armSweep();

@@ -124,7 +124,7 @@ function optionsOf(flags: Flags): LookOptions {
   };
 }
 
-async function askedTarget(flags: Flags): Promise<Asked> {
+export async function askedTarget(flags: Flags): Promise<Asked> {
   const variable = (name: string): string =>
     process.env[`ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}`] ?? "";
   const text = (name: string): string => (flags.changed(name) ? flags.string(name) : variable(name));

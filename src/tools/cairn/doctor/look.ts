@@ -110,7 +110,7 @@ function reachedEndpoints({ target }: Found, members: Observation["members"]): r
   return [...target.endpoints, ...others];
 }
 
-function connectionOf({ target, files, insecureSkipVerify, metricsUrls, auth }: Found): Connection {
+export function connectionOf({ target, files, insecureSkipVerify, metricsUrls, auth }: Found): Connection {
   const { cacert, cert, key } = files;
   const isPlain = cacert + cert === "" && !insecureSkipVerify;
   try {

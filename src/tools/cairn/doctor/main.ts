@@ -39,8 +39,8 @@ const strings = (name: string, usage: string): NonNullable<CommandSpec["flags"]>
   usage,
 });
 
-/** Flags that select the target. */
-const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
+/** How members are reached. */
+export const CONNECTION_FLAGS: NonNullable<CommandSpec["flags"]> = [
   strings("endpoints", "client URLs of members; the others are found through them"),
   string("cacert", "authority that signed the servers' certificates"),
   string("cert", "client certificate"),
@@ -49,6 +49,11 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
   string("user", "name, or name:password, where authentication is on"),
   string("password", "password of --user"),
   strings("metrics-urls", "the members' --listen-metrics-urls, where the client port wants a certificate"),
+];
+
+/** Flags that select the target. */
+const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
+  ...CONNECTION_FLAGS,
   string("data-dir", "data directory of a member on this machine, if it is not found"),
   string("root", "where this machine's file system is mounted, if the doctor runs in a container: /host"),
   string("log-file", "log of the member on this machine, if it is not found"),

@@ -148,7 +148,7 @@ export class MemberCalls {
   }
 }
 
-function statusView(status: StatusResponse, millis: number): StatusView {
+export function statusView(status: StatusResponse, millis: number): StatusView {
   const { header, downgradeInfo } = status;
   return {
     version: status.version,
@@ -178,7 +178,7 @@ export function alarmsIn(errors: readonly string[]): NonNullable<MemberView["ala
   });
 }
 
-function listed(member: Member): ListedMember {
+export function listed(member: Member): ListedMember {
   const { id, name, peerUrls, clientUrls, isLearner } = member;
   return { id: hexId(id), name, peerUrls, clientUrls, isLearner };
 }

@@ -125,7 +125,7 @@ function problemOf(answer: HttpAnswer): string | undefined {
   return answer.code === 200 ? undefined : `HTTP ${answer.code}`;
 }
 
-function baseOf(endpoint: string, isSecure: boolean): string {
+export function baseOf(endpoint: string, isSecure: boolean): string {
   if (/^https?:\/\//.test(endpoint)) return endpoint.replace(/\/$/, "");
   return `${isSecure ? "https" : "http"}://${endpoint}`;
 }
@@ -134,6 +134,6 @@ function sameHost(a: string, b: string): boolean {
   return new URL(a).hostname === new URL(b).hostname;
 }
 
-function keptSeries(text: string): Record<string, number> {
+export function keptSeries(text: string): Record<string, number> {
   return parseMetrics(text, (name) => KEPT_METRICS.test(name));
 }

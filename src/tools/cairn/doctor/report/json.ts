@@ -23,7 +23,7 @@ export function jsonReport(
   return `${JSON.stringify(report, undefined, 2)}\n`;
 }
 
-function statusOf(problems: readonly Problem[]): "healthy" | "warning" | "critical" {
+export function statusOf(problems: readonly Problem[]): "healthy" | "warning" | "critical" {
   const severities = new Set(problems.map(({ occurrence }) => occurrence.severity));
   if (severities.has("critical")) return "critical";
   return severities.has("warning") ? "warning" : "healthy";

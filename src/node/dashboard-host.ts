@@ -1,0 +1,25 @@
+// The contract between a member and the dashboard that it serves. The dashboard never gets the member's store: it
+// reaches data only as a client, so every check of permissions applies.
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Duplex } from "node:stream";
+
+export type DashboardHost = {
+  readonly name: string;
+  readonly endpoint: string;
+  readonly writable: boolean;
+  /** Names under which the page may be opened without TLS, beside addresses and localhost. */
+  readonly hosts: readonly string[];
+  /** Paths, or "". They only serve to reach the other members' figures. */
+  readonly files: { readonly cacert: string; readonly cert: string; readonly key: string };
+  /** A gRPC connection to this member, as the client whose verified certificate has this common name. */
+  dial(commonName: string | undefined): Duplex;
+  metricsText(): string;
+  isAuthEnabled(): boolean;
+};
+
+export type DashboardHandler = {
+  handle(request: IncomingMessage, response: ServerResponse): void;
+  close(): Promise<void>;
+};
+
+export type OpenDashboard = (host: DashboardHost) => Promise<DashboardHandler>;

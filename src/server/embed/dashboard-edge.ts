@@ -1,0 +1,88 @@
+// The socket of --listen-dashboard-url, with the TLS settings of the client URLs, and the connections in memory
+// through which the dashboard calls this member.
+import { createServer } from "node:http";
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+import type { DashboardHost, OpenDashboard } from "../../node/dashboard-host.ts";
+import { Listener } from "../../node/listener.ts";
+import { listenTargets } from "../config/listening.ts";
+import type { ClientEdge, ClientEdgeOptions } from "./client-edge.ts";
+
+/** Browsers must not use up the file descriptors of clients. */
+const CONNECTIONS_MAX = 256;
+
+/** Resolves with the function that closes the dashboard. Rejects if its address cannot be bound. */
+export async function serveDashboard(
+  options: ClientEdgeOptions,
+  edge: ClientEdge,
+  open: OpenDashboard,
+): Promise<() => Promise<void>> {
+  const { config, tls } = options;
+  const logger = options.logger.named("server/embed/dashboard-edge.ts");
+  const dashboard = await open(hostOf(options, edge));
+  const http = createServer((request, response) => dashboard.handle(request, response));
+  // Starts Node's checks for slow connections, see http/server.ts.
+  http.emit("listening");
+  const { address, secure } = listenTargets(config.listenDashboardUrls, config.socketReusePort)[0]!;
+  const listener = await Listener.open({
+    address,
+    tls: secure ? tls : undefined,
+    onHttp2: undefined,
+    onHttp1: (socket) => http.emit("connection", socket),
+    logger,
+    connectionsMax: CONNECTIONS_MAX,
+  });
+  const url = `${config.listenDashboardUrls[0]!.scheme}://${listener.address}`;
+  logger.info("serving the dashboard", { url, "allow-writes": config.dashboardAllowWrites });
+  return () => {
+    listener.close();
+    http.closeAllConnections();
+    return dashboard.close();
+  };
+}
+
+function hostOf({ config, member, metrics }: ClientEdgeOptions, edge: ClientEdge): DashboardHost {
+  const tls = config.clientTls;
+  const urls = [...config.listenDashboardUrls, ...config.advertiseClientUrls];
+  return {
+    name: config.name,
+    endpoint: edge.advertisedUrls[0]!,
+    writable: config.dashboardAllowWrites,
+    hosts: [...urls.map(({ hostname }) => hostname), ...config.hostWhitelist],
+    files: {
+      cacert: tls.trustedCaFile,
+      cert: tls.clientCertFile || tls.certFile,
+      key: tls.clientKeyFile || tls.keyFile,
+    },
+    dial: (commonName) => {
+      const near: Duplex = pipeEnd(() => far);
+      const far: Duplex = pipeEnd(() => near);
+      edge.grpc.accept(far as Socket, Buffer.alloc(0), commonName);
+      return near;
+    },
+    metricsText: () => {
+      member.replica.rangeTimer.settle();
+      return metrics.text();
+    },
+    isAuthEnabled: () => member.replica.applyContext.access.enabled,
+  };
+}
+
+/** As with a socket, bytes are copied and arrive in a later turn. HTTP/2's flow control limits them. */
+function pipeEnd(other: () => Duplex): Duplex {
+  const send = (bytes: Buffer | null, done: () => void): void =>
+    void setImmediate(() => {
+      other().push(bytes);
+      done();
+    });
+  const end: Duplex = new Duplex({
+    read: () => {},
+    writev: (chunks, done) => send(Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)), done),
+    final: (done) => send(null, done),
+    destroy: (error, done) => {
+      setImmediate(() => other().destroy());
+      done(error);
+    },
+  });
+  return Object.assign(end, { remoteAddress: "dashboard", remotePort: 0, setNoDelay: () => end });
+}

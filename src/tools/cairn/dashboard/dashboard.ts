@@ -1,0 +1,105 @@
+// The dashboard's HTTP handler. Calls are POST /api/NAME with JSON. A call that fails, as is usual during an election,
+// still has status 200, with `error` and `kind`. No error may escape: it would end the member.
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { sendText, serveAsset } from "./assets.ts";
+import type { Context } from "./context.ts";
+import { Failure, failureOf } from "./failure.ts";
+import { certifiedName, hasToken, refusalOf } from "./guard.ts";
+import { access, lease, leases } from "./inventory.ts";
+import { head, history, value, write } from "./key.ts";
+import { Pacer } from "./pacer.ts";
+import { readQuery } from "./query.ts";
+import { Sampler } from "./sampler.ts";
+import { list, search, usage } from "./scan.ts";
+import type { Source } from "./source.ts";
+import { Viewers } from "./viewers.ts";
+
+export type DashboardOptions = {
+  readonly sources: readonly Source[];
+  readonly writable: boolean;
+  readonly hosts: readonly string[];
+  /** Every call must carry it; "" for none. */
+  readonly token: string;
+  /** How long a sample is shared. */
+  readonly sampleMillis?: number;
+};
+
+/** A little less than the page's interval. */
+const SAMPLE_MILLIS = 2800;
+const CALLS_MAX = 64;
+/** A browser that neither sends nor reads for this time loses its place among the calls. */
+const STALL_MILLIS = 30_000;
+/** JSON can double a value of 1.5 MiB. */
+const BODY_BYTES_MAX = { write: 4 << 20, read: 256 << 10 } as const;
+const HANDLERS = new Map<string, (context: Context) => Promise<object>>(
+  Object.entries({ list, search, usage, head, value, history, write, leases, lease, access }),
+);
+
+export class Dashboard {
+  readonly #options: DashboardOptions;
+  readonly #clusters = new Map<string, { viewers: Viewers; sampler: Sampler; pacer: Pacer }>();
+  /** The connections with a running call. Browsers send one call at a time on each. */
+  readonly #calling = new Set<IncomingMessage["socket"]>();
+
+  constructor(options: DashboardOptions) {
+    this.#options = options;
+    const { sources, sampleMillis = SAMPLE_MILLIS } = options;
+    for (const source of sources)
+      this.#clusters.set(source.name, { viewers: new Viewers(source, sampleMillis), sampler: new Sampler(source, sampleMillis), pacer: new Pacer() });
+  }
+
+  handle(request: IncomingMessage, response: ServerResponse): void {
+    const refusal = refusalOf(request, this.#options.hosts);
+    if (refusal !== undefined) sendText(response, 403, refusal);
+    else if (request.method !== "POST") serveAsset(request, response);
+    else
+      this.#call(request, response)
+        .catch((error: unknown) => {
+          const { kind, message } = failureOf(error);
+          return { kind, error: message };
+        })
+        .then((answer) => sendText(response, 200, JSON.stringify(answer), "application/json"))
+        .catch(() => response.destroy());
+  }
+
+  async close(): Promise<void> {
+    for (const { viewers } of this.#clusters.values()) await viewers.close();
+    for (const source of this.#options.sources) await source.close();
+  }
+
+  async #call(request: IncomingMessage, response: ServerResponse): Promise<object> {
+    if (!hasToken(request, this.#options.token))
+      throw new Failure("token", "Open the link that cairn dashboard printed: it contains the access token.");
+    // A pipelined request has no socket yet, and would never report that it was closed.
+    const { socket } = response;
+    if (socket === null || this.#calling.size >= CALLS_MAX) throw new Failure("busy", "The dashboard is busy. Try again in a moment.");
+    const closed = new AbortController();
+    this.#calling.add(socket);
+    response.setTimeout(STALL_MILLIS).once("close", () => {
+      this.#calling.delete(socket);
+      if (!response.writableEnded) closed.abort();
+    });
+    return await this.#answer(request, closed.signal);
+  }
+
+  async #answer(request: IncomingMessage, signal: AbortSignal): Promise<object> {
+    const { writable } = this.#options;
+    const name = request.url!.replace(/^\/api\//, "");
+    const commonName = certifiedName(request);
+    if (name === "setup") return { clusters: [...this.#clusters.keys()], writable };
+    if (name === "write" && !writable)
+      throw new Failure("denied", "The dashboard is read-only. Start it with --allow-writes, or a member with --dashboard-allow-writes.");
+    const query = await readQuery(request, BODY_BYTES_MAX[name === "write" ? "write" : "read"]);
+    const cluster = this.#clusters.get(query.text("cluster"));
+    if (cluster === undefined) throw new Failure("invalid", "There is no such cluster. Choose one of the list.");
+    const { viewers, sampler, pacer } = cluster;
+    if (name === "login") return { session: await viewers.login(commonName, query.text("user"), query.text("password")) };
+    if (name === "logout") return viewers.logout(commonName, query.text("session")).then(() => ({}));
+    const viewer = viewers.get(commonName, query.text("session"));
+    const { client, user } = viewer;
+    if (name === "overview") return { ...(await sampler.get(client, await viewer.admit())), user };
+    const handler = HANDLERS.get(name);
+    if (handler === undefined) throw new Failure("invalid", "There is no such call. Reload the page.");
+    return await handler({ client, user, query, pacer, signal });
+  }
+}

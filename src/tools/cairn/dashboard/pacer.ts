@@ -1,0 +1,38 @@
+// Limits what all browsers together ask of one cluster's keys: one call at a time, with rests in proportion to the
+// time that the calls took. A cluster that slows down is therefore asked less.
+import { setTimeout as pause } from "node:timers/promises";
+import { Failure } from "./failure.ts";
+
+const WAITING_MAX = 16;
+/** Calls run for a third of the time. */
+const REST_FACTOR = 2;
+/** Timers cannot keep shorter rests, so these add up. The maximum is for calls that waited for an election. */
+const REST_MILLIS = { min: 10, max: 1000 } as const;
+
+export class Pacer {
+  #last: Promise<unknown> = Promise.resolve();
+  #waiting = 0;
+  #owedMillis = 0;
+
+  /** Rejects without running `work` if too many calls wait, or if `signal` is aborted before its turn. */
+  async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    if (this.#waiting >= WAITING_MAX)
+      throw new Failure("busy", "Too many people read this cluster's keys. Try again in a moment.");
+    this.#waiting++;
+    let started = 0;
+    const result = this.#last.then(() => {
+      started = performance.now();
+      signal.throwIfAborted();
+      return work();
+    });
+    const rest = async (): Promise<void> => {
+      this.#waiting--;
+      this.#owedMillis += REST_FACTOR * (performance.now() - started);
+      if (this.#owedMillis < REST_MILLIS.min) return;
+      await pause(Math.min(this.#owedMillis, REST_MILLIS.max));
+      this.#owedMillis = 0;
+    };
+    this.#last = result.then(rest, rest);
+    return await result;
+  }
+}

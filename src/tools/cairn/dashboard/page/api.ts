@@ -1,0 +1,104 @@
+// The answers of the dashboard's server, shared with the page. Keys are in the escaped form of key-text.ts, and ids
+// are hexadecimal. A figure that is not known is null, never 0.
+
+export type Answers = {
+  setup: { clusters: string[]; writable: boolean };
+  login: { session: string };
+  logout: object;
+  overview: Overview;
+  list: Listing;
+  search: ScanStep & { rows: Row[] };
+  usage: ScanStep & Usage;
+  /** `version` is null if the key does not exist. */
+  head: { version: Version | null; seenAt: number };
+  value: Value;
+  history: { versions: (Version & { bytes: number; seenAt: number })[]; end: "more" | "created" | "compacted" };
+  write: { revision: number };
+  leases: { total: number; leases: { id: string; ttl: number; grantedTtl: number }[] };
+  lease: { total: number; keys: string[] };
+  access: Access;
+};
+
+export type FailureKind = "token" | "login" | "denied" | "compacted" | "conflict" | "busy" | "invalid" | "unavailable";
+
+export const STAGES = ["request", "flush", "peers", "apply", "read"] as const;
+export type Stage = (typeof STAGES)[number];
+export type Figure = number | null;
+
+export type MemberRow = {
+  id: string;
+  name: string;
+  endpoint: string;
+  role: "leader" | "follower" | "learner" | "no leader" | "unreachable" | "unknown";
+  note: string;
+  version: string;
+  /** Entries that the leader has committed and this member has not applied. */
+  lag: Figure;
+  bytes: Figure;
+  /** 99th percentiles in milliseconds, over `Sample.spanSeconds`. */
+  stages: Record<Stage, Figure>;
+};
+
+/** `at` is in seconds since 1970; rates are per second. */
+export type Point = { at: number; writes: Figure; reads: Figure; request: Figure; flush: Figure; bytes: Figure };
+
+export type Verdict = {
+  status: "healthy" | "warning" | "critical";
+  text: string;
+  passed: number;
+  undecided: number;
+  problems: {
+    severity: string;
+    title: string;
+    summary: string;
+    effect: string;
+    fix: readonly { text: string; command?: string; on?: string; destructive?: boolean }[];
+  }[];
+};
+
+export type Sample = {
+  clusterId: string;
+  spanSeconds: number;
+  members: MemberRow[];
+  alarms: string[] | null;
+  totals: Record<"keys" | "revision" | "bytes" | "quota" | "watchers", Figure>;
+};
+export type Overview = Sample & { verdict: Verdict; points: Point[]; user: string };
+
+/** A folder has `keys`, a key has `revision`. */
+export type Row = { key: string; keys?: number; revision?: number };
+export type Listing = { rows: Row[]; next: string | null; remaining: number };
+/** One step of a scan. The next step takes `revision`, and `next` as `from`; null is the end. */
+export type ScanStep = { revision: number; next: string | null; scanned: number; remaining: number };
+/** The group whose key is the scanned prefix itself has the keys that are in no folder. */
+export type Share = { key: string; keys: number; bytes: number };
+export type Usage = { groups: Share[]; largest: Share[] };
+export const LARGEST_MAX = 15;
+
+export type Version = { revision: number; created: number; version: number; lease: string };
+export type KubernetesObject = {
+  apiVersion: string;
+  kind: string;
+  name: string;
+  namespace: string;
+  labels: string[];
+};
+export type Value = {
+  format: "text" | "json" | "protobuf" | "binary" | "encrypted" | "hidden";
+  bytes: number;
+  /** The value itself if it is text or JSON, otherwise a readable form, which may be cut. */
+  text: string;
+  /** The exact bytes, where `text` is not the value. */
+  base64?: string;
+  object?: KubernetesObject | undefined;
+};
+
+export const PAGE_ROWS = 50;
+export type Access = {
+  enabled: boolean;
+  /** False: only the viewer and its roles are listed. */
+  complete: boolean;
+  total: number;
+  users: { name: string; roles: string[] }[];
+  roles: { name: string; permissions: { type: string; key: string; end: string; isPrefix: boolean }[] }[];
+};

@@ -1,0 +1,104 @@
+// One key, live. Only its revision is polled; the value is fetched when that has changed.
+import { useContext, useRef, useState } from "preact/hooks";
+import type { KubernetesObject, Value } from "./api.ts";
+import { Scope, useAnswer } from "./calls.ts";
+import { type Change, ChangeDialog } from "./change.tsx";
+import { count, size } from "./format.ts";
+import { History } from "./history.tsx";
+import { Button, Icon, Pending } from "./parts.tsx";
+import { go, type Place } from "./place.ts";
+import { Code } from "./text.tsx";
+
+/** Keeps the last version after a deletion, so that it can be restored. */
+function useKey({ key, at }: Place, reveal: boolean) {
+  const head = useAnswer("head", { key }, true);
+  const last = useRef<{ revision: number; seenAt: number; value?: Value }>({ revision: 0, seenAt: 0 }).current;
+  const version = head.answer?.version;
+  if (version) Object.assign(last, { revision: version.revision, seenAt: head.answer!.seenAt });
+  const revision = Number(at) || last.revision;
+  const asked = useAnswer("value", revision > 0 ? { key, revision, reveal } : undefined);
+  if (asked.answer) last.value = asked.answer;
+  return { head, asked, version, revision, value: last.value, historyFrom: Number(at) || (version ? 0 : last.seenAt) };
+}
+
+export function Detail({ place, changed }: { place: Place; changed(): void }) {
+  const [tab, setTab] = useState("Value");
+  const [reveal, setReveal] = useState(false);
+  const [change, setChange] = useState<Change>();
+  const state = useKey(place, reveal);
+  const { head, asked, version, revision, value, historyFrom } = state;
+  const key = place.key!;
+  const begin = (asked: Omit<Change, "key" | "expected">): void => setChange({ ...asked, key, reveal, expected: version?.revision ?? 0 });
+  const done = (): void => {
+    head.refresh();
+    changed();
+  };
+  return (
+    <section class="card detail">
+      <Summary place={place} {...state} />
+      <div class="line tabs">
+        {["Value", "History"].map((name) => <Button key={name} kind={name === tab ? "tab chosen" : "tab"} shortcut={name[0]!.toLowerCase()} press={() => setTab(name)}>{name}</Button>)}
+        <span class="grow" />
+        {value && <Actions name={key} value={value} isCurrent={!!version && !place.at} reveal={() => setReveal(true)} begin={begin} />}
+      </div>
+      <Pending of={head.problem || revision === 0 ? head : { ...asked, answer: value }} />
+      {tab === "History" && revision > 0 && <History name={key} from={historyFrom} current={version?.revision ?? 0} reveal={reveal} restore={(source) => begin({ action: "restore", source })} />}
+      {tab === "Value" && value && <Code value={value} />}
+      {change && <ChangeDialog change={change} done={done} close={() => setChange(undefined)} />}
+    </section>
+  );
+}
+
+function Summary({ place, version, revision, value }: { place: Place } & ReturnType<typeof useKey>) {
+  const facts = {
+    ...(value && { Size: size(value.bytes), Format: value.format }),
+    ...(version && !place.at && { Version: count(version.version), Changed: `rev ${count(version.revision)}`, Created: `rev ${count(version.created)}`, Lease: version.lease || "none" }),
+  };
+  return (
+    <>
+      <header>
+        <h2><code>{place.key}</code></h2>
+        <Button kind="plain" shortcut="Escape" label="Close" press={() => go({ ...place, key: "" })}><Icon name="critical" /></Button>
+      </header>
+      {(version === null || place.at) && (
+        <p class="notice warning">
+          {version === null && "This key does not exist now. "}
+          {revision > 0 ? `You see it as of revision ${count(revision)}.` : "To find a deleted key, look at an earlier revision."}
+        </p>
+      )}
+      {value?.object && <ObjectHead {...value.object} />}
+      <dl class="facts">{Object.entries(facts).map(([name, text]) => <div key={name}><dt>{name}</dt><dd>{text}</dd></div>)}</dl>
+    </>
+  );
+}
+
+function ObjectHead({ kind, apiVersion, name, namespace, labels }: KubernetesObject) {
+  return (
+    <div class="object">
+      <p class="line"><span class="pill healthy">{kind}</span><b>{name}</b><span class="quiet">{namespace && `in ${namespace} · `}{apiVersion}</span></p>
+      {labels.length > 0 && <p class="line">{labels.map((label) => <code key={label} class="pill">{label}</code>)}</p>}
+    </div>
+  );
+}
+
+type ActionsProps = { name: string; value: Value; isCurrent: boolean; reveal(): void; begin(change: Pick<Change, "action">): void };
+
+function Actions({ name, value, isCurrent, reveal, begin }: ActionsProps) {
+  const mayChange = useContext(Scope).writable && isCurrent;
+  // A text field would drop carriage returns.
+  const isEditable = (value.format === "text" || value.format === "json") && !value.text.includes("\r");
+  return (
+    <>
+      {value.format === "hidden" ? <Button shortcut="s" press={reveal}>Show Secret</Button> : <Button press={() => download(name, value)}>Download</Button>}
+      {mayChange && isEditable && <Button shortcut="e" press={() => begin({ action: "edit" })}>Edit</Button>}
+      {mayChange && <Button shortcut="d" kind="danger" press={() => begin({ action: "delete" })}>Delete</Button>}
+    </>
+  );
+}
+
+function download(key: string, { text, base64 }: Value): void {
+  const bytes = base64 === undefined ? text : Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0));
+  const href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: key.split("/").at(-1) || "value" }).click();
+  URL.revokeObjectURL(href);
+}

@@ -1,0 +1,114 @@
+// The key browser: folders or a flat list, and search. It shows one page of rows at a time.
+import { useContext, useState } from "preact/hooks";
+import type { Row } from "./api.ts";
+import { Scope, useAnswer, useScan } from "./calls.ts";
+import { ChangeDialog } from "./change.tsx";
+import { Detail } from "./detail.tsx";
+import { count, counted } from "./format.ts";
+import { Permitted } from "./inventory.tsx";
+import { Button, Crumbs, Form, Icon, Pager, Pending, ScanStatus } from "./parts.tsx";
+import { go, link, type Place } from "./place.ts";
+
+const MATCHES_PER_PAGE = 100;
+
+export function KeysView({ place }: { place: Place }) {
+  const { key, ...listed } = place;
+  const [changes, setChanges] = useState(0);
+  const changed = (): void => setChanges(changes + 1);
+  return (
+    <div class={key ? "stack browser with-key" : "stack browser"}>
+      <Toolbar key={link(listed)} place={listed} changed={changed} />
+      <div class="split">
+        <section class="card listing" key={link(listed)}>
+          <header>
+            <Crumbs place={place} />
+            {!place.text && <Button kind="plain" shortcut="f" press={() => go({ ...place, flat: place.flat ? "" : "on" })}>{place.flat ? "Folders" : "Flat list"}</Button>}
+          </header>
+          {place.text ? <Matches place={place} /> : <Folder place={place} changes={changes} />}
+        </section>
+        {key ? <Detail key={`${key} ${place.at}`} place={place} changed={changed} /> : (
+          <p class="card empty wide-only">Choose a key to see its value and history.<br /><br /><kbd>j</kbd> <kbd>k</kbd> move · <kbd>Enter</kbd> opens · <kbd>u</kbd> goes up · <kbd>/</kbd> searches</p>
+        )}
+      </div>
+    </div>
+  );
+}
+
+function Toolbar({ place, changed }: { place: Place; changed(): void }) {
+  const { writable } = useContext(Scope);
+  const [isCreating, setCreating] = useState(false);
+  const created = (key: string): void => {
+    changed();
+    go({ ...place, key, at: "" });
+  };
+  return (
+    <>
+      <Form kind="line toolbar" submit={(fields) => go({ ...place, values: "", ...fields })}>
+        <input name="text" type="search" aria-label="Search" placeholder="Search keys" aria-keyshortcuts="/" defaultValue={place.text} />
+        <label class="line"><input name="values" type="checkbox" defaultChecked={!!place.values} />and values</label>
+        <input name="prefix" aria-label="Prefix" placeholder="Prefix" aria-keyshortcuts="p" defaultValue={place.prefix} />
+        <input name="at" aria-label="Revision" placeholder="At revision" inputMode="numeric" pattern="[0-9]{1,15}" defaultValue={place.at} />
+        <button type="submit" class="primary">Find</button>
+        {writable && <Button shortcut="n" press={() => setCreating(true)}>New key</Button>}
+      </Form>
+      {isCreating && <ChangeDialog change={{ action: "create", key: place.prefix ?? "", expected: 0 }} done={created} close={() => setCreating(false)} />}
+    </>
+  );
+}
+
+function Folder({ place, changes }: { place: Place; changes: number }) {
+  const [starts, setStarts] = useState<string[]>([]);
+  const { prefix, flat, at } = place;
+  const asked = useAnswer("list", { prefix, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes }, !at);
+  const { rows, next, remaining = 0 } = asked.answer ?? {};
+  if (asked.problem?.kind === "denied") return <Permitted view="keys" />;
+  return (
+    <>
+      <Pending of={asked} />
+      {rows?.length === 0 && <p class="empty">There are no keys here.</p>}
+      <Rows rows={rows ?? []} place={place} />
+      <Pager note={counted(remaining, "more key")} back={starts.length > 0 && (() => setStarts(starts.slice(0, -1)))} forward={!!next && (() => setStarts([...starts, next]))} />
+    </>
+  );
+}
+
+/** The search pauses when it has filled the next page, and goes on when that is opened. */
+function Matches({ place }: { place: Place }) {
+  const { prefix, text, values, at } = place;
+  const [start, setStart] = useState(0);
+  const end = start + MATCHES_PER_PAGE;
+  const scan = useScan("search", { prefix, text, values: !!values, revision: Number(at ?? 0) }, {
+    empty: [] as Row[],
+    add: (found, { rows }) => [...found, ...rows],
+    pauses: (found) => found.length > end,
+  });
+  const { result, state } = scan;
+  const forward = (): void => {
+    setStart(end);
+    if (state === "paused") scan.toggle();
+  };
+  if (scan.problem?.kind === "denied") return <Permitted view="keys" />;
+  return (
+    <>
+      <ScanStatus scan={scan} />
+      {state === "done" && result.length === 0 && <p class="empty">No key {values && "or value "}contains this text.</p>}
+      <Rows rows={result.slice(start, end)} place={place} />
+      <Pager note={`${count(result.length)} found${state === "done" ? "" : " so far"}`} back={start > 0 && (() => setStart(start - MATCHES_PER_PAGE))} forward={result.length > end && forward} />
+    </>
+  );
+}
+
+function Rows({ rows, place }: { rows: readonly Row[]; place: Place }) {
+  const folder = (place.prefix ?? "").replace(/[^/]*$/, "");
+  return (
+    <div class="rows">
+      {rows.map(({ key, keys, revision }) => (
+        <a key={key} class="row" title={key} aria-current={!keys && key === place.key} href={link({ ...place, ...(keys ? { prefix: key, key: "" } : { key }) })}>
+          <Icon name={keys ? "folder" : "file"} />
+          <code class="name">{(key.startsWith(folder) && key.slice(folder.length)) || key}</code>
+          <span class="quiet">{keys ? counted(keys, "key") : `rev ${count(revision)}`}</span>
+        </a>
+      ))}
+    </div>
+  );
+}

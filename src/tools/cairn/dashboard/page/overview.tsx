@@ -1,0 +1,98 @@
+// The first screen: the doctor's verdict, totals, members and plots. Old figures are marked as old.
+import { type MemberRow, type Overview, type Sample, STAGES, type Verdict } from "./api.ts";
+import { useAnswer } from "./calls.ts";
+import { clockTime, count, counted, millis, short, size } from "./format.ts";
+import { Bar, Card, Icon, Pending } from "./parts.tsx";
+import { Plot } from "./plot.tsx";
+
+const HEADLINES = { healthy: "The cluster is healthy", warning: "The cluster needs attention", critical: "The cluster is in trouble" };
+const STAGE_NAMES = { request: "Request", flush: "Disk flush", peers: "Peer trip", apply: "Apply", read: "Read" };
+const TONES = { leader: "healthy", follower: "", learner: "", unknown: "warning", "no leader": "critical", unreachable: "critical" };
+const RATES = [["writes", "Writes"], ["reads", "Reads"]] as const;
+const LATENCIES = [["request", "Request"], ["flush", "Disk flush"]] as const;
+
+export function OverviewView() {
+  const asked = useAnswer("overview", {}, true);
+  const { answer, problem } = asked;
+  if (answer === undefined) return <Pending of={asked} />;
+  const { members, points, spanSeconds, clusterId } = answer;
+  return (
+    <>
+      <Pending of={asked} />
+      <div class={problem ? "stack stale" : "stack"}>
+        <Health overview={answer} isLive={!problem} />
+        <Totals {...answer} />
+        <Card title="Members" note={spanSeconds > 0 ? `Latency by stage: 99th percentile of the last ${spanSeconds} s` : "Measuring latency…"}>
+          <table class="members">
+            <thead><tr>{["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => <th key={name}>{name}</th>)}</tr></thead>
+            <tbody>{members.map((member) => <Member key={member.id} {...member} />)}</tbody>
+          </table>
+        </Card>
+        <div class="plots">
+          <Plot title="Operations per second" points={points} series={RATES} format={short} />
+          <Plot title="Latency, slowest member" points={points} series={LATENCIES} format={millis} />
+          <Plot title="Database" points={points} series={[["bytes", "Largest member"]]} format={size} />
+        </div>
+        <p class="quiet">Cluster <code>{clusterId}</code>. Each point covers up to 15 s. Nothing is measured while nobody looks.</p>
+      </div>
+    </>
+  );
+}
+
+function Health({ overview: { verdict, points, user }, isLive }: { overview: Overview; isLive: boolean }) {
+  const { status, text, passed, undecided, problems } = verdict;
+  return (
+    <section class={`card verdict ${status}`}>
+      <div class="line">
+        <span class="seal"><Icon name={isLive ? status : "warning"} /></span>
+        <div class="grow" role="status">
+          <h1>{isLive ? HEADLINES[status] : "These figures are out of date"}</h1>
+          <p>{text}</p>
+          <p class="quiet">{counted(passed, "check")} passed. {undecided} need more than status and metrics: run <code>cairn doctor</code>.</p>
+        </div>
+        <span class="live quiet">{isLive ? "Live" : "Last seen"} {clockTime(points.at(-1)!.at)}{user && ` as ${user}`}</span>
+      </div>
+      {problems.map((problem, at) => <Finding key={`${at} ${problem.title}`} {...problem} />)}
+    </section>
+  );
+}
+
+function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][number]) {
+  return (
+    <details>
+      <summary class="row"><span class={`pill ${severity}`}>{severity}</span><b>{title}</b><span class="quiet name wide-only">{summary}</span></summary>
+      <div class="advice">
+        <p>{summary}. {effect}</p>
+        <ol>
+          {fix.map(({ text, command, on, destructive }) => (
+            <li key={text}>{text} {on && <span class="pill">on {on}</span>} {destructive && <span class="pill critical">destructive</span>}{command && <pre>{command}</pre>}</li>
+          ))}
+        </ol>
+      </div>
+    </details>
+  );
+}
+
+function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: Sample) {
+  return (
+    <dl class="card totals">
+      <div><dt>Database</dt><dd>{size(bytes)} {quota !== null && quota > 0 && <><small>of {size(quota)}</small><Bar share={(bytes ?? 0) / quota} /></>}</dd></div>
+      <div><dt>Keys</dt><dd>{count(keys)}</dd></div>
+      <div><dt>Revision</dt><dd>{count(revision)}</dd></div>
+      <div><dt>Watchers</dt><dd>{count(watchers)}</dd></div>
+      <div><dt>Alarms</dt><dd>{alarms === null ? "–" : alarms.length === 0 ? "None" : alarms.map((alarm) => <span key={alarm} class="pill critical">{alarm}</span>)}</dd></div>
+    </dl>
+  );
+}
+
+function Member({ id, name, endpoint, role, note, version, lag, bytes, stages }: MemberRow) {
+  return (
+    <tr>
+      <td><b title={id}>{name}</b> <span class="quiet">{version}</span><p class="quiet">{endpoint}</p></td>
+      <td><span class={`pill ${TONES[role]}`}>{role}</span></td>
+      <td data-label="Lag">{lag ? `${count(lag)} behind` : lag === 0 ? "none" : "–"}</td>
+      <td data-label="Database">{size(bytes)}</td>
+      {note ? <td colSpan={STAGES.length} class="quiet">{note}</td> : STAGES.map((stage) => <td key={stage} data-label={STAGE_NAMES[stage]}>{millis(stages[stage])}</td>)}
+    </tr>
+  );
+}

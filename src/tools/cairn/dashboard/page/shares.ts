@@ -1,0 +1,22 @@
+// Adds up the steps of a usage scan in bounded memory. The largest groups stay exact: keys arrive in order, so only
+// a step's last folder, and the keys in no folder, can still grow.
+import { LARGEST_MAX, type Share, type Usage } from "./api.ts";
+
+export const GROUPS_SHOWN = 50;
+export type Tally = Usage & { bytes: number };
+
+const bySize = (a: Share, b: Share): number => b.bytes - a.bytes;
+
+export function addUsage(prefix: string, tally: Tally, step: Usage): Tally {
+  const groups = new Map(tally.groups.map((group) => [group.key, group]));
+  for (const { key, keys, bytes } of step.groups) {
+    const before = groups.get(key) ?? { keys: 0, bytes: 0 };
+    groups.set(key, { key, keys: before.keys + keys, bytes: before.bytes + bytes });
+  }
+  const open = [prefix, step.groups.findLast(({ key }) => key !== prefix)?.key];
+  return {
+    bytes: step.groups.reduce((sum, { bytes }) => sum + bytes, tally.bytes),
+    groups: [...groups.values()].sort(bySize).filter(({ key }, at) => at < GROUPS_SHOWN || open.includes(key)),
+    largest: [...tally.largest, ...step.largest].sort(bySize).slice(0, LARGEST_MAX),
+  };
+}

@@ -1,0 +1,43 @@
+// The arguments of one request from the page. Absent ones are empty; those of a wrong type are refused.
+import type { IncomingMessage } from "node:http";
+import { Failure } from "./failure.ts";
+import { keyBytes } from "./key-text.ts";
+
+export class Query {
+  readonly #fields: Readonly<Record<string, unknown>>;
+
+  constructor(fields: Readonly<Record<string, unknown>>) {
+    this.#fields = fields;
+  }
+
+  text(name: string): string {
+    const value = this.#fields[name] ?? "";
+    if (typeof value === "string") return value;
+    throw new Failure("invalid", `"${name}" must be text.`);
+  }
+
+  bytes(name: string): Buffer {
+    return keyBytes(this.text(name));
+  }
+
+  count(name: string): number {
+    const value = this.#fields[name] ?? 0;
+    if (typeof value === "number" && Number.isSafeInteger(value) && value >= 0) return value;
+    throw new Failure("invalid", `"${name}" must be a whole number.`);
+  }
+
+  flag(name: string): boolean {
+    return this.#fields[name] === true;
+  }
+}
+
+export async function readQuery(request: IncomingMessage, bytesMax: number): Promise<Query> {
+  if (!(Number(request.headers["content-length"]) <= bytesMax))
+    throw new Failure("invalid", `A request may have ${bytesMax} bytes. Use etcdctl for larger ones.`);
+  const chunks: Buffer[] = await request.toArray();
+  try {
+    return new Query(Object(JSON.parse(Buffer.concat(chunks).toString())));
+  } catch {
+    throw new Failure("invalid", "The request is not JSON.");
+  }
+}

@@ -1,0 +1,36 @@
+// The doctor's verdict on a sample. The checks run in slices, because a member's requests share this thread.
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { diagnose, hasLooked } from "../doctor/diagnose.ts";
+import type { Finding } from "../doctor/finding.ts";
+import { allFindings } from "../doctor/findings/all.ts";
+import { type MemberView, OBSERVATION_FORMAT, type Observation, type Target } from "../doctor/observation.ts";
+import { statusOf } from "../doctor/report/json.ts";
+import type { Verdict } from "./page/api.ts";
+
+const SLICE_MILLIS = 1;
+
+export async function verdictOf(target: Target, members: readonly MemberView[]): Promise<Verdict> {
+  const seen: Observation = { format: OBSERVATION_FORMAT, takenAt: new Date().toISOString(), target, members, gaps: [] };
+  const checked: Finding[] = [];
+  let sliceEnd = 0;
+  for (const finding of await allFindings()) {
+    if (performance.now() > sliceEnd) {
+      await nextTurn();
+      sliceEnd = performance.now() + SLICE_MILLIS;
+    }
+    try {
+      const result = finding.check(seen);
+      checked.push({ ...finding, check: () => result });
+    } catch {
+      checked.push(finding); // `diagnose` counts a check that throws as undecided.
+    }
+  }
+  const { verdict, problems, healthy, undecided } = diagnose(seen, checked);
+  return {
+    status: hasLooked(seen) ? statusOf(problems) : "critical",
+    text: hasLooked(seen) ? verdict : "No member answers. Run cairn doctor on a member's machine.",
+    passed: healthy,
+    undecided: undecided.length,
+    problems: problems.map(({ finding: { title, effect }, occurrence: { severity, summary, fix } }) => ({ severity, title, summary, effect, fix })),
+  };
+}
