@@ -19,6 +19,7 @@ import { clusterCases } from "./cases/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster-tls.ts";
 import { corruptionCases } from "./cases/corruption.ts";
 import { crashCases } from "./cases/crash.ts";
+import { dashboardCases } from "./cases/dashboard.ts";
 import { differentialCases } from "./cases/differential.ts";
 import { discoveryCases } from "./cases/discovery.ts";
 import { diskErrorCases } from "./cases/disk-errors.ts";
@@ -88,6 +89,7 @@ const all: readonly Case[] = [
   ...quotaCases,
   ...overloadCases,
   ...labCases,
+  ...dashboardCases,
   ...doctorCases,
   ...doctorMembersCases,
   ...acceptedCases,

@@ -270,7 +270,12 @@ const MONITORING = section("Profiling and Monitoring", [
     "",
     "Additional URLs that serve only /metrics and /health. https URLs use the client certificate.",
   ],
-  ["listen-dashboard-url", "urls", "", "URL of the web dashboard, with the TLS settings and users of the client URLs. Cairn only."],
+  [
+    "listen-dashboard-url",
+    "urls",
+    "",
+    "URL of the web dashboard, with the TLS settings and users of the client URLs. Cairn only.",
+  ],
   ["dashboard-allow-writes", "bool", "false", "Let users of the dashboard change keys. Cairn only."],
 ]);
 

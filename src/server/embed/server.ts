@@ -10,6 +10,7 @@ import { publish } from "../../member/membership/publish.ts";
 import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
+import type { OpenDashboard } from "../../node/dashboard-host.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { registerProcessMetrics } from "../../node/metrics/process.ts";
@@ -24,9 +25,8 @@ import { clientTlsContext } from "../config/listening.ts";
 import { registerMember, registerTransport } from "../metrics/member.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
-import { healIfAsked, openNetworkedMember } from "./networked-member.ts";
 import { serveDashboard } from "./dashboard-edge.ts";
-import type { OpenDashboard } from "../../node/dashboard-host.ts";
+import { healIfAsked, openNetworkedMember } from "./networked-member.ts";
 import { openPeers } from "./peers.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStart, cannotStartFor, StartError } from "./start-error.ts";
@@ -129,7 +129,11 @@ export async function signedTokens(
 }
 
 /** Closes the member and the peer network if a socket cannot be opened. */
-async function openEdge(options: ClientEdgeOptions, peers: PeerNetwork, openDashboard: OpenDashboard | undefined): Promise<{ edge: ClientEdge; closeDashboard?: () => Promise<void> }> {
+async function openEdge(
+  options: ClientEdgeOptions,
+  peers: PeerNetwork,
+  openDashboard: OpenDashboard | undefined,
+): Promise<{ edge: ClientEdge; closeDashboard?: () => Promise<void> }> {
   let edge: ClientEdge | undefined;
   try {
     edge = new ClientEdge(options);

@@ -6,7 +6,12 @@ import { gzipSync } from "node:zlib";
 import { SECURITY_HEADERS } from "./guard.ts";
 import { PAGE_FILES } from "./page-files.js";
 
-const TYPES: Readonly<Record<string, string>> = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
+const TYPES: Readonly<Record<string, string>> = {
+  ".html": "text/html",
+  ".js": "text/javascript",
+  ".css": "text/css",
+  ".svg": "image/svg+xml",
+};
 
 const ASSETS = new Map(
   Object.entries(PAGE_FILES).map(([path, text]) => {
@@ -17,7 +22,10 @@ const ASSETS = new Map(
       vary: "accept-encoding",
       etag: `W/"${createHash("sha256").update(text).digest("base64url")}"`,
     };
-    return [path.replace("index.html", ""), { headers, plain: Buffer.from(text), compressed: gzipSync(text) }];
+    return [
+      path.replace("index.html", ""),
+      { headers, plain: Buffer.from(text), compressed: gzipSync(text) },
+    ];
   }),
 );
 

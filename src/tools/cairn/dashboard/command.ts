@@ -24,18 +24,27 @@ export async function runDashboard({ flags, output }: Invocation): Promise<void>
   const server = await listen(flags, isSecure);
   const { address, port } = server.address() as AddressInfo;
   const isLoopback = address === "::1" || address.startsWith("127.");
-  const lendsRights = clusters.some(([, { files, auth, target }]) => files.cert !== "" || auth.username !== undefined || target.endpoints.some((url) => url.startsWith("unix")));
+  const lendsRights = clusters.some(
+    ([, { files, auth, target }]) =>
+      files.cert !== "" ||
+      auth.username !== undefined ||
+      target.endpoints.some((url) => url.startsWith("unix")),
+  );
   const token = isLoopback && !lendsRights ? "" : randomBytes(24).toString("base64url");
   const writable = flags.bool("allow-writes");
   const dashboard = new Dashboard({ sources, writable, token, hosts: flags.strings("host-whitelist") });
   server.on("request", (request, response) => dashboard.handle(request, response));
   const interrupted = Promise.race([once(process, "SIGINT"), once(process, "SIGTERM")]);
   if (!isLoopback && !isSecure)
-    output.err("Warning: values and passwords cross the network in the clear. Give --listen-cert and --listen-key.\n");
+    output.err(
+      "Warning: values and passwords cross the network in the clear. Give --listen-cert and --listen-key.\n",
+    );
   const host = joinHostPort(address.replace(/^(0\.0\.0\.0|::)$/, "localhost"), `${port}`);
   const link = `${isSecure ? "https" : "http"}://${host}/${token === "" ? "" : `#token=${token}`}`;
   const names = sources.map(({ name }) => name).join(", ");
-  output.out(`Dashboard of ${names} (${writable ? "writes allowed" : "read-only"}). Ctrl-C ends it.\n\n  ${link}\n\n`);
+  output.out(
+    `Dashboard of ${names} (${writable ? "writes allowed" : "read-only"}). Ctrl-C ends it.\n\n  ${link}\n\n`,
+  );
   await interrupted;
   server.close().closeAllConnections();
   await dashboard.close();
@@ -45,11 +54,16 @@ async function listen(flags: Flags, isSecure: boolean): Promise<Server> {
   const [, host, port] = /^(?:http:\/\/)?\[?([^/\]]*)\]?:(\d+)$/.exec(flags.string("listen")) ?? [];
   if (port === undefined) throw new ExitError(2, "--listen is HOST:PORT, such as 127.0.0.1:2390");
   try {
-    const server = isSecure ? createSecureServer(readKeyPair(flags.string("listen-cert"), flags.string("listen-key"))) : createServer();
+    const server = isSecure
+      ? createSecureServer(readKeyPair(flags.string("listen-cert"), flags.string("listen-key")))
+      : createServer();
     await once(server.listen(Number(port), host || "127.0.0.1"), "listening");
     return server;
   } catch (error) {
-    throw new ExitError(1, `${errorText(error)}: check --listen${isSecure ? ", --listen-cert and --listen-key" : ""}`);
+    throw new ExitError(
+      1,
+      `${errorText(error)}: check --listen${isSecure ? ", --listen-cert and --listen-key" : ""}`,
+    );
   }
 }
 

@@ -45,7 +45,11 @@ export class Dashboard {
     this.#options = options;
     const { sources, sampleMillis = SAMPLE_MILLIS } = options;
     for (const source of sources)
-      this.#clusters.set(source.name, { viewers: new Viewers(source, sampleMillis), sampler: new Sampler(source, sampleMillis), pacer: new Pacer() });
+      this.#clusters.set(source.name, {
+        viewers: new Viewers(source, sampleMillis),
+        sampler: new Sampler(source, sampleMillis),
+        pacer: new Pacer(),
+      });
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {
@@ -72,7 +76,8 @@ export class Dashboard {
       throw new Failure("token", "Open the link that cairn dashboard printed: it contains the access token.");
     // A pipelined request has no socket yet, and would never report that it was closed.
     const { socket } = response;
-    if (socket === null || this.#calling.size >= CALLS_MAX) throw new Failure("busy", "The dashboard is busy. Try again in a moment.");
+    if (socket === null || this.#calling.size >= CALLS_MAX)
+      throw new Failure("busy", "The dashboard is busy. Try again in a moment.");
     const closed = new AbortController();
     this.#calling.add(socket);
     response.setTimeout(STALL_MILLIS).once("close", () => {
@@ -88,15 +93,21 @@ export class Dashboard {
     const commonName = certifiedName(request);
     if (name === "setup") return { clusters: [...this.#clusters.keys()], writable };
     if (name === "write" && !writable)
-      throw new Failure("denied", "The dashboard is read-only. Start it with --allow-writes, or a member with --dashboard-allow-writes.");
+      throw new Failure(
+        "denied",
+        "The dashboard is read-only. Start it with --allow-writes, or a member with --dashboard-allow-writes.",
+      );
     const query = await readQuery(request, BODY_BYTES_MAX[name === "write" ? "write" : "read"]);
     const cluster = this.#clusters.get(query.text("cluster"));
-    if (cluster === undefined) throw new Failure("invalid", "There is no such cluster. Choose one of the list.");
+    if (cluster === undefined)
+      throw new Failure("invalid", "There is no such cluster. Choose one of the list.");
     const { viewers, sampler, pacer } = cluster;
-    if (name === "login") return { session: await viewers.login(commonName, query.text("user"), query.text("password")) };
+    if (name === "login")
+      return { session: await viewers.login(commonName, query.text("user"), query.text("password")) };
     if (name === "logout") return viewers.logout(commonName, query.text("session")).then(() => ({}));
     const viewer = viewers.get(commonName, query.text("session"));
     const { client, user } = viewer;
+    await viewer.checkEndpoints();
     if (name === "overview") return { ...(await sampler.get(client, await viewer.admit())), user };
     const handler = HANDLERS.get(name);
     if (handler === undefined) throw new Failure("invalid", "There is no such call. Reload the page.");

@@ -27,7 +27,10 @@ export function failureOf(error: unknown): Failure {
   if (code === Code.OutOfRange)
     return new Failure("compacted", "The cluster has not reached this revision. Use the current one.");
   if (error.maybeApplied)
-    return new Failure("unavailable", `${message}. The change may have been applied: look at the key's history.`);
+    return new Failure(
+      "unavailable",
+      `${message}. The change may have been applied: look at the key's history.`,
+    );
   if (code === Code.InvalidArgument) return new Failure("invalid", message);
   return new Failure("unavailable", `${message}. If this lasts, run cairn doctor.`);
 }

@@ -16,10 +16,16 @@ const sum = (figures: Figures): Figure => combined(figures, (a, b) => a + b);
 export function sampleOf(clusterId: string, views: readonly MemberView[]): Sample {
   const all = (name: string): Figures => views.map(({ metrics }) => gauge(metrics, name));
   const leaders = views.filter((view) => roleOf(view) === "leader");
-  const committed = highest(leaders.map(({ status, metrics }) => status?.raftIndex ?? gauge(metrics, "etcd_server_proposals_committed_total")));
+  const committed = highest(
+    leaders.map(
+      ({ status, metrics }) => status?.raftIndex ?? gauge(metrics, "etcd_server_proposals_committed_total"),
+    ),
+  );
   const members = views.map((view) => rowOf(view, committed));
   const nameOf = (id: string): string => members.find((member) => member.id === id)?.name ?? id;
-  const alarms = views.flatMap(({ alarms = [] }) => alarms.map(({ alarm, memberId }) => `${alarm} on ${nameOf(memberId)}`));
+  const alarms = views.flatMap(({ alarms = [] }) =>
+    alarms.map(({ alarm, memberId }) => `${alarm} on ${nameOf(memberId)}`),
+  );
   return {
     clusterId,
     spanSeconds: Math.round(highest(views.map(({ metrics }) => metrics?.seconds)) ?? 0),
@@ -27,7 +33,10 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
     alarms: views.some(({ status }) => status !== undefined) ? [...new Set(alarms)] : null,
     totals: {
       keys: highest(all("etcd_debugging_mvcc_keys_total")),
-      revision: highest([...views.map(({ status }) => status?.revision), ...all("etcd_debugging_mvcc_current_revision")]),
+      revision: highest([
+        ...views.map(({ status }) => status?.revision),
+        ...all("etcd_debugging_mvcc_current_revision"),
+      ]),
       bytes: highest(members.map(({ bytes }) => bytes)),
       quota: highest(all("etcd_server_quota_backend_bytes")),
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
@@ -39,7 +48,11 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
 export function pointOf(at: number, views: readonly MemberView[], { members, totals }: Sample): Point {
   return {
     at,
-    writes: highest(views.map(({ metrics }) => sum([rate(metrics, "etcd_mvcc_put_total"), rate(metrics, "etcd_mvcc_delete_total")]))),
+    writes: highest(
+      views.map(({ metrics }) =>
+        sum([rate(metrics, "etcd_mvcc_put_total"), rate(metrics, "etcd_mvcc_delete_total")]),
+      ),
+    ),
     reads: sum(views.map(({ metrics }) => rate(metrics, "etcd_mvcc_range_total"))),
     request: highest(members.map(({ stages }) => stages.request)),
     flush: highest(members.map(({ stages }) => stages.flush)),
@@ -69,7 +82,12 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     endpoint,
     role: roleOf(view),
     note: error,
-    version: status?.version ?? Object.keys(metrics?.last ?? {}).find((series) => series.startsWith("etcd_server_version{"))?.split('"')[1] ?? "",
+    version:
+      status?.version ??
+      Object.keys(metrics?.last ?? {})
+        .find((series) => series.startsWith("etcd_server_version{"))
+        ?.split('"')[1] ??
+      "",
     lag: committed === null || applied === undefined ? null : Math.max(0, committed - applied),
     bytes: status?.dbSize ?? gauge(metrics, "etcd_mvcc_db_total_size_in_bytes") ?? null,
     stages: {

@@ -17,17 +17,26 @@ export const SECURITY_HEADERS = {
 } as const;
 
 /** Why the request is refused, or undefined. */
-export function refusalOf({ headers, socket, method }: IncomingMessage, hosts: readonly string[]): string | undefined {
-  const name = (headers.host ?? "").replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1").toLowerCase();
+export function refusalOf(
+  { headers, socket, method }: IncomingMessage,
+  hosts: readonly string[],
+): string | undefined {
+  const name = (headers.host ?? "")
+    .replace(/:\d+$/, "")
+    .replace(/^\[(.*)\]$/, "$1")
+    .toLowerCase();
   // DNS rebinding needs a name of the attacker, for which this server has no certificate.
-  const isKnown = isIP(name) !== 0 || name === "localhost" || hosts.some((host) => host.toLowerCase() === name);
+  const isKnown =
+    isIP(name) !== 0 || name === "localhost" || hosts.some((host) => host.toLowerCase() === name);
   if (!isKnown && !(socket instanceof TLSSocket))
     return "Unknown host name. Use an IP address, or add the name to --host-whitelist.";
   if (method === "GET" || method === "HEAD") return undefined;
   const site = headers["sec-fetch-site"];
   const origin = headers.origin?.replace(/^https?:\/\//, "") ?? headers.host;
   // Another site can only send this content type after a preflight request, which is refused here.
-  const isOwn = (site === undefined ? origin === headers.host : site === "same-origin") && headers["content-type"] === "application/json";
+  const isOwn =
+    (site === undefined ? origin === headers.host : site === "same-origin") &&
+    headers["content-type"] === "application/json";
   return method === "POST" && isOwn ? undefined : "Only the dashboard's own page may send this request.";
 }
 

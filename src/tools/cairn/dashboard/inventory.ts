@@ -8,7 +8,11 @@ import { type Access, type Answers, PAGE_ROWS } from "./page/api.ts";
 
 const PERMISSION_TYPES = ["read", "write", "read and write"];
 
-function details<T, R>({ query, pacer, signal }: Context, all: readonly T[], get: (one: T) => Promise<R>): Promise<R[]> {
+function details<T, R>(
+  { query, pacer, signal }: Context,
+  all: readonly T[],
+  get: (one: T) => Promise<R>,
+): Promise<R[]> {
   const offset = query.count("offset");
   return pacer.run(signal, () => Promise.all(all.slice(offset, offset + PAGE_ROWS).map(get)));
 }
@@ -33,18 +37,36 @@ export async function lease({ client, query, pacer, signal }: Context): Promise<
 
 /** Only root may list users. Everybody else may read itself and its roles. */
 export async function access(context: Context): Promise<Access> {
-  const { client: { auth }, user, pacer, signal } = context;
-  const all = await pacer.run(signal, () => Promise.all([auth.status(), auth.userList(), auth.roleList()])).catch(ignoring("denied"));
+  const {
+    client: { auth },
+    user,
+    pacer,
+    signal,
+  } = context;
+  const all = await pacer
+    .run(signal, () => Promise.all([auth.status(), auth.userList(), auth.roleList()]))
+    .catch(ignoring("denied"));
   const userNames = all?.[1].users ?? [user];
   const roleNames = all?.[2].roles ?? (await auth.userGet(user)).roles;
-  const users = await details(context, userNames, async (name) => ({ name, roles: (await auth.userGet(name)).roles }));
+  const users = await details(context, userNames, async (name) => ({
+    name,
+    roles: (await auth.userGet(name)).roles,
+  }));
   const roles = await details(context, roleNames, async (name) => {
     // The role root has all rights, and need not exist.
-    const granted = name === "root" ? [{ permType: 2, key: ZERO_BYTE, rangeEnd: ZERO_BYTE }] : (await auth.roleGet(name)).perm;
+    const granted =
+      name === "root"
+        ? [{ permType: 2, key: ZERO_BYTE, rangeEnd: ZERO_BYTE }]
+        : (await auth.roleGet(name)).perm;
     const permissions = granted.map(({ permType, key, rangeEnd }) => {
       const isAll = equalBytes(key, ZERO_BYTE) && equalBytes(rangeEnd, ZERO_BYTE);
       const isPrefix = isAll || equalBytes(prefixEnd(key), rangeEnd);
-      return { type: PERMISSION_TYPES[permType] ?? "unknown", key: isAll ? "" : keyText(key), end: keyText(rangeEnd), isPrefix };
+      return {
+        type: PERMISSION_TYPES[permType] ?? "unknown",
+        key: isAll ? "" : keyText(key),
+        end: keyText(rangeEnd),
+        isPrefix,
+      };
     });
     return { name, permissions };
   });

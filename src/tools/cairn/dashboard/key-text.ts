@@ -11,7 +11,11 @@ export function keyText(key: Uint8Array): string {
   const bytes = bufferOf(key);
   // Each folder is encoded alone, so that a key's text starts with the text of its folder.
   if (encoding === "latin1" && bytes.includes("/"))
-    return bytes.toString(encoding).split("/").map((part) => keyText(Buffer.from(part, encoding))).join("/");
+    return bytes
+      .toString(encoding)
+      .split("/")
+      .map((part) => keyText(Buffer.from(part, encoding)))
+      .join("/");
   return bytes
     .toString(encoding)
     .replace(encoding === "utf8" ? /\\|(?! )[\p{C}\p{Z}]/gu : /\\|[^ -~]/g, (character) =>

@@ -2,7 +2,7 @@
 import { compare, op } from "../../../client/services/kv.ts";
 import type { RequestOp } from "../../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
-import { type Context, read, STEP_MILLIS } from "./context.ts";
+import { type Context, PAGE_MILLIS, read } from "./context.ts";
 import { Failure, ignoring } from "./failure.ts";
 import type { Answers, Value, Version } from "./page/api.ts";
 import { describeValue } from "./value.ts";
@@ -10,7 +10,12 @@ import { describeValue } from "./value.ts";
 const VERSIONS_MAX = 10;
 
 function versionOf({ modRevision, createRevision, version, lease }: KeyValue): Version {
-  return { revision: modRevision, created: createRevision, version, lease: lease === 0n ? "" : lease.toString(16) };
+  return {
+    revision: modRevision,
+    created: createRevision,
+    version,
+    lease: lease === 0n ? "" : lease.toString(16),
+  };
 }
 
 export async function head(context: Context): Promise<Answers["head"]> {
@@ -31,13 +36,15 @@ async function stored(context: Context): Promise<KeyValue> {
 
 export async function value(context: Context): Promise<Value> {
   const kv = await stored(context);
-  return context.pacer.run(context.signal, async () => describeValue(kv.key, kv.value, context.query.flag("reveal")));
+  return context.pacer.run(context.signal, async () =>
+    describeValue(kv.key, kv.value, context.query.flag("reveal")),
+  );
 }
 
 /** Walks back from `revision`, one read per version. A watch would make the member read all keys' history. */
 export async function history(context: Context): Promise<Answers["history"]> {
   const versions: Answers["history"]["versions"] = [];
-  const end = performance.now() + 5 * STEP_MILLIS;
+  const end = performance.now() + PAGE_MILLIS;
   let revision = context.query.count("revision");
   while (versions.length < VERSIONS_MAX && performance.now() < end) {
     const page = await read(context, context.query.bytes("key"), { revision }).catch(ignoring("compacted"));
@@ -58,7 +65,10 @@ export async function write(context: Context): Promise<Answers["write"]> {
     success: [await change(context)],
   });
   if (succeeded) return { revision };
-  throw new Failure("conflict", "The key has changed meanwhile, so nothing was written. Compare with its new value.");
+  throw new Failure(
+    "conflict",
+    "The key has changed meanwhile, so nothing was written. Compare with its new value.",
+  );
 }
 
 async function change(context: Context): Promise<RequestOp> {

@@ -16,7 +16,20 @@ const LINE_BYTES_MAX = 4096;
 const LABELS_MAX = 100;
 const NAMES: Readonly<Record<string, Names>> = {
   object: { 1: "metadata" },
-  metadata: { 1: "name", 2: "generateName", 3: "namespace", 5: "uid", 7: "generation", 8: "creationTimestamp", 9: "deletionTimestamp", 11: "labels", 12: "annotations", 13: "ownerReferences", 14: "finalizers", 17: "managedFields" },
+  metadata: {
+    1: "name",
+    2: "generateName",
+    3: "namespace",
+    5: "uid",
+    7: "generation",
+    8: "creationTimestamp",
+    9: "deletionTimestamp",
+    11: "labels",
+    12: "annotations",
+    13: "ownerReferences",
+    14: "finalizers",
+    17: "managedFields",
+  },
   ownerReferences: { 1: "kind", 3: "name", 4: "uid", 5: "apiVersion", 6: "controller" },
   managedFields: { 1: "manager", 2: "operation", 3: "apiVersion", 4: "time", 6: "fieldsType", 7: "fieldsV1" },
 };
@@ -49,7 +62,13 @@ export function jsonObject(json: unknown): KubernetesObject | undefined {
   const { name, namespace, labels } = Object(metadata);
   const text = (value: unknown): string => (typeof value === "string" ? value : "");
   const pairs = Object.entries(typeof labels === "object" ? Object(labels) : {}).slice(0, LABELS_MAX);
-  return { apiVersion, kind, name: text(name), namespace: text(namespace), labels: pairs.map(([key, value]) => `${key}=${text(value)}`) };
+  return {
+    apiVersion,
+    kind,
+    name: text(name),
+    namespace: text(namespace),
+    labels: pairs.map(([key, value]) => `${key}=${text(value)}`),
+  };
 }
 
 export function isText(bytes: Buffer): boolean {
@@ -94,7 +113,8 @@ function outline(fields: readonly Field[], parent: string, depth: number, lines:
     const isLeaf = typeof value === "string" || depth === DEPTH_MAX || (value[0] !== 0x0a && isText(value));
     const inner = isLeaf ? [] : fieldsOf(value);
     if (inner.length === 0) lines.push(`${head} ${leafText(value)}`);
-    else if (name === "labels" || name === "annotations") lines.push(`${head} ${JSON.stringify(pairText(inner))}`);
+    else if (name === "labels" || name === "annotations")
+      lines.push(`${head} ${JSON.stringify(pairText(inner))}`);
     else if (/time/i.test(name)) lines.push(`${head} "${new Date(Number(field(inner, 1)) * 1000).toJSON()}"`);
     else {
       lines.push(head);

@@ -18,14 +18,25 @@ does: ETCDCTL_* variables, the files of kubeadm, k3s or RKE2, then 127.0.0.1:237
   args: args.none,
   flags: [
     ...CONNECTION_FLAGS,
-    { name: "cluster", kind: "stringArray", usage: "NAME=URL[,URL...][,cacert=FILE][,cert=FILE][,key=FILE][,user=NAME]; once per cluster" },
+    {
+      name: "cluster",
+      kind: "stringArray",
+      usage: "NAME=URL[,URL...][,cacert=FILE][,cert=FILE][,key=FILE][,user=NAME]; once per cluster",
+    },
     string("listen", "address of the page", "127.0.0.1:2390"),
     string("listen-cert", "certificate with which the page is served over https"),
     string("listen-key", "key of --listen-cert"),
-    { name: "host-whitelist", kind: "stringSlice", usage: "host names under which the page may be opened without https" },
+    {
+      name: "host-whitelist",
+      kind: "stringSlice",
+      usage: "host names under which the page may be opened without https",
+    },
     bool("allow-writes", "let the page edit, restore and delete keys"),
   ],
-  run: lazily(() => import("./command.ts"), ({ runDashboard }) => runDashboard),
+  run: lazily(
+    () => import("./command.ts"),
+    ({ runDashboard }) => runDashboard,
+  ),
 };
 
 export async function main(words: readonly string[]): Promise<number> {

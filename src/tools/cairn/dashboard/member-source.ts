@@ -10,7 +10,14 @@ const REREAD_MILLIS = 300_000;
 
 export function memberDashboard(host: DashboardHost): DashboardHandler {
   const { name, endpoint: own, files, writable, hosts } = host;
-  const found = findTarget({ endpoints: [own], foundBy: "--advertise-client-urls", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] });
+  const found = findTarget({
+    endpoints: [own],
+    foundBy: "--advertise-client-urls",
+    files,
+    insecureSkipVerify: false,
+    auth: {},
+    metricsUrls: [],
+  });
   let remote: Source | undefined;
   let readAt = 0;
   const others = (): Source => {
@@ -23,7 +30,11 @@ export function memberDashboard(host: DashboardHost): DashboardHandler {
   const source: Source = {
     name,
     target: found.target,
-    clientOptions: (commonName) => ({ endpoints: own, keepaliveTimeMillis: 0, dial: () => host.dial(commonName) }),
+    clientOptions: (commonName) => ({
+      endpoints: own,
+      keepaliveTimeMillis: 0,
+      dial: () => host.dial(commonName),
+    }),
     status: async (endpoint, viewer) => {
       if (endpoint === own) return viewer.maintenance.status({ timeoutMillis: PROBE_MILLIS });
       return host.isAuthEnabled() ? undefined : others().status(endpoint, viewer);

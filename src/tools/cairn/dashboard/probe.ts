@@ -15,16 +15,19 @@ const UNUSED_COUNTERS = /^(?:grpc_server_handled_total.* 0|#.*)\n/gm;
 export async function probe(source: Source, endpoint: string, viewer: Client): Promise<MemberView> {
   const started = performance.now();
   const errors = { status: "", metrics: "" };
-  const note = (part: keyof typeof errors) => (error: unknown): undefined => {
-    errors[part] = errorText(error);
-  };
+  const note =
+    (part: keyof typeof errors) =>
+    (error: unknown): undefined => {
+      errors[part] = errorText(error);
+    };
   const [status, text] = await Promise.all([
     source.status(endpoint, viewer).then(
-      (answer) => answer && {
-        id: hexId(answer.header?.memberId ?? 0n),
-        status: statusView(answer, Math.round(performance.now() - started)),
-        alarms: alarmsIn(answer.errors),
-      },
+      (answer) =>
+        answer && {
+          id: hexId(answer.header?.memberId ?? 0n),
+          status: statusView(answer, Math.round(performance.now() - started)),
+          alarms: alarmsIn(answer.errors),
+        },
       note("status"),
     ),
     source.metrics(endpoint).catch(note("metrics")),
@@ -35,7 +38,8 @@ export async function probe(source: Source, endpoint: string, viewer: Client): P
     return { ...view, reachable, error: reachable ? `No metrics: ${errors.metrics}` : errors.metrics };
   }
   const id = /^etcd_server_id\{server_id="([0-9a-f]+)"\} 1$/m.exec(text)?.[1] ?? view.id;
-  if (view.id !== "" && id !== view.id) return { ...view, error: "The metrics there belong to another member." };
+  if (view.id !== "" && id !== view.id)
+    return { ...view, error: "The metrics there belong to another member." };
   const last = keptSeries(text.replace(UNUSED_COUNTERS, ""));
   return { ...view, id, metrics: { first: last, last, seconds: 0 } };
 }

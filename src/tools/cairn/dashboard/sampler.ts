@@ -3,9 +3,9 @@
 import type { Client } from "../../../client/client.ts";
 import type { MemberListResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { hexId } from "../../etcdctl/format.ts";
+import { withoutScheme } from "../doctor/addresses.ts";
 import { listed } from "../doctor/collect/member-calls.ts";
 import type { ListedMember, MemberView } from "../doctor/observation.ts";
-import { Failure } from "./failure.ts";
 import { pointOf, sampleOf } from "./figures.ts";
 import type { Overview, Point, Verdict } from "./page/api.ts";
 import { probe } from "./probe.ts";
@@ -43,9 +43,16 @@ export class Sampler {
       const views = this.#withRates(at, await this.#probeAll(viewer, list.members.map(listed)));
       const sample = sampleOf(clusterId, views);
       this.#plot(pointOf(Date.now() / 1000, views, sample));
-      const state = JSON.stringify([sample.members.map(({ role }) => role), sample.alarms, sample.spanSeconds > 0]);
+      const state = JSON.stringify([
+        sample.members.map(({ role }) => role),
+        sample.alarms,
+        sample.spanSeconds > 0,
+      ]);
       if (this.#verdict?.state !== state) this.#verdict = { state, result: new SharedResult(SPAN_MILLIS) };
-      const target = { ...this.#source.target, endpoints: views.map(({ endpoint }) => endpoint).filter(Boolean) };
+      const target = {
+        ...this.#source.target,
+        endpoints: views.map(({ endpoint }) => endpoint).filter(Boolean),
+      };
       const verdict = await this.#verdict.result.get(() => verdictOf(target, views));
       return { ...sample, verdict, points: this.#points };
     });
@@ -61,12 +68,15 @@ export class Sampler {
 
   async #probeAll(viewer: Client, memberList: readonly ListedMember[]): Promise<MemberView[]> {
     const given = this.#source.target.endpoints;
-    const endpointOf = ({ id, clientUrls }: ListedMember): string => this.#endpoints.get(id) ?? clientUrls[0] ?? "";
+    const endpointOf = ({ id, clientUrls }: ListedMember): string =>
+      this.#endpoints.get(id) ??
+      given.find((url) => clientUrls.map(withoutScheme).includes(withoutScheme(url))) ??
+      clientUrls[0] ??
+      "";
     const endpoints = [...new Set([...given, ...memberList.map(endpointOf)])].filter(Boolean);
     const probed = await Promise.all(endpoints.map((endpoint) => probe(this.#source, endpoint, viewer)));
-    const isForeign = ({ status }: MemberView): boolean => status !== undefined && status.clusterId !== this.#clusterId;
-    if (probed.some((view) => isForeign(view) && given.includes(view.endpoint)))
-      throw new Failure("invalid", "The endpoints belong to different clusters. Name each one with --cluster.");
+    const isForeign = ({ status }: MemberView): boolean =>
+      status !== undefined && status.clusterId !== this.#clusterId;
     const views = memberList.map((member): MemberView => {
       const { id, name } = member;
       const own = probed.find((view) => view.id === id && !isForeign(view));
@@ -77,7 +87,9 @@ export class Sampler {
       const error = there === undefined ? "It has not started yet." : "Another member answers at its URL.";
       return { id, name, endpoint, reachable: there !== undefined, error };
     });
-    this.#endpoints = new Map(views.flatMap(({ id, endpoint }) => (given.includes(endpoint) ? [[id, endpoint]] : [])));
+    this.#endpoints = new Map(
+      views.flatMap(({ id, endpoint }) => (given.includes(endpoint) ? [[id, endpoint]] : [])),
+    );
     return views.sort((a, b) => a.name.localeCompare(b.name));
   }
 
@@ -87,7 +99,8 @@ export class Sampler {
     const started = ({ metrics }: MemberView) => metrics?.last["process_start_time_seconds"];
     return views.map((view) => {
       for (const reading of this.#readings) {
-        const first = reading.views.find((old) => old.id === view.id && started(old) === started(view))?.metrics?.last;
+        const first = reading.views.find((old) => old.id === view.id && started(old) === started(view))
+          ?.metrics?.last;
         if (first !== undefined && view.metrics !== undefined)
           return { ...view, metrics: { first, last: view.metrics.last, seconds: (at - reading.at) / 1000 } };
       }

@@ -4,7 +4,7 @@ import { Code } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../client/keys.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
-import { type Context, read, STEP_MILLIS } from "./context.ts";
+import { type Context, PAGE_MILLIS, read, STEP_MILLIS } from "./context.ts";
 import { bufferOf, keyText } from "./key-text.ts";
 import { type Answers, LARGEST_MAX, type Listing, type Row, type ScanStep, type Share } from "./page/api.ts";
 
@@ -18,7 +18,12 @@ const PAGE_BYTES = 1 << 20;
 
 const after = (key: Uint8Array): Buffer => Buffer.concat([key, ZERO_BYTE]);
 
-function rangeOf({ query }: Context): { prefix: Buffer; from: Uint8Array; rangeEnd: Uint8Array; revision: number } {
+function rangeOf({ query }: Context): {
+  prefix: Buffer;
+  from: Uint8Array;
+  rangeEnd: Uint8Array;
+  revision: number;
+} {
   const prefix = query.bytes("prefix");
   const from = [ZERO_BYTE, prefix, query.bytes("from")].sort(Buffer.compare).at(-1)!;
   return { prefix, from, rangeEnd: prefixEnd(prefix), revision: query.count("revision") };
@@ -32,7 +37,7 @@ function folderLength(key: Uint8Array, prefix: Uint8Array): number {
 /** Jumps over large folders. Their size is the difference between the counts before and after the jump. */
 export async function list(context: Context): Promise<Listing> {
   let { prefix, from, rangeEnd, revision } = rangeOf(context);
-  const end = performance.now() + 5 * STEP_MILLIS;
+  const end = performance.now() + PAGE_MILLIS;
   const rows: Row[] = [];
   for (let unread = 0; ; ) {
     const page = await read(context, from, { rangeEnd, revision, keysOnly: true, limit: ROWS_MAX });
@@ -61,7 +66,8 @@ export async function search(context: Context): Promise<Answers["search"]> {
   const text = folded(wanted);
   const isExact = /[A-Z\x80-\xff]/.test(wanted.toString("latin1"));
   const has = (bytes: Uint8Array): boolean =>
-    bytes.length >= wanted.length && (isExact ? bufferOf(bytes).includes(wanted) : folded(bytes).includes(text));
+    bytes.length >= wanted.length &&
+    (isExact ? bufferOf(bytes).includes(wanted) : folded(bytes).includes(text));
   const rows: Row[] = [];
   const step = await scanStep(context, context.query.flag("values"), ({ key, value, modRevision }) => {
     if (has(key) || has(value)) rows.push({ key: keyText(key), revision: modRevision });
@@ -83,14 +89,20 @@ export async function usage(context: Context): Promise<Answers["usage"]> {
     group.keys++;
     group.bytes += bytes;
     if (bytes > (largest[LARGEST_MAX - 1]?.bytes ?? 0))
-      largest = [...largest, { key: keyText(key), keys: 1, bytes }].sort((a, b) => b.bytes - a.bytes).slice(0, LARGEST_MAX);
+      largest = [...largest, { key: keyText(key), keys: 1, bytes }]
+        .sort((a, b) => b.bytes - a.bytes)
+        .slice(0, LARGEST_MAX);
     return groups.size < GROUPS_MAX;
   });
   return { ...step, groups: [...groups.values()], largest };
 }
 
 /** `visit` returns false to end the step after this key. */
-async function scanStep(context: Context, withValues: boolean, visit: (kv: KeyValue) => boolean): Promise<ScanStep> {
+async function scanStep(
+  context: Context,
+  withValues: boolean,
+  visit: (kv: KeyValue) => boolean,
+): Promise<ScanStep> {
   let { from, rangeEnd, revision } = rangeOf(context);
   const end = performance.now() + STEP_MILLIS;
   const size = { values: PAGE_VALUES.first };
@@ -113,7 +125,12 @@ async function scanStep(context: Context, withValues: boolean, visit: (kv: KeyVa
 }
 
 /** Reads closed ranges, because with a limit etcd would count all further keys for each of these small pages. */
-async function* valuePages(context: Context, keys: readonly KeyValue[], revision: number, size: { values: number }): AsyncGenerator<KeyValue[]> {
+async function* valuePages(
+  context: Context,
+  keys: readonly KeyValue[],
+  revision: number,
+  size: { values: number },
+): AsyncGenerator<KeyValue[]> {
   for (let at = 0; at < keys.length; ) {
     const part = keys.slice(at, at + size.values);
     try {
@@ -123,7 +140,8 @@ async function* valuePages(context: Context, keys: readonly KeyValue[], revision
       at += part.length;
       yield kvs;
     } catch (error) {
-      if (!(error instanceof RpcError) || error.code !== Code.ResourceExhausted || part.length === 1) throw error;
+      if (!(error instanceof RpcError) || error.code !== Code.ResourceExhausted || part.length === 1)
+        throw error;
       size.values = 1;
     }
   }

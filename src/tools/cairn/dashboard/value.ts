@@ -27,7 +27,12 @@ function readable(value: Buffer): Value {
   const base64 = value.toString("base64");
   const provider = /^k8s:enc:(\w+:v\d+:[\w.-]+):/.exec(value.toString("latin1", 0, 256))?.[1];
   if (provider !== undefined)
-    return { format: "encrypted", bytes, base64, text: `Encrypted by the API server (${provider}). Read it with kubectl.` };
+    return {
+      format: "encrypted",
+      bytes,
+      base64,
+      text: `Encrypted by the API server (${provider}). Read it with kubectl.`,
+    };
   const decoded = protobufObject(value);
   if (decoded !== undefined) return { format: "protobuf", bytes, base64, ...decoded };
   return { format: "binary", bytes, base64, text: hexDump(value) };
@@ -37,8 +42,13 @@ function hexDump(value: Buffer): string {
   const lines: string[] = [];
   for (let at = 0; at < Math.min(value.length, DUMP_BYTES_MAX); at += DUMP_COLUMNS) {
     const row = value.subarray(at, at + DUMP_COLUMNS);
-    const hex = row.toString("hex").replace(/../g, "$& ").padEnd(3 * DUMP_COLUMNS);
-    lines.push(`${at.toString(16).padStart(4, "0")}  ${hex} ${row.toString("latin1").replace(/[^ -~]/g, ".")}`);
+    const hex = row
+      .toString("hex")
+      .replace(/../g, "$& ")
+      .padEnd(3 * DUMP_COLUMNS);
+    lines.push(
+      `${at.toString(16).padStart(4, "0")}  ${hex} ${row.toString("latin1").replace(/[^ -~]/g, ".")}`,
+    );
   }
   if (value.length > DUMP_BYTES_MAX) lines.push(`… download the value for all ${value.length} bytes`);
   return lines.join("\n");

@@ -10,7 +10,13 @@ import type { Verdict } from "./page/api.ts";
 const SLICE_MILLIS = 1;
 
 export async function verdictOf(target: Target, members: readonly MemberView[]): Promise<Verdict> {
-  const seen: Observation = { format: OBSERVATION_FORMAT, takenAt: new Date().toISOString(), target, members, gaps: [] };
+  const seen: Observation = {
+    format: OBSERVATION_FORMAT,
+    takenAt: new Date().toISOString(),
+    target,
+    members,
+    gaps: [],
+  };
   const checked: Finding[] = [];
   let sliceEnd = 0;
   for (const finding of await allFindings()) {
@@ -31,6 +37,12 @@ export async function verdictOf(target: Target, members: readonly MemberView[]):
     text: hasLooked(seen) ? verdict : "No member answers. Run cairn doctor on a member's machine.",
     passed: healthy,
     undecided: undecided.length,
-    problems: problems.map(({ finding: { title, effect }, occurrence: { severity, summary, fix } }) => ({ severity, title, summary, effect, fix })),
+    problems: problems.map(({ finding: { title, effect }, occurrence: { severity, summary, fix } }) => ({
+      severity,
+      title,
+      summary,
+      effect,
+      fix,
+    })),
   };
 }

@@ -12,12 +12,14 @@ const VIEWERS_MAX = 100;
 const IDLE_MILLIS = 30 * 60_000;
 /** Each login costs the member a password hash. */
 const LOGINS_MAX = 2;
+const ENDPOINT_CHECK_MILLIS = 15_000;
 const MESSAGE_BYTES_MAX = 16 << 20;
 
 export class Viewer {
   readonly client: Client;
   readonly user: string;
   readonly #admission: SharedResult<MemberListResponse>;
+  readonly #sameCluster = new SharedResult<void>(ENDPOINT_CHECK_MILLIS);
   #members: MemberListResponse | undefined;
 
   constructor(client: Client, user: string, keepMillis: number) {
@@ -26,11 +28,35 @@ export class Viewer {
     this.#admission = new SharedResult(keepMillis);
   }
 
+  /** Rejects if the given endpoints belong to several clusters, because calls may go to any of them. */
+  async checkEndpoints(): Promise<void> {
+    const { endpoints } = this.client;
+    if (endpoints.length === 1) return;
+    await this.#sameCluster.get(async () => {
+      const lists = await Promise.allSettled(
+        endpoints.map((endpoint) =>
+          this.client.cluster.memberList({ endpoint, serializable: true, timeoutMillis: PROBE_MILLIS / 2 }),
+        ),
+      );
+      const ids = lists.flatMap((list) =>
+        list.status === "fulfilled" ? [list.value.header?.clusterId] : [],
+      );
+      if (new Set(ids).size > 1)
+        throw new Failure(
+          "invalid",
+          "The endpoints belong to different clusters. Name each one with --cluster.",
+        );
+    });
+  }
+
   /** Rejects unless the cluster shows this viewer its members, or did so before it stopped answering. */
   admit(): Promise<MemberListResponse> {
     return this.#admission.get(async () => {
       try {
-        this.#members = await this.client.cluster.memberList({ serializable: true, timeoutMillis: PROBE_MILLIS });
+        this.#members = await this.client.cluster.memberList({
+          serializable: true,
+          timeoutMillis: PROBE_MILLIS,
+        });
       } catch (error) {
         if (failureOf(error).kind !== "unavailable") this.#members = undefined;
         if (this.#members === undefined) throw error;
@@ -63,7 +89,8 @@ export class Viewers {
   /** Resolves with a new session. */
   async login(commonName: string | undefined, username: string, password: string): Promise<string> {
     if (username === "" || password === "") throw new Failure("login", "Enter a user name and a password.");
-    if (this.#logins >= LOGINS_MAX) throw new Failure("busy", "Others are signing in. Try again in a moment.");
+    if (this.#logins >= LOGINS_MAX)
+      throw new Failure("busy", "Others are signing in. Try again in a moment.");
     const viewer = this.#open(commonName, { username, password });
     this.#logins++;
     try {
@@ -89,7 +116,11 @@ export class Viewers {
 
   #open(commonName: string | undefined, login: { username?: string; password?: string }): Viewer {
     const options = { ...this.#source.clientOptions(commonName), ...login };
-    const client = new Client({ ...options, sendBytesMax: MESSAGE_BYTES_MAX, receiveBytesMax: MESSAGE_BYTES_MAX });
+    const client = new Client({
+      ...options,
+      sendBytesMax: MESSAGE_BYTES_MAX,
+      receiveBytesMax: MESSAGE_BYTES_MAX,
+    });
     return new Viewer(client, options.username ?? commonName ?? "", this.#keepMillis);
   }
 

@@ -12,14 +12,25 @@ export type Answers = {
   /** `version` is null if the key does not exist. */
   head: { version: Version | null; seenAt: number };
   value: Value;
-  history: { versions: (Version & { bytes: number; seenAt: number })[]; end: "more" | "created" | "compacted" };
+  history: {
+    versions: (Version & { bytes: number; seenAt: number })[];
+    end: "more" | "created" | "compacted";
+  };
   write: { revision: number };
   leases: { total: number; leases: { id: string; ttl: number; grantedTtl: number }[] };
   lease: { total: number; keys: string[] };
   access: Access;
 };
 
-export type FailureKind = "token" | "login" | "denied" | "compacted" | "conflict" | "busy" | "invalid" | "unavailable";
+export type FailureKind =
+  | "token"
+  | "login"
+  | "denied"
+  | "compacted"
+  | "conflict"
+  | "busy"
+  | "invalid"
+  | "unavailable";
 
 export const STAGES = ["request", "flush", "peers", "apply", "read"] as const;
 export type Stage = (typeof STAGES)[number];
@@ -40,7 +51,14 @@ export type MemberRow = {
 };
 
 /** `at` is in seconds since 1970; rates are per second. */
-export type Point = { at: number; writes: Figure; reads: Figure; request: Figure; flush: Figure; bytes: Figure };
+export type Point = {
+  at: number;
+  writes: Figure;
+  reads: Figure;
+  request: Figure;
+  flush: Figure;
+  bytes: Figure;
+};
 
 export type Verdict = {
   status: "healthy" | "warning" | "critical";

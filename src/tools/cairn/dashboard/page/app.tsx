@@ -21,7 +21,12 @@ const VIEWS = [
 function App({ place }: { place: Place }) {
   const setup = useAnswer("setup", {});
   const [loginFor, setLoginFor] = useState<string>();
-  if (setup.answer === undefined) return <main><Pending of={setup} /></main>;
+  if (setup.answer === undefined)
+    return (
+      <main>
+        <Pending of={setup} />
+      </main>
+    );
   const { clusters, writable } = setup.answer;
   const cluster = place.cluster ?? clusters[0]!;
   const { view, title, View } = VIEWS.find((each) => each.view === place.view) ?? VIEWS[0];
@@ -33,7 +38,9 @@ function App({ place }: { place: Place }) {
   return (
     <Scope.Provider value={{ cluster, writable, needsLogin }}>
       <Header clusters={clusters} current={view} />
-      <main key={cluster}>{loginFor === cluster ? <Login done={() => setLoginFor(undefined)} /> : <View place={place} />}</main>
+      <main key={cluster}>
+        {loginFor === cluster ? <Login done={() => setLoginFor(undefined)} /> : <View place={place} />}
+      </main>
     </Scope.Provider>
   );
 }
@@ -43,20 +50,43 @@ function Header({ clusters, current }: { clusters: string[]; current: string }) 
   const call = useCall();
   return (
     <header class="top">
-      <a class="brand" href={link({})}><img src="icon.svg" alt="Overview" /><span>Cairn</span></a>
-      {clusters.length === 1 && cluster === clusters[0] ? <span class="cluster">{cluster}</span> : (
-        <select aria-label="Cluster" aria-keyshortcuts="g" value={cluster} onChange={(event) => go({ cluster: event.currentTarget.value })}>
-          {clusters.map((name) => <option key={name}>{name}</option>)}
+      <a class="brand" href={link({})}>
+        <img src="icon.svg" alt="Overview" />
+        <span>Cairn</span>
+      </a>
+      {clusters.length === 1 && cluster === clusters[0] ? (
+        <span class="cluster">{cluster}</span>
+      ) : (
+        <select
+          aria-label="Cluster"
+          aria-keyshortcuts="g"
+          value={cluster}
+          onChange={(event) => go({ cluster: event.currentTarget.value })}
+        >
+          {clusters.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
         </select>
       )}
       <nav aria-label="Views">
         {VIEWS.map(({ view, title }, at) => (
-          <a key={view} href={link({ view })} aria-current={view === current} aria-keyshortcuts={`${at + 1}`}><Icon name={view} />{title}</a>
+          <a key={view} href={link({ view })} aria-current={view === current} aria-keyshortcuts={`${at + 1}`}>
+            <Icon name={view} />
+            {title}
+          </a>
         ))}
       </nav>
-      <span class={`pill mode ${writable ? "warning" : ""}`}>{writable ? "Writes allowed" : "Read-only"}</span>
-      {sessionStorage.getItem(sessionKey(cluster)) && <Button kind="plain" press={() => call("logout", {}).then(needsLogin, needsLogin)}>Sign out</Button>}
-      <Button kind="plain" shortcut="t" label="Dark or light" press={switchTheme}><Icon name="theme" /></Button>
+      <span class={`pill mode ${writable ? "warning" : ""}`}>
+        {writable ? "Writes allowed" : "Read-only"}
+      </span>
+      {sessionStorage.getItem(sessionKey(cluster)) && (
+        <Button kind="plain" press={() => call("logout", {}).then(needsLogin, needsLogin)}>
+          Sign out
+        </Button>
+      )}
+      <Button kind="plain" shortcut="t" label="Dark or light" press={switchTheme}>
+        <Icon name="theme" />
+      </Button>
       <Help />
     </header>
   );
@@ -66,11 +96,22 @@ function Help() {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <Button kind="plain wide-only" shortcut="?" label="Keyboard shortcuts" press={() => setOpen(true)}><kbd>?</kbd></Button>
+      <Button kind="plain wide-only" shortcut="?" label="Keyboard shortcuts" press={() => setOpen(true)}>
+        <kbd>?</kbd>
+      </Button>
       {isOpen && (
         <Dialog title="Keyboard" close={() => setOpen(false)}>
-          <div class="shortcuts">{SHORTCUTS.map(([keys, action]) => <p key={keys}>{action}<kbd>{keys}</kbd></p>)}</div>
-          <footer class="line"><Button press={() => setOpen(false)}>Close</Button></footer>
+          <div class="shortcuts">
+            {SHORTCUTS.map(([keys, action]) => (
+              <p key={keys}>
+                {action}
+                <kbd>{keys}</kbd>
+              </p>
+            ))}
+          </div>
+          <footer class="line">
+            <Button press={() => setOpen(false)}>Close</Button>
+          </footer>
         </Dialog>
       )}
     </>
@@ -91,10 +132,18 @@ function Login({ done }: { done(): void }) {
     <Form kind="card login" submit={submit}>
       <h1>Sign in to {cluster}</h1>
       <p class="quiet">Use a user of this cluster. You will see what its roles allow.</p>
-      <label>User<input name="user" autocomplete="username" autocapitalize="none" required /></label>
-      <label>Password<input name="password" type="password" autocomplete="current-password" required /></label>
+      <label>
+        User
+        <input name="user" autocomplete="username" autocapitalize="none" required />
+      </label>
+      <label>
+        Password
+        <input name="password" type="password" autocomplete="current-password" required />
+      </label>
       <Notice problem={problem} />
-      <button type="submit" class="primary">Sign in</button>
+      <button type="submit" class="primary">
+        Sign in
+      </button>
     </Form>
   );
 }

@@ -16,7 +16,11 @@ export const sessionKey = (cluster: string): string => `session:${cluster}`;
 /** The returned function rejects with a Problem. */
 export function useCall() {
   const { cluster, needsLogin } = useContext(Scope);
-  return async <N extends keyof Answers>(name: N, query: object, signal?: AbortSignal): Promise<Answers[N]> => {
+  return async <N extends keyof Answers>(
+    name: N,
+    query: object,
+    signal?: AbortSignal,
+  ): Promise<Answers[N]> => {
     const answer = await fetch(`api/${name}`, {
       method: "POST",
       headers: { "content-type": "application/json", "x-cairn-token": sessionStorage.getItem("token") ?? "" },
@@ -24,7 +28,10 @@ export function useCall() {
       signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MILLIS), ...(signal ? [signal] : [])]),
     })
       .then((response) => response.json())
-      .catch(() => ({ kind: "unavailable", error: "The dashboard's server does not answer. Check that it runs." }));
+      .catch(() => ({
+        kind: "unavailable",
+        error: "The dashboard's server does not answer. Check that it runs.",
+      }));
     if (answer.kind === "login") needsLogin();
     if ("error" in answer) throw answer;
     return answer;
@@ -62,7 +69,8 @@ export function useAnswer<N extends keyof Answers>(name: N, query: object | unde
       if (stop.signal.aborted) return;
       update(change);
       const mayPass = change.problem?.kind === "unavailable" || change.problem?.kind === "busy";
-      const rest = !mayPass && (name === "list" || name === "leases") ? REST_FACTOR * (performance.now() - started) : 0;
+      const rest =
+        !mayPass && (name === "list" || name === "leases") ? REST_FACTOR * (performance.now() - started) : 0;
       if (live || mayPass) setTimeout(() => void ask(), Math.max(LIVE_MILLIS, rest));
     };
     void ask();
@@ -85,21 +93,49 @@ export type Scan<T> = Progress & { result: T; toggle(): void };
 export type Collector<T, Step> = { empty: T; add(result: T, step: Step): T; pauses?(result: T): boolean };
 
 /** Runs a scan step by step. After a pause or an error it continues where it was. */
-export function useScan<N extends "search" | "usage", T>(name: N, query: object, collector: Collector<T, Answers[N]>): Scan<T> {
+export function useScan<N extends "search" | "usage", T>(
+  name: N,
+  query: object,
+  collector: Collector<T, Answers[N]>,
+): Scan<T> {
   const call = useCall();
   const id = JSON.stringify(query);
-  const [scan, update] = useStateOf<Progress & { result: T }>(id, { state: "running", scanned: 0, remaining: 0, revision: 0, from: "", isMixed: false, problem: undefined, result: collector.empty });
+  const [scan, update] = useStateOf<Progress & { result: T }>(id, {
+    state: "running",
+    scanned: 0,
+    remaining: 0,
+    revision: 0,
+    from: "",
+    isMixed: false,
+    problem: undefined,
+    result: collector.empty,
+  });
   useEffect(() => {
     const stop = new AbortController();
     const run = async (): Promise<void> => {
       while (scan.state === "running") {
         await visible();
-        const step = await call(name, { ...query, from: scan.from, ...(scan.revision > 0 || scan.isMixed ? { revision: scan.revision } : {}) }, stop.signal);
+        const step = await call(
+          name,
+          {
+            ...query,
+            from: scan.from,
+            ...(scan.revision > 0 || scan.isMixed ? { revision: scan.revision } : {}),
+          },
+          stop.signal,
+        );
         if (stop.signal.aborted) return;
         const { next, remaining, revision } = step;
         const result = collector.add(scan.result, step);
         const state = next === null ? "done" : collector.pauses?.(result) ? "paused" : scan.state;
-        update({ result, state, remaining, revision, from: next ?? "", scanned: scan.scanned + step.scanned });
+        update({
+          result,
+          state,
+          remaining,
+          revision,
+          from: next ?? "",
+          scanned: scan.scanned + step.scanned,
+        });
       }
     };
     run().catch((problem: Problem) => stop.signal.aborted || update({ problem, state: "paused" }));

@@ -32,7 +32,11 @@ export function ChangeDialog(props: Props) {
   };
   return (
     <Dialog title={`${VERBS[change.action]} a key in ${cluster}`} close={close}>
-      {isEditing ? <Editor {...props} draft={draft} review={review} /> : <Review {...props} draft={draft} back={draft ? () => setEditing(true) : close} />}
+      {isEditing ? (
+        <Editor {...props} draft={draft} review={review} />
+      ) : (
+        <Review {...props} draft={draft} back={draft ? () => setEditing(true) : close} />
+      )}
     </Dialog>
   );
 }
@@ -47,15 +51,41 @@ function useFocus(selector: string, isReady: boolean): void {
   useLayoutEffect(() => document.querySelector<HTMLElement>(`dialog ${selector}`)?.focus(), [isReady]);
 }
 
-function Editor({ change, close, draft, review }: Props & { draft: Draft | undefined; review(fields: object): void }) {
+function Editor({
+  change,
+  close,
+  draft,
+  review,
+}: Props & { draft: Draft | undefined; review(fields: object): void }) {
   const before = useBefore(change);
   useFocus(":read-write", before.isReady);
   if (!before.isReady) return <Pending of={before} />;
   return (
     <Form kind="stack" submit={review}>
-      <label>Key<input name="key" required readOnly={change.action === "edit"} defaultValue={draft?.key ?? change.key} /></label>
-      <label>Value<textarea name="text" rows={14} spellcheck={false} defaultValue={draft?.text ?? before.answer?.text} /></label>
-      <footer class="line"><Button press={close}>Cancel</Button><button type="submit" class="primary">Review</button></footer>
+      <label>
+        Key
+        <input
+          name="key"
+          required
+          readOnly={change.action === "edit"}
+          defaultValue={draft?.key ?? change.key}
+        />
+      </label>
+      <label>
+        Value
+        <textarea
+          name="text"
+          rows={14}
+          spellcheck={false}
+          defaultValue={draft?.text ?? before.answer?.text}
+        />
+      </label>
+      <footer class="line">
+        <Button press={close}>Cancel</Button>
+        <button type="submit" class="primary">
+          Review
+        </button>
+      </footer>
     </Form>
   );
 }
@@ -68,7 +98,13 @@ function useWrite({ change, done, close }: Props, draft: Draft | undefined) {
   const [isSending, setSending] = useState(false);
   const send = async (): Promise<void> => {
     setSending(true);
-    await call("write", { ...change.source, key, expected, action: draft ? "put" : change.action, text: draft?.text }).then(() => {
+    await call("write", {
+      ...change.source,
+      key,
+      expected,
+      action: draft ? "put" : change.action,
+      text: draft?.text,
+    }).then(() => {
       close();
       done(key);
     }, setProblem);
@@ -93,14 +129,37 @@ function Review(props: Props & { draft: Draft | undefined; back(): void }) {
   return (
     <div class="stack">
       <code>{key}</code>
-      <div class="card">{isReady ? <Diff before={before.answer} after={after} /> : <Pending of={before.isReady ? source : before} />}</div>
-      {before.answer?.format === "json" && after?.format === "text" && <p class="notice warning">The old value is JSON, and the new one is not.</p>}
-      {before.answer?.object && <p class="notice warning">This bypasses the checks of the Kubernetes API server. Prefer kubectl.</p>}
-      <p class="quiet">It is only written if the key {expected > 0 ? `is still at revision ${count(expected)}` : "does not exist"}.</p>
+      <div class="card">
+        {isReady ? (
+          <Diff before={before.answer} after={after} />
+        ) : (
+          <Pending of={before.isReady ? source : before} />
+        )}
+      </div>
+      {before.answer?.format === "json" && after?.format === "text" && (
+        <p class="notice warning">The old value is JSON, and the new one is not.</p>
+      )}
+      {before.answer?.object && (
+        <p class="notice warning">This bypasses the checks of the Kubernetes API server. Prefer kubectl.</p>
+      )}
+      <p class="quiet">
+        It is only written if the key{" "}
+        {expected > 0 ? `is still at revision ${count(expected)}` : "does not exist"}.
+      </p>
       <Notice problem={problem} />
       <footer class="line">
         <Button press={back}>{draft ? "Back" : "Cancel"}</Button>
-        {problem?.kind === "conflict" ? <Button press={compareAgain}>Compare again</Button> : <Button kind={change.action === "delete" ? "primary critical" : "primary"} disabled={!isReady || isSending} press={send}>{VERBS[change.action]} the key</Button>}
+        {problem?.kind === "conflict" ? (
+          <Button press={compareAgain}>Compare again</Button>
+        ) : (
+          <Button
+            kind={change.action === "delete" ? "primary critical" : "primary"}
+            disabled={!isReady || isSending}
+            press={send}
+          >
+            {VERBS[change.action]} the key
+          </Button>
+        )}
       </footer>
     </div>
   );

@@ -12,13 +12,23 @@ import { Code } from "./text.tsx";
 /** Keeps the last version after a deletion, so that it can be restored. */
 function useKey({ key, at }: Place, reveal: boolean) {
   const head = useAnswer("head", { key }, true);
-  const last = useRef<{ revision: number; seenAt: number; value?: Value }>({ revision: 0, seenAt: 0 }).current;
+  const last = useRef<{ revision: number; seenAt: number; value?: Value }>({
+    revision: 0,
+    seenAt: 0,
+  }).current;
   const version = head.answer?.version;
   if (version) Object.assign(last, { revision: version.revision, seenAt: head.answer!.seenAt });
   const revision = Number(at) || last.revision;
   const asked = useAnswer("value", revision > 0 ? { key, revision, reveal } : undefined);
   if (asked.answer) last.value = asked.answer;
-  return { head, asked, version, revision, value: last.value, historyFrom: Number(at) || (version ? 0 : last.seenAt) };
+  return {
+    head,
+    asked,
+    version,
+    revision,
+    value: last.value,
+    historyFrom: Number(at) || (version ? 0 : last.seenAt),
+  };
 }
 
 export function Detail({ place, changed }: { place: Place; changed(): void }) {
@@ -28,7 +38,8 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
   const state = useKey(place, reveal);
   const { head, asked, version, revision, value, historyFrom } = state;
   const key = place.key!;
-  const begin = (asked: Omit<Change, "key" | "expected">): void => setChange({ ...asked, key, reveal, expected: version?.revision ?? 0 });
+  const begin = (asked: Omit<Change, "key" | "expected">): void =>
+    setChange({ ...asked, key, reveal, expected: version?.revision ?? 0 });
   const done = (): void => {
     head.refresh();
     changed();
@@ -37,12 +48,37 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
     <section class="card detail">
       <Summary place={place} {...state} />
       <div class="line tabs">
-        {["Value", "History"].map((name) => <Button key={name} kind={name === tab ? "tab chosen" : "tab"} shortcut={name[0]!.toLowerCase()} press={() => setTab(name)}>{name}</Button>)}
+        {["Value", "History"].map((name) => (
+          <Button
+            key={name}
+            kind={name === tab ? "tab chosen" : "tab"}
+            shortcut={name[0]!.toLowerCase()}
+            press={() => setTab(name)}
+          >
+            {name}
+          </Button>
+        ))}
         <span class="grow" />
-        {value && <Actions name={key} value={value} isCurrent={!!version && !place.at} reveal={() => setReveal(true)} begin={begin} />}
+        {value && (
+          <Actions
+            name={key}
+            value={value}
+            isCurrent={!!version && !place.at}
+            reveal={() => setReveal(true)}
+            begin={begin}
+          />
+        )}
       </div>
       <Pending of={head.problem || revision === 0 ? head : { ...asked, answer: value }} />
-      {tab === "History" && revision > 0 && <History name={key} from={historyFrom} current={version?.revision ?? 0} reveal={reveal} restore={(source) => begin({ action: "restore", source })} />}
+      {tab === "History" && revision > 0 && (
+        <History
+          name={key}
+          from={historyFrom}
+          current={version?.revision ?? 0}
+          reveal={reveal}
+          restore={(source) => begin({ action: "restore", source })}
+        />
+      )}
       {tab === "Value" && value && <Code value={value} />}
       {change && <ChangeDialog change={change} done={done} close={() => setChange(undefined)} />}
     </section>
@@ -52,22 +88,41 @@ export function Detail({ place, changed }: { place: Place; changed(): void }) {
 function Summary({ place, version, revision, value }: { place: Place } & ReturnType<typeof useKey>) {
   const facts = {
     ...(value && { Size: size(value.bytes), Format: value.format }),
-    ...(version && !place.at && { Version: count(version.version), Changed: `rev ${count(version.revision)}`, Created: `rev ${count(version.created)}`, Lease: version.lease || "none" }),
+    ...(version &&
+      !place.at && {
+        Version: count(version.version),
+        Changed: `rev ${count(version.revision)}`,
+        Created: `rev ${count(version.created)}`,
+        Lease: version.lease || "none",
+      }),
   };
   return (
     <>
       <header>
-        <h2><code>{place.key}</code></h2>
-        <Button kind="plain" shortcut="Escape" label="Close" press={() => go({ ...place, key: "" })}><Icon name="critical" /></Button>
+        <h2>
+          <code>{place.key}</code>
+        </h2>
+        <Button kind="plain" shortcut="Escape" label="Close" press={() => go({ ...place, key: "" })}>
+          <Icon name="critical" />
+        </Button>
       </header>
       {(version === null || place.at) && (
         <p class="notice warning">
           {version === null && "This key does not exist now. "}
-          {revision > 0 ? `You see it as of revision ${count(revision)}.` : "To find a deleted key, look at an earlier revision."}
+          {revision > 0
+            ? `You see it as of revision ${count(revision)}.`
+            : "To find a deleted key, look at an earlier revision."}
         </p>
       )}
       {value?.object && <ObjectHead {...value.object} />}
-      <dl class="facts">{Object.entries(facts).map(([name, text]) => <div key={name}><dt>{name}</dt><dd>{text}</dd></div>)}</dl>
+      <dl class="facts">
+        {Object.entries(facts).map(([name, text]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+      </dl>
     </>
   );
 }
@@ -75,13 +130,34 @@ function Summary({ place, version, revision, value }: { place: Place } & ReturnT
 function ObjectHead({ kind, apiVersion, name, namespace, labels }: KubernetesObject) {
   return (
     <div class="object">
-      <p class="line"><span class="pill healthy">{kind}</span><b>{name}</b><span class="quiet">{namespace && `in ${namespace} · `}{apiVersion}</span></p>
-      {labels.length > 0 && <p class="line">{labels.map((label) => <code key={label} class="pill">{label}</code>)}</p>}
+      <p class="line">
+        <span class="pill healthy">{kind}</span>
+        <b>{name}</b>
+        <span class="quiet">
+          {namespace && `in ${namespace} · `}
+          {apiVersion}
+        </span>
+      </p>
+      {labels.length > 0 && (
+        <p class="line">
+          {labels.map((label) => (
+            <code key={label} class="pill">
+              {label}
+            </code>
+          ))}
+        </p>
+      )}
     </div>
   );
 }
 
-type ActionsProps = { name: string; value: Value; isCurrent: boolean; reveal(): void; begin(change: Pick<Change, "action">): void };
+type ActionsProps = {
+  name: string;
+  value: Value;
+  isCurrent: boolean;
+  reveal(): void;
+  begin(change: Pick<Change, "action">): void;
+};
 
 function Actions({ name, value, isCurrent, reveal, begin }: ActionsProps) {
   const mayChange = useContext(Scope).writable && isCurrent;
@@ -89,9 +165,23 @@ function Actions({ name, value, isCurrent, reveal, begin }: ActionsProps) {
   const isEditable = (value.format === "text" || value.format === "json") && !value.text.includes("\r");
   return (
     <>
-      {value.format === "hidden" ? <Button shortcut="s" press={reveal}>Show Secret</Button> : <Button press={() => download(name, value)}>Download</Button>}
-      {mayChange && isEditable && <Button shortcut="e" press={() => begin({ action: "edit" })}>Edit</Button>}
-      {mayChange && <Button shortcut="d" kind="danger" press={() => begin({ action: "delete" })}>Delete</Button>}
+      {value.format === "hidden" ? (
+        <Button shortcut="s" press={reveal}>
+          Show Secret
+        </Button>
+      ) : (
+        <Button press={() => download(name, value)}>Download</Button>
+      )}
+      {mayChange && isEditable && (
+        <Button shortcut="e" press={() => begin({ action: "edit" })}>
+          Edit
+        </Button>
+      )}
+      {mayChange && (
+        <Button shortcut="d" kind="danger" press={() => begin({ action: "delete" })}>
+          Delete
+        </Button>
+      )}
     </>
   );
 }

@@ -28,7 +28,8 @@ function shortest(a: readonly string[], b: readonly string[]): Line[] {
   const common = (i: number, j: number): number => table[i * width + j]!;
   for (let i = a.length - 1; i >= 0; i--)
     for (let j = b.length - 1; j >= 0; j--)
-      table[i * width + j] = a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
+      table[i * width + j] =
+        a[i] === b[j] ? common(i + 1, j + 1) + 1 : Math.max(common(i + 1, j), common(i, j + 1));
   const lines: Line[] = [];
   let [i, j] = [0, 0];
   while (i < a.length && j < b.length) {

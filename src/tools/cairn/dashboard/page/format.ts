@@ -7,17 +7,22 @@ const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 /** Deeper JSON is not indented further: the text would grow with the square of its depth. */
 const DEPTH_MAX = 24;
 
-const known = (format: (value: number) => string) => (value: Figure | undefined): string =>
-  value === null || value === undefined ? "–" : format(value);
+const known =
+  (format: (value: number) => string) =>
+  (value: Figure | undefined): string =>
+    value === null || value === undefined ? "–" : format(value);
 
 export const count = known(WHOLE.format);
 export const short = known(SHORT.format);
-export const millis = known((value) => (value >= 1000 ? `${short(value / 1000)} s` : `${short(Math.ceil(value * 10) / 10)} ms`));
+export const millis = known((value) =>
+  value >= 1000 ? `${short(value / 1000)} s` : `${short(Math.ceil(value * 10) / 10)} ms`,
+);
 export const size = known((bytes) => {
   const unit = Math.floor(Math.log2(Math.max(1, bytes)) / 10);
   return `${unit === 0 ? count(bytes) : short(bytes / 1024 ** unit)} ${UNITS[unit]}`;
 });
-export const counted = (number: number, noun: string): string => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+export const counted = (number: number, noun: string): string =>
+  `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 
 export function duration(seconds: number): string {
   if (seconds < 120) return `${seconds} s`;

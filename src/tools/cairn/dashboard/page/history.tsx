@@ -9,7 +9,11 @@ import { Code, Diff } from "./text.tsx";
 type Entry = Answers["history"]["versions"][number];
 type Props = { name: string; from: number; current: number; reveal: boolean; restore(source: Entry): void };
 
-const ENDS = { more: "", created: "This goes back to the key's creation.", compacted: "Older versions are compacted." };
+const ENDS = {
+  more: "",
+  created: "This goes back to the key's creation.",
+  compacted: "Older versions are compacted.",
+};
 
 export function History(props: Props) {
   const { name, from, current } = props;
@@ -24,7 +28,13 @@ export function History(props: Props) {
     <>
       <div class="rows versions">
         {versions.map((entry) => (
-          <button type="button" class="row" key={entry.revision} aria-current={entry.revision === shown?.revision} onClick={() => choose(entry)}>
+          <button
+            type="button"
+            class="row"
+            key={entry.revision}
+            aria-current={entry.revision === shown?.revision}
+            onClick={() => choose(entry)}
+          >
             <b>Version {count(entry.version)}</b>
             <span class="quiet name">rev {count(entry.revision)}</span>
             {entry.revision === current && <span class="pill healthy">current</span>}
@@ -35,7 +45,9 @@ export function History(props: Props) {
       <footer class="line">
         <span class="quiet grow">{ENDS[end]}</span>
         {starts.length > 0 && <Button press={() => setStarts(starts.slice(0, -1))}>Newer</Button>}
-        {end === "more" && <Button press={() => setStarts([...starts, versions.at(-1)!.revision - 1])}>Older</Button>}
+        {end === "more" && (
+          <Button press={() => setStarts([...starts, versions.at(-1)!.revision - 1])}>Older</Button>
+        )}
       </footer>
       {shown && <Changes {...props} entry={shown} />}
     </>
@@ -51,11 +63,22 @@ function Changes({ name: key, current, reveal, restore, entry }: Props & { entry
   return (
     <>
       <footer class="line">
-        <h2 class="grow">{isOldest ? "Content of" : "Changes in"} version {count(version)}</h2>
-        {writable && revision !== current && <Button shortcut="r" press={() => restore(entry)}>Restore this version</Button>}
+        <h2 class="grow">
+          {isOldest ? "Content of" : "Changes in"} version {count(version)}
+        </h2>
+        {writable && revision !== current && (
+          <Button shortcut="r" press={() => restore(entry)}>
+            Restore this version
+          </Button>
+        )}
       </footer>
       <Pending of={after.answer && !isOldest ? before : after} />
-      {after.answer && (isOldest ? <Code value={after.answer} /> : before.answer && <Diff before={before.answer} after={after.answer} />)}
+      {after.answer &&
+        (isOldest ? (
+          <Code value={after.answer} />
+        ) : (
+          before.answer && <Diff before={before.answer} after={after.answer} />
+        ))}
     </>
   );
 }

@@ -1,9 +1,9 @@
 // Leases, users and roles.
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import { type Access, PAGE_ROWS } from "./api.ts";
-import { useAnswer } from "./calls.ts";
+import { Scope, useAnswer } from "./calls.ts";
 import { count, counted, duration } from "./format.ts";
-import { Bar, Card, Icon, Pager, Pending } from "./parts.tsx";
+import { Bar, Button, Card, Icon, Pager, Pending } from "./parts.tsx";
 import { keyLink, link } from "./place.ts";
 
 function usePaged<N extends "leases" | "access">(name: N) {
@@ -11,7 +11,13 @@ function usePaged<N extends "leases" | "access">(name: N) {
   const asked = useAnswer(name, { offset }, name === "leases");
   const total = asked.answer?.total ?? 0;
   const end = Math.min(total, offset + PAGE_ROWS);
-  const pager = <Pager note={`${count(offset + 1)} to ${count(end)} of ${count(total)}`} back={offset > 0 && (() => setOffset(offset - PAGE_ROWS))} forward={end < total && (() => setOffset(end))} />;
+  const pager = (
+    <Pager
+      note={`${count(offset + 1)} to ${count(end)} of ${count(total)}`}
+      back={offset > 0 && (() => setOffset(offset - PAGE_ROWS))}
+      forward={end < total && (() => setOffset(end))}
+    />
+  );
   return { asked, answer: asked.answer, pager };
 }
 
@@ -25,9 +31,17 @@ export function LeasesView() {
         {answer?.total === 0 && <p class="empty">There are no leases.</p>}
         <div class="rows">
           {answer?.leases.map(({ id, ttl, grantedTtl }) => (
-            <button type="button" class="row share" key={id} aria-current={id === chosen} onClick={() => choose(id)}>
+            <button
+              type="button"
+              class="row share"
+              key={id}
+              aria-current={id === chosen}
+              onClick={() => choose(id)}
+            >
               <code class="name">{id}</code>
-              <span class="quiet">{ttl < 0 ? "expired" : `${duration(ttl)} left of ${duration(grantedTtl)}`}</span>
+              <span class="quiet">
+                {ttl < 0 ? "expired" : `${duration(ttl)} left of ${duration(grantedTtl)}`}
+              </span>
               <Bar share={ttl / grantedTtl} />
             </button>
           ))}
@@ -43,28 +57,60 @@ function LeaseKeys({ id }: { id: string }) {
   const asked = useAnswer("lease", { id });
   const { keys = [], total = 0 } = asked.answer ?? {};
   return (
-    <Card title={`Lease ${id}`} note={asked.answer && `${keys.length < total ? `${keys.length} of ` : ""}${counted(total, "key")}`}>
+    <Card
+      title={`Lease ${id}`}
+      note={asked.answer && `${keys.length < total ? `${keys.length} of ` : ""}${counted(total, "key")}`}
+    >
       <Pending of={asked} />
-      {keys.map((key) => <a class="row" key={key} href={keyLink(key)}><Icon name="file" /><code class="name">{key}</code></a>)}
+      {keys.map((key) => (
+        <a class="row" key={key} href={keyLink(key)}>
+          <Icon name="file" />
+          <code class="name">{key}</code>
+        </a>
+      ))}
     </Card>
   );
 }
 
 export function AccessView() {
   const { asked, answer, pager } = usePaged("access");
+  const { needsLogin } = useContext(Scope);
   if (answer === undefined) return <Pending of={asked} />;
   const { enabled, complete, users, roles } = answer;
   return (
     <div class="stack">
-      {!enabled && <p class="notice warning">Authentication is off: every client that can connect may read and change all keys.</p>}
+      {!enabled && (
+        <p class="notice warning">
+          Authentication is off: every client that can connect may read and change all keys.
+        </p>
+      )}
       <div class="split">
-        <Card title="Users" note={!complete && "Only root sees the others"}>
-          {users.length === 0 && <p class="empty">No users. Add one with <code>etcdctl user add</code>.</p>}
-          {users.map(({ name, roles }) => <div class="row share" key={name}><b class="name">{name}</b>{roles.map((role) => <span class="pill" key={role}>{role}</span>)}</div>)}
+        <Card title="Users" note={!complete && <Button press={needsLogin}>Sign in as another user</Button>}>
+          {users.length === 0 && (
+            <p class="empty">
+              No users. Add one with <code>etcdctl user add</code>.
+            </p>
+          )}
+          {users.map(({ name, roles }) => (
+            <div class="row share" key={name}>
+              <b class="name">{name}</b>
+              {roles.map((role) => (
+                <span class="pill" key={role}>
+                  {role}
+                </span>
+              ))}
+            </div>
+          ))}
         </Card>
         <Card title="Roles">
-          {roles.length === 0 && <p class="empty">No roles. Add one with <code>etcdctl role add</code>.</p>}
-          {roles.map((role) => <Role key={role.name} {...role} view="keys" />)}
+          {roles.length === 0 && (
+            <p class="empty">
+              No roles. Add one with <code>etcdctl role add</code>.
+            </p>
+          )}
+          {roles.map((role) => (
+            <Role key={role.name} {...role} view="keys" />
+          ))}
         </Card>
       </div>
       {pager}
@@ -73,13 +119,22 @@ export function AccessView() {
 }
 
 function Role({ name, permissions, view }: Access["roles"][number] & { view: string }) {
-  if (permissions.length === 0) return <div class="row"><b class="role">{name}</b><span class="quiet">no permissions</span></div>;
+  if (permissions.length === 0)
+    return (
+      <div class="row">
+        <b class="role">{name}</b>
+        <span class="quiet">no permissions</span>
+      </div>
+    );
   return (
     <>
       {permissions.map(({ type, key, end, isPrefix }, at) => (
         <a class="row" key={`${key} ${end}`} href={end === "" ? keyLink(key) : link({ view, prefix: key })}>
           <b class="role">{at === 0 && name}</b>
-          <code class="name">{key}{isPrefix ? "*" : end && ` up to ${end}`}</code>
+          <code class="name">
+            {key}
+            {isPrefix ? "*" : end && ` up to ${end}`}
+          </code>
           <span class={type === "read" ? "pill" : "pill warning"}>{type}</span>
         </a>
       ))}
@@ -93,7 +148,9 @@ export function Permitted({ view }: { view: string }) {
   return (
     <>
       <p class="notice warning">Your user may not read all keys here. Go to a prefix that its roles allow.</p>
-      {answer?.roles.map((role) => <Role key={role.name} {...role} view={view} />)}
+      {answer?.roles.map((role) => (
+        <Role key={role.name} {...role} view={view} />
+      ))}
     </>
   );
 }

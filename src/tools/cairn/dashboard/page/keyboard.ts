@@ -30,7 +30,9 @@ export function onKey(event: KeyboardEvent): void {
     return;
   }
   const step = { j: 1, k: -1, ...(target.matches(".row") && { ArrowDown: 1, ArrowUp: -1 }) }[key];
-  const control = step ? nextRow(target, step) : document.querySelector<HTMLElement>(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
+  const control = step
+    ? nextRow(target, step)
+    : document.querySelector<HTMLElement>(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
   if (!control) return;
   event.preventDefault();
   control.focus();

@@ -22,12 +22,24 @@ export function KeysView({ place }: { place: Place }) {
         <section class="card listing" key={link(listed)}>
           <header>
             <Crumbs place={place} />
-            {!place.text && <Button kind="plain" shortcut="f" press={() => go({ ...place, flat: place.flat ? "" : "on" })}>{place.flat ? "Folders" : "Flat list"}</Button>}
+            {!place.text && (
+              <Button kind="plain" shortcut="f" press={() => go({ ...place, flat: place.flat ? "" : "on" })}>
+                {place.flat ? "Folders" : "Flat list"}
+              </Button>
+            )}
           </header>
           {place.text ? <Matches place={place} /> : <Folder place={place} changes={changes} />}
         </section>
-        {key ? <Detail key={`${key} ${place.at}`} place={place} changed={changed} /> : (
-          <p class="card empty wide-only">Choose a key to see its value and history.<br /><br /><kbd>j</kbd> <kbd>k</kbd> move · <kbd>Enter</kbd> opens · <kbd>u</kbd> goes up · <kbd>/</kbd> searches</p>
+        {key ? (
+          <Detail key={`${key} ${place.at}`} place={place} changed={changed} />
+        ) : (
+          <p class="card empty wide-only">
+            Choose a key to see its value and history.
+            <br />
+            <br />
+            <kbd>j</kbd> <kbd>k</kbd> move · <kbd>Enter</kbd> opens · <kbd>u</kbd> goes up · <kbd>/</kbd>{" "}
+            searches
+          </p>
         )}
       </div>
     </div>
@@ -44,14 +56,49 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
   return (
     <>
       <Form kind="line toolbar" submit={(fields) => go({ ...place, values: "", ...fields })}>
-        <input name="text" type="search" aria-label="Search" placeholder="Search keys" aria-keyshortcuts="/" defaultValue={place.text} />
-        <label class="line"><input name="values" type="checkbox" defaultChecked={!!place.values} />and values</label>
-        <input name="prefix" aria-label="Prefix" placeholder="Prefix" aria-keyshortcuts="p" defaultValue={place.prefix} />
-        <input name="at" aria-label="Revision" placeholder="At revision" inputMode="numeric" pattern="[0-9]{1,15}" defaultValue={place.at} />
-        <button type="submit" class="primary">Find</button>
-        {writable && <Button shortcut="n" press={() => setCreating(true)}>New key</Button>}
+        <input
+          name="text"
+          type="search"
+          aria-label="Search"
+          placeholder="Search keys"
+          aria-keyshortcuts="/"
+          defaultValue={place.text}
+        />
+        <label class="line">
+          <input name="values" type="checkbox" defaultChecked={!!place.values} />
+          and values
+        </label>
+        <input
+          name="prefix"
+          aria-label="Prefix"
+          placeholder="Prefix"
+          aria-keyshortcuts="p"
+          defaultValue={place.prefix}
+        />
+        <input
+          name="at"
+          aria-label="Revision"
+          placeholder="At revision"
+          inputMode="numeric"
+          pattern="[0-9]{1,15}"
+          defaultValue={place.at}
+        />
+        <button type="submit" class="primary">
+          Find
+        </button>
+        {writable && (
+          <Button shortcut="n" press={() => setCreating(true)}>
+            New key
+          </Button>
+        )}
       </Form>
-      {isCreating && <ChangeDialog change={{ action: "create", key: place.prefix ?? "", expected: 0 }} done={created} close={() => setCreating(false)} />}
+      {isCreating && (
+        <ChangeDialog
+          change={{ action: "create", key: place.prefix ?? "", expected: 0 }}
+          done={created}
+          close={() => setCreating(false)}
+        />
+      )}
     </>
   );
 }
@@ -59,7 +106,11 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
 function Folder({ place, changes }: { place: Place; changes: number }) {
   const [starts, setStarts] = useState<string[]>([]);
   const { prefix, flat, at } = place;
-  const asked = useAnswer("list", { prefix, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes }, !at);
+  const asked = useAnswer(
+    "list",
+    { prefix, flat: !!flat, from: starts.at(-1), revision: Number(at ?? 0), changes },
+    !at,
+  );
   const { rows, next, remaining = 0 } = asked.answer ?? {};
   if (asked.problem?.kind === "denied") return <Permitted view="keys" />;
   return (
@@ -67,7 +118,11 @@ function Folder({ place, changes }: { place: Place; changes: number }) {
       <Pending of={asked} />
       {rows?.length === 0 && <p class="empty">There are no keys here.</p>}
       <Rows rows={rows ?? []} place={place} />
-      <Pager note={counted(remaining, "more key")} back={starts.length > 0 && (() => setStarts(starts.slice(0, -1)))} forward={!!next && (() => setStarts([...starts, next]))} />
+      <Pager
+        note={counted(remaining, "more key")}
+        back={starts.length > 0 && (() => setStarts(starts.slice(0, -1)))}
+        forward={!!next && (() => setStarts([...starts, next]))}
+      />
     </>
   );
 }
@@ -77,11 +132,15 @@ function Matches({ place }: { place: Place }) {
   const { prefix, text, values, at } = place;
   const [start, setStart] = useState(0);
   const end = start + MATCHES_PER_PAGE;
-  const scan = useScan("search", { prefix, text, values: !!values, revision: Number(at ?? 0) }, {
-    empty: [] as Row[],
-    add: (found, { rows }) => [...found, ...rows],
-    pauses: (found) => found.length > end,
-  });
+  const scan = useScan(
+    "search",
+    { prefix, text, values: !!values, revision: Number(at ?? 0) },
+    {
+      empty: [] as Row[],
+      add: (found, { rows }) => [...found, ...rows],
+      pauses: (found) => found.length > end,
+    },
+  );
   const { result, state } = scan;
   const forward = (): void => {
     setStart(end);
@@ -91,9 +150,15 @@ function Matches({ place }: { place: Place }) {
   return (
     <>
       <ScanStatus scan={scan} />
-      {state === "done" && result.length === 0 && <p class="empty">No key {values && "or value "}contains this text.</p>}
+      {state === "done" && result.length === 0 && (
+        <p class="empty">No key {values && "or value "}contains this text.</p>
+      )}
       <Rows rows={result.slice(start, end)} place={place} />
-      <Pager note={`${count(result.length)} found${state === "done" ? "" : " so far"}`} back={start > 0 && (() => setStart(start - MATCHES_PER_PAGE))} forward={result.length > end && forward} />
+      <Pager
+        note={`${count(result.length)} found${state === "done" ? "" : " so far"}`}
+        back={start > 0 && (() => setStart(start - MATCHES_PER_PAGE))}
+        forward={result.length > end && forward}
+      />
     </>
   );
 }
@@ -103,7 +168,13 @@ function Rows({ rows, place }: { rows: readonly Row[]; place: Place }) {
   return (
     <div class="rows">
       {rows.map(({ key, keys, revision }) => (
-        <a key={key} class="row" title={key} aria-current={!keys && key === place.key} href={link({ ...place, ...(keys ? { prefix: key, key: "" } : { key }) })}>
+        <a
+          key={key}
+          class="row"
+          title={key}
+          aria-current={!keys && key === place.key}
+          href={link({ ...place, ...(keys ? { prefix: key, key: "" } : { key }) })}
+        >
           <Icon name={keys ? "folder" : "file"} />
           <code class="name">{(key.startsWith(folder) && key.slice(folder.length)) || key}</code>
           <span class="quiet">{keys ? counted(keys, "key") : `rev ${count(revision)}`}</span>

@@ -5,11 +5,34 @@ import { clockTime, count, counted, millis, short, size } from "./format.ts";
 import { Bar, Card, Icon, Pending } from "./parts.tsx";
 import { Plot } from "./plot.tsx";
 
-const HEADLINES = { healthy: "The cluster is healthy", warning: "The cluster needs attention", critical: "The cluster is in trouble" };
-const STAGE_NAMES = { request: "Request", flush: "Disk flush", peers: "Peer trip", apply: "Apply", read: "Read" };
-const TONES = { leader: "healthy", follower: "", learner: "", unknown: "warning", "no leader": "critical", unreachable: "critical" };
-const RATES = [["writes", "Writes"], ["reads", "Reads"]] as const;
-const LATENCIES = [["request", "Request"], ["flush", "Disk flush"]] as const;
+const HEADLINES = {
+  healthy: "The cluster is healthy",
+  warning: "The cluster needs attention",
+  critical: "The cluster is in trouble",
+};
+const STAGE_NAMES = {
+  request: "Request",
+  flush: "Disk flush",
+  peers: "Peer trip",
+  apply: "Apply",
+  read: "Read",
+};
+const TONES = {
+  leader: "healthy",
+  follower: "",
+  learner: "",
+  unknown: "warning",
+  "no leader": "critical",
+  unreachable: "critical",
+};
+const RATES = [
+  ["writes", "Writes"],
+  ["reads", "Reads"],
+] as const;
+const LATENCIES = [
+  ["request", "Request"],
+  ["flush", "Disk flush"],
+] as const;
 
 export function OverviewView() {
   const asked = useAnswer("overview", {}, true);
@@ -22,10 +45,27 @@ export function OverviewView() {
       <div class={problem ? "stack stale" : "stack"}>
         <Health overview={answer} isLive={!problem} />
         <Totals {...answer} />
-        <Card title="Members" note={spanSeconds > 0 ? `Latency by stage: 99th percentile of the last ${spanSeconds} s` : "Measuring latency…"}>
+        <Card
+          title="Members"
+          note={
+            spanSeconds > 0
+              ? `Latency by stage: 99th percentile of the last ${spanSeconds} s`
+              : "Measuring latency…"
+          }
+        >
           <table class="members">
-            <thead><tr>{["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => <th key={name}>{name}</th>)}</tr></thead>
-            <tbody>{members.map((member) => <Member key={member.id} {...member} />)}</tbody>
+            <thead>
+              <tr>
+                {["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => (
+                  <th key={name}>{name}</th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {members.map((member) => (
+                <Member key={member.id} {...member} />
+              ))}
+            </tbody>
           </table>
         </Card>
         <div class="plots">
@@ -33,7 +73,10 @@ export function OverviewView() {
           <Plot title="Latency, slowest member" points={points} series={LATENCIES} format={millis} />
           <Plot title="Database" points={points} series={[["bytes", "Largest member"]]} format={size} />
         </div>
-        <p class="quiet">Cluster <code>{clusterId}</code>. Each point covers up to 15 s. Nothing is measured while nobody looks.</p>
+        <p class="quiet">
+          Cluster <code>{clusterId}</code>. Each point covers up to 15 s. Nothing is measured while nobody
+          looks.
+        </p>
       </div>
     </>
   );
@@ -44,15 +87,25 @@ function Health({ overview: { verdict, points, user }, isLive }: { overview: Ove
   return (
     <section class={`card verdict ${status}`}>
       <div class="line">
-        <span class="seal"><Icon name={isLive ? status : "warning"} /></span>
+        <span class="seal">
+          <Icon name={isLive ? status : "warning"} />
+        </span>
         <div class="grow" role="status">
           <h1>{isLive ? HEADLINES[status] : "These figures are out of date"}</h1>
           <p>{text}</p>
-          <p class="quiet">{counted(passed, "check")} passed. {undecided} need more than status and metrics: run <code>cairn doctor</code>.</p>
+          <p class="quiet">
+            {counted(passed, "check")} passed. {undecided} need more than status and metrics: run{" "}
+            <code>cairn doctor</code>.
+          </p>
         </div>
-        <span class="live quiet">{isLive ? "Live" : "Last seen"} {clockTime(points.at(-1)!.at)}{user && ` as ${user}`}</span>
+        <span class="live quiet">
+          {isLive ? "Live" : "Last seen"} {clockTime(points.at(-1)!.at)}
+          {user && ` as ${user}`}
+        </span>
       </div>
-      {problems.map((problem, at) => <Finding key={`${at} ${problem.title}`} {...problem} />)}
+      {problems.map((problem, at) => (
+        <Finding key={`${at} ${problem.title}`} {...problem} />
+      ))}
     </section>
   );
 }
@@ -60,12 +113,22 @@ function Health({ overview: { verdict, points, user }, isLive }: { overview: Ove
 function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][number]) {
   return (
     <details>
-      <summary class="row"><span class={`pill ${severity}`}>{severity}</span><b>{title}</b><span class="quiet name wide-only">{summary}</span></summary>
+      <summary class="row">
+        <span class={`pill ${severity}`}>{severity}</span>
+        <b>{title}</b>
+        <span class="quiet name wide-only">{summary}</span>
+      </summary>
       <div class="advice">
-        <p>{summary}. {effect}</p>
+        <p>
+          {summary}. {effect}
+        </p>
         <ol>
           {fix.map(({ text, command, on, destructive }) => (
-            <li key={text}>{text} {on && <span class="pill">on {on}</span>} {destructive && <span class="pill critical">destructive</span>}{command && <pre>{command}</pre>}</li>
+            <li key={text}>
+              {text} {on && <span class="pill">on {on}</span>}{" "}
+              {destructive && <span class="pill critical">destructive</span>}
+              {command && <pre>{command}</pre>}
+            </li>
           ))}
         </ol>
       </div>
@@ -76,11 +139,44 @@ function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][
 function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: Sample) {
   return (
     <dl class="card totals">
-      <div><dt>Database</dt><dd>{size(bytes)} {quota !== null && quota > 0 && <><small>of {size(quota)}</small><Bar share={(bytes ?? 0) / quota} /></>}</dd></div>
-      <div><dt>Keys</dt><dd>{count(keys)}</dd></div>
-      <div><dt>Revision</dt><dd>{count(revision)}</dd></div>
-      <div><dt>Watchers</dt><dd>{count(watchers)}</dd></div>
-      <div><dt>Alarms</dt><dd>{alarms === null ? "–" : alarms.length === 0 ? "None" : alarms.map((alarm) => <span key={alarm} class="pill critical">{alarm}</span>)}</dd></div>
+      <div>
+        <dt>Database</dt>
+        <dd>
+          {size(bytes)}{" "}
+          {quota !== null && quota > 0 && (
+            <>
+              <small>of {size(quota)}</small>
+              <Bar share={(bytes ?? 0) / quota} />
+            </>
+          )}
+        </dd>
+      </div>
+      <div>
+        <dt>Keys</dt>
+        <dd>{count(keys)}</dd>
+      </div>
+      <div>
+        <dt>Revision</dt>
+        <dd>{count(revision)}</dd>
+      </div>
+      <div>
+        <dt>Watchers</dt>
+        <dd>{count(watchers)}</dd>
+      </div>
+      <div>
+        <dt>Alarms</dt>
+        <dd>
+          {alarms === null
+            ? "–"
+            : alarms.length === 0
+              ? "None"
+              : alarms.map((alarm) => (
+                  <span key={alarm} class="pill critical">
+                    {alarm}
+                  </span>
+                ))}
+        </dd>
+      </div>
     </dl>
   );
 }
@@ -88,11 +184,26 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: 
 function Member({ id, name, endpoint, role, note, version, lag, bytes, stages }: MemberRow) {
   return (
     <tr>
-      <td><b title={id}>{name}</b> <span class="quiet">{version}</span><p class="quiet">{endpoint}</p></td>
-      <td><span class={`pill ${TONES[role]}`}>{role}</span></td>
+      <td>
+        <b title={id}>{name}</b> <span class="quiet">{version}</span>
+        <p class="quiet">{endpoint}</p>
+      </td>
+      <td>
+        <span class={`pill ${TONES[role]}`}>{role}</span>
+      </td>
       <td data-label="Lag">{lag ? `${count(lag)} behind` : lag === 0 ? "none" : "–"}</td>
       <td data-label="Database">{size(bytes)}</td>
-      {note ? <td colSpan={STAGES.length} class="quiet">{note}</td> : STAGES.map((stage) => <td key={stage} data-label={STAGE_NAMES[stage]}>{millis(stages[stage])}</td>)}
+      {note ? (
+        <td colSpan={STAGES.length} class="quiet">
+          {note}
+        </td>
+      ) : (
+        STAGES.map((stage) => (
+          <td key={stage} data-label={STAGE_NAMES[stage]}>
+            {millis(stages[stage])}
+          </td>
+        ))
+      )}
     </tr>
   );
 }

@@ -22,32 +22,74 @@ const ICONS = {
 } as const;
 
 export function Icon({ name }: { name: keyof typeof ICONS }) {
-  return <svg class={`icon ${name}-icon`} viewBox="0 0 24 24" aria-hidden="true"><path d={ICONS[name]} /></svg>;
+  return (
+    <svg class={`icon ${name}-icon`} viewBox="0 0 24 24" aria-hidden="true">
+      <path d={ICONS[name]} />
+    </svg>
+  );
 }
 
 /** `shortcut` is the key that presses it, see keyboard.ts. */
-export function Button(props: Children & { press(): unknown; shortcut?: string; kind?: string; disabled?: boolean; label?: string }) {
+export function Button(
+  props: Children & {
+    press: (() => unknown) | undefined;
+    shortcut?: string;
+    kind?: string;
+    disabled?: boolean;
+    label?: string;
+  },
+) {
   const { press, shortcut, kind, disabled, label, children } = props;
-  return <button type="button" class={kind} disabled={disabled} aria-label={label} aria-keyshortcuts={shortcut} onClick={() => void press()}>{children}</button>;
+  return (
+    <button
+      type="button"
+      class={kind}
+      disabled={disabled || !press}
+      aria-label={label}
+      aria-keyshortcuts={shortcut}
+      onClick={() => void press?.()}
+    >
+      {children}
+    </button>
+  );
 }
 
-export function Form({ submit, kind, children }: Children & { kind: string; submit(fields: Record<string, string>): unknown }) {
+export function Form({
+  submit,
+  kind,
+  children,
+}: Children & { kind: string; submit(fields: Record<string, string>): unknown }) {
   return (
-    <form class={kind} onSubmit={(event) => {
+    <form
+      class={kind}
+      onSubmit={(event) => {
         event.preventDefault();
         submit(Object.fromEntries(new FormData(event.currentTarget)) as Record<string, string>);
-      }}>
+      }}
+    >
       {children}
     </form>
   );
 }
 
 export function Card({ title, note, children }: Children & { title: string; note?: ComponentChildren }) {
-  return <section class="card"><header><h2>{title}</h2><span class="quiet">{note}</span></header>{children}</section>;
+  return (
+    <section class="card">
+      <header>
+        <h2>{title}</h2>
+        <span class="quiet">{note}</span>
+      </header>
+      {children}
+    </section>
+  );
 }
 
 export function Notice({ problem }: { problem: Problem | undefined }) {
-  return problem ? <p class="notice" role="alert">{problem.error}</p> : null;
+  return problem ? (
+    <p class="notice" role="alert">
+      {problem.error}
+    </p>
+  ) : null;
 }
 
 /** What stands in for an answer that is missing. */
@@ -56,7 +98,11 @@ export function Pending({ of }: { of: { answer?: unknown; problem?: Problem | un
 }
 
 export function Bar({ share }: { share: number }) {
-  return <span class="bar"><span style={{ width: `${Math.max(0, Math.min(1, share || 0)) * 100}%` }} /></span>;
+  return (
+    <span class="bar">
+      <span style={{ width: `${Math.max(0, Math.min(1, share || 0)) * 100}%` }} />
+    </span>
+  );
 }
 
 export function Dialog({ title, close, children }: Children & { title: string; close(): void }) {
@@ -66,7 +112,12 @@ export function Dialog({ title, close, children }: Children & { title: string; c
     dialog.current!.showModal();
     return () => queueMicrotask(() => opener?.focus());
   }, []);
-  return <dialog ref={dialog} onClose={close} aria-label={title}><h2>{title}</h2>{children}</dialog>;
+  return (
+    <dialog ref={dialog} onClose={close} aria-label={title}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  );
 }
 
 export function Crumbs({ place }: { place: Place }) {
@@ -75,19 +126,39 @@ export function Crumbs({ place }: { place: Place }) {
     <nav class="crumbs" aria-label="Prefix">
       {parts.map((part, at) => {
         const prefix = parts.slice(0, at + 1).join("");
-        return <a key={prefix} href={link({ ...place, prefix, key: "" })} aria-keyshortcuts={at === parts.length - 2 ? "u" : undefined}>{part || "All keys"}</a>;
+        return (
+          <a
+            key={prefix}
+            href={link({ ...place, prefix, key: "" })}
+            aria-keyshortcuts={at === parts.length - 2 ? "u" : undefined}
+          >
+            {part || "All keys"}
+          </a>
+        );
       })}
     </nav>
   );
 }
 
-export function Pager({ note, back, forward }: { note: string; back: false | (() => void); forward: false | (() => void) }) {
+export function Pager({
+  note,
+  back,
+  forward,
+}: {
+  note: string;
+  back: false | (() => void);
+  forward: false | (() => void);
+}) {
   if (!back && !forward) return null;
   return (
     <footer class="line">
       <span class="quiet grow">{note}</span>
-      <Button shortcut="[" disabled={!back} press={() => back && back()}>Previous</Button>
-      <Button shortcut="]" disabled={!forward} press={() => forward && forward()}>Next</Button>
+      <Button shortcut="[" press={back || undefined}>
+        Previous
+      </Button>
+      <Button shortcut="]" press={forward || undefined}>
+        Next
+      </Button>
     </footer>
   );
 }
@@ -96,15 +167,24 @@ export function Pager({ note, back, forward }: { note: string; back: false | (()
 export function ScanStatus({ scan }: { scan: Scan<unknown> }) {
   const { state, scanned, remaining, revision, isMixed, problem } = scan;
   const total = counted(scanned + remaining, "key");
-  const far = state === "done" ? `Read all ${total}` : `${state === "paused" ? "Incomplete: read" : "Reading:"} ${count(scanned)} of ${total}`;
+  const far =
+    state === "done"
+      ? `Read all ${total}`
+      : `${state === "paused" ? "Incomplete: read" : "Reading:"} ${count(scanned)} of ${total}`;
   const resume = problem?.kind === "compacted" ? "Continue at the newest revision" : "Continue";
   return (
     <div class="scan">
       <div class="line">
         <span class="quiet grow" role="status">
-          {revision === 0 ? "Starting…" : `${far} at ${isMixed ? "several revisions up to" : "revision"} ${count(revision)}`}
+          {revision === 0
+            ? "Starting…"
+            : `${far} at ${isMixed ? "several revisions up to" : "revision"} ${count(revision)}`}
         </span>
-        {state !== "done" && <Button shortcut="c" press={scan.toggle}>{state === "running" ? "Pause" : resume}</Button>}
+        {state !== "done" && (
+          <Button shortcut="c" press={scan.toggle}>
+            {state === "running" ? "Pause" : resume}
+          </Button>
+        )}
       </div>
       {state !== "done" && <Bar share={scanned / (scanned + remaining)} />}
       <Notice problem={problem} />

@@ -1,6 +1,8 @@
 // Where the user is. It is all in the address, so every view has a link and the browser's history works.
 
-export type Place = Readonly<Partial<Record<"cluster" | "view" | "prefix" | "key" | "text" | "values" | "flat" | "at" | "token", string>>>;
+export type Place = Readonly<
+  Partial<Record<"cluster" | "view" | "prefix" | "key" | "text" | "values" | "flat" | "at" | "token", string>>
+>;
 
 export function here(): Place {
   return Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
@@ -8,7 +10,9 @@ export function here(): Place {
 
 /** A place in the current cluster, unless it names another. */
 export function link(place: Place): string {
-  const parts = Object.entries({ cluster: here().cluster ?? "", ...place }).filter(([, value]) => value !== "");
+  const parts = Object.entries({ cluster: here().cluster ?? "", ...place }).filter(
+    ([, value]) => value !== "",
+  );
   return `#${new URLSearchParams(parts)}`.replaceAll("%2F", "/");
 }
 

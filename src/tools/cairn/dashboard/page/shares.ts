@@ -16,7 +16,9 @@ export function addUsage(prefix: string, tally: Tally, step: Usage): Tally {
   const open = [prefix, step.groups.findLast(({ key }) => key !== prefix)?.key];
   return {
     bytes: step.groups.reduce((sum, { bytes }) => sum + bytes, tally.bytes),
-    groups: [...groups.values()].sort(bySize).filter(({ key }, at) => at < GROUPS_SHOWN || open.includes(key)),
+    groups: [...groups.values()]
+      .sort(bySize)
+      .filter(({ key }, at) => at < GROUPS_SHOWN || open.includes(key)),
     largest: [...tally.largest, ...step.largest].sort(bySize).slice(0, LARGEST_MAX),
   };
 }

@@ -11,31 +11,67 @@ const EMPTY: Tally = { groups: [], largest: [], bytes: 0 };
 
 export function UsageView({ place }: { place: Place }) {
   const { prefix = "" } = place;
-  const scan = useScan("usage", { prefix }, { empty: EMPTY, add: (tally, step) => addUsage(prefix, tally, step) });
+  const scan = useScan(
+    "usage",
+    { prefix },
+    { empty: EMPTY, add: (tally, step) => addUsage(prefix, tally, step) },
+  );
   const { groups, largest, bytes } = scan.result;
   const shown = groups.slice(0, GROUPS_SHOWN);
   const rest = shown.reduce((left, group) => left - group.bytes, bytes);
-  if (scan.problem?.kind === "denied") return <div class="card"><Permitted view="usage" /></div>;
+  if (scan.problem?.kind === "denied")
+    return (
+      <div class="card">
+        <Permitted view="usage" />
+      </div>
+    );
   return (
     <div class="split usage">
       <section class="card">
-        <header><Crumbs place={place} /><b>{size(bytes)}</b></header>
+        <header>
+          <Crumbs place={place} />
+          <b>{size(bytes)}</b>
+        </header>
         <ScanStatus scan={scan} />
-        {shown.map((group) => <Group key={group.key} group={group} prefix={prefix} total={bytes} />)}
-        <footer class="quiet">{rest > 0 && `Smaller folders hold ${size(rest)}. `}Sizes are those of current keys and values. History takes further space until it is compacted.</footer>
+        {shown.map((group) => (
+          <Group key={group.key} group={group} prefix={prefix} total={bytes} />
+        ))}
+        <footer class="quiet">
+          {rest > 0 && `Smaller folders hold ${size(rest)}. `}Sizes are those of current keys and values.
+          History takes further space until it is compacted.
+        </footer>
       </section>
       <Card title="Largest keys" note={scan.state !== "done" && "so far"}>
-        {largest.map(({ key, bytes }) => <a class="row" key={key} title={key} href={keyLink(key)}><code class="name">{key}</code><span class="quiet">{size(bytes)}</span></a>)}
+        {largest.map(({ key, bytes }) => (
+          <a class="row" key={key} title={key} href={keyLink(key)}>
+            <code class="name">{key}</code>
+            <span class="quiet">{size(bytes)}</span>
+          </a>
+        ))}
       </Card>
     </div>
   );
 }
 
-function Group({ group: { key, keys, bytes }, prefix, total }: { group: Share; prefix: string; total: number }) {
+function Group({
+  group: { key, keys, bytes },
+  prefix,
+  total,
+}: {
+  group: Share;
+  prefix: string;
+  total: number;
+}) {
   return (
     <a class="row share" href={link({ view: key === prefix ? "keys" : "usage", prefix: key })}>
-      {key === prefix ? <span class="name">Keys in no folder</span> : <code class="name">{key.slice(prefix.length)}</code>}
-      <span class="quiet">{counted(keys, "key")} · {((100 * bytes) / total).toFixed(1)} %</span>
+      {key === prefix ? (
+        <span class="name">Keys in no folder</span>
+      ) : (
+        <code class="name">{key.slice(prefix.length)}</code>
+      )}
+      <span class="quiet">
+        {counted(keys, "key")} · {((100 * bytes) / total).toFixed(1)} %
+      </span>
       <b>{size(bytes)}</b>
       <Bar share={bytes / total} />
     </a>

@@ -1,0 +1,93 @@
+// Goal: whatever bytes a cluster holds, the page shows them truthfully. Method: properties of the pure parts.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { keyBytes, keyText } from "./key-text.ts";
+import { diffLines } from "./page/diff.ts";
+import { shownText } from "./page/format.ts";
+import { addUsage, type Tally } from "./page/shares.ts";
+import { storedObject } from "./testing/objects.ts";
+import { describeValue } from "./value.ts";
+
+const KEY = Buffer.from("k");
+
+test("the text of a key gives the same bytes, and has no invisible character", () => {
+  const texts = fc
+    .string({ unit: fc.constantFrom(..."\\x41/é\u202e\ufeff\n😀") })
+    .map((text) => Buffer.from(text));
+  fc.assert(
+    fc.property(
+      fc.oneof(fc.uint8Array(), texts),
+      (key) => keyBytes(keyText(key)).equals(key) && !/\p{C}/u.test(keyText(key)),
+    ),
+  );
+});
+
+test("a Kubernetes object is decoded, and any damage to it is survived", () => {
+  const pod = storedObject("Pod", "web-0", "nginx:1.27");
+  const { object, text } = describeValue(KEY, pod, false);
+  assert.deepEqual(object, {
+    apiVersion: "v1",
+    kind: "Pod",
+    name: "web-0",
+    namespace: "shop",
+    labels: ["app=web", "tier=front"],
+  });
+  assert.match(text, /2: "nginx:1.27"/);
+  for (let at = 0; at < pod.length; at++)
+    for (const damaged of [pod.subarray(0, at), pod.with(at, 0xff), pod.with(at, 0)])
+      assert.equal(describeValue(KEY, damaged, false).bytes, damaged.length);
+});
+
+test("a Secret's content is only sent when it is asked for", () => {
+  const json = Buffer.from('{"apiVersion":"v1","kind":"Secret","metadata":{"annotations":{"a":"hunter2"}}}');
+  for (const [key, value] of [
+    [KEY, json],
+    [KEY, storedObject("Secret", "db", "hunter2")],
+    [Buffer.from("/registry/secrets/a/b"), Buffer.from("hunter2")],
+  ] as const) {
+    assert.doesNotMatch(JSON.stringify(describeValue(key, value, false)), /hunter2|base64/);
+    assert.match(describeValue(key, value, true).text, /hunter2/);
+  }
+  assert.equal(describeValue(KEY, Buffer.from("k8s:enc:aescbc:v1:key1:\x01"), false).format, "encrypted");
+});
+
+test("indenting JSON changes only its spacing", () => {
+  fc.assert(
+    fc.property(
+      fc.jsonValue(),
+      (json) => shownText({ format: "json", text: JSON.stringify(json) }) === JSON.stringify(json, null, 2),
+    ),
+  );
+  assert.match(shownText({ format: "json", text: "[9007199254740993]" }), /993/);
+});
+
+test("a difference contains both texts", () => {
+  const text = fc.array(fc.constantFrom("a", "b", "c", "")).map((lines) => lines.join("\n"));
+  const holds = (before: string, after: string): boolean => {
+    const without = (mark: string) =>
+      diffLines(before, after)
+        .filter((line) => line.mark !== mark)
+        .map((line) => line.text)
+        .join("\n");
+    return without("+") === before && without("-") === after;
+  };
+  fc.assert(fc.property(text, text, holds), { examples: [["a\n".repeat(9000), "b\n".repeat(9000)]] });
+  assert.equal(
+    diffLines("a\nb\nc", "x\nb\ny")
+      .map(({ mark }) => mark)
+      .join(""),
+    "-+ -+",
+  );
+});
+
+test("a folder that starts small at the end of a step is still counted exactly", () => {
+  const many = Array.from({ length: 500 }, (_, at) => ({ key: `a${at}/`, keys: 1, bytes: 10 }));
+  let tally: Tally = { groups: [], largest: [], bytes: 0 };
+  for (const groups of [[...many, { key: "z/", keys: 1, bytes: 1 }], [{ key: "z/", keys: 1, bytes: 99 }]])
+    tally = addUsage("", tally, { groups, largest: [] });
+  assert.deepEqual(
+    [tally.groups[0], tally.groups.length, tally.bytes],
+    [{ key: "z/", keys: 2, bytes: 100 }, 50, 5100],
+  );
+});
