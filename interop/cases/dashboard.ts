@@ -24,7 +24,7 @@ import { makeRunDir, projectRoot } from "../lib/paths.ts";
 import { readTls, type Server } from "../lib/server.ts";
 
 const CAIRN = { label: "cairn", argv: [join(projectRoot, "bin", "cairn")] };
-const MEASURE_MILLIS = 45_000;
+const MEASURE_MILLIS = 30_000;
 
 const withDashboard = (scheme: string) => ({
   logLevel: "info",
@@ -126,7 +126,7 @@ async function behindTls(): Promise<void> {
   await withCluster(times(3, CAIRN), body, { ...withDashboard("https"), tls });
 }
 
-async function twoClusters(real: Server, ours: Server): Promise<void> {
+async function twoClusters({ quick }: Settings, real: Server, ours: Server): Promise<void> {
   const [open, closed] = [real, ours].map(
     (server) => new Client({ endpoints: server.clientUrl, tls: readTls(server.options.tls!) }),
   ) as [Client, Client];
@@ -152,7 +152,7 @@ async function twoClusters(real: Server, ours: Server): Promise<void> {
   await withPage(link, async (page) => {
     await press(page, "", /^leader$/);
     await tourOfScans(page);
-    await tourOfWrites(page, open);
+    if (!quick) await tourOfWrites(page, open);
     await press(page, "g ArrowDown", "Members");
     await press(page, "Escape 2", "Sign in to cairn");
     await photograph(page, "login");
@@ -169,7 +169,7 @@ export const dashboardCases: readonly Case[] = [
   {
     name: "dashboard: the command serves etcd and Cairn side by side",
     cannotRun: needsChromium,
-    run: () => withBoth(CAIRN, { tls: true }, twoClusters),
+    run: (settings) => withBoth(CAIRN, { tls: true }, (real, ours) => twoClusters(settings, real, ours)),
   },
   { name: "dashboard: a member gives each certificate and user only its own rights", run: behindTls },
   {

@@ -18,7 +18,7 @@ export type Context = {
 
 /** After this time, work that grows with the data returns what it has, and where to continue. */
 export const STEP_MILLIS = 400;
-/** The same for a page of folders or versions, which the user has to continue by hand. */
+/** The same within one page of keys, folders or versions. */
 export const PAGE_MILLIS = 8000;
 
 export function read(

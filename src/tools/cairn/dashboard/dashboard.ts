@@ -1,5 +1,6 @@
 // The dashboard's HTTP handler. Calls are POST /api/NAME with JSON. A call that fails, as is usual during an election,
 // still has status 200, with `error` and `kind`. No error may escape: it would end the member.
+import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { sendText, serveAsset } from "./assets.ts";
 import type { Context } from "./context.ts";
@@ -38,8 +39,7 @@ const HANDLERS = new Map<string, (context: Context) => Promise<object>>(
 export class Dashboard {
   readonly #options: DashboardOptions;
   readonly #clusters = new Map<string, { viewers: Viewers; sampler: Sampler; pacer: Pacer }>();
-  /** The connections with a running call. Browsers send one call at a time on each. */
-  readonly #calling = new Set<IncomingMessage["socket"]>();
+  #calls = 0;
 
   constructor(options: DashboardOptions) {
     this.#options = options;
@@ -74,14 +74,14 @@ export class Dashboard {
   async #call(request: IncomingMessage, response: ServerResponse): Promise<object> {
     if (!hasToken(request, this.#options.token))
       throw new Failure("token", "Open the link that cairn dashboard printed: it contains the access token.");
-    // A pipelined request has no socket yet, and would never report that it was closed.
-    const { socket } = response;
-    if (socket === null || this.#calling.size >= CALLS_MAX)
-      throw new Failure("busy", "The dashboard is busy. Try again in a moment.");
+    // While the previous response is being sent, this one would not report a closed connection.
+    if (response.socket === null) await once(response, "socket");
+    if (request.socket.destroyed) return {};
+    if (this.#calls >= CALLS_MAX) throw new Failure("busy", "The dashboard is busy. Try again in a moment.");
     const closed = new AbortController();
-    this.#calling.add(socket);
+    this.#calls++;
     response.setTimeout(STALL_MILLIS).once("close", () => {
-      this.#calling.delete(socket);
+      this.#calls--;
       if (!response.writableEnded) closed.abort();
     });
     return await this.#answer(request, closed.signal);

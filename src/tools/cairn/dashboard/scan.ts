@@ -13,7 +13,7 @@ const ROWS_MAX = 100;
 const GROUPS_MAX = 2000;
 const PAGE_KEYS = 2000;
 /** Sizes are not known in advance, so pages of values start small and aim at PAGE_BYTES. */
-const PAGE_VALUES = { first: 4, max: 250 } as const;
+const PAGE_VALUES = { first: 16, max: 250 } as const;
 const PAGE_BYTES = 1 << 20;
 
 const after = (key: Uint8Array): Buffer => Buffer.concat([key, ZERO_BYTE]);
@@ -104,7 +104,7 @@ async function scanStep(
   visit: (kv: KeyValue) => boolean,
 ): Promise<ScanStep> {
   let { from, rangeEnd, revision } = rangeOf(context);
-  const end = performance.now() + STEP_MILLIS;
+  const started = performance.now();
   const size = { values: PAGE_VALUES.first };
   let scanned = 0;
   for (;;) {
@@ -118,7 +118,9 @@ async function scanStep(
       scanned += visited;
       remaining -= visited;
       from = after(kvs[visited - 1]!.key);
-      if (remaining === 0 || stop >= 0 || performance.now() > end)
+      // A step that ends within a page of keys has read the rest of them in vain.
+      const limit = page.count - remaining === page.kvs.length ? STEP_MILLIS : PAGE_MILLIS;
+      if (remaining === 0 || stop >= 0 || performance.now() - started > limit)
         return { revision, scanned, remaining, next: remaining === 0 ? null : keyText(from) };
     }
   }

@@ -167,6 +167,7 @@ function show(): void {
   render(<App key={sessionStorage.getItem("token")} place={place} />, document.getElementById("app")!);
 }
 
+document.getElementById("app")!.replaceChildren();
 addEventListener("hashchange", show);
 addEventListener("keydown", onKey);
 prefersDark.addEventListener("change", show);
