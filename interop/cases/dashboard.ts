@@ -121,7 +121,8 @@ async function behindTls(): Promise<void> {
     const root = await call("login", { user: "root", password: "root" });
     equal((await call("list", root)).rows.length, 1, "root's folders");
     const nameless = using(readTls({ ...tls, clientCert: tls.proxyCert, clientKey: tls.proxyKey }));
-    for (const session of [{}, root]) await assert.rejects(nameless("list", session), { kind: "login" });
+    await assert.rejects(nameless("list"), { kind: "denied" });
+    await assert.rejects(nameless("list", root), { kind: "login" });
   };
   await withCluster(times(3, CAIRN), body, { ...withDashboard("https"), tls });
 }

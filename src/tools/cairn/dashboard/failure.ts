@@ -18,7 +18,11 @@ export function failureOf(error: unknown): Failure {
   if (!(error instanceof RpcError)) return new Failure("unavailable", errorText(error));
   const { code, description, message } = error;
   if (description === errors.authFailed.message) return new Failure("login", "Wrong user name or password.");
-  if (code === Code.Unauthenticated || description === errors.userEmpty.message)
+  if (
+    code === Code.Unauthenticated ||
+    description === errors.userEmpty.message ||
+    description === errors.userNotFound.message
+  )
     return new Failure("login", "This cluster needs a user.");
   if (code === Code.PermissionDenied)
     return new Failure("denied", "Your user has no permission for this. The Access page shows what it has.");

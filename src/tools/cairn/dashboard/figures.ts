@@ -76,6 +76,8 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     const found = quantile(metrics, histogram, 0.99, {}, 1);
     return found?.since === "readings" ? found.value * 1000 : null;
   };
+  // Members probe each other only twice a minute, which is too rare for the span.
+  const trip = quantile(metrics, "etcd_network_peer_round_trip_time_seconds", 0.5, {}, Infinity);
   return {
     id,
     name: name || id,
@@ -93,7 +95,7 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     stages: {
       request: slowest("etcd_server_request_duration_seconds"),
       flush: slowest("etcd_disk_wal_fsync_duration_seconds"),
-      peers: slowest("etcd_network_peer_round_trip_time_seconds"),
+      peers: trip === undefined ? null : trip.value * 1000,
       apply: slowest("etcd_server_apply_duration_seconds"),
       read: slowest("etcd_server_range_duration_seconds"),
     },

@@ -1,7 +1,8 @@
 // The people who look at one cluster. Each certificate and each login has a client of its own, and a session only
 // works together with the certificate that opened it.
-import { randomBytes } from "node:crypto";
+import { randomBytes, X509Certificate } from "node:crypto";
 import { Client } from "../../../client/client.ts";
+import { commonNameIn } from "../../../node/tls/peer-certificate.ts";
 import type { MemberListResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { Failure, failureOf } from "./failure.ts";
 import { SharedResult } from "./shared-result.ts";
@@ -121,7 +122,9 @@ export class Viewers {
       sendBytesMax: MESSAGE_BYTES_MAX,
       receiveBytesMax: MESSAGE_BYTES_MAX,
     });
-    return new Viewer(client, options.username ?? commonName ?? "", this.#keepMillis);
+    const cert = options.tls?.cert;
+    const certified = cert === undefined ? commonName : commonNameIn(new X509Certificate(cert));
+    return new Viewer(client, options.username ?? certified ?? "", this.#keepMillis);
   }
 
   #keep(id: string, viewer: Viewer): Viewer {

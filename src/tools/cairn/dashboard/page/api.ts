@@ -46,7 +46,7 @@ export type MemberRow = {
   /** Entries that the leader has committed and this member has not applied. */
   lag: Figure;
   bytes: Figure;
-  /** 99th percentiles in milliseconds, over `Sample.spanSeconds`. */
+  /** 99th percentiles in milliseconds, over `Sample.spanSeconds`; `peers` is the median since the start. */
   stages: Record<Stage, Figure>;
 };
 

@@ -13,7 +13,7 @@ const HEADLINES = {
 const STAGE_NAMES = {
   request: "Request",
   flush: "Disk flush",
-  peers: "Peer trip",
+  peers: "Peer trip*",
   apply: "Apply",
   read: "Read",
 };
@@ -38,44 +38,30 @@ export function OverviewView() {
   const asked = useAnswer("overview", {}, true);
   const { answer, problem } = asked;
   if (answer === undefined) return <Pending of={asked} />;
-  const { members, points, spanSeconds, clusterId } = answer;
+  const { points, clusterId, verdict } = answer;
+  const notes = verdict.problems.filter(({ severity }) => severity === "info");
   return (
     <>
       <Pending of={asked} />
       <div class={problem ? "stack stale" : "stack"}>
         <Health overview={answer} isLive={!problem} />
         <Totals {...answer} />
-        <Card
-          title="Members"
-          note={
-            spanSeconds > 0
-              ? `Latency by stage: 99th percentile of the last ${spanSeconds} s`
-              : "Measuring latency…"
-          }
-        >
-          <table class="members">
-            <thead>
-              <tr>
-                {["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => (
-                  <th key={name}>{name}</th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {members.map((member) => (
-                <Member key={member.id} {...member} />
-              ))}
-            </tbody>
-          </table>
-        </Card>
+        <Members {...answer} />
         <div class="plots">
           <Plot title="Operations per second" points={points} series={RATES} format={short} />
           <Plot title="Latency, slowest member" points={points} series={LATENCIES} format={millis} />
           <Plot title="Database" points={points} series={[["bytes", "Largest member"]]} format={size} />
         </div>
+        {notes.length > 0 && (
+          <Card title="Notes of the doctor">
+            {notes.map((note, at) => (
+              <Finding key={`${at} ${note.title}`} {...note} />
+            ))}
+          </Card>
+        )}
         <p class="quiet">
-          Cluster <code>{clusterId}</code>. Each point covers up to 15 s. Nothing is measured while nobody
-          looks.
+          * Median since the member's start. Cluster <code>{clusterId}</code>. Each point covers up to 15 s.
+          Nothing is measured while nobody looks.
         </p>
       </div>
     </>
@@ -103,9 +89,11 @@ function Health({ overview: { verdict, points, user }, isLive }: { overview: Ove
           {user && ` as ${user}`}
         </span>
       </div>
-      {problems.map((problem, at) => (
-        <Finding key={`${at} ${problem.title}`} {...problem} />
-      ))}
+      {problems
+        .filter(({ severity }) => severity !== "info")
+        .map((problem, at) => (
+          <Finding key={`${at} ${problem.title}`} {...problem} />
+        ))}
     </section>
   );
 }
@@ -178,6 +166,34 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: 
         </dd>
       </div>
     </dl>
+  );
+}
+
+function Members({ members, spanSeconds }: Sample) {
+  return (
+    <Card
+      title="Members"
+      note={
+        spanSeconds > 0
+          ? `Latency by stage: 99th percentile of the last ${spanSeconds} s`
+          : "Measuring latency…"
+      }
+    >
+      <table class="members">
+        <thead>
+          <tr>
+            {["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => (
+              <th key={name}>{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((member) => (
+            <Member key={member.id} {...member} />
+          ))}
+        </tbody>
+      </table>
+    </Card>
   );
 }
 
