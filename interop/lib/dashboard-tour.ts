@@ -82,6 +82,10 @@ export async function tourOfWrites(page: Page, client: Client): Promise<void> {
   await page.locator("dialog ins").waitFor();
   await press(page, "Tab Enter", /^current$/);
   equal(await client.get("app/settings").text(), "ok", "the value after deletion and restore");
+  await press(page, "n", /^Review$/);
+  await press(page, "End z Tab n e w Tab Tab Enter", "+ new");
+  await press(page, "Tab Enter", /^3 B$/);
+  equal(await client.get("app/z").text(), "new", "the new key");
 }
 
 export async function tourOfScans(page: Page): Promise<void> {

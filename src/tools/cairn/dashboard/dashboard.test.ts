@@ -13,6 +13,7 @@ import type { Answers } from "./page/api.ts";
 import { remoteSource } from "./source.ts";
 import { caller } from "./testing/caller.ts";
 import { enableUsers } from "./testing/users.ts";
+import { Throttle } from "./throttle.ts";
 
 async function start(
   t: TestContext,
@@ -203,4 +204,13 @@ test("reads beyond the queue are refused, and those of a browser that left are n
   );
   assert.equal((await Promise.all(reads)).filter((kind) => kind === "busy").length, 4);
   assert.equal(runs, 1);
+});
+
+test("a flood of requests is spaced, then refused, and forgotten afterwards", () => {
+  const throttle = new Throttle();
+  const delays = Array.from({ length: 1000 }, () => throttle.delayAt(0));
+  assert.deepEqual(
+    [delays[199], delays[249], delays[999], throttle.delayAt(11_000)],
+    [0, 1000, undefined, 0],
+  );
 });

@@ -13,6 +13,7 @@ import { readQuery } from "./query.ts";
 import { Sampler } from "./sampler.ts";
 import { list, search, usage } from "./scan.ts";
 import type { Source } from "./source.ts";
+import { Throttle } from "./throttle.ts";
 import { Viewers } from "./viewers.ts";
 
 export type DashboardOptions = {
@@ -39,6 +40,7 @@ const HANDLERS = new Map<string, (context: Context) => Promise<object>>(
 export class Dashboard {
   readonly #options: DashboardOptions;
   readonly #clusters = new Map<string, { viewers: Viewers; sampler: Sampler; pacer: Pacer }>();
+  readonly #throttle = new Throttle();
   #calls = 0;
 
   constructor(options: DashboardOptions) {
@@ -53,6 +55,13 @@ export class Dashboard {
   }
 
   handle(request: IncomingMessage, response: ServerResponse): void {
+    const delay = this.#throttle.delayAt(performance.now());
+    if (delay === undefined) request.socket.destroy();
+    else if (delay === 0) this.#serve(request, response);
+    else setTimeout(() => this.#serve(request, response), delay).unref();
+  }
+
+  #serve(request: IncomingMessage, response: ServerResponse): void {
     const refusal = refusalOf(request, this.#options.hosts);
     if (refusal !== undefined) sendText(response, 403, refusal);
     else if (request.method !== "POST") serveAsset(request, response);

@@ -16,7 +16,11 @@ export class Failure extends Error {
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
   if (!(error instanceof RpcError)) return new Failure("unavailable", errorText(error));
-  const { code, description, message } = error;
+  const { code, description } = error;
+  const message =
+    code === Code.DeadlineExceeded
+      ? "The cluster did not answer in time; it may have no leader"
+      : error.message.replace(/\.$/, "");
   if (description === errors.authFailed.message) return new Failure("login", "Wrong user name or password.");
   if (
     code === Code.Unauthenticated ||

@@ -104,7 +104,7 @@ function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][
       <summary class="row">
         <span class={`pill ${severity}`}>{severity}</span>
         <b>{title}</b>
-        <span class="quiet name wide-only">{summary}</span>
+        <span class="quiet name">{summary}</span>
       </summary>
       <div class="advice">
         <p>

@@ -1,0 +1,17 @@
+// Spaces the requests of all browsers, so that reloading without end takes only a small part of a member's thread.
+
+const SPACING_MILLIS = 20;
+const BURST = 200;
+const WAITING_MAX = 500;
+
+export class Throttle {
+  #nextAt = Number.NEGATIVE_INFINITY;
+
+  /** How long a request that arrives at `now` has to wait, in milliseconds. Undefined if too many wait. */
+  delayAt(now: number): number | undefined {
+    const at = Math.max(this.#nextAt, now - BURST * SPACING_MILLIS) + SPACING_MILLIS;
+    if (at - now > WAITING_MAX * SPACING_MILLIS) return undefined;
+    this.#nextAt = at;
+    return Math.max(0, at - now);
+  }
+}
