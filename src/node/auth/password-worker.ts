@@ -12,7 +12,8 @@ export type PasswordJob = { readonly id: number; readonly password: string } & (
 /** The new hash, or whether the password matches. */
 export type PasswordResult = { readonly id: number; readonly result: string | boolean };
 
-const NICENESS = 10;
+// A third of another thread's share. With 10, a ninth, first logins on a busy machine outlasted their clients' timeouts.
+const NICENESS = 5;
 
 /** Linux gives each thread its own priority. Elsewhere the thread keeps the process's. */
 function lowerPriority(): void {
