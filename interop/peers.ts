@@ -54,9 +54,15 @@ export const peerNames = Object.keys(peers) as PeerName[];
 
 const buildFlags = ["-trimpath", "-buildvcs=false", "-ldflags", "-s -w"];
 const built = new Map<PeerName, Promise<string>>();
+const replaced = new Map<PeerName, Promise<string>>();
+
+/** The path of the program, or of ours if `--own-tools` has replaced it. */
+export function peer(name: PeerName): Promise<string> {
+  return replaced.get(name) ?? realPeer(name);
+}
 
 /** The path of an up-to-date build of the program. Builds it if necessary. */
-export function peer(name: PeerName): Promise<string> {
+export function realPeer(name: PeerName): Promise<string> {
   const known = built.get(name);
   if (known !== undefined) return known;
   const building = ensure(name);
@@ -66,7 +72,7 @@ export function peer(name: PeerName): Promise<string> {
 
 /** From now on the cases get `path` when they ask for this program. */
 export function replacePeer(name: PeerName, path: string): void {
-  built.set(name, Promise.resolve(path));
+  replaced.set(name, Promise.resolve(path));
 }
 
 /** kubectl is a link to the kube-apiserver program, which checks the name it is called by. */

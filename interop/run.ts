@@ -34,6 +34,7 @@ import { framingCases } from "./cases/framing.ts";
 import { garbageCases } from "./cases/garbage.ts";
 import { gatewayCases } from "./cases/gateway.ts";
 import { importCases } from "./cases/import.ts";
+import { installCases } from "./cases/install.ts";
 import { labCases } from "./cases/lab.ts";
 import { memoryCases } from "./cases/memory.ts";
 import { metricsCases } from "./cases/metrics.ts";
@@ -68,6 +69,7 @@ const all: readonly Case[] = [
   ...otherClientCases,
   ...packageCases,
   ...executableCases,
+  ...installCases,
   ...proxyCases,
   ...authCases,
   ...metricsCases,

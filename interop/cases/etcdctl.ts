@@ -4,7 +4,7 @@ import { type Case, check, equal, match, withServer } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { realEtcd, type Server, type ServerCommand } from "../lib/server.ts";
-import { peer } from "../peers.ts";
+import { peer, realPeer } from "../peers.ts";
 
 type Etcdctl = (...args: string[]) => Promise<string>;
 
@@ -179,7 +179,8 @@ async function unknownCertificates(command: ServerCommand): Promise<void> {
     const flags = ["--endpoints", server.clientUrl, "--command-timeout", "2s", "get", "a"];
     const run = async (cacert: string, cert: string, key: string): Promise<void> => {
       const tls = ["--cacert", cacert, "--cert", cert, "--key", key];
-      const { code } = await runCommand([await peer("etcdctl"), ...tls, ...flags]);
+      // One of the reasons is the alert that Go sends to a server that it distrusts. Node sends none.
+      const { code } = await runCommand([await realPeer("etcdctl"), ...tls, ...flags]);
       check(code !== 0, "a stranger must not be answered");
     };
     await run(other.ca, serverCert, serverKey);

@@ -12,6 +12,8 @@ import { missingTool } from "../lib/client-program.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { executableFolder } from "../lib/own-programs.ts";
 import { makeRunDir } from "../lib/paths.ts";
+import { freePort } from "../lib/ports.ts";
+import { s3CannotRun, withS3 } from "../lib/s3-server.ts";
 import type { Server } from "../lib/server.ts";
 import { kubectl, peer } from "../peers.ts";
 
@@ -78,13 +80,17 @@ async function member(program: Programs): Promise<void> {
   });
   const key = join(makeRunDir("jwt"), "key");
   writeFileSync(key, "k".repeat(32));
+  const dashboard = `http://127.0.0.1:${await freePort()}`;
   const extra = [
+    `--listen-dashboard-url=${dashboard}`,
     ...[`--auth-token=jwt,priv-key=${key},sign-method=HS256`, "--bcrypt-cost=4"],
     ...["--enable-distributed-tracing", "--distributed-tracing-sampling-rate=1000000"],
     `--distributed-tracing-address=${await addressOf(collector)}`,
   ];
-  await withServer({ label: "executable", argv: program("etcd") }, { extra }, async (server, dir) => {
+  const options = { extra, readyTimeoutMs: 180_000 };
+  await withServer({ label: "executable", argv: program("etcd") }, options, async (server, dir) => {
     equal(readFileSync(`/proc/${server.pid}/comm`, "utf8"), "etcd\n", "the name of the process");
+    match(await server.httpText("/", dashboard), /<script/, "the page of the dashboard");
     await clients(program, server, dir);
     match(server.log(), /^(\{.*\}\n)*$/, "a log without Node's warnings");
   }).finally(() => collector.close());
@@ -125,6 +131,25 @@ async function lab(): Promise<void> {
   match(await mustRun(argv, { timeoutMs: limitMs }), /^2 passed, 0 failed$/m, "the last line");
 }
 
+async function backup(): Promise<void> {
+  const program = copyAlone(await executableFolder());
+  await withS3(({ flags }) =>
+    withServer({ label: "executable", argv: program("etcd") }, {}, async (server) => {
+      const etcdctl = program("etcdctl", ...server.clientFlags);
+      const store = ["--store=s3://plain/executable", ...flags];
+      await mustRun([...etcdctl, "put", "a", "saved"]);
+      await mustRun(program("cairn", "backup", "run", "--once", ...store, ...server.clientFlags));
+      await mustRun([...etcdctl, "put", "a", "later"]);
+      await server.stop();
+      const restore = program("cairn", "restore", ...store, "--data-dir", server.options.dataDir);
+      const [apply] = match(await mustRun(restore), /--apply( --plan \S+)?/, "the dry run");
+      await mustRun([...restore, ...apply.split(" ")]);
+      await server.restart();
+      equal(await mustRun([...etcdctl, "get", "a"]), "a\nsaved\n", "the restored key");
+    }),
+  );
+}
+
 async function envtest(): Promise<void> {
   const env = {
     TEST_ASSET_ETCD: join(await executableFolder(), "etcd"),
@@ -147,6 +172,13 @@ export const executableCases: readonly Case[] = [
     limitMs,
     repeats: true,
     run: lab,
+  },
+  {
+    name: "executable: it saves to a bucket and restores from it",
+    limitMs,
+    repeats: true,
+    cannotRun: s3CannotRun,
+    run: backup,
   },
   { name: "executable: envtest runs on it", limitMs, repeats: true, run: envtest },
   {

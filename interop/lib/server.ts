@@ -44,6 +44,8 @@ export interface ServerOptions {
    */
   readonly advertise?: { readonly client: string; readonly peer: string };
   readonly logLevel?: string;
+  /** For a server that starts slowly, such as an emulated one. */
+  readonly readyTimeoutMs?: number;
   /** The network namespace, by default loopback. `clients`: the command prefix for its clients. */
   readonly place?: Place & { readonly clients: readonly string[] };
 }
@@ -184,7 +186,7 @@ export class Server {
     this.#child = child;
   }
 
-  async waitReady(timeoutMs = readyTimeoutMs): Promise<void> {
+  async waitReady(timeoutMs = this.options.readyTimeoutMs ?? readyTimeoutMs): Promise<void> {
     const end = Date.now() + timeoutMs;
     while (Date.now() < end) {
       const child = this.#child;

@@ -1,0 +1,19 @@
+# An image that takes the place of etcd's: the same paths, user and command (docs/install.md, decision 125).
+# Run `npm run executable` first. There is no RUN step, so any machine builds it for both architectures.
+ARG BASE=debian:bookworm-slim
+FROM ${BASE}
+ARG TARGETARCH
+
+LABEL org.opencontainers.image.title="Cairn" \
+      org.opencontainers.image.licenses="Apache-2.0"
+
+COPY dist/executable/linux-${TARGETARCH}/bin/ /usr/local/bin/
+COPY dist/executable/linux-${TARGETARCH}/LICENSES docs/*.md /usr/share/doc/cairn/
+
+ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+# Only root can read kubeadm's keys and data directory.
+USER 0
+WORKDIR /var/lib/etcd
+# Clients, peers, and kubeadm's probes.
+EXPOSE 2379 2380 2381
+CMD ["/usr/local/bin/etcd"]

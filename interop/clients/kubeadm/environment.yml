@@ -1,0 +1,4 @@
+channels:
+  - conda-forge
+dependencies:
+  - kubernetes-node=1.34.3

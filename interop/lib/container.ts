@@ -1,0 +1,148 @@
+// Containers without an engine or a registry: a base made of Debian's packages, buildah and runc. Each has its
+// own network, so that it can use etcd's ports. It must never change the machine's images or services.
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { errorText } from "../../src/base/error-text.ts";
+import { type CommandResult, mustRun, runCommand, tail } from "./command.ts";
+import { cacheDir, makeRunDir, projectRoot } from "./paths.ts";
+
+export interface ContainerOptions {
+  readonly root: string;
+  readonly args: readonly string[];
+  readonly env: readonly string[];
+  readonly cwd?: string;
+  /** The folder of the machine for each folder of the container. */
+  readonly volumes: Readonly<Record<string, string>>;
+  /** Gives it what systemd needs. Other containers have a read-only root and no capability. */
+  readonly boots?: boolean;
+}
+
+export interface Image {
+  readonly root: string;
+  readonly config: { Env: string[]; WorkingDir: string; User: string; Cmd: string[]; Entrypoint?: string[] };
+}
+
+/** The address of every container, besides 127.0.0.1. */
+export const CONTAINER_ADDRESS = "192.0.2.1";
+const SYSTEMD_CAPABILITIES =
+  "CHOWN DAC_OVERRIDE FOWNER KILL MKNOD SETGID SETPCAP SETUID SYS_ADMIN SYS_CHROOT SYS_PTRACE";
+const slow = { timeoutMs: 900_000 };
+const WAIT_MILLIS = 90_000;
+
+/** An archive of the packages that Debian's own image has, and the named ones. */
+export async function debianArchive(...packages: string[]): Promise<string> {
+  const archive = join(cacheDir, "debian", `${["bookworm", ...packages].join("-")}.tar`);
+  if (existsSync(archive)) return archive;
+  const part = join(makeRunDir("debian"), "root.tar");
+  const more = packages.map((name) => `--include=${name}`);
+  await mustRun(["mmdebstrap", "--variant=minbase", ...more, "bookworm", part], slow);
+  mkdirSync(join(cacheDir, "debian"), { recursive: true });
+  renameSync(part, archive);
+  return archive;
+}
+
+/** Builds the project's Containerfile, and unpacks the result. */
+export async function buildImage(tag: string): Promise<Image> {
+  const dir = makeRunDir("image");
+  const store = ["--storage-driver=vfs", `--root=${dir}/store`, `--runroot=${dir}/run`];
+  const buildah = async (...words: string[]): Promise<string> =>
+    (await mustRun(["buildah", ...store, ...words], { ...slow, cwd: projectRoot })).trim();
+  const base = await buildah("from", "scratch");
+  await buildah("add", base, await debianArchive(), "/");
+  await buildah("commit", "--rm", base, "localhost/base");
+  await buildah(
+    "build",
+    "--pull-never",
+    "--build-arg=BASE=localhost/base",
+    "-f",
+    "Containerfile",
+    "-t",
+    tag,
+    ".",
+  );
+  const { config } = JSON.parse(await buildah("inspect", "--type=image", tag)).OCIv1;
+  return { root: await buildah("mount", await buildah("from", "--pull-never", tag)), config };
+}
+
+async function writeSpec(
+  dir: string,
+  { root, args, env, cwd = "/", volumes, boots }: ContainerOptions,
+): Promise<void> {
+  await mustRun(["runc", "spec"], { cwd: dir });
+  const spec = JSON.parse(readFileSync(join(dir, "config.json"), "utf8"));
+  const names = boots ? SYSTEMD_CAPABILITIES.split(" ").map((name) => `CAP_${name}`) : [];
+  const capabilities = { bounding: names, effective: names, permitted: names };
+  spec.root = { path: root, readonly: !boots };
+  spec.process = { user: { uid: 0, gid: 0 }, args, env, cwd, capabilities };
+  const namespaces = ["pid", "ipc", "uts", "mount", "cgroup"];
+  spec.linux.namespaces = namespaces.map((type) => ({ type }));
+  for (const [destination, source] of Object.entries(volumes))
+    spec.mounts.push({ destination, source, type: "bind", options: ["bind"] });
+  if (boots) spec.mounts.find(({ type }: { type: string }) => type === "cgroup").options = ["rw"];
+  writeFileSync(join(dir, "config.json"), JSON.stringify(spec));
+}
+
+export class Container {
+  readonly #runc: readonly string[];
+  readonly #name: string;
+  readonly #dir: string;
+  readonly #ended: Promise<CommandResult>;
+  #hasEnded = false;
+
+  private constructor(dir: string) {
+    this.#dir = dir;
+    this.#name = basename(dir);
+    this.#runc = ["runc", `--root=${dir}/state`];
+    const network = `ip link set lo up; ip address add ${CONTAINER_ADDRESS}/32 dev lo; exec "$@"`;
+    const run = [...this.#runc, "run", "--pid-file=pid", this.#name];
+    this.#ended = runCommand(["unshare", "--net", "sh", "-ec", network, "sh", ...run], {
+      ...slow,
+      cwd: dir,
+    }).finally(() => {
+      this.#hasEnded = true;
+    });
+  }
+
+  /** Runs `body` with a new container, then kills the container. */
+  static async run(options: ContainerOptions, body: (container: Container) => Promise<void>): Promise<void> {
+    const dir = makeRunDir("container");
+    await writeSpec(dir, options);
+    const container = new Container(dir);
+    try {
+      await body(container);
+    } catch (error) {
+      const { stderr } = await container.end("KILL");
+      throw new Error(`${errorText(error)}\nlog of the container:\n${tail(stderr, 8)}`);
+    } finally {
+      await container.end("KILL");
+      rmSync(dir, { recursive: true });
+    }
+  }
+
+  /** Runs a program of the container. Throws if it fails. */
+  exec(...argv: string[]): Promise<string> {
+    return this.beside(...this.#runc, "exec", this.#name, ...argv);
+  }
+
+  /** Runs a program of the machine in the container's network. Throws if it fails. */
+  async beside(...argv: string[]): Promise<string> {
+    return await mustRun(["nsenter", "--net", "-t", readFileSync(join(this.#dir, "pid"), "utf8"), ...argv]);
+  }
+
+  /** Repeats `attempt` until it succeeds. Throws its error when the container ends or the time is over. */
+  async until<T>(attempt: () => Promise<T>): Promise<T> {
+    for (const end = Date.now() + WAIT_MILLIS; ; await delay(200)) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (this.#hasEnded || Date.now() > end) throw error;
+      }
+    }
+  }
+
+  async end(signal: "TERM" | "KILL"): Promise<CommandResult> {
+    await runCommand([...this.#runc, "kill", this.#name, signal]);
+    return await this.#ended;
+  }
+}
