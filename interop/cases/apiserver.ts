@@ -91,6 +91,9 @@ async function pages(kubernetes: Kubernetes): Promise<void> {
 
 async function watching(kubernetes: Kubernetes): Promise<void> {
   const seen: string[] = [];
+  const stop = new AbortController();
+  // When kubectl has printed this one, its list is done, and all later changes are events.
+  await kubernetes.call("POST", configMaps, configMap("listed", "0"));
   const watcher = kubernetes.tryKubectl(
     [
       "get",
@@ -102,16 +105,23 @@ async function watching(kubernetes: Kubernetes): Promise<void> {
       "--no-headers",
     ],
     {
-      timeoutMs: 5_000,
+      signal: stop.signal,
       onLine: (line) => seen.push(line.replaceAll(/\s+/g, " ").trim()),
     },
   );
-  await delay(1_500);
+  await until(async () => seen.length > 0, "the list of kubectl", 30_000);
   await kubernetes.call("POST", configMaps, configMap("seen", "1"));
   await kubernetes.call("PUT", `${configMaps}/seen`, configMap("seen", "2"));
   await kubernetes.call("DELETE", `${configMaps}/seen`);
+  await until(async () => seen.includes("DELETED seen 2"), "the last event", 30_000);
+  stop.abort();
   await watcher;
-  equal(seen, ["ADDED seen 1", "MODIFIED seen 2", "DELETED seen 2"], "events of kubectl get --watch");
+  await kubernetes.call("DELETE", `${configMaps}/listed`);
+  equal(
+    seen.slice(1),
+    ["ADDED seen 1", "MODIFIED seen 2", "DELETED seen 2"],
+    "events of kubectl get --watch",
+  );
 }
 
 async function conflict(kubernetes: Kubernetes): Promise<void> {
