@@ -1,4 +1,5 @@
 // The errors of backup and restore that are not faults of the program. Each message ends with the next step.
+import { errors } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { StoreError } from "./store/store.ts";
 
@@ -18,4 +19,12 @@ export function isExpected(error: unknown): error is Error {
 
 export function isStoreError(error: unknown, kind: StoreError["kind"]): boolean {
   return error instanceof StoreError && error.kind === kind;
+}
+
+export function withAdvice(error: Error): string {
+  const isDenied =
+    error instanceof RpcError && (error.is(errors.permissionDenied) || error.is(errors.userEmpty));
+  return isDenied
+    ? `${error.message}: a backup needs a --user or a certificate with the role root`
+    : error.message;
 }

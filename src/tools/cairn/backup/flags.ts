@@ -6,12 +6,11 @@ import type { FlagSet } from "../../cli/flag-set.ts";
 import { Exit } from "../../etcdctl/environment.ts";
 import { type Run, string } from "../../etcdctl/specs.ts";
 import { fileCall } from "../../etcdutl/exit.ts";
-import { BackupError, isExpected } from "./errors.ts";
+import { BackupError, isExpected, withAdvice } from "./errors.ts";
 import { progressLines, type Work } from "./progress.ts";
 import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
 import { openStore } from "./store/open.ts";
-import { withAdvice } from "./take/health.ts";
 
 export type Task = Invocation & {
   readonly repository: Repository;

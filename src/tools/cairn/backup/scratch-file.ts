@@ -10,8 +10,6 @@ import { FileSource } from "../../../storage/etcdfile/file-source.ts";
 import { readOnlyFile, writeAll } from "../../etcdutl/database.ts";
 import { BackupError } from "./errors.ts";
 
-const CHUNK_BYTES = 1 << 20;
-
 export class ScratchFile {
   readonly #path = join(tmpdir(), `cairn-backup-${randomBytes(8).toString("hex")}`);
   readonly #fd = explained(() => fs.openSync(this.#path, "wx+", 0o600));
@@ -43,9 +41,4 @@ function explained<T>(call: () => T): T {
     const advice = "set TMPDIR to a directory with room for three times the database";
     throw new BackupError(`cannot write a temporary file in ${tmpdir()}: ${errorText(error)}; ${advice}`);
   }
-}
-
-export function* chunksOf(source: ByteSource): Generator<Uint8Array> {
-  for (let at = 0; at < source.size; at += CHUNK_BYTES)
-    yield source.read(at, Math.min(CHUNK_BYTES, source.size - at));
 }

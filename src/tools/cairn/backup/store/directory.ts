@@ -6,9 +6,9 @@ import * as fs from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { errnoText } from "../../../../base/go/errno.ts";
-import { chunksOf } from "../scratch-file.ts";
 import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
 
+const CHUNK_BYTES = 1 << 20;
 const UNFINISHED = ".unfinished";
 const FULL = "free space there, or run cairn backup prune with a shorter --window";
 const ADVICE: Readonly<Record<string, string>> = {
@@ -139,4 +139,9 @@ async function makeDirectory(path: string): Promise<void> {
 async function flush(directory: string): Promise<void> {
   const handle = await fs.open(directory, "r");
   await handle.sync().finally(() => handle.close());
+}
+
+function* chunksOf(body: Body): Generator<Uint8Array> {
+  for (let at = 0; at < body.size; at += CHUNK_BYTES)
+    yield body.read(at, Math.min(CHUNK_BYTES, body.size - at));
 }

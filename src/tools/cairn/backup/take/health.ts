@@ -1,10 +1,9 @@
 // What a running backup knows about itself: its alarms, its log lines and its metrics. It must never report a recovery
 // point that cannot be restored, and every alarm must be able to clear.
-import { errors } from "../../../../base/errors.ts";
 import { goDuration } from "../../../../base/go/duration.ts";
 import { systemClock } from "../../../../client/clock.ts";
-import { RpcError } from "../../../../client/errors.ts";
 import type { Metrics } from "../../../../ports/metrics.ts";
+import { withAdvice } from "../errors.ts";
 
 const PARTS = ["cluster", "store", "timeline", "base", "test_restore", "clean_up"] as const;
 export type Part = (typeof PARTS)[number];
@@ -109,12 +108,4 @@ export class Health {
   get #lagMillis(): number {
     return systemClock.now() - this.#safeAt;
   }
-}
-
-export function withAdvice(error: Error): string {
-  const isDenied =
-    error instanceof RpcError && (error.is(errors.permissionDenied) || error.is(errors.userEmpty));
-  return isDenied
-    ? `${error.message}: a backup needs a --user or a certificate with the role root`
-    : error.message;
 }
