@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { finderOf } from "./finder.ts";
 import { keyBytes, keyText } from "./key-text.ts";
 import { diffLines } from "./page/diff.ts";
 import { shownText } from "./page/format.ts";
@@ -90,4 +91,20 @@ test("a folder that starts small at the end of a step is still counted exactly",
     [tally.groups[0], tally.groups.length, tally.bytes],
     [{ key: "z/", keys: 2, bytes: 100 }, 50, 5100],
   );
+});
+
+test("a search finds what the built-in one finds, also where that would take minutes", () => {
+  const text = (maxLength: number) =>
+    fc.string({ unit: fc.constantFrom(..."aaabA"), maxLength, size: "max" });
+  const has = (all: string, part: string) => finderOf(Buffer.from(part))(Buffer.from(all));
+  fc.assert(
+    fc.property(
+      text(60),
+      text(7),
+      (all, part) => has(all, part) === (part.includes("A") ? all : all.toLowerCase()).includes(part),
+    ),
+    { numRuns: 1000 },
+  );
+  const run = "a".repeat(100_000);
+  assert.ok(has(`${run.repeat(14)}b${run}`, `${run}b${run}`));
 });

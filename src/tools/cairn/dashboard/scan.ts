@@ -5,6 +5,7 @@ import { RpcError } from "../../../client/errors.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../client/keys.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
 import { type Context, PAGE_MILLIS, read, STEP_MILLIS } from "./context.ts";
+import { finderOf } from "./finder.ts";
 import { bufferOf, keyText } from "./key-text.ts";
 import { type Answers, LARGEST_MAX, type Listing, type Row, type ScanStep, type Share } from "./page/api.ts";
 
@@ -61,13 +62,7 @@ export async function list(context: Context): Promise<Listing> {
 
 /** Finds bytes in keys, and in values if asked. Text without capitals matches A to Z in either case. */
 export async function search(context: Context): Promise<Answers["search"]> {
-  const wanted = context.query.bytes("text");
-  const folded = (bytes: Uint8Array): string => bufferOf(bytes).toString("latin1").toLowerCase();
-  const text = folded(wanted);
-  const isExact = /[A-Z\x80-\xff]/.test(wanted.toString("latin1"));
-  const has = (bytes: Uint8Array): boolean =>
-    bytes.length >= wanted.length &&
-    (isExact ? bufferOf(bytes).includes(wanted) : folded(bytes).includes(text));
+  const has = finderOf(context.query.bytes("text"));
   const rows: Row[] = [];
   const step = await scanStep(context, context.query.flag("values"), ({ key, value, modRevision }) => {
     if (has(key) || has(value)) rows.push({ key: keyText(key), revision: modRevision });
