@@ -139,6 +139,7 @@ test("writes without the flag, other sites, wrong tokens and malformed calls are
     await assert.rejects(sending(headers)("list"), { status: 403 });
   for (const query of [
     { prefix: 1 },
+    { unused: Array(100).fill([]) },
     { revision: -1 },
     { cluster: "__proto__" },
     { from: "x".repeat(300_000) },

@@ -2,6 +2,10 @@
 import type { IncomingMessage } from "node:http";
 import { Failure } from "./failure.ts";
 import { keyBytes } from "./key-text.ts";
+import { parseLimited } from "./limited-json.ts";
+
+/** Several times what the page sends. Requests are parsed before their user is known. */
+const FIELDS_MAX = 64;
 
 export class Query {
   readonly #fields: Readonly<Record<string, unknown>>;
@@ -36,8 +40,8 @@ export async function readQuery(request: IncomingMessage, bytesMax: number): Pro
     throw new Failure("invalid", `A request may have ${bytesMax} bytes. Use etcdctl for larger ones.`);
   const chunks: Buffer[] = await request.toArray();
   try {
-    return new Query(Object(JSON.parse(Buffer.concat(chunks).toString())));
+    return new Query(Object(parseLimited(Buffer.concat(chunks), FIELDS_MAX)));
   } catch {
-    throw new Failure("invalid", "The request is not JSON.");
+    throw new Failure("invalid", `The request must be JSON with at most ${FIELDS_MAX} fields.`);
   }
 }

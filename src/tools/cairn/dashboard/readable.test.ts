@@ -108,3 +108,9 @@ test("a search finds what the built-in one finds, also where that would take min
   const run = "a".repeat(100_000);
   assert.ok(has(`${run.repeat(14)}b${run}`, `${run}b${run}`));
 });
+
+test("JSON of very many parts is not parsed, and brackets in its strings do not count", () => {
+  const nested = "[".repeat(200_000) + "]".repeat(200_000);
+  assert.equal(describeValue(KEY, Buffer.from(nested), false).format, "text");
+  assert.equal(describeValue(KEY, Buffer.from(JSON.stringify([`"${nested}`])), false).format, "json");
+});

@@ -1,8 +1,11 @@
 // Makes a value readable. The content of a Kubernetes Secret never leaves the server unless it is asked for.
 import { bufferOf, keyText } from "./key-text.ts";
 import { isText, jsonObject, protobufObject } from "./kubernetes.ts";
+import { parseLimited } from "./limited-json.ts";
 import type { Value } from "./page/api.ts";
 
+/** JSON with more fields and elements is shown as plain text. */
+const JSON_PARTS_MAX = 100_000;
 const DUMP_BYTES_MAX = 8192;
 const DUMP_COLUMNS = 16;
 
@@ -18,7 +21,7 @@ function readable(value: Buffer): Value {
   if (isText(value)) {
     const text = value.toString();
     try {
-      const json: unknown = JSON.parse(text);
+      const json = parseLimited(value, JSON_PARTS_MAX);
       return { format: typeof json === "object" ? "json" : "text", bytes, text, object: jsonObject(json) };
     } catch {
       return { format: "text", bytes, text };
