@@ -104,6 +104,16 @@ test("a scan that runs from small values into many of 1.5 MB reads them all", as
   assert.equal((await call("value", { key: "quotes" })).text.length, 1_500_000);
 });
 
+test("keys of 1.5 MB do not hide the keys after them", async (t) => {
+  const { client, call } = await start(t);
+  for (let at = 10; at < 22; at++) await client.put(`k${at}`.padEnd(1_500_000, at < 12 ? "x" : "/"), "");
+  await client.put("z", "x");
+  const starts = async (name: "list" | "search", query: object) =>
+    (await steps(call, name, query)).flatMap(({ rows }) => rows.map(({ key }) => key.slice(0, 3)));
+  assert.deepEqual(await starts("search", { text: "x", values: true }), ["k10", "k11", "z"]);
+  assert.equal((await starts("list", {})).length, 13);
+});
+
 test("a write needs the current revision, keeps the lease, and restores the oldest version byte for byte", async (t) => {
   const { cairn, client, call } = await start(t);
   const { id: lease } = await client.lease.grant(600);

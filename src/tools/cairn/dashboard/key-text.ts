@@ -2,32 +2,59 @@
 // characters and bytes that are not UTF-8 become \xNN.
 import { isUtf8 } from "node:buffer";
 
+/** Folders that end after this many bytes are shown as ASCII: looking for other text takes far longer. */
+const UNICODE_BYTES_MAX = 1024;
+const BACKSLASH = 0x5c;
+const LETTER_X = 0x78;
+const DIGITS = Buffer.from("0123456789abcdef");
+const DIGIT_VALUES = Array.from({ length: 256 }, (_, byte) => Number.parseInt(String.fromCharCode(byte), 16));
+
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 export function keyText(key: Uint8Array): string {
-  const encoding = isUtf8(key) ? "utf8" : "latin1";
   const bytes = bufferOf(key);
+  if (bytes.length > UNICODE_BYTES_MAX) {
+    const cut = bytes.lastIndexOf("/", UNICODE_BYTES_MAX - 1) + 1;
+    return keyText(bytes.subarray(0, cut)) + asciiText(bytes.subarray(cut));
+  }
+  if (isUtf8(bytes))
+    return bytes.toString().replace(/(?:\\|(?! )[\p{C}\p{Z}])+/gu, (run) => asciiText(Buffer.from(run)));
+  if (!bytes.includes("/")) return asciiText(bytes);
   // Each folder is encoded alone, so that a key's text starts with the text of its folder.
-  if (encoding === "latin1" && bytes.includes("/"))
-    return bytes
-      .toString(encoding)
-      .split("/")
-      .map((part) => keyText(Buffer.from(part, encoding)))
-      .join("/");
   return bytes
-    .toString(encoding)
-    .replace(encoding === "utf8" ? /\\|(?! )[\p{C}\p{Z}]/gu : /\\|[^ -~]/g, (character) =>
-      character === "\\" ? "\\\\" : Buffer.from(character, encoding).toString("hex").replace(/../g, "\\x$&"),
-    );
+    .toString("latin1")
+    .split("/")
+    .map((part) => keyText(Buffer.from(part, "latin1")))
+    .join("/");
+}
+
+function asciiText(bytes: Buffer): string {
+  const text = Buffer.allocUnsafe(4 * bytes.length);
+  let length = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at]!;
+    const isVisible = byte >= 0x20 && byte < 0x7f;
+    if (!isVisible || byte === BACKSLASH) text[length++] = BACKSLASH;
+    text[length++] = isVisible ? byte : LETTER_X;
+    if (isVisible) continue;
+    text[length++] = DIGITS[byte >> 4]!;
+    text[length++] = DIGITS[byte & 15]!;
+  }
+  return text.toString("latin1", 0, length);
 }
 
 export function keyBytes(text: string): Buffer {
-  const bytes = Buffer.from(text)
-    .toString("latin1")
-    .replace(/\\\\|\\x([0-9a-fA-F]{2})/g, (_, hex?: string) =>
-      hex === undefined ? "\\" : String.fromCharCode(Number.parseInt(hex, 16)),
-    );
-  return Buffer.from(bytes, "latin1");
+  const bytes = Buffer.from(text);
+  const digit = (at: number): number => DIGIT_VALUES[bytes[at] ?? 0]!;
+  let length = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const escaped = bytes[at] === BACKSLASH ? bytes[at + 1] : 0;
+    const coded = escaped === LETTER_X ? 16 * digit(at + 2) + digit(at + 3) : -1;
+    bytes[length++] = coded >= 0 ? coded : bytes[at]!;
+    if (coded >= 0) at += 3;
+    else if (escaped === BACKSLASH) at++;
+  }
+  return bytes.subarray(0, length);
 }

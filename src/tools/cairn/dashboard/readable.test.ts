@@ -114,3 +114,11 @@ test("JSON of very many parts is not parsed, and brackets in its strings do not 
   assert.equal(describeValue(KEY, Buffer.from(nested), false).format, "text");
   assert.equal(describeValue(KEY, Buffer.from(JSON.stringify([`"${nested}`])), false).format, "json");
 });
+
+test("a long key keeps its bytes and the text of its folders, and a broken escape stays as typed", () => {
+  const key = Buffer.concat([Buffer.from("é/".repeat(400)), Buffer.alloc(1_400_000, "ff2f5c", "hex")]);
+  const text = keyText(key);
+  assert.ok(keyBytes(text).equals(key));
+  for (const length of [3, 1023, 1026, 1202]) assert.ok(text.startsWith(keyText(key.subarray(0, length))));
+  assert.equal(`${keyBytes("\\x4A\\xg1\\n\\x4")}`, "J\\xg1\\n\\x4");
+});

@@ -3,6 +3,7 @@
 import { Code } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { prefixEnd, ZERO_BYTE } from "../../../client/keys.ts";
+import type { RangeResponse } from "../../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../../wire/generated/mvccpb.ts";
 import { type Context, PAGE_MILLIS, read, STEP_MILLIS } from "./context.ts";
 import { finderOf } from "./finder.ts";
@@ -16,8 +17,37 @@ const PAGE_KEYS = 2000;
 /** Sizes are not known in advance, so pages of values start small and aim at PAGE_BYTES. */
 const PAGE_VALUES = { first: 16, max: 250 } as const;
 const PAGE_BYTES = 1 << 20;
+/** A step ends once the keys in its answer have this size. */
+const NAMED_BYTES_MAX = 128 << 10;
+/** Longer places to continue at are shortened, because the next request must hold them. */
+const NEXT_BYTES_MAX = 1024;
 
 const after = (key: Uint8Array): Buffer => Buffer.concat([key, ZERO_BYTE]);
+
+const isTooLarge = (error: unknown): boolean =>
+  error instanceof RpcError && error.code === Code.ResourceExhausted;
+
+/** Lowers `size.keys` until a page fits into a response. */
+async function keyPage(
+  context: Context,
+  from: Uint8Array,
+  range: { rangeEnd: Uint8Array; revision: number },
+  size: { keys: number },
+): Promise<RangeResponse> {
+  for (; ; size.keys = Math.ceil(size.keys / 16)) {
+    try {
+      return await read(context, from, { ...range, keysOnly: true, limit: size.keys });
+    } catch (error) {
+      if (!isTooLarge(error) || size.keys === 1) throw error;
+    }
+  }
+}
+
+/** A place from which a scan reads `key` first, as it does from `from`. */
+function nextText(from: Uint8Array, key: Uint8Array): string {
+  const differsAt = key.findIndex((byte, at) => byte !== from[at]);
+  return keyText(differsAt < 0 ? key : key.subarray(0, Math.max(NEXT_BYTES_MAX, differsAt + 1)));
+}
 
 function rangeOf({ query }: Context): {
   prefix: Buffer;
@@ -40,8 +70,10 @@ export async function list(context: Context): Promise<Listing> {
   let { prefix, from, rangeEnd, revision } = rangeOf(context);
   const end = performance.now() + PAGE_MILLIS;
   const rows: Row[] = [];
+  const size = { keys: ROWS_MAX };
+  let named = 0;
   for (let unread = 0; ; ) {
-    const page = await read(context, from, { rangeEnd, revision, keysOnly: true, limit: ROWS_MAX });
+    const page = await keyPage(context, from, { rangeEnd, revision }, size);
     revision ||= page.header!.revision;
     if (unread > page.count) rows.at(-1)!.keys! += unread - page.count;
     unread = page.count;
@@ -50,9 +82,16 @@ export async function list(context: Context): Promise<Listing> {
       const name = length === 0 ? kv.key : kv.key.subarray(0, length);
       const key = keyText(name);
       if (rows.at(-1)?.key === key) rows.at(-1)!.keys!++;
-      else if (rows.length === ROWS_MAX || (rows.length > 0 && performance.now() > end))
-        return { rows, next: key, remaining: unread };
-      else rows.push(length === 0 ? { key, revision: kv.modRevision } : { key, keys: 1 });
+      else if (
+        rows.length === ROWS_MAX ||
+        named > NAMED_BYTES_MAX ||
+        (rows.length > 0 && performance.now() > end)
+      )
+        return { rows, next: nextText(from, name), remaining: unread };
+      else {
+        rows.push(length === 0 ? { key, revision: kv.modRevision } : { key, keys: 1 });
+        named += name.length;
+      }
       from = length === 0 ? after(name) : prefixEnd(name);
       unread--;
     }
@@ -64,9 +103,12 @@ export async function list(context: Context): Promise<Listing> {
 export async function search(context: Context): Promise<Answers["search"]> {
   const has = finderOf(context.query.bytes("text"));
   const rows: Row[] = [];
+  let named = 0;
   const step = await scanStep(context, context.query.flag("values"), ({ key, value, modRevision }) => {
-    if (has(key) || has(value)) rows.push({ key: keyText(key), revision: modRevision });
-    return rows.length < ROWS_MAX;
+    if (!has(key) && !has(value)) return true;
+    named += key.length;
+    rows.push({ key: keyText(key), revision: modRevision });
+    return rows.length < ROWS_MAX && named <= NAMED_BYTES_MAX;
   });
   return { ...step, rows };
 }
@@ -75,19 +117,24 @@ export async function usage(context: Context): Promise<Answers["usage"]> {
   const { prefix } = rangeOf(context);
   const groups = new Map<string, Share>();
   let largest: Share[] = [];
+  let named = 0;
+  const textOf = (key: Uint8Array): string => {
+    named += key.length;
+    return keyText(key);
+  };
   const step = await scanStep(context, true, ({ key, value }) => {
     const bytes = key.length + value.length;
     const length = folderLength(key, prefix) || prefix.length;
     const name = bufferOf(key).toString("latin1", 0, length);
-    const group = groups.get(name) ?? { key: keyText(key.subarray(0, length)), keys: 0, bytes: 0 };
+    const group = groups.get(name) ?? { key: textOf(key.subarray(0, length)), keys: 0, bytes: 0 };
     groups.set(name, group);
     group.keys++;
     group.bytes += bytes;
     if (bytes > (largest[LARGEST_MAX - 1]?.bytes ?? 0))
-      largest = [...largest, { key: keyText(key), keys: 1, bytes }]
+      largest = [...largest, { key: textOf(key), keys: 1, bytes }]
         .sort((a, b) => b.bytes - a.bytes)
         .slice(0, LARGEST_MAX);
-    return groups.size < GROUPS_MAX;
+    return groups.size < GROUPS_MAX && named <= NAMED_BYTES_MAX;
   });
   return { ...step, groups: [...groups.values()], largest };
 }
@@ -100,10 +147,10 @@ async function scanStep(
 ): Promise<ScanStep> {
   let { from, rangeEnd, revision } = rangeOf(context);
   const started = performance.now();
-  const size = { values: PAGE_VALUES.first };
+  const size = { keys: PAGE_KEYS, values: PAGE_VALUES.first };
   let scanned = 0;
   for (;;) {
-    const page = await read(context, from, { rangeEnd, revision, keysOnly: true, limit: PAGE_KEYS });
+    const page = await keyPage(context, from, { rangeEnd, revision }, size);
     revision ||= page.header!.revision;
     let remaining = page.count;
     if (remaining === 0) return { revision, scanned, remaining, next: null };
@@ -115,8 +162,13 @@ async function scanStep(
       from = after(kvs[visited - 1]!.key);
       // A step that ends within a page of keys has read the rest of them in vain.
       const limit = page.count - remaining === page.kvs.length ? STEP_MILLIS : PAGE_MILLIS;
-      if (remaining === 0 || stop >= 0 || performance.now() - started > limit)
-        return { revision, scanned, remaining, next: remaining === 0 ? null : keyText(from) };
+      if (remaining === 0) return { revision, scanned, remaining, next: null };
+      if (stop < 0 && performance.now() - started <= limit) continue;
+      const following =
+        from.length > NEXT_BYTES_MAX
+          ? await keyPage(context, from, { rangeEnd, revision }, { keys: 1 })
+          : undefined;
+      return { revision, scanned, remaining, next: nextText(from, following?.kvs[0]?.key ?? from) };
     }
   }
 }
@@ -131,14 +183,15 @@ async function* valuePages(
   for (let at = 0; at < keys.length; ) {
     const part = keys.slice(at, at + size.values);
     try {
-      const { kvs } = await read(context, part[0]!.key, { rangeEnd: after(part.at(-1)!.key), revision });
-      const bytes = kvs.reduce((sum, { value }) => sum + value.length, 1);
+      // Two long keys may not fit into one request.
+      const range = part.length === 1 ? {} : { rangeEnd: after(part.at(-1)!.key) };
+      const { kvs } = await read(context, part[0]!.key, { ...range, revision });
+      const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 1);
       size.values = Math.min(PAGE_VALUES.max, 4 * size.values, Math.ceil((part.length * PAGE_BYTES) / bytes));
       at += part.length;
       yield kvs;
     } catch (error) {
-      if (!(error instanceof RpcError) || error.code !== Code.ResourceExhausted || part.length === 1)
-        throw error;
+      if (!isTooLarge(error) || part.length === 1) throw error;
       size.values = 1;
     }
   }
