@@ -124,6 +124,7 @@ test("a write needs the current revision, keeps the lease, and restores the olde
   const { revision: expected } = await client.put("k", "new", { lease });
   const { versions, end } = await call("history", { key: "k" });
   assert.deepEqual([versions.map(({ version }) => version), end], [[3, 2], "compacted"]);
+  await assert.rejects(call("history", { key: "k", revision: expected + 1 }), /not reached/);
   for (const action of ["put", "delete", "restore"])
     for (const stale of [undefined, old.revision])
       await assert.rejects(call("write", { action, key: "k", expected: stale }), { kind: "conflict" });

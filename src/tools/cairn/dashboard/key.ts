@@ -48,6 +48,9 @@ export async function history(context: Context): Promise<Answers["history"]> {
   let revision = context.query.count("revision");
   while (versions.length < VERSIONS_MAX && performance.now() < end) {
     const page = await read(context, context.query.bytes("key"), { revision }).catch(ignoring("compacted"));
+    // A revision that the cluster has not reached fails in the same way.
+    if (page === undefined && versions.length === 0 && revision > (await head(context)).seenAt)
+      throw new Failure("invalid", "The cluster has not reached this revision. Use the current one.");
     if (page === undefined) return { versions, end: "compacted" };
     const [kv] = page.kvs;
     if (kv !== undefined) versions.push({ ...versionOf(kv), bytes: kv.value.length, seenAt: revision });
