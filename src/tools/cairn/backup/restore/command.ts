@@ -13,7 +13,14 @@ import { BackupError, DamageError, isExpected } from "../errors.ts";
 import { count, STORE_FLAGS, type Task, withRepository } from "../flags.ts";
 import { timeText } from "../format/records.ts";
 import { createFile } from "../store/directory.ts";
-import { type Destination, install, replacedBy, restoredRevision, whileStopped } from "./data-directory.ts";
+import {
+  type Destination,
+  install,
+  isWithin,
+  replacedBy,
+  restoredRevision,
+  whileStopped,
+} from "./data-directory.ts";
 import { findPoint, raisedRevision, type Wish } from "./point.ts";
 import { type Point, type Rebuilt, rebuild } from "./rebuild.ts";
 
@@ -45,6 +52,8 @@ list again. The old data is renamed, and only after the new data is checked.`,
   run: withRepository((task) => restore(task).catch(adviseAround)),
 };
 
+const WRONG_PLAN = "--plan is not what a dry run with these flags prints: run one without --plan and --apply";
+
 function refuse(message: string): never {
   throw new ExitError(Exit.BadArgs, message);
 }
@@ -61,7 +70,9 @@ function adviseAround(error: unknown): never {
 function wishOf(flags: FlagSet): Wish & { readonly newRevision: number } {
   const text = flags.string("time");
   const time = text === "" ? 0 : Date.parse(text);
-  if (text !== "" && !(/^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && time > 0))
+  // Date.parse turns February 30 into a day of March, and a script's unset variable must not mean "the newest".
+  const isDay = new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10));
+  if (flags.changed("time") && !(isDay && /^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && time > 0))
     refuse("--time needs a date, a time and a zone: 2026-03-01T09:30:00Z");
   const wish = {
     time,
@@ -75,7 +86,7 @@ function wishOf(flags: FlagSet): Wish & { readonly newRevision: number } {
     /^b(\d+)-r(\d+)-n(\d{1,15})$/.exec(flags.string("plan")) ?? []
   ).map(Number);
   if (newRevision <= revision || ![0, revision].includes(wish.revision) || ![0, base].includes(wish.base))
-    refuse("--plan is not what a dry run with these flags prints: run one without --plan and --apply");
+    refuse(WRONG_PLAN);
   return { ...wish, base, revision, newRevision };
 }
 
@@ -87,6 +98,10 @@ async function destinationOf(flags: FlagSet): Promise<Destination> {
       "all members must get the same data: run once without --apply, and give each the --plan that it prints",
     );
   const wal = flags.string("wal-dir");
+  if (wal !== "" && isWithin(wal, resolve(flags.string("data-dir"), "member")))
+    refuse(
+      "--wal-dir is replaced as a whole, and would take the data with it: give it a directory of its own",
+    );
   return { dataDirectory: resolve(flags.string("data-dir")), walDirectory: wal && resolve(wal), cluster };
 }
 
@@ -100,13 +115,25 @@ function newRevisionOf(catalog: Catalog, destination: Destination, planned: numb
   );
 }
 
+/** A plan fixes the revision, but must not bring back changes from after --time. */
+async function pointOf(catalog: Catalog, wish: Wish): Promise<Point> {
+  const point = await findPoint(catalog, wish);
+  if (wish.time === 0 || wish.revision === 0) return point;
+  if (
+    point.base.time > wish.time ||
+    point.revision > (await findPoint(catalog, { ...wish, revision: 0 })).revision
+  )
+    refuse(WRONG_PLAN);
+  return point;
+}
+
 async function restore(task: Task): Promise<void> {
   const { flags, repository, work, print } = task;
   const wish = wishOf(flags);
   const destination = flags.string("snapshot-out") === "" ? await destinationOf(flags) : undefined;
   const catalog = await Catalog.existing(repository);
   for (const line of catalog.damage) print(`Warning: ${line}, and is left out.`);
-  const point = await findPoint(catalog, wish);
+  const point = await pointOf(catalog, wish);
   if (destination === undefined) return writeSnapshotFile(task, catalog, point);
   const newRevision = newRevisionOf(catalog, destination, wish.newRevision);
   const target = { ...point, compactRevision: point.revision, newRevision };

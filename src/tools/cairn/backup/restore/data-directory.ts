@@ -1,7 +1,7 @@
 // Puts a rebuilt database into a data directory. The old data is renamed, never deleted, and only after the new
 // directory is complete and has been read back.
 import * as fs from "node:fs";
-import { join } from "node:path";
+import { join, relative, sep } from "node:path";
 import { finish, UNPACED } from "../../../../base/pace.ts";
 import type { InitialCluster } from "../../../../member/membership/initial-cluster.ts";
 import { SKIP_NOTE_NAME } from "../../../../member/skipped-entries.ts";
@@ -59,9 +59,15 @@ export async function whileStopped<T>(
   }
 }
 
-/** The directories that a restore replaces. */
+/** Whether `path` is `directory` or lies below it. */
+export function isWithin(directory: string, path: string): boolean {
+  return relative(directory, path).split(sep)[0] !== "..";
+}
+
+/** The directories that a restore replaces. A log inside the member's directory is replaced with it. */
 export function replacedBy({ dataDirectory, walDirectory }: Destination): string[] {
-  return [...(walDirectory === "" ? [] : [walDirectory]), join(dataDirectory, "member")];
+  const member = join(dataDirectory, "member");
+  return walDirectory === "" || isWithin(member, walDirectory) ? [member] : [walDirectory, member];
 }
 
 /** Returns where the old data now is. */
@@ -80,9 +86,10 @@ export async function install(
   };
   discard();
   try {
+    const inside = walDirectory === "" ? "wal" : relative(join(dataDirectory, "member"), walDirectory);
     const target = {
       snapDirectory,
-      walDirectory: walDirectory === "" ? join(member, "wal") : staged(walDirectory),
+      walDirectory: paths.includes(walDirectory) ? staged(walDirectory) : join(member, inside),
     };
     writeMember(new BoltFile(snapshot), { ...target, cluster, bump: 0 }, () => {});
     const note = join(member, RESTORED_NAME);
