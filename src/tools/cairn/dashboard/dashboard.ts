@@ -27,7 +27,7 @@ export type DashboardOptions = {
 };
 
 /** A little less than the page's interval. */
-const SAMPLE_MILLIS = 2800;
+const SAMPLE_MILLIS = 4800;
 const CALLS_MAX = 64;
 /** A browser that neither sends nor reads for this time loses its place among the calls. */
 const STALL_MILLIS = 30_000;

@@ -6,7 +6,7 @@ import type { Answers, FailureKind } from "./api.ts";
 
 export type Problem = { kind: FailureKind; error: string };
 export const Scope = createContext({ cluster: "", writable: false, needsLogin: () => {} });
-export const LIVE_MILLIS = 3000;
+const LIVE_MILLIS = 5000;
 const TIMEOUT_MILLIS = 30_000;
 /** A call that took long is repeated less often. */
 const REST_FACTOR = 30;
