@@ -1,7 +1,7 @@
 // Goal: every point of the window restores to the cluster's data, and a restore is safe. Method: a member in this
 // process, whose own HashKV is the oracle, and a directory on disk.
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Client, CompactedError, op } from "../../../client/index.ts";
@@ -150,6 +150,7 @@ test("a time gives the last revision before it, unless the clock went back over 
   assert.equal((await rig.point({ time: 13 * HOUR })).revision, 3);
   assert.equal((await rig.point({ time: 13 * HOUR, base: 1 })).revision, 3, "found in the log");
   await assert.rejects(rig.point({ time: 9 * HOUR }), /the backup begins at/);
+  assert.match((await rig.command("restore", "--time", "2999-01-01T00:00:00Z")).text, /in the future/);
   await writeAt(11);
   await assert.rejects(rig.point({ time: 13 * HOUR }), /clock went back/);
   assert.equal((await rig.point()).revision, 5);
@@ -168,4 +169,19 @@ test("the grid keeps the last base of each day and week, and a jump of the clock
   bases.at(-1)!.time += 100_000 * HOUR;
   assert.equal(windowOf(bases, retention, 0).from, 34 * 24);
   assert.equal(windowOf(bases, retention, 830).from, 830, "a deleted log does not come back");
+});
+
+test("an accident is found by its keys, and a restore does not silently split a cluster", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster(3);
+  await rig.once(cairn);
+  for (const key of ["a/1", "b/1"]) await cairn.client().put(key, "");
+  await cairn.client().delete("", { prefix: true });
+  await rig.once(cairn);
+  const changes = await rig.command("backup", "changes", "--deletions", "--prefix", "a/");
+  assert.match(changes.text, /^\S+Z timeline 1 revision 4 delete "a\/1"\n$/);
+  mkdirSync(join(rig.directory, "member"));
+  const { text } = await rig.command("restore", "--data-dir", rig.directory, "--apply");
+  assert.match(text, /Error: the backup has other members.*\n {2}--initial-cluster \S+,\S+,\S+ --name/);
+  assert.deepEqual(readdirSync(join(rig.directory, "member")), []);
 });

@@ -86,7 +86,7 @@ test("what arrived while the store failed is stored later, even if the cluster i
   rig.store.fault = () => "after";
   await cairn.client().put("a", "the answer to this piece is lost");
   await rig.line(/ALARM store/);
-  await rig.line(/cleared store/);
+  await rig.line(/alarm ended: store/);
   rig.store.fault = () => "before";
   await cairn.client().put("a", new Uint8Array(1_500_000));
   const { hash } = await cairn.client().maintenance.hashKv(0);
@@ -95,10 +95,10 @@ test("what arrived while the store failed is stored later, even if the cluster i
   await cairn.members[0]!.kill();
   await rig.line(/ALARM cluster/);
   rig.store.fault = () => undefined;
-  await rig.line(/cleared store/);
+  await rig.line(/alarm ended: store/);
   assert.equal(await rig.hashAt(3, 0), hash);
   await cairn.members[0]!.start();
-  await rig.line(/cleared cluster/);
+  await rig.line(/alarm ended: cluster/);
   rig.store.fault = () => "before";
   await cairn.client().put("a", "");
   await rig.line(/ALARM store/);
@@ -125,7 +125,7 @@ test("a failed test restore raises an alarm, which a new timeline clears", async
   const backup = rig.start(await rig.cluster(), { proveMillis: 1 });
   await rig.line(/test restore passed/);
   rmSync(join(rig.store.url, "snapshots"), { recursive: true });
-  for (const line of [/ALARM test_restore: .* is missing/, /timeline 2 begins/, /cleared test_restore/])
+  for (const line of [/ALARM test_restore: .* is missing/, /timeline 2 begins/, /alarm ended: test_restore/])
     await rig.line(line);
   await backup.stop();
 });
@@ -183,7 +183,7 @@ test("a second restore raises the revision again, also if the store has no note 
   const apply = [...restore, "--apply", "--plan", "b1-r1-n2000000000"];
   assert.equal((await rig.command(...apply)).code, 0);
   rmSync(join(rig.store.url, "restores"), { recursive: true });
-  assert.match((await rig.command(...apply)).text, /already restored with this plan/);
+  assert.match((await rig.command(...apply)).text, /already restored since this plan/);
   assert.match((await rig.command(...restore)).text, /continues at 4000000000/);
 });
 
@@ -220,6 +220,6 @@ test("a silent member is left when the others answer, without waiting for a time
   for (const socket of sockets) socket.unpipe();
   await second!.start();
   await rig.line(/ALARM cluster: .* is silent/);
-  await rig.line(/cleared cluster/);
+  await rig.line(/alarm ended: cluster/);
   await backup.stop();
 });

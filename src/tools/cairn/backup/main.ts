@@ -5,9 +5,10 @@ import { reportUnexpected } from "../../../node/unexpected.ts";
 import { args, type CommandSpec } from "../../cli/command.ts";
 import { usageText } from "../../cli/usage.ts";
 import { Exit, fail } from "../../etcdctl/environment.ts";
-import { bool } from "../../etcdctl/specs.ts";
+import { bool, string } from "../../etcdctl/specs.ts";
 import { runCommands } from "../run-commands.ts";
 import { Catalog } from "./catalog.ts";
+import { changeLines } from "./changes.ts";
 import { BackupError } from "./errors.ts";
 import { RETENTION_FLAGS, retentionOf, STORE_FLAGS, withRepository } from "./flags.ts";
 import { RESTORE } from "./restore/command.ts";
@@ -28,6 +29,17 @@ const STATUS: CommandSpec = {
       throw new BackupError(
         `${status.problems.join("; ")}. See the output of cairn backup run, and run cairn backup verify`,
       );
+  }),
+};
+
+const CHANGES: CommandSpec = {
+  use: "changes --store STORE",
+  short: "Lists when keys were written and deleted, to find the revision before an accident",
+  args: args.none,
+  flags: [string("prefix", "only keys with this prefix"), bool("deletions", "only deletions")],
+  run: withRepository(async ({ repository, flags, work, print }) => {
+    const filter = { prefix: Buffer.from(flags.string("prefix")), deletionsOnly: flags.bool("deletions") };
+    for await (const line of changeLines(await Catalog.existing(repository), filter, work)) print(line);
   }),
 };
 
@@ -67,7 +79,7 @@ export const ROOT: CommandSpec = {
       short: "Continuous backup of Cairn or etcd to a directory or to S3. cairn restore restores it",
       args: args.none,
       persistentFlags: STORE_FLAGS,
-      commands: [RUN, STATUS, VERIFY, PRUNE],
+      commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE],
       // Help with exit code 0 would look like a backup to a script that forgot the subcommand.
       run: ({ command }) => fail(Exit.BadArgs, `a subcommand is needed\n${usageText(command)}`),
     },

@@ -84,13 +84,13 @@ export function statusText({ bytes, ranges, bases, lastProvenRestore }: Status):
     base.hasLog ? "yes" : "no",
   ]);
   return [
-    `Newest point         ${ago(ranges.at(-1)?.to)}`,
+    `Last stored change   ${ago(ranges.at(-1)?.to)}`,
     `Last proven restore  ${ago(lastProvenRestore)}`,
     `Size                 ${humanBytes(bytes)}\n`,
     ...ranges.map(
       ({ timeline, reason, from, to }) =>
         `Timeline ${timeline} (${reason})\n  every revision from ${at(from)} to ${at(to)}\n`,
     ),
-    drawTable(["BASE", "TIMELINE", "REVISION", "SIZE", "LOG BEHIND IT"], rows).trimEnd(),
+    drawTable(["BASE", "TIMELINE", "REVISION", "SIZE", "WITH LOG"], rows).trimEnd(),
   ].join("\n");
 }

@@ -32,6 +32,11 @@ export async function decodePiece(content: Uint8Array): Promise<Piece> {
   return { ...JSON.parse(bytes.toString("utf8", 0, end)), rows: bytes.subarray(end + 1) };
 }
 
+/** When a revision of the piece arrived. */
+export function timeOf({ times }: Piece, revision: number): number {
+  return times.findLast(([from]) => from <= revision)![1];
+}
+
 /** A watch of all keys reports the events of a revision in the order of their sub revisions. */
 export function rowOfEvent({ type, kv }: Event, sub: number): Row {
   const isTombstone = type === EventType.DELETE;

@@ -74,6 +74,7 @@ function wishOf(flags: FlagSet): Wish & { readonly newRevision: number } {
   const isDay = new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10));
   if (flags.changed("time") && !(isDay && /^\d{4}-\d\d-\d\dT.*(Z|[+-]\d\d:\d\d)$/.test(text) && time > 0))
     refuse("--time needs a date, a time and a zone: 2026-03-01T09:30:00Z");
+  if (time > Date.now()) refuse(`--time is in the future; it is now ${timeText(Date.now())}. Check the zone`);
   const wish = {
     time,
     timeline: flags.number("timeline"),
@@ -111,7 +112,7 @@ function newRevisionOf(catalog: Catalog, destination: Destination, planned: numb
   if (planned === 0) return raisedRevision(catalog, earlier);
   if (planned > earlier) return planned;
   throw new BackupError(
-    `${destination.dataDirectory} was already restored with this plan or a later one. Start the member; or, to restore again, get a new plan for all members from a dry run here`,
+    `nothing was changed: ${destination.dataDirectory} was already restored since this plan was made. To restore again, get a new plan for all members from a dry run here`,
   );
 }
 
@@ -142,9 +143,7 @@ async function restore(task: Task): Promise<void> {
       print(describe(catalog, point, rebuilt));
       print(`Data      ${rebuilt.keys} keys, ${humanBytes(rebuilt.snapshot.size)}; all checksums match`);
       print(`Revision  continues at ${newRevision}, marked as compacted`);
-      print(
-        `Members   ${destination.cluster.members.map(({ name, peerUrls }) => `${name}=${peerUrls}`).join(", ")}\n`,
-      );
+      print(describeMembers(destination, rebuilt, flags));
       return then(rebuilt);
     });
   if (!flags.bool("apply"))
@@ -172,6 +171,21 @@ function describe(catalog: Catalog, { base, revision }: Point, { time }: Rebuilt
     ? `${revision - base.revision} revisions of the log`
     : "no log: it is older than the window";
   return `Point     revision ${revision}, received ${timeText(time)}, of timeline ${base.timeline}${others}\nFrom      base ${base.number} and ${log}`;
+}
+
+/** Refuses to replace the data of a cluster's member with that of a single member unless it is told so. */
+function describeMembers(destination: Destination, { members }: Rebuilt, flags: FlagSet): string {
+  const listed = (some: Rebuilt["members"]): string =>
+    some
+      .flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`))
+      .sort()
+      .join(",");
+  const [now, before] = [listed(destination.cluster.members), listed(members)];
+  if (now === before) return `Members   ${now}\n`;
+  const advice = `the backup has other members. To keep them, add\n  --initial-cluster ${before} --name NAME --initial-advertise-peer-urls URL`;
+  const isReplacing = flags.bool("apply") && replacedBy(destination).some((path) => fs.existsSync(path));
+  if (isReplacing && members.length > 1 && !flags.changed("initial-cluster")) refuse(advice);
+  return `Members   ${now}\nWarning: ${advice}\n`;
 }
 
 function nextStep(destination: Destination, plan: string): string {

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import { EMPTY, latin1FromBytes } from "../../../../base/bytes.ts";
 import type { Pace, Steps } from "../../../../base/pace.ts";
+import type { ClusterMember } from "../../../../core/cluster/membership.ts";
 import { BoltFile, type ByteSource, bucketName } from "../../../../storage/bbolt/reader.ts";
 import { type BucketSource, cursorOfRows, type Row } from "../../../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../../../storage/bbolt/writer.ts";
@@ -12,7 +13,7 @@ import { decodeRevision, encodeRevision, KeyValueFields } from "../../../../stor
 import type { Lease } from "../../../../wire/generated/leasepb.ts";
 import { hashKvSteps } from "../../../etcdutl/hash-kv.ts";
 import type { Catalog } from "../catalog.ts";
-import { decodeRows } from "../format/piece.ts";
+import { decodeRows, timeOf } from "../format/piece.ts";
 import type { Base, Stored } from "../format/records.ts";
 import { paced, type Work } from "../progress.ts";
 import { ScratchFile } from "../scratch-file.ts";
@@ -35,6 +36,8 @@ export type Rebuilt = {
   readonly keys: number;
   /** When the backup received the point's revision. */
   readonly time: number;
+  /** The cluster's members when the base was taken. */
+  readonly members: readonly ClusterMember[];
 };
 
 /** For a lease that ended before the backup could ask for its time to live. */
@@ -68,7 +71,7 @@ async function merge(
   target: Point & Shape,
   files: Record<"base" | "log" | "out", ScratchFile>,
   work: Work,
-): Promise<Pick<Rebuilt, "keys" | "time">> {
+): Promise<Pick<Rebuilt, "keys" | "time" | "members">> {
   const { base, revision, newRevision } = target;
   await catalog.repository.readSnapshot(base, (bytes) => files.base.append(bytes), work);
   const file = new BoltFile(files.base.content());
@@ -104,7 +107,7 @@ async function merge(
   };
   const buckets = backendBuckets({ ...tables, ...changes }, () => cursorOfRows(kept()));
   await paced(work, (pace) => writeSnapshot(buckets, files.out, work, pace));
-  return { keys: live.size, time };
+  return { keys: live.size, time, members: tables.members };
 }
 
 /** Adds the log's leases. One that had already ended has no keys, and expires again. Returns the point's time. */
@@ -119,7 +122,7 @@ async function copyLog(
     work.signal.throwIfAborted();
     work.progress("reading the log", piece.last - base.revision, revision - base.revision);
     file.append(piece.rows);
-    time = piece.times.findLast(([from]) => from <= revision)![1];
+    time = timeOf(piece, revision);
     for (const [text, ttl] of Object.entries(piece.leases)) {
       const id = BigInt(text);
       if (ttl > 0 || !leases.has(id))

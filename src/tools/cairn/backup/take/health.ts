@@ -73,7 +73,7 @@ export class Health {
   }
 
   passed(part: Part): void {
-    if (this.#alarms.delete(part)) this.#options.print(`cleared ${part}`);
+    if (this.#alarms.delete(part)) this.#options.print(`alarm ended: ${part}`);
   }
 
   /** `safeAt`: on the monotonic clock. */
