@@ -55,7 +55,12 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
   };
   return (
     <>
-      <Form kind="line toolbar" submit={(fields) => go({ ...place, values: "", ...fields })}>
+      <Form
+        kind="line toolbar"
+        submit={(fields) =>
+          go({ ...place, values: "", ...fields, at: (fields["at"] ?? "").replaceAll(",", "") })
+        }
+      >
         <input
           name="text"
           type="search"
@@ -80,7 +85,7 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
           aria-label="Revision"
           placeholder="At revision"
           inputMode="numeric"
-          pattern="[0-9]{1,15}"
+          pattern="[0-9][0-9,]{0,18}"
           defaultValue={place.at}
         />
         <button type="submit" class="primary">

@@ -140,7 +140,7 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: 
         </dd>
       </div>
       <div>
-        <dt>Keys</dt>
+        <dt title="Deleted keys count until the next compaction">Keys in the index</dt>
         <dd>{count(keys)}</dd>
       </div>
       <div>

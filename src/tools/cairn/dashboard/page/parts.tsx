@@ -177,7 +177,7 @@ export function ScanStatus({ scan }: { scan: Scan<unknown> }) {
       <div class="line">
         <span class="quiet grow" role="status">
           {revision === 0
-            ? "Starting…"
+            ? problem === undefined && "Starting…"
             : `${far} at ${isMixed ? "several revisions up to" : "revision"} ${count(revision)}`}
         </span>
         {state !== "done" && (
