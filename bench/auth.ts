@@ -47,7 +47,7 @@ async function tokenOf(endpoint: string): Promise<string> {
     decodeAuthenticateResponse,
     "once",
   );
-  rpc.close();
+  await rpc.close();
   return answer.token;
 }
 

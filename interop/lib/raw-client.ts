@@ -52,7 +52,7 @@ export class RawClient {
   }
 
   close(): void {
-    this.#rpc.close();
+    void this.#rpc.close();
   }
 }
 

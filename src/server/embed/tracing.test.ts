@@ -74,7 +74,7 @@ async function put(port: number, traceparent: string): Promise<void> {
     call.send(encodePutRequest({ ...createPutRequest(), key: Buffer.from("traced-key") }));
     call.endRequests();
   });
-  channel.close();
+  await channel.close();
 }
 
 test("a sampled call of a client is sent with etcd's names, others are not", async () => {
