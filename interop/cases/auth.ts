@@ -323,7 +323,7 @@ async function thereAndBack(subject: ServerCommand): Promise<void> {
       [real, own],
       [subject, own],
     ] as const) {
-      const restored = join(dir, `restored-${restore.length}-${command.label}`);
+      const restored = join(dir, `restored-${restore === own ? "own" : "real"}-${command.label}`);
       await mustRun([...restore, "snapshot", "restore", file, "--data-dir", restored]);
       const again = await Server.start(command, { dataDir: restored, extra: CHEAP });
       equal(await accountsOf(again), before, `users and roles in ${command.label} after the export`);
