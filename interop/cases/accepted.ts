@@ -170,11 +170,13 @@ async function fatalEntry(cluster: Cluster, [, type, data, why]: (typeof FATAL)[
   await cluster.etcdctl(["put", "between", "1"]);
   await cluster.equalHashes();
   await proposeEntry(cluster, type, data);
-  for (const { name, server } of cluster.members) check((await server.ended()) !== 0, `${name} ends`);
   const ours = cluster.members.filter(({ server }) => !server.command.label.startsWith("etcd"));
-  // etcd itself has no way to continue.
-  if (ours.length === 0) return;
-  for (const { server } of ours) {
+  // A leader can end before it has told everybody of the commit. The last member then ends when another one is back.
+  const endAndSkip = async (member: Cluster["members"][number]): Promise<void> => {
+    const { name, server } = member;
+    check((await server.ended()) !== 0, `${name} ends`);
+    // etcd itself has no way to continue.
+    if (!ours.includes(member)) return;
     const log = server.log();
     match(log, why, "the reason");
     const skip = /cairn entry skip --data-dir (\S+) --index (\d+)( --force)?/.exec(log);
@@ -182,8 +184,10 @@ async function fatalEntry(cluster: Cluster, [, type, data, why]: (typeof FATAL)[
     const force = skip![3] === undefined ? [] : ["--force"];
     const words = ["entry", "skip", "--data-dir", skip![1]!, "--index", skip![2]!, ...force];
     await mustRun([ownProgram("cairn"), ...words]);
-  }
-  for (const { server } of ours) server.spawn();
+    server.spawn();
+  };
+  await Promise.all(cluster.members.map(endAndSkip));
+  if (ours.length === 0) return;
   for (const { server } of ours) await server.waitReady();
   cluster.members.splice(0, cluster.members.length, ...ours);
   await cluster.etcdctl(["put", "after", "1"]);
