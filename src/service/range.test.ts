@@ -9,6 +9,7 @@ import {
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
   encodeRangeRequest,
+  SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
 import { Serving } from "./serving.test.ts";
 
@@ -94,4 +95,19 @@ test("RangeStream waits for a slow reader, and a compaction in the meantime ends
   call.read();
   await serving.until(call.ended);
   assert.equal(call.error?.message, "etcdserver: mvcc: required revision has been compacted");
+});
+
+test("RangeStream counts on from its last row, as etcd does, also where a sort has moved that", async () => {
+  const serving = await Serving.start();
+  for (const key of ["b", "a", "c"]) await serving.put(key, "");
+  const counts: number[] = [];
+  for (const sortTarget of [SortTarget.KEY, SortTarget.MOD]) {
+    const call = serving.begin(
+      "KV/RangeStream",
+      encodeRangeRequest(rangeRequest("a", "z", { limit: 2, sortTarget })),
+    );
+    await serving.until(call.ended);
+    counts.push(decodeRangeStreamResponse(call.messages[0]!).rangeResponse!.count);
+  }
+  assert.deepEqual(counts, [3, 4]);
 });

@@ -48,14 +48,9 @@ export function answerRangeStream(parts: StreamParts, call: ServerCall, request:
     });
     return;
   }
-  const begin = (total: number): void => {
-    const stream = new ChunkStream(parts, call, request, at, total);
-    call.onDrain = () => stream.run();
-    stream.run();
-  };
-  // Without a limit all rows are sent, and counted on the way.
-  if (request.limit === 0) begin(0);
-  else count(replica, call, request, at, begin);
+  const stream = new ChunkStream(parts, call, request, at);
+  call.onDrain = () => stream.run();
+  stream.run();
 }
 
 /** Counts a range in steps, at a pinned revision. */
@@ -102,8 +97,9 @@ class ChunkStream {
   readonly #request: RangeRequest;
   readonly #at: Revision;
   readonly #revision: Revision;
-  /** Number of rows in the whole range. Only set if there is a limit. */
-  readonly #total: number;
+  /** Number of rows after the last one within the limit, once they are counted. */
+  #beyond: number | undefined;
+  #isCounting = false;
   #left: number;
   #chunkKeys: number;
   #delivered = 0;
@@ -114,7 +110,6 @@ class ChunkStream {
     call: ServerCall,
     request: RangeRequest,
     at: Revision,
-    total: number,
   ) {
     this.#replica = replica;
     this.#callers = callers;
@@ -122,7 +117,6 @@ class ChunkStream {
     this.#call = call;
     this.#request = request;
     this.#at = at;
-    this.#total = total;
     this.#revision = replica.store.currentRevision;
     this.#left = request.limit === 0 ? Number.MAX_SAFE_INTEGER : request.limit;
     this.#chunkKeys = Math.min(FIRST_CHUNK_KEYS, this.#left);
@@ -132,7 +126,8 @@ class ChunkStream {
    * Sends one chunk per turn, until the client is too slow (onDrain then continues) or everything is sent.
    */
   run(): void {
-    if (this.#ended || this.#call.done || this.#call.bufferedBytes > BUFFERED_BYTES_MAX) return;
+    if (this.#ended || this.#isCounting || this.#call.done || this.#call.bufferedBytes > BUFFERED_BYTES_MAX)
+      return;
     const isCompacted = this.#at < this.#replica.store.compactedRevision;
     const refused = this.#callers.lateRefusal(this.#call) ?? (isCompacted ? errors.compacted : undefined);
     if (refused !== undefined) {
@@ -145,6 +140,16 @@ class ChunkStream {
     if (!this.#ended) this.#replica.clock.endOfTurn(() => this.run());
   }
 
+  /** Counts as etcd does, from the last row: with a sort target that need not be the highest key. Then sends the chunk. */
+  #countBeyond(key: Uint8Array): void {
+    this.#isCounting = true;
+    count(this.#replica, this.#call, { key, rangeEnd: this.#request.rangeEnd }, this.#at, (beyond) => {
+      this.#beyond = beyond;
+      this.#isCounting = false;
+      this.run();
+    });
+  }
+
   #chunk(): void {
     const { store, reader } = this.#replica;
     const request = this.#request;
@@ -154,17 +159,21 @@ class ChunkStream {
     // chunk.
     const source = { view: store, reader, at: this.#at };
     const { more } = pickUncounted(source, { ...request, limit: this.#chunkKeys }, scratch);
-    countRange(this.#replica, began, true);
-    this.#delivered += scratch.length;
     const last = scratch.length > 0 ? store.keyOf(scratch.slots[scratch.length - 1] as Slot) : undefined;
     const nextKey = more && last !== undefined ? concatBytes([last, ZERO]) : undefined;
+    if (nextKey !== undefined && scratch.length === this.#left && this.#beyond === undefined) {
+      this.#countBeyond(nextKey);
+      return;
+    }
+    countRange(this.#replica, began, true);
+    this.#delivered += scratch.length;
     this.#left -= scratch.length;
     this.#ended = !more || this.#left === 0;
     let ending: Ending | undefined;
     if (this.#ended) {
       // etcd runs a further range for the rows beyond the limit.
       if (nextKey !== undefined) countRange(this.#replica, began, true);
-      ending = { revision: this.#revision, more, count: more ? this.#total : this.#delivered };
+      ending = { revision: this.#revision, more, count: this.#delivered + (this.#beyond ?? 0) };
     }
     const size = sendChunk(this.#replica, this.#headers, this.#call, request, ending);
     if (nextKey === undefined || this.#ended) {
