@@ -42,11 +42,6 @@ export class ServiceClient {
     return this.#rpc.channel.endpoints;
   }
 
-  /** Replaces the endpoints. Connections to endpoints in both lists are kept. */
-  setEndpoints(endpoints: readonly string[]): void {
-    this.#rpc.channel.setEndpoints(endpoints);
-  }
-
   /** Adds the usable client URLs that the cluster's members advertise, without learners. */
   sync(options?: CallOptions): Promise<void> {
     return this.cluster.learnEndpoints(options);
