@@ -292,7 +292,7 @@ const LOGGING = section("Logging", [
     "log-format",
     "string",
     "json",
-    "json or console. If not given, a terminal gets a short readable log; set --log-level for all lines.",
+    "json or console. If not given, cairn on a terminal writes a short readable log; --log-level shows all.",
   ],
   ["enable-log-rotation", "bool", "false", "Rotate the one log file of --log-outputs."],
   [

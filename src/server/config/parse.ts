@@ -38,7 +38,7 @@ export type Sources = {
   readonly environment: Environment;
   /** Throws the file system's error. */
   readFile(path: string): string;
-  /** Stderr is a terminal. */
+  /** Stderr is a terminal, and the program was started as `cairn`. */
   readonly isTerminal?: boolean;
   /** The machine's address on its default route, or the reason why there is none. */
   defaultHost(): { readonly host: string } | { readonly problem: string };

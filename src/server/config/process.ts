@@ -10,6 +10,7 @@ import {
   type LoggingOptions,
   type NodeLogger,
 } from "../../node/logger/logger.ts";
+import { isStartedAsCairn } from "../../node/process-name.ts";
 import type { Config } from "./config.ts";
 import type { LogLine } from "./log-line.ts";
 import { HELP_HINT, parseConfig, type Sources } from "./parse.ts";
@@ -23,7 +24,8 @@ export function configureProcess(args: readonly string[]): Configured {
     environment: process.env,
     readFile: (path) => readFileSync(path, "utf8"),
     defaultHost: findDefaultHost,
-    isTerminal: process.stderr.isTTY === true,
+    isTerminal:
+      process.stderr.isTTY === true && isStartedAsCairn(args[0] ?? "", process.env["npm_lifecycle_event"]),
   };
   const outcome = parseConfig(sources);
   if (outcome.kind === "printed") {

@@ -1,9 +1,10 @@
 // The welcome text after a start from a terminal: the server's address, commands to try, and the data
 // directory. Never printed when stdout carries log lines.
-import { basename, isAbsolute, join, relative, resolve } from "node:path";
+import { isAbsolute, join, relative, resolve } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../base/version.ts";
 import { IS_EXECUTABLE, ownCommand } from "../../node/own-files.ts";
 import { packageRoot } from "../../node/package-root.ts";
+import { isStartedAsCairn } from "../../node/process-name.ts";
 import { type EndpointUrl, isSecure, isUnix } from "../../node/urls.ts";
 import type { Config } from "../config/config.ts";
 
@@ -20,7 +21,7 @@ export type Surroundings = {
  */
 export function isForPerson(config: Config, { program, isTerminal, npmScript }: Surroundings): boolean {
   if (config.logging.outputs.includes("stdout")) return false;
-  return npmScript === "start" || (isTerminal && basename(program) !== "etcd");
+  return isStartedAsCairn(program, npmScript) && (isTerminal || npmScript === "start");
 }
 
 /** `directory`: the current directory, for relative paths in the printed commands. */
