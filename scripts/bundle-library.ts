@@ -1,6 +1,7 @@
 // Builds what programs import from the package into dist/lib (decision 116). The code exists once, as
 // CommonJS in shared chunks, and each ES module only re-exports it: a class must never exist twice.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { isBuiltin } from "node:module";
 import { basename, dirname, join } from "node:path";
 import { build, transform } from "esbuild";
 import { declarationsOf } from "./library-types.ts";
@@ -27,8 +28,20 @@ exports.AggregateError = inAnyRealm(AggregateError, (value) => value?.name === "
 exports.Uint8Array = inAnyRealm(Uint8Array, types.isUint8Array);
 exports.Promise = inAnyRealm(Promise, types.isPromise);
 // The programs of worker threads are found relative to this.
-exports.url = new URL("../bin/etcd.js", pathToFileURL(__filename)).href;
+Object.defineProperty(exports, "url", {
+  get() {
+    if (typeof __filename === "string") return new URL("../bin/etcd.js", pathToFileURL(__filename)).href;
+    throw new Error("only cairnd/client can be bundled, because the server needs its files: mark cairnd as external");
+  },
+});
 `;
+
+/** A user's bundle in the format of an ES module has no `require`. Node has the other way from 20.16 and 22.3 on. */
+function withoutNeedOfRequire(code: string): string {
+  return code.replace(/\b(?:__)?require\("([^"]+)"\)/g, (call, name: string) =>
+    isBuiltin(name) ? `(globalThis.process.getBuiltinModule?.("${name}") ?? ${call})` : call,
+  );
+}
 
 async function toCommonJs(module: string): Promise<string> {
   const { code } = await transform(module, {
@@ -41,7 +54,10 @@ async function toCommonJs(module: string): Promise<string> {
     // Plain properties instead of getters, which every call into another chunk would pay for.
     footer: 'module.exports = Object.defineProperty({ ...module.exports }, "__esModule", { value: true });',
   });
-  return code.replace(/ instanceof (Error|AggregateError|Uint8Array|Promise)\b/g, " instanceof __runtime.$1");
+  return withoutNeedOfRequire(code).replace(
+    / instanceof (Error|AggregateError|Uint8Array|Promise)\b/g,
+    " instanceof __runtime.$1",
+  );
 }
 
 /** Leaves equal files alone, because a running program may be loading them. */
@@ -81,7 +97,7 @@ export async function bundleLibrary(root: string): Promise<void> {
     join(root, "dist/src"),
     ENTRIES.map(([, source]) => source),
   );
-  files.set("runtime.cjs", RUNTIME);
+  files.set("runtime.cjs", withoutNeedOfRequire(RUNTIME));
   for (const { path, text } of outputFiles) files.set(basename(path), await toCommonJs(text));
   for (const [name, source] of ENTRIES) {
     const names = metafile.outputs[`dist/lib/${name}.cjs`]!.exports.join(", ");
