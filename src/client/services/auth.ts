@@ -79,12 +79,12 @@ export class Auth {
 
   async userGet(name: string, options?: CallOptions): Promise<AuthUserGetResponse> {
     const bytes = encodeAuthUserGetRequest({ name });
-    return await this.#rpc.unary(`${PATH}UserGet`, bytes, decodeAuthUserGetResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}UserGet`, bytes, decodeAuthUserGetResponse, "read", options);
   }
 
   async userList(options?: CallOptions): Promise<AuthUserListResponse> {
     const bytes = encodeAuthUserListRequest({});
-    return await this.#rpc.unary(`${PATH}UserList`, bytes, decodeAuthUserListResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}UserList`, bytes, decodeAuthUserListResponse, "read", options);
   }
 
   async userDelete(name: string, options?: CallOptions): Promise<AuthUserDeleteResponse> {
@@ -140,12 +140,12 @@ export class Auth {
 
   async roleGet(role: string, options?: CallOptions): Promise<AuthRoleGetResponse> {
     const bytes = encodeAuthRoleGetRequest({ role });
-    return await this.#rpc.unary(`${PATH}RoleGet`, bytes, decodeAuthRoleGetResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}RoleGet`, bytes, decodeAuthRoleGetResponse, "read", options);
   }
 
   async roleList(options?: CallOptions): Promise<AuthRoleListResponse> {
     const bytes = encodeAuthRoleListRequest({});
-    return await this.#rpc.unary(`${PATH}RoleList`, bytes, decodeAuthRoleListResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}RoleList`, bytes, decodeAuthRoleListResponse, "read", options);
   }
 
   async roleDelete(role: string, options?: CallOptions): Promise<AuthRoleDeleteResponse> {

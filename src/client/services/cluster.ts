@@ -61,7 +61,7 @@ export class Cluster {
 
   async memberList(options?: { readonly serializable?: boolean } & CallOptions): Promise<MemberListResponse> {
     const bytes = encodeMemberListRequest({ linearizable: options?.serializable !== true });
-    return await this.#rpc.unary(`${PATH}MemberList`, bytes, decodeMemberListResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}MemberList`, bytes, decodeMemberListResponse, "read", options);
   }
 
   /** @internal Offers the client URLs of the voting members to the channel. */

@@ -241,7 +241,7 @@ export class Kv {
       throw new RpcError(errors.invalidSortOption.code, errors.invalidSortOption.message);
     }
     const bytes = encodeRangeRequest(request);
-    return await this.#rpc.unary(`${PATH}Range`, bytes, decodeRangeResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}Range`, bytes, decodeRangeResponse, "read", options);
   }
 
   /**
@@ -278,7 +278,7 @@ export class Kv {
   /** Runs a transaction. `op` and `compare` build its parts. */
   async txn(transaction: Transaction, options?: CallOptions): Promise<TxnResponse> {
     const request = txnRequest(transaction);
-    const policy = isReadOnly(request) ? "repeatable" : "once";
+    const policy = isReadOnly(request) ? "read" : "once";
     return await this.#rpc.unary(`${PATH}Txn`, encodeTxnRequest(request), decodeTxnResponse, policy, options);
   }
 

@@ -97,20 +97,14 @@ export class Lease {
       `${PATH}LeaseTimeToLive`,
       bytes,
       decodeLeaseTimeToLiveResponse,
-      "repeatable",
+      "read",
       options,
     );
   }
 
   async list(options?: CallOptions): Promise<LeaseLeasesResponse> {
     const bytes = encodeLeaseLeasesRequest({});
-    return await this.#calls.unary(
-      `${PATH}LeaseLeases`,
-      bytes,
-      decodeLeaseLeasesResponse,
-      "repeatable",
-      options,
-    );
+    return await this.#calls.unary(`${PATH}LeaseLeases`, bytes, decodeLeaseLeasesResponse, "read", options);
   }
 
   /** Renews a lease once. Rejects if the lease does not exist. */

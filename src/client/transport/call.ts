@@ -227,19 +227,30 @@ export function callOnce(
   settings: CallSettings,
   request: Uint8Array,
 ): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    let reply: Uint8Array | undefined;
-    const call = new Call(connection, settings, {
-      onMessage: (message) => {
-        reply = message;
-      },
-      onEnd: (error) => {
-        if (error !== undefined) reject(error);
-        else if (reply === undefined)
-          reject(new RpcError(Code.Internal, "cardinality violation: expected a response"));
-        else resolve(reply);
-      },
-    });
-    call.send(request, true);
+  return new Promise(
+    (resolve, reject) => void startUnary(connection, settings, request, { resolve, reject }),
+  );
+}
+
+/** Like `callOnce`, for a caller that may cancel the call. */
+export function startUnary(
+  connection: Connection,
+  settings: CallSettings,
+  request: Uint8Array,
+  { resolve, reject }: { resolve(reply: Uint8Array): void; reject(error: RpcError): void },
+): Call {
+  let reply: Uint8Array | undefined;
+  const call = new Call(connection, settings, {
+    onMessage: (message) => {
+      reply = message;
+    },
+    onEnd: (error) => {
+      if (error !== undefined) reject(error);
+      else if (reply === undefined)
+        reject(new RpcError(Code.Internal, "cardinality violation: expected a response"));
+      else resolve(reply);
+    },
   });
+  call.send(request, true);
+  return call;
 }

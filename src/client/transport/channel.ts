@@ -7,6 +7,7 @@ import { canceled, clientClosed, deadlineExceeded, RpcError } from "../errors.ts
 import { AbortListeners } from "./abort-listeners.ts";
 import { Connection, type ConnectionSettings } from "./connection.ts";
 import { parseEndpoint } from "./endpoint.ts";
+import type { Session } from "./http2/session.ts";
 import { LearntEndpoints } from "./learnt-endpoints.ts";
 import { unreachable } from "./plain-errors.ts";
 
@@ -140,6 +141,21 @@ export class Channel {
       if (avoided === undefined || connection.avoidedUntil < avoided.avoidedUntil) avoided = connection;
     }
     return avoided;
+  }
+
+  /** There is more than one endpoint or address. */
+  get hasAlternatives(): boolean {
+    return (
+      this.#given.length + this.#learnt.connections.length > 1 || this.#given[0]?.hasOtherAddresses === true
+    );
+  }
+
+  /** Returns the least avoided of the ready connections that have none of these sessions. */
+  pickOther(used: readonly (Session | undefined)[]): Connection | undefined {
+    const trusted = this.#learnt.connections.filter((each) => each.ready && this.#learnt.trusts(each));
+    return [...this.#given, ...trusted]
+      .filter(({ session }) => session !== undefined && !used.includes(session))
+      .sort((a, b) => a.avoidedUntil - b.avoidedUntil)[0];
   }
 
   /** Says why no connection is ready: plainly, or in the words of grpc-go's balancer. */

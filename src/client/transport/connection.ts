@@ -1,12 +1,14 @@
 // One HTTP/2 connection to one endpoint. It connects on demand, reconnects with exponential backoff, and
 // checks the server with pings.
 
+import dns from "node:dns";
 import { isIP, connect as netConnect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type ConnectionOptions, type TLSSocket, connect as tlsConnect } from "node:tls";
 import { unixPathFits } from "../../node/unix-path.ts";
 import { type ClientClock, systemClock } from "../clock.ts";
 import type { RpcError } from "../errors.ts";
+import { AddressRace, type Attempt } from "./address-race.ts";
 import { addressFailure, type ConnectFailure, dialFailure, prefaceFailure } from "./connect-failure.ts";
 import { authorityOf, type Endpoint } from "./endpoint.ts";
 import { keepAlive } from "./http2/keepalive.ts";
@@ -31,9 +33,14 @@ export type ConnectionSettings = {
   readonly dial?: ((endpoint: string) => Duplex | undefined) | undefined;
 };
 
+/** How long calls prefer other members after one gave no answer or had no leader. */
+const AVOID_MILLIS = 15_000;
 const BACKOFF_MILLIS_MIN = 250;
 const BACKOFF_MILLIS_MAX = 10_000;
 const BACKOFF_FACTOR = 1.6;
+/** Limits for changes of the address. A replaced session stays open as long as it carries a stream. */
+const MOVE_MILLIS_MIN = 1000;
+const SESSIONS_MAX = 8;
 const CONNECT_TIMEOUT_MILLIS = 20_000;
 /** By default etcd closes a connection whose pings are less than 5 s apart. */
 const PING_MILLIS_MIN = 6000;
@@ -60,6 +67,11 @@ export class Connection {
   #pingMillis: number;
   /** Limits the time until the server's settings arrive. Undefined unless the connection is being made. */
   #connectTimer: { cancel(): void } | undefined;
+  #race: AddressRace | undefined;
+  /** What the endpoint's name resolved to, and the address of the latest session. */
+  #addresses: readonly string[] = [];
+  #address = "";
+  #movedAt = Number.NEGATIVE_INFINITY;
   /** Also those that are starting, or finishing their last calls. */
   readonly #sessions = new Set<Session>();
   readonly #sockets = new Set<Wire>();
@@ -104,6 +116,24 @@ export class Connection {
     this.#dial();
   }
 
+  get hasOtherAddresses(): boolean {
+    return this.#addresses.length > 1;
+  }
+
+  /** The member is silent or has no leader: later calls should go elsewhere. */
+  avoid(): void {
+    this.avoidedUntil = this.clock.now() + AVOID_MILLIS;
+    this.tryOtherAddresses();
+  }
+
+  /** Replaces the session if another address of the name answers. Running calls finish on the old session. */
+  tryOtherAddresses(): void {
+    if (!this.hasOtherAddresses || !this.ready || this.#race !== undefined) return;
+    if (this.#sessions.size >= SESSIONS_MAX || this.clock.now() < this.#movedAt + MOVE_MILLIS_MIN) return;
+    this.#movedAt = this.clock.now();
+    this.#dial();
+  }
+
   /** A call waits: shortens the backoff, so that a server that is back is used soon. */
   hurry(): void {
     if (this.#timer === undefined || this.#isHurried || this.#closed) return;
@@ -122,44 +152,78 @@ export class Connection {
 
   #dial(): void {
     const { endpoint } = this;
+    let stream: Duplex | undefined;
+    const race = new AddressRace(
+      this.clock,
+      (attempt) => this.#attempt(attempt, stream),
+      (failure) => this.#failed(failure),
+    );
+    const expire = (): void => {
+      const error = Object.assign(new Error("i/o timeout"), this.hasPlainErrors ? { code: "ETIMEDOUT" } : {});
+      if (!race.abort(error)) this.#failed(dialFailure(endpoint, error, false));
+    };
+    this.#race = race;
+    this.#connectTimer = this.clock.after(CONNECT_TIMEOUT_MILLIS, expire, true);
     try {
-      const stream = this.#settings.dial?.(endpoint.text);
-      if (stream !== undefined) this.#established(this.#track(stream), false);
-      else if (endpoint.problem !== "") this.#failed(addressFailure(endpoint));
-      else this.#dialSocket();
+      stream = this.#settings.dial?.(endpoint.text);
+      if (stream === undefined && endpoint.problem !== "") this.#failed(addressFailure(endpoint));
+      else if (stream === undefined && endpoint.host !== "" && isIP(endpoint.host) === 0) this.#resolve(race);
+      else race.start([endpoint.host]);
     } catch (error) {
       this.#failed(dialFailure(endpoint, error as Error, false));
     }
   }
 
-  #track(socket: Wire): Wire {
+  /** Starts the race after the address that was used last. */
+  #resolve(race: AddressRace): void {
+    dns.lookup(this.endpoint.host, { all: true, hints: dns.ADDRCONFIG }, (error, found) => {
+      if (this.#race !== race) return;
+      if (error) return this.#failed(dialFailure(this.endpoint, error as Error, false));
+      const all = [...new Set(found.map(({ address }) => address))];
+      this.#addresses = all;
+      const next = all.indexOf(this.#address) + 1;
+      const order = [...all.slice(next), ...all.slice(0, next)];
+      if (this.ready && next > 0 && order.length > 1) order.pop();
+      race.start(order);
+    });
+  }
+
+  #attempt(attempt: Attempt, stream: Duplex | undefined): void {
+    try {
+      if (stream === undefined) this.#dialSocket(attempt);
+      else this.#established(attempt, this.#track(attempt, stream), false);
+    } catch (error) {
+      attempt.race.failed(attempt, dialFailure(this.endpoint, error as Error, false));
+    }
+  }
+
+  #track(attempt: Attempt, socket: Wire): Wire {
+    attempt.socket = socket;
     this.#sockets.add(socket);
     socket.once("close", () => this.#sockets.delete(socket));
+    socket.once("connect", () => {
+      attempt.isAccepted = true;
+    });
     // An error after the first one has no other listener.
     socket.on("error", () => {});
-    const expire = (): void =>
-      void socket.destroy(
-        Object.assign(new Error("i/o timeout"), this.hasPlainErrors ? { code: "ETIMEDOUT" } : {}),
-      );
-    this.#connectTimer = this.clock.after(CONNECT_TIMEOUT_MILLIS, expire, true);
     // The timer of a waiting call keeps the process alive, unless a test supplies the clock.
     if (this.clock === systemClock) socket.unref?.();
     return socket;
   }
 
-  #dialSocket(): void {
+  #dialSocket(attempt: Attempt): void {
     const { endpoint } = this;
     const tls = this.#tlsOptions();
     const where =
-      endpoint.path !== "" ? { path: endpoint.path } : { host: endpoint.host, port: endpoint.port };
+      endpoint.path !== "" ? { path: endpoint.path } : { host: attempt.address, port: endpoint.port };
     const socket: Socket = tls === undefined ? netConnect(where) : tlsConnect({ ...where, ...tls });
-    this.#track(socket);
+    this.#track(attempt, socket);
     socket.setNoDelay(true);
     if (!unixPathFits(endpoint.path)) socket.destroy(new Error("connect: invalid argument"));
     const closed = (): void => fail(new Error("EOF"));
     const fail = (error: Error): void => {
       socket.removeListener("close", closed);
-      this.#failed(dialFailure(endpoint, error, tls !== undefined));
+      attempt.race.failed(attempt, dialFailure(endpoint, error, tls !== undefined));
     };
     socket.once("error", fail);
     socket.once("close", closed);
@@ -171,7 +235,7 @@ export class Connection {
       }
       socket.removeListener("error", fail);
       socket.removeListener("close", closed);
-      this.#established(socket, tls !== undefined);
+      this.#established(attempt, socket, tls !== undefined);
     });
   }
 
@@ -193,16 +257,16 @@ export class Connection {
     return this.#settings.secureContext().refusal(socket, this.#serverName);
   }
 
-  #established(socket: Wire, tls: boolean): void {
+  #established(attempt: Attempt, socket: Wire, tls: boolean): void {
     let stopPings: (() => void) | undefined;
     const session: Session = new Session(socket, new RequestHeaders(tls ? "https" : "http", this.authority), {
       ready: () => {
         stopPings = this.#startPings(session);
-        this.#ready(session);
+        this.#ready(attempt, session);
       },
       retired: (loss) => {
         if (this.session === session) this.#lost(loss);
-        else this.#failed(prefaceFailure(this.endpoint, loss.cause, tls));
+        else attempt.race.failed(attempt, prefaceFailure(this.endpoint, loss.cause, tls));
       },
       ended: () => {
         stopPings?.();
@@ -212,9 +276,13 @@ export class Connection {
     this.#sessions.add(session);
   }
 
-  #ready(session: Session): void {
-    this.#endConnecting();
+  #ready(attempt: Attempt, session: Session): void {
+    this.#endConnecting(attempt);
+    const replaced = this.session;
     this.session = session;
+    replaced?.drain();
+    if (attempt.address !== this.#address) this.avoidedUntil = 0;
+    this.#address = attempt.address;
     this.#backoff = BACKOFF_MILLIS_MIN;
     this.failure = undefined;
     this.#changed();
@@ -237,14 +305,16 @@ export class Connection {
     if (!this.#closed) this.#changed();
   }
 
-  #endConnecting(): void {
+  #endConnecting(winner?: Attempt): void {
+    this.#race?.end(winner);
+    this.#race = undefined;
     this.#connectTimer?.cancel();
     this.#connectTimer = undefined;
   }
 
   #failed(failure: ConnectFailure): void {
     this.#endConnecting();
-    if (this.#closed) return;
+    if (this.#closed || this.ready) return;
     this.failure = failure;
     this.#failedAt = this.clock.now();
     this.#isHurried = false;

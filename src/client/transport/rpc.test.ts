@@ -2,9 +2,10 @@
 // node:http2, an independent implementation, that echo requests or misbehave on demand.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import dns from "node:dns";
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream, type Settings } from "node:http2";
-import type { AddressInfo, Socket } from "node:net";
+import { type AddressInfo, createServer as createTcpServer, Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import {
   createResponseHeader,
@@ -12,6 +13,7 @@ import {
   encodeAuthenticateResponse,
   encodeWatchResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { type ClientClock, systemClock } from "../clock.ts";
 import { type CallOptions, type ClientOptions, Rpc } from "./rpc.ts";
 
 type Handler = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
@@ -224,3 +226,49 @@ test("only further members of the same cluster are learnt, anew after each recon
   assert.deepEqual(await reached(), new Set(["given"]));
   assert.equal(await put(rpc, { endpoint: foreign.endpoint }), "foreign");
 });
+
+const read = (rpc: Rpc): Promise<string> =>
+  rpc.unary("/KV/Range", Buffer.from("x"), (bytes) => Buffer.from(bytes).toString(), "read");
+
+/** Runs the waits of up to a second twenty times as fast, and no longer ones: nothing times out. */
+const hastyClock: ClientClock = {
+  now: () => 20 * systemClock.now(),
+  after: (millis, callback) => (millis > 1001 ? { cancel() {} } : systemClock.after(millis / 20, callback)),
+};
+
+test("a read passes silent members, and the first answer counts", async (t) => {
+  const held: ServerHttp2Stream[] = [];
+  let answering = 2;
+  const hold: Handler = (stream) => held.push(stream) === 3 && echo(held.splice(0)[answering]!);
+  const rpc = connect(t, [await serve(t, hold), await serve(t, hold), await serve(t, hold)], {
+    clock: hastyClock,
+  });
+  assert.equal(await read(rpc), "x");
+  answering = 0;
+  assert.equal(await read(rpc), "x", "a slow call is not given up");
+});
+
+for (const fault of ["is closed", "is frozen", "falls silent"]) {
+  test(`the second address of a name is used if the first one ${fault}`, async (t) => {
+    const [well, silent] = [await serve(t, echo), await serve(t, () => {})];
+    const frozen = createTcpServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
+    t.after(() => void frozen.close());
+    await once(frozen, "listening");
+    const portOf = (server: { address(): unknown }): number => (server.address() as AddressInfo).port;
+    const first = fault === "is closed" ? 1 : portOf(fault === "is frozen" ? frozen : silent.server);
+    const ports: Record<string, number> = { "192.0.2.1": first, "192.0.2.2": portOf(well.server) };
+    const found = Object.keys(ports).map((address) => ({ address, family: 4 }));
+    t.mock.method(
+      dns,
+      "lookup",
+      (_name: string, _options: object, done: (error: null, all: object) => void) =>
+        setImmediate(done, null, found),
+    );
+    // Not every system has a second loopback address.
+    const dial = Socket.prototype.connect;
+    t.mock.method(Socket.prototype, "connect", function (this: Socket, [{ host }]: [{ host: string }]) {
+      return Reflect.apply(dial, this, [ports[host], "127.0.0.1"]);
+    });
+    assert.equal(await read(connect(t, [{ endpoint: "two.test:2379" }], { clock: hastyClock })), "x");
+  });
+}

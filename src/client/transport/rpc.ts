@@ -16,6 +16,7 @@ import { type Attempt, clientError, deadlineExceeded, RpcError, UnprocessedError
 import { Call, type CallListener, type CallSettings, callOnce } from "./call.ts";
 import { Channel } from "./channel.ts";
 import type { Connection } from "./connection.ts";
+import { HedgedRead } from "./hedged-read.ts";
 import type { Metadata } from "./http2/request-headers.ts";
 import { Login } from "./login.ts";
 import { timedOut } from "./plain-errors.ts";
@@ -75,15 +76,13 @@ export type FailedAttempt = {
   readonly tls: boolean;
 };
 
-/** "repeatable": may be sent again after an error, because the request only reads or can be applied twice. */
-export type RetryPolicy = "repeatable" | "once";
+/** "repeatable" may be sent again after an error. "read" may also be sent to several members at once. */
+export type RetryPolicy = "read" | "repeatable" | "once";
 
 const SEND_BYTES_MAX = 2 * 1024 * 1024;
 const RECEIVE_BYTES_MAX = 2 ** 31 - 1;
 const ATTEMPTS_MAX = 100;
 const ATTEMPTS_KEPT = 16;
-/** How long calls prefer other members after one gave no answer or had no leader. */
-const AVOID_MILLIS = 15_000;
 const BACKOFF_MILLIS = 25;
 const BACKOFF_JITTER = 0.1;
 const API_VERSION = "3.7";
@@ -187,7 +186,7 @@ export class Rpc {
     const { plainErrors = false, dialTimeoutMillis, timeoutMillis = 0 } = this.options;
     const options = { timeoutMillis: dialTimeoutMillis ?? (plainErrors ? timeoutMillis : 0), signal };
     const bytes = encodeAuthenticateRequest(request);
-    const policy = plainErrors ? "repeatable" : "once";
+    const policy = plainErrors ? "read" : "once";
     return (await this.unary(AUTHENTICATE, bytes, decodeAuthenticateResponse, policy, options)).token;
   }
 
@@ -237,7 +236,7 @@ export class Rpc {
           options?.signal?.aborted === true ? undefined : this.channel.pick(options?.endpoint);
         call.connection ??= await this.channel.ready(deadline, options?.signal, options?.endpoint);
         call.token = this.#login.token;
-        const reply = await callOnce(call.connection, this.settings(path, options, deadline), request);
+        const reply = await this.#send(call, call.connection, request);
         return decodeMessage(reply, decode);
       } catch (error) {
         if (!(error instanceof RpcError)) throw error;
@@ -250,6 +249,17 @@ export class Rpc {
         await this.#backoff(call.attempt + 1, deadline);
       }
     }
+  }
+
+  #send(call: Unary, first: Connection, request: Uint8Array): Promise<Uint8Array> {
+    const settings = this.settings(call.path, call.options, call.deadline);
+    const mayHedge = call.policy === "read" && first.hasPlainErrors && call.options?.endpoint === undefined;
+    if (!mayHedge || !this.channel.hasAlternatives) return callOnce(first, settings, request);
+    return new HedgedRead(this.channel, first, settings, request).outcome.then(({ connection, result }) => {
+      call.connection = connection;
+      if (result instanceof RpcError) throw result;
+      return result;
+    });
   }
 
   /** Records a failed attempt in its error. */
@@ -272,8 +282,7 @@ export class Rpc {
   #avoid(connection: Connection, error: RpcError | undefined): void {
     if (this.options.plainErrors !== true || error === undefined) return;
     const isMemberUnwell = error.code === Code.Unavailable && error.description.startsWith("etcdserver: ");
-    if (isMemberUnwell || error.code === Code.DeadlineExceeded)
-      connection.avoidedUntil = this.clock.now() + AVOID_MILLIS;
+    if (isMemberUnwell || error.code === Code.DeadlineExceeded) connection.avoid();
   }
 
   #report(path: string, attempt: number, error: RpcError, connection: Connection | undefined): void {
@@ -305,7 +314,7 @@ export class Rpc {
     const endpoints = options?.endpoint === undefined ? this.channel.endpoints.length : 1;
     // The member is a learner, which cannot serve this request. Another endpoint may be a voting member.
     if (error.is(errors.notSupportedForLearner)) return endpoints > 1;
-    if (call.policy === "repeatable") return error.code === Code.Unavailable;
+    if (call.policy !== "once") return error.code === Code.Unavailable;
     const isRefused = options?.requireLeader === true && error.is(errors.noLeader);
     return isRefused && this.options.plainErrors === true && attempt + 1 < endpoints;
   }

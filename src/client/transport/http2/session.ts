@@ -93,6 +93,12 @@ export class Session implements FrameSink {
     stream.uncreditedBytes = 0;
   }
 
+  /** Takes no new streams, and ends after the running ones. */
+  drain(): void {
+    if (this.hasStreams) this.#retire("draining", { text: EOF });
+    else this.destroy({ text: EOF });
+  }
+
   destroy(loss: Loss): void {
     if (this.#state === "ended") return;
     this.#retire("ended", loss);

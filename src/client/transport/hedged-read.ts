@@ -1,0 +1,92 @@
+// Sends a read to a further member when the first one is silent, and takes the first answer (decision 139). The
+// first call keeps running, so a read that is only slow loses nothing. Never use this for a write.
+import { Code, errors } from "../../base/errors.ts";
+import type { RpcError } from "../errors.ts";
+import { type Call, type CallSettings, startUnary } from "./call.ts";
+import type { Channel } from "./channel.ts";
+import type { Connection } from "./connection.ts";
+import type { Session } from "./http2/session.ts";
+
+/** The wait before each further copy: this long, or this share of the time that the read has. */
+const WAIT_MILLIS_MAX = 1000;
+const WAIT_SHARE = 1 / 4;
+/** Reaches a working member of five, and bounds the load that an expensive read adds. */
+const COPIES_MAX = 3;
+
+type Copy = { readonly connection: Connection; readonly session: Session | undefined; readonly call: Call };
+type Outcome = { readonly connection: Connection; readonly result: Uint8Array | RpcError };
+
+export class HedgedRead {
+  /** When the next copy is due. */
+  deadline = 0;
+  readonly outcome: Promise<Outcome>;
+  readonly #channel: Channel;
+  readonly #first: Connection;
+  readonly #settings: CallSettings;
+  readonly #request: Uint8Array;
+  readonly #waitMillis: number;
+  readonly #copies: Copy[] = [];
+  /** Undefined once the read has ended. */
+  #resolve: ((outcome: Outcome) => void) | undefined;
+
+  constructor(channel: Channel, first: Connection, settings: CallSettings, request: Uint8Array) {
+    this.#channel = channel;
+    this.#first = first;
+    this.#settings = settings;
+    this.#request = request;
+    const left = settings.deadline - first.clock.now();
+    this.#waitMillis = Math.max(1, Math.min(WAIT_MILLIS_MAX, left * WAIT_SHARE));
+    this.outcome = new Promise((resolve) => {
+      this.#resolve = resolve;
+    });
+    this.#send(first);
+    this.#wait();
+  }
+
+  /** Called by the first connection's timer. */
+  expire(): void {
+    this.cancel();
+    const other = this.#channel.pickOther(this.#copies.map(({ session }) => session));
+    if (other === undefined) this.#first.tryOtherAddresses();
+    else this.#send(other);
+    this.#wait();
+  }
+
+  /** Stops sending copies. */
+  cancel(): void {
+    this.#first.calls.delete(this, undefined);
+  }
+
+  #wait(): void {
+    if (this.#resolve === undefined || this.#copies.length >= COPIES_MAX) return;
+    this.deadline = this.#first.clock.now() + this.#waitMillis;
+    this.#first.calls.add(this, undefined);
+  }
+
+  #send(connection: Connection): void {
+    const index = this.#copies.length;
+    const { session } = connection;
+    const ended = (result: Uint8Array | RpcError): void => this.#ended(index, { connection, result });
+    const call = startUnary(connection, this.#settings, this.#request, { resolve: ended, reject: ended });
+    this.#copies.push({ connection, session, call });
+  }
+
+  #ended(index: number, outcome: Outcome): void {
+    const resolve = this.#resolve;
+    if (resolve === undefined || (index > 0 && isFailureOfMember(outcome.result))) return;
+    this.#resolve = undefined;
+    this.cancel();
+    for (const [at, { connection, session, call }] of this.#copies.entries()) {
+      call.cancel();
+      if (at < index && connection.session === session) connection.avoid();
+    }
+    resolve(outcome);
+  }
+}
+
+/** True if another member may still answer. */
+function isFailureOfMember(result: Uint8Array | RpcError): boolean {
+  if (result instanceof Uint8Array) return false;
+  if (result.is(errors.notSupportedForLearner) || result.is(errors.tooManyRequests)) return true;
+  return [Code.Unavailable, Code.DeadlineExceeded, Code.Canceled].some((code) => code === result.code);
+}
