@@ -91,6 +91,22 @@ export class RpcError extends Error {
   }
 }
 
+/**
+ * The events that a watch needs no longer exist: they were compacted, or the cluster was restored from an older
+ * backup. List the keys again and watch from the listing's revision, or use an informer, which does so itself.
+ */
+export class CompactedError extends RpcError {
+  override readonly name = "CompactedError";
+  /** The revision from which the cluster has a history. */
+  readonly compactRevision: number;
+
+  /** @internal */
+  constructor(compactRevision: number, message?: string) {
+    super(errors.compacted.code, errors.compacted.message, message);
+    this.compactRevision = compactRevision;
+  }
+}
+
 /** The error for an expired deadline of the caller. `description` may name the transport's last error. */
 export function deadlineExceeded(description = "context deadline exceeded"): RpcError {
   return new RpcError(Code.DeadlineExceeded, description, "context deadline exceeded");

@@ -2,12 +2,13 @@
 // fails. The server's history is its buffer, so a slow reader delays no other watch and needs bounded memory.
 
 import { copyBytes } from "../base/bytes.ts";
-import { Code, errors } from "../base/errors.ts";
-import { FilterType, type WatchResponse } from "../wire/generated/etcdserverpb.ts";
+import { Code } from "../base/errors.ts";
+import { FilterType, type ResponseHeader, type WatchResponse } from "../wire/generated/etcdserverpb.ts";
 import { wholeNumber, wrongArgument } from "./arguments.ts";
 import { backoffMillis, Condition, notify, pause, timeoutError, whenAborted } from "./background.ts";
 import { eventOf, type WatchEvent } from "./entry.ts";
-import { RpcError } from "./errors.ts";
+import { CompactedError, RpcError } from "./errors.ts";
+import { History, historyLost } from "./history.ts";
 import { type Bytes, type RangeOptions, rangeOf } from "./keys.ts";
 import type { KeyServices } from "./services/key-services.ts";
 
@@ -28,22 +29,6 @@ export type WatchOptions = RangeOptions & {
 
 /** A watch that is starting. Await it to know that it has started, or loop over it at once. */
 export type PendingWatcher = Promise<Watcher> & AsyncIterable<WatchEvent>;
-
-/**
- * The events that a watch needs no longer exist: they were compacted, or the cluster was restored from an older
- * backup. List the keys again and watch from the listing's revision, or use an informer, which does so itself.
- */
-export class CompactedError extends RpcError {
-  override readonly name = "CompactedError";
-  /** The revision from which the cluster has a history. */
-  readonly compactRevision: number;
-
-  /** @internal */
-  constructor(compactRevision: number, message?: string) {
-    super(errors.compacted.code, errors.compacted.message, message);
-    this.compactRevision = compactRevision;
-  }
-}
 
 /** Unread events of this size suspend the watch until they are read. */
 const BUFFER_BYTES_MAX = 8 << 20;
@@ -66,10 +51,12 @@ export class Watcher implements AsyncIterable<WatchEvent> {
   /** Unread events, one list for each revision. */
   #unread: WatchEvent[][] = [];
   #unreadBytes = 0;
-  /** The first revision that has not arrived; 0 until it is known. */
-  #next: number;
-  /** The highest revision that a member has reported. */
-  #highest = 0;
+  readonly #history: History;
+  /**
+   * Where the next stream starts; 0 until it is known. Progress notifications do not move it: an event in the
+   * revisions that they passed reveals another history.
+   */
+  #start: number;
   #hasStarted = false;
   #isConnected = false;
   #hasReader = false;
@@ -78,14 +65,15 @@ export class Watcher implements AsyncIterable<WatchEvent> {
   #error: unknown;
 
   /** @internal */
-  constructor(services: KeyServices, key: Bytes, options: WatchOptions) {
+  constructor(services: KeyServices, key: Bytes, options: WatchOptions, listed?: History) {
     this.#services = services;
     checkOptions(options);
     // Each resumption sends the range again, when the caller may have reused its buffers.
     const range = rangeOf(key, options);
     this.#range = { key: copyBytes(range.key), rangeEnd: copyBytes(range.rangeEnd) };
     this.#options = options;
-    this.#next = options.revision ?? 0;
+    this.#start = options.revision ?? 0;
+    this.#history = listed ?? new History(services.kv, this.#range, options.only !== undefined);
     const unsubscribe = whenAborted(options.signal, () => this.#end(undefined));
     this.done = this.#run()
       .catch((error: unknown) => this.#end(error))
@@ -145,6 +133,11 @@ export class Watcher implements AsyncIterable<WatchEvent> {
     return this.close();
   }
 
+  /** @internal Ends the watch. Its loop throws the error after the unread events. */
+  fail(error: RpcError): void {
+    this.#end(error);
+  }
+
   get #hasEnded(): boolean {
     return this.#stop.signal.aborted;
   }
@@ -158,7 +151,12 @@ export class Watcher implements AsyncIterable<WatchEvent> {
 
   async #run(): Promise<void> {
     // A follower that lags would start in the past, and report what the caller has already seen.
-    if (this.#next === 0) this.#next = (await this.#clusterRevision()) + 1;
+    if (this.#start === 0) {
+      const header = await this.#history.readHeader({ signal: this.#stop.signal });
+      this.#history.addHeader(header);
+      this.#start = header.revision + 1;
+    }
+    this.#history.revision = this.#start - 1;
     while (!this.#hasEnded) {
       try {
         await this.#receive();
@@ -172,17 +170,12 @@ export class Watcher implements AsyncIterable<WatchEvent> {
     }
   }
 
-  async #clusterRevision(): Promise<number> {
-    const options = { countOnly: true, signal: this.#stop.signal };
-    return (await this.#services.kv.get(this.#range.key, options)).header!.revision;
-  }
-
   /** Receives on one stream, until the buffer is full or the watch is closed. Throws why the stream ended. */
   async #receive(): Promise<void> {
     const { prevKv = false, only } = this.#options;
     const responses = this.#services.watch(this.#range.key, {
       rangeEnd: this.#range.rangeEnd,
-      revision: this.#next,
+      revision: this.#start,
       prevKv,
       filters: only === undefined ? [] : [only === "put" ? FilterType.NODELETE : FilterType.NOPUT],
       fragment: true,
@@ -193,13 +186,13 @@ export class Watcher implements AsyncIterable<WatchEvent> {
     const unsubscribe = whenAborted(this.#stop.signal, () => responses.cancel());
     try {
       for await (const response of responses) {
-        if (response.compactRevision !== 0) throw new CompactedError(response.compactRevision);
+        if (response.compactRevision !== 0) return this.#skipTo(response.compactRevision);
         if (response.canceled) break;
-        const { revision } = response.header!;
-        if (response.created) await this.#confirm(revision);
+        const header = response.header!;
+        if (response.created) await this.#confirm(header);
         else if (response.events.length > 0) this.#take(response);
-        else this.#next = Math.max(this.#next, revision + 1);
-        this.#highest = Math.max(this.#highest, revision);
+        else this.#history.revision = Math.max(this.#history.revision, header.revision);
+        this.#history.addHeader(header);
         if (this.#unreadBytes >= BUFFER_BYTES_MAX) return;
       }
       throw responses.error ?? new RpcError(Code.Unavailable, "the server ended the watch");
@@ -209,22 +202,30 @@ export class Watcher implements AsyncIterable<WatchEvent> {
     }
   }
 
-  /** A member with a lower revision than the last one either lags, or its cluster has lost history. */
-  async #confirm(memberRevision: number): Promise<void> {
-    const revision = memberRevision < this.#highest ? await this.#clusterRevision() : memberRevision;
-    if (revision < this.#highest) {
-      const what = `the cluster's revision fell from ${this.#highest} to ${revision}`;
-      throw new CompactedError(revision, `${what}: it was restored or replaced; list the keys again`);
-    }
+  /** A compaction does no harm if it removed only revisions that are known to have no events. */
+  #skipTo(compactRevision: number): void {
+    if (compactRevision <= this.#start || compactRevision > this.#history.revision + 1)
+      throw new CompactedError(compactRevision);
+    this.#start = compactRevision;
+  }
+
+  async #confirm(header: ResponseHeader): Promise<void> {
+    const isVerified = await this.#history.verify({ signal: this.#stop.signal }, header);
+    // The owner of a listing can list again, which removes the doubt.
+    if (!isVerified && this.#history.isListed) throw new CompactedError(header.revision);
     this.#failures = 0;
     this.#hasStarted = true;
     this.#isConnected = true;
     this.#state.changed();
   }
 
-  #take({ events }: WatchResponse): void {
+  #take(response: WatchResponse): void {
+    const events = response.events.map(eventOf);
+    if (events[0]!.revision <= this.#history.revision) throw historyLost(response.header!.revision);
+    this.#history.addEvents(events);
+    this.#start = this.#history.revision + 1;
     let ofRevision: WatchEvent[] = [];
-    for (const event of events.map(eventOf)) {
+    for (const event of events) {
       if (ofRevision[0]?.revision !== event.revision) {
         ofRevision = [];
         this.#unread.push(ofRevision);
@@ -232,7 +233,6 @@ export class Watcher implements AsyncIterable<WatchEvent> {
       ofRevision.push(event);
       const valueBytes = (event.entry?.value.length ?? 0) + (event.previous?.value.length ?? 0);
       this.#unreadBytes += EVENT_BYTES + event.keyBytes.length + valueBytes;
-      this.#next = event.revision + 1;
     }
     this.#state.changed();
   }

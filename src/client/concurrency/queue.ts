@@ -9,14 +9,16 @@ import {
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import { wrongArgument } from "../arguments.ts";
-import { retrying } from "../background.ts";
+import { pause, retrying } from "../background.ts";
 import { type Entry, entryOf } from "../entry.ts";
+import { CompactedError } from "../errors.ts";
 import { ListWatch } from "../follow/list-watch.ts";
+import { fingerprint } from "../history.ts";
 import type { Bytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { compare, op, type Transaction } from "../services/kv.ts";
 import type { CallOptions } from "../transport/rpc.ts";
-import { CompactedError, Watcher } from "../watcher.ts";
+import { Watcher } from "../watcher.ts";
 import { LostError } from "./session.ts";
 
 /** One key in the queue. */
@@ -27,6 +29,8 @@ export type Ticket = {
   readonly exists: Compare;
 };
 
+/** Keeps a watch that is refused again and again from becoming a busy loop. */
+const REREAD_MILLIS = 50;
 const BY_AGE = { prefix: true, sortTarget: SortTarget.CREATE, limit: 1 } as const;
 
 /** Methods with a signal retry until it is aborted, and then reject with its reason. */
@@ -92,24 +96,33 @@ export class Queue {
   /** Yields the first key now and whenever it or its value changes, until the signal is aborted. */
   async *firsts(signal: AbortSignal): AsyncGenerator<{ first: Entry | undefined; revision: number }> {
     const waiting = new Map<string, Entry>();
-    let reported: number | undefined = -1;
+    let reported: string | undefined;
     for await (const { events, revision } of new ListWatch(this.#services, this.#prefix, signal).updates()) {
       for (const { keyBytes, entry } of events) {
         if (entry === undefined) waiting.delete(latin1FromBytes(keyBytes));
         else waiting.set(latin1FromBytes(keyBytes), entry);
       }
       const [first] = [...waiting.values()].sort((a, b) => a.createRevision - b.createRevision);
-      if (revision === undefined || first?.modRevision === reported) continue;
-      reported = first?.modRevision;
+      const state = `${first?.key} ${fingerprint(first)}`;
+      if (revision === undefined || state === reported) continue;
+      reported = state;
       yield { first, revision };
     }
   }
 
-  /** False: the signal was aborted or the events are compacted, so the caller must read again. */
+  /** False: the signal was aborted, or the watch was interrupted or compacted. The caller must read again. */
   async #sawDeletion(key: Bytes, after: number, signal: AbortSignal): Promise<boolean> {
-    const watcher = new Watcher(this.#services, key, { revision: after + 1, only: "delete", signal });
+    // A restore removes keys without an event.
+    const onInterrupted = (): void => void watcher.close();
+    const watcher = new Watcher(this.#services, key, {
+      revision: after + 1,
+      only: "delete",
+      signal,
+      onInterrupted,
+    });
     try {
       for await (const _ of watcher) return true;
+      await pause(this.#services.clock, REREAD_MILLIS, signal);
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
     }

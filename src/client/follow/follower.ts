@@ -4,6 +4,7 @@ import { copyBytes } from "../../base/bytes.ts";
 import { SortOrder, SortTarget } from "../../wire/generated/etcdserverpb.ts";
 import { Condition, closedError, timeoutError } from "../background.ts";
 import type { RpcError } from "../errors.ts";
+import type { History } from "../history.ts";
 import { type Bytes, toBytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { ListWatch, type Update } from "./list-watch.ts";
@@ -34,6 +35,8 @@ export class Follower {
   readonly #state = new Condition();
   /** The number of keys at `revision`. */
   #size = 0;
+  /** The history in which `revision` counts. */
+  #history: History | undefined;
 
   constructor(services: KeyServices, prefix: Bytes, copy: Copy, options: FollowOptions) {
     this.#services = services;
@@ -64,6 +67,9 @@ export class Follower {
    */
   async sync(timeoutMillis = SYNC_MILLIS): Promise<void> {
     this.check();
+    const history = this.#history!;
+    if (!(await this.#source.verify(history, timeoutMillis)))
+      await this.#catchUp(() => this.#history !== history, timeoutMillis);
     const { header, kvs, count } = await this.#services.kv.get(this.#prefix, {
       prefix: true,
       keysOnly: true,
@@ -76,6 +82,10 @@ export class Follower {
     const newest = kvs[0]?.modRevision ?? 0;
     const isCurrent = (): boolean =>
       this.revision >= header!.revision || (this.revision >= newest && this.#size === count);
+    await this.#catchUp(isCurrent, timeoutMillis);
+  }
+
+  async #catchUp(isCurrent: () => boolean, timeoutMillis: number): Promise<void> {
     let isLate = false;
     const timer = this.#services.clock.after(timeoutMillis, () => {
       isLate = timeoutMillis > 0;
@@ -103,6 +113,7 @@ export class Follower {
         if (update.revision === undefined) continue;
         this.revision = update.revision;
         this.#size = this.#source.size;
+        this.#history = this.#source.history;
         this.#state.changed();
       }
     } catch (error) {

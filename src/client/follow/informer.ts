@@ -3,6 +3,7 @@
 import { copyBytes, equalBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { notify } from "../background.ts";
 import { deleteEvent, Entry, type Listing, listingOf, putEvent, type WatchEvent } from "../entry.ts";
+import { fingerprint } from "../history.ts";
 import { type Bytes, toBytes } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { Follower, type FollowOptions } from "./follower.ts";
@@ -10,7 +11,8 @@ import type { Update } from "./list-watch.ts";
 
 /**
  * All keys of a prefix, in memory. The copy always equals the prefix at `revision`. It may be behind the cluster:
- * `sync` waits until it is current. After a compaction it lists again, and reports the differences as events.
+ * `sync` waits until it is current. After a compaction or a restore it lists again, and
+ * reports the differences as events.
  */
 export class Informer {
   /** Resolves after `close`. Rejects if the informer cannot continue, for example without permission. */
@@ -118,7 +120,8 @@ export class Informer {
     const previous = this.#entries.get(key);
     if (entry === undefined)
       return this.#entries.delete(key) ? deleteEvent(keyBytes, revision, previous) : undefined;
-    if (previous?.modRevision === revision && equalBytes(previous.value, entry.value)) return undefined;
+    const hasSameValue = previous?.modRevision === revision && equalBytes(previous.value, entry.value);
+    if (hasSameValue && fingerprint(previous) === fingerprint(entry)) return undefined;
     // A view would keep its whole response in memory.
     const kept = new Entry({ ...entry, key: copyBytes(keyBytes), value: copyBytes(entry.value) });
     this.#entries.set(key, kept);

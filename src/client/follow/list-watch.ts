@@ -1,10 +1,12 @@
-// Follows a prefix: lists its keys, watches from there, and lists again when the events in between are gone.
+// Follows a prefix: lists its keys, watches from there, and lists again when the events in between are gone
+// or the cluster has another history.
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
 import { backoffMillis, notify, pause } from "../background.ts";
 import { deleteEvent, entriesOf, putEvent, type WatchEvent } from "../entry.ts";
-import { RpcError } from "../errors.ts";
-import type { Bytes } from "../keys.ts";
+import { CompactedError, RpcError } from "../errors.ts";
+import { History } from "../history.ts";
+import { type Bytes, rangeOf } from "../keys.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import { Watcher } from "../watcher.ts";
 
@@ -23,6 +25,8 @@ export class ListWatch {
   /** The keys that were reported and not deleted, in latin1. */
   readonly #keys = new Set<string>();
   #watcher: Watcher | undefined;
+  /** Starts with the last complete listing. */
+  history: History | undefined;
 
   constructor(
     services: KeyServices,
@@ -43,6 +47,21 @@ export class ListWatch {
   /** The number of keys after the last update. */
   get size(): number {
     return this.#keys.size;
+  }
+
+  /** Returns whether the cluster still has this history. If not, another listing follows. */
+  async verify(history: History, timeoutMillis: number): Promise<boolean> {
+    let loss = new CompactedError(history.revision);
+    try {
+      // A running watch was verified when it started, and no compaction harms it.
+      if ((await history.verify({ timeoutMillis })) || (this.connected && history === this.history))
+        return true;
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
+      loss = error;
+    }
+    if (history === this.history) this.#watcher?.fail(loss);
+    return false;
   }
 
   /** Ends when the signal is aborted. Throws if the first listing fails; later only for lasting errors. */
@@ -67,15 +86,16 @@ export class ListWatch {
 
   async *#list(): AsyncGenerator<Update, number, undefined> {
     const gone = new Set(this.#keys);
+    const history = new History(this.#services.kv, rangeOf(this.#prefix, { prefix: true }));
     let revision = 0;
     for await (const page of this.#services.kv.pages(this.#prefix, { prefix: true, signal: this.#signal })) {
       revision = page.revision;
       for (const { key } of page.kvs) gone.delete(latin1FromBytes(key));
-      yield this.#update(
-        entriesOf(page.kvs).map((entry) => putEvent(entry)),
-        undefined,
-      );
+      const puts = entriesOf(page.kvs).map((entry) => putEvent(entry));
+      history.addPage(puts, revision);
+      yield this.#update(puts, undefined);
     }
+    this.history = history;
     yield this.#update(
       [...gone].map((key) => deleteEvent(latin1ToBytes(key), revision)),
       revision,
@@ -85,7 +105,7 @@ export class ListWatch {
 
   async *#watch(revision: number): AsyncGenerator<Update, void, undefined> {
     const options = { prefix: true, revision, signal: this.#signal, onInterrupted: this.#onInterrupted };
-    this.#watcher = new Watcher(this.#services, this.#prefix, options);
+    this.#watcher = new Watcher(this.#services, this.#prefix, options, this.history);
     for await (const events of this.#watcher.revisions()) yield this.#update(events, events[0]!.revision);
   }
 

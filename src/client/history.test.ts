@@ -1,0 +1,102 @@
+// Goal: what follows a cluster notices that it was restored, even after the revision has caught up. Method: two
+// clusters get the same first writes and then different ones, and the client is moved from one to the other.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type TestContext, test } from "node:test";
+import { startCairn } from "../testkit/index.ts";
+import { createResponseHeader } from "../wire/generated/etcdserverpb.ts";
+import { History } from "./history.ts";
+import { Client } from "./index.ts";
+import { rangeOf } from "./keys.ts";
+import { shown, shownEvent, take } from "./testing/behaviours.ts";
+import { finish } from "./testing/turbulence.ts";
+
+/** "a=1" writes a key, "a" deletes it. */
+async function write(client: Client, changes: string): Promise<void> {
+  for (const [key, value] of changes.split(" ").map((change) => change.split("=")))
+    await (value === undefined ? client.delete(key!) : client.put(key!, value));
+}
+
+async function clusters(t: TestContext) {
+  const [old, next] = await Promise.all([startCairn(), startCairn()]);
+  const client = new Client(old.endpoint);
+  const restored = next.client();
+  t.after(() => client.close().then(() => Promise.all([old.close(), next.close()])));
+  // A restore with the same token keeps the cluster's id, so these tests must not rest on it.
+  const { addHeader } = History.prototype;
+  t.mock.method(
+    History.prototype,
+    "addHeader",
+    function (this: History, header: Parameters<typeof addHeader>[0]) {
+      addHeader.call(this, { ...header, clusterId: 0n });
+    },
+  );
+  for (const each of [client, restored]) await write(each, "k/a=1 k/b=1");
+  return { old, client, restored, restore: () => client.setEndpoints(next.endpoints) };
+}
+
+for (const [what, lost, written] of [
+  ["a lost key", "k/lost=1 k/lost=2", "k/new=1 x=1 x=2"],
+  ["a lost deletion", "k/a", "x=1 x=2"],
+  ["another value at the same revision", "k/a=2 k/b=2", "k/a=3 k/b=2"],
+] as const) {
+  test(`watches, informers and mirrors notice ${what}`, async (t) => {
+    const { old, client, restored, restore } = await clusters(t);
+    const watcher = await client.watch("k/", { prefix: true });
+    const early = await client.informer("k/");
+    await write(client, lost);
+    const late = await client.informer("k/");
+    const copy = old.client().namespace("copy/");
+    const mirror = await client.mirror("k/", copy);
+    await early.sync();
+    await write(restored, `${written} x=3 x=4 x=5`);
+    restore();
+    await Promise.all([early.sync(), late.sync(), mirror.sync()]);
+    const expected = shown(await restored.list("k/"));
+    for (const listing of [early.list(), late.list(), await copy.list()])
+      assert.deepEqual(shown(listing), expected);
+    await assert.rejects(take(watcher, 9), { name: "CompactedError", message: /history has changed/ });
+  });
+}
+
+test("a watch continues on a cluster with the same history", async (t) => {
+  const { client, restored, restore } = await clusters(t);
+  const watcher = await client.watch("k/", { prefix: true, only: "put" });
+  const informer = await client.informer("k/");
+  for (const each of [client, restored]) await write(each, "k/a=2 k/a k/b=2");
+  await informer.sync();
+  await write(restored, "k/c=1");
+  restore();
+  assert.deepEqual((await take(watcher, 3)).map(shownEvent), ["put k/a 2", "put k/b 2", "put k/c 1"]);
+});
+
+test("a watch notices events in revisions that it has passed as empty", async (t) => {
+  const { old } = await clusters(t);
+  const timed = await startCairn({ time: "manual" });
+  t.after(() => timed.close());
+  const client = timed.client();
+  const watcher = await client.watch("k/a");
+  await write(client, "x=1 x=2");
+  await timed.simulate(6000);
+  client.setEndpoints(old.endpoints);
+  await assert.rejects(finish(timed, take(watcher, 1)), /history has changed/);
+});
+
+test("a holder learns that a restore has removed its lock, although the lease is left", async (t) => {
+  const { client, restored, restore } = await clusters(t);
+  const lock = await client.lock("l", { ttlSeconds: 3600 });
+  await restored.lease.grant(3600, { id: lock.lease });
+  await write(restored, "x=1 x=2");
+  restore();
+  await once(lock.signal, "abort");
+});
+
+test("another cluster id is another history", async (t) => {
+  const client = new Client();
+  t.after(() => client.close());
+  const history = new History(client.kv, rangeOf("k", {}));
+  const header = (clusterId: bigint) => ({ ...createResponseHeader(), clusterId });
+  history.addHeader(header(10n));
+  assert.ok(await history.verify({}, header(10n)));
+  await assert.rejects(history.verify({}, header(11n)), /id changed from a to b/);
+});

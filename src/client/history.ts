@@ -1,0 +1,144 @@
+// What a watch has seen of its cluster's history, to notice a cluster that was restored or replaced (decision 138).
+// It must never report a loss for a member that only lags, so each verdict rests on a linearizable read.
+import { latin1FromBytes, latin1ToBytes } from "../base/bytes.ts";
+import { crc32c } from "../base/crc32c.ts";
+import { errors } from "../base/errors.ts";
+import type { ResponseHeader } from "../wire/generated/etcdserverpb.ts";
+import { type Entry, entryOf, type WatchEvent } from "./entry.ts";
+import { CompactedError, RpcError } from "./errors.ts";
+import type { Kv } from "./services/kv.ts";
+import type { CallOptions } from "./transport/rpc.ts";
+
+/** A restore loses the newest changes first. Each sample costs one read per resumption. */
+const SAMPLES_MAX = 8;
+
+/** The last change of a key, which is in latin1. */
+type Sample = { readonly key: string; readonly revision: number; readonly state: string };
+type KeyRange = { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
+
+/** Equal for equal states of one key. A revision alone is not enough: a restored cluster uses it again. */
+export function fingerprint(entry: Entry | undefined): string {
+  if (entry === undefined) return "";
+  return `${entry.modRevision} ${entry.createRevision} ${entry.version} ${entry.lease} ${crc32c(entry.value)}`;
+}
+
+export class History {
+  /** All changes up to this revision have arrived. */
+  revision = 0;
+  readonly #kv: Kv;
+  readonly #range: KeyRange;
+  readonly #isFiltered: boolean;
+  #clusterId = 0n;
+  /** The highest revision that a member has reported. */
+  #highest = 0;
+  /** Oldest first. */
+  #samples: Sample[] = [];
+  /** The number of keys at `revision`. Known only after a listing. */
+  #size: number | undefined;
+
+  /** `isFiltered`: the watch does not receive every event of its range. */
+  constructor(kv: Kv, range: KeyRange, isFiltered = false) {
+    this.#kv = kv;
+    this.#range = range;
+    this.#isFiltered = isFiltered;
+  }
+
+  get isListed(): boolean {
+    return this.#size !== undefined;
+  }
+
+  addHeader({ clusterId, revision }: ResponseHeader): void {
+    this.#clusterId ||= clusterId;
+    this.#highest = Math.max(this.#highest, revision);
+  }
+
+  addPage(puts: readonly WatchEvent[], revision: number): void {
+    this.revision = revision;
+    this.#highest = revision;
+    this.#size = (this.#size ?? 0) + puts.length;
+    this.#sample([...puts].sort(byRevision));
+  }
+
+  addEvents(events: readonly WatchEvent[]): void {
+    this.revision = events.at(-1)!.revision;
+    if (this.#size !== undefined)
+      for (const { entry } of events) this.#size += entry === undefined ? -1 : Number(entry.version === 1);
+    // The events that are not sampled may have changed the keys of older samples.
+    if (events.length > SAMPLES_MAX) this.#samples = [];
+    this.#sample(events);
+  }
+
+  #sample(events: readonly WatchEvent[]): void {
+    for (const { keyBytes, revision, entry } of events.slice(-SAMPLES_MAX)) {
+      const key = latin1FromBytes(keyBytes);
+      this.#samples = this.#samples.filter((sample) => sample.key !== key);
+      this.#samples.push({ key, revision, state: fingerprint(entry) });
+    }
+    this.#samples = this.#samples.sort(byRevision).slice(-SAMPLES_MAX);
+  }
+
+  /**
+   * Throws a CompactedError if the cluster has another history. Returns false if a compaction prevents the
+   * comparison. `reported`, a recent header of any member, saves one read.
+   */
+  async verify(options: CallOptions, reported?: ResponseHeader): Promise<boolean> {
+    const highest = this.#highest;
+    const { clusterId, revision } =
+      reported !== undefined && reported.revision >= highest ? reported : await this.readHeader(options);
+    if (revision < highest)
+      throw historyLost(revision, `the cluster's revision fell from ${highest} to ${revision}`);
+    // A proxy may send no id.
+    if (clusterId !== this.#clusterId && clusterId !== 0n && this.#clusterId !== 0n) {
+      const ids = `from ${this.#clusterId.toString(16)} to ${clusterId.toString(16)}`;
+      throw historyLost(revision, `the cluster's id changed ${ids}`);
+    }
+    const comparisons = [
+      this.#hasSize(options),
+      ...this.#samples.map((sample) => this.#has(sample, options)),
+    ];
+    const results = await Promise.all(comparisons.map((comparison) => comparison.catch(verdictOfError)));
+    if (results.includes(false)) throw historyLost(revision);
+    return !results.includes(undefined);
+  }
+
+  async readHeader(options: CallOptions): Promise<ResponseHeader> {
+    return (await this.#kv.get(this.#range.key, { ...options, countOnly: true })).header!;
+  }
+
+  async #hasSize(options: CallOptions): Promise<boolean> {
+    const size = this.#size;
+    if (size === undefined) return true;
+    const { key, rangeEnd } = this.#range;
+    const { count } = await this.#kv.get(key, {
+      ...options,
+      rangeEnd,
+      revision: this.revision,
+      countOnly: true,
+    });
+    return count === size;
+  }
+
+  async #has(sample: Sample, options: CallOptions): Promise<boolean> {
+    // The latest revision at which the state is known is the last to be compacted.
+    const revision = this.#isFiltered ? sample.revision : this.revision;
+    const { kvs } = await this.#kv.get(latin1ToBytes(sample.key), { ...options, revision });
+    return fingerprint(entryOf(kvs[0])) === sample.state;
+  }
+}
+
+export function historyLost(revision: number, sign = "the cluster's history has changed"): CompactedError {
+  return new CompactedError(revision, `${sign}: it was restored or replaced; list the keys again`);
+}
+
+function byRevision(a: { revision: number }, b: { revision: number }): number {
+  return a.revision - b.revision;
+}
+
+/** Undefined: no comparison is possible. A namespace can contain the empty key, which it cannot read. */
+function verdictOfError(error: unknown): boolean | undefined {
+  if (!(error instanceof RpcError)) throw error;
+  if (error.is(errors.compacted)) return undefined;
+  if (error.is(errors.futureRevision)) return false;
+  if (error.is(errors.emptyKey)) return true;
+  throw error;
+}
