@@ -5,6 +5,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 export type Handler = (request: IncomingMessage, response: ServerResponse, query: URLSearchParams) => void;
 
 const TEXT = "text/plain; charset=utf-8";
+/** A redirect repeats the path twice, and escaping multiplies its length. */
+const LOCATION_LENGTH_MAX = 32_768;
 
 /** Go's http.Error: the text with a line feed, and a header that stops browsers from guessing the type. */
 export function sendError(response: ServerResponse, status: number, text: string): void {
@@ -44,6 +46,10 @@ export function allowGet(request: IncomingMessage, response: ServerResponse): bo
 
 /** Redirects like Go's ServeMux does for a path with double slashes or dots. */
 export function sendRedirect(request: IncomingMessage, response: ServerResponse, location: string): void {
+  if (location.length > LOCATION_LENGTH_MAX) {
+    sendError(response, 414, "414 Request URI Too Long");
+    return;
+  }
   response.setHeader("Location", location);
   if (request.method === "GET" || request.method === "HEAD") {
     response.setHeader("Content-Type", "text/html; charset=utf-8");

@@ -54,7 +54,7 @@ const TRAILERS_OK: readonly Uint8Array[] = [
 function withShrink(connection: Connection, block: Uint8Array): Uint8Array {
   if (!connection.encoderMustShrink) return block;
   connection.encoderMustShrink = false;
-  return Uint8Array.of(SIZE_UPDATE_0, ...block);
+  return Uint8Array.from([SIZE_UPDATE_0, ...block]);
 }
 
 /** Writes status 200 and the content type. */
@@ -93,7 +93,7 @@ export function writeTrailersOnly(
   httpStatus: number,
 ): void {
   const status = httpStatus === 200 ? [STATUS_200] : [0x08, ...hpackString(String(httpStatus))];
-  const block = Uint8Array.of(...status, ...CONTENT_TYPE_LITERAL, ...statusFields(error));
+  const block = Uint8Array.from([...status, ...CONTENT_TYPE_LITERAL, ...statusFields(error)]);
   connection.sender.headers(streamId, withShrink(connection, block), true);
 }
 
@@ -105,7 +105,10 @@ export function writePlainHeaders(
   headers: readonly (readonly [name: string, value: string])[],
   endStream: boolean,
 ): void {
-  const block = [0x08, ...hpackString(String(httpStatus))];
-  for (const [name, value] of headers) block.push(...literal(name, value));
+  const block = [
+    0x08,
+    ...hpackString(String(httpStatus)),
+    ...headers.flatMap(([name, value]) => literal(name, value)),
+  ];
   connection.sender.headers(streamId, withShrink(connection, Uint8Array.from(block)), endStream);
 }

@@ -91,9 +91,10 @@ type Target = {
   readonly rawQuery: string;
 };
 
-/** Returns the decoded path and the query, or undefined for an invalid escape. */
+/** Returns the decoded path and the query, or undefined for an invalid escape or a control character. */
 function splitTarget(request: IncomingMessage): Target | undefined {
   const target = (request.url ?? "/").replace(/^https?:\/\/[^/?#]*/i, "");
+  if (/[^ -~\x80-\xff]/.test(target)) return undefined;
   const at = target.indexOf("?");
   const rawPath = (at < 0 ? target : target.slice(0, at)) || "/";
   const rawQuery = at < 0 ? "" : target.slice(at + 1);

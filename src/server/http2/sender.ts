@@ -135,16 +135,16 @@ export class Sender {
     this.output.copy(data, 0, 8);
   }
 
-  /** Writes a complete header block, which must fit into one frame. */
+  /** Writes a complete header block. One that quotes the request may need several frames. */
   headers(streamId: number, block: Uint8Array, endStream: boolean): void {
-    assert(block.length <= FRAME_BYTES, "a header block of ours fits one frame");
     this.answered = true;
-    this.control(
-      block.length,
-      FrameType.Headers,
-      Flag.EndHeaders | (endStream ? Flag.EndStream : 0),
-      streamId,
-    ).copy(block, 0, block.length);
+    for (let at = 0; at < block.length; at += FRAME_BYTES) {
+      const end = Math.min(at + FRAME_BYTES, block.length);
+      const type = at === 0 ? FrameType.Headers : FrameType.Continuation;
+      const flags =
+        (end === block.length ? Flag.EndHeaders : 0) | (at === 0 && endStream ? Flag.EndStream : 0);
+      this.control(end - at, type, flags, streamId).copy(block, at, end);
+    }
   }
 
   // ── DATA ──
