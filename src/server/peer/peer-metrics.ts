@@ -30,10 +30,14 @@ export type SnapshotSeries = {
   readonly seconds: Histogram;
 };
 
+/** Callers choose the sender in a message and their own port. Further senders are counted as "unknown". */
+export const SENDERS_MAX = 256;
+
 export class PeerMetrics {
   readonly #metrics: Metrics;
   readonly #local: string;
   readonly #received = new Map<bigint, Counter>();
+  readonly #senders = new Set<string>();
 
   constructor(metrics: Metrics, local: MemberId) {
     this.#metrics = metrics;
@@ -42,6 +46,7 @@ export class PeerMetrics {
 
   peer(id: MemberId): PeerSeries {
     const metrics = this.#metrics;
+    this.#senders.add(hexId(id));
     const both = { Local: this.#local, Remote: hexId(id) };
     const to = { To: hexId(id) };
     return {
@@ -82,9 +87,9 @@ export class PeerMetrics {
       cell = this.#metrics.counter(
         "etcd_network_peer_received_bytes_total",
         "The total number of bytes received from peers.",
-        { From: hexId(from) },
+        { From: this.#label(hexId(from)) },
       );
-      this.#received.set(from, cell);
+      if (this.#senders.has(hexId(from))) this.#received.set(from, cell);
     }
     cell.add(bytes);
   }
@@ -94,7 +99,7 @@ export class PeerMetrics {
     return this.#metrics.counter(
       "etcd_network_peer_received_failures_total",
       "The total number of receive failures from peers.",
-      { From: from },
+      { From: this.#label(from) },
     );
   }
 
@@ -103,7 +108,12 @@ export class PeerMetrics {
   }
 
   snapshotsFrom(from: string): SnapshotSeries {
-    return this.#snapshots("receive", { From: from });
+    return this.#snapshots("receive", { From: this.#label(from) });
+  }
+
+  #label(from: string): string {
+    if (this.#senders.size < SENDERS_MAX) this.#senders.add(from);
+    return this.#senders.has(from) ? from : "unknown";
   }
 
   #snapshots(way: "send" | "receive", labels: Readonly<Record<string, string>>): SnapshotSeries {
