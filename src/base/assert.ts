@@ -16,6 +16,14 @@ export function must<T>(value: T | undefined | null, message: string): T {
   return value;
 }
 
+/** An exception in the middle of a change of the replicated state is as fatal as a failed assertion. */
+export function brokenInvariant(error: unknown): AssertionError {
+  if (error instanceof AssertionError) return error;
+  const broken = new AssertionError(String(error), { cause: error });
+  if (error instanceof Error && error.stack !== undefined) broken.stack = error.stack;
+  return broken;
+}
+
 /** Marks a branch that the type checker has proved impossible. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`);

@@ -8,6 +8,8 @@ import { errorText } from "../base/error-text.ts";
 import { errnoText } from "../base/go/errno.ts";
 import { joinHostPort, portProblem } from "../base/host-port.ts";
 import type { Logger } from "../ports/logger.ts";
+import type { Metrics } from "../ports/metrics.ts";
+import { Containment, exceptionHandlerOf } from "./containment.ts";
 import { SNIFF_TIMEOUT_MS, sniff } from "./listener-sniff.ts";
 import { PendingConnections } from "./pending-connections.ts";
 import { bindAddresses, isWildcard, type LookupAll, remoteHostPort, systemLookup } from "./socket-address.ts";
@@ -48,8 +50,10 @@ export type ListenerOptions = {
   readonly connectionsMax?: number;
   /** Maximum number of unidentified connections; PENDING_CONNECTIONS_MAX by default. */
   readonly pendingMax?: number | undefined;
-  /** The endpoint named in the log line of a rejected connection; "client" by default. */
-  readonly endpoint?: "client" | "peer";
+  /** Counts contained exceptions. */
+  readonly metrics?: Metrics;
+  /** The listener's name in log lines and metrics; "client" by default. */
+  readonly endpoint?: "client" | "peer" | "metrics" | "dashboard";
   /** Resolves host names; the system's resolver by default. */
   readonly lookup?: LookupAll;
   /** An additional check after the TLS handshake. Returns the reason if the connection must be rejected. */
@@ -83,11 +87,14 @@ export class Listener {
     this.#options = options;
     this.#pending = new PendingConnections(options.pendingMax);
     this.#secure = options.tls === undefined ? undefined : this.#tlsAcceptor(options.tls);
-    this.#server = createServer(this.#socketOptions, (socket) => {
-      options.onConnection?.(socket);
-      if (this.#takesPlain) this.#sniff(socket);
-      else this.#startHandshake(socket);
-    });
+    const containment = new Containment(options.endpoint ?? "client", options.logger, options.metrics);
+    this.#server = createServer(this.#socketOptions, (socket) =>
+      containment.accept(socket, () => {
+        options.onConnection?.(socket);
+        if (this.#takesPlain) this.#sniff(socket);
+        else this.#startHandshake(socket);
+      }),
+    );
   }
 
   /** Starts to listen. Rejects with Go's text if that fails. */
@@ -190,8 +197,8 @@ export class Listener {
   }
 
   #rejected(socket: TLSSocket, reason: string): void {
-    const { logger, endpoint = "client" } = this.#options;
-    const text = `rejected connection on ${endpoint} endpoint`;
+    const { logger, endpoint } = this.#options;
+    const text = `rejected connection on ${endpoint === "peer" ? "peer" : "client"} endpoint`;
     const fields = {
       "remote-addr": peerOf(socket),
       "server-name": typeof socket.servername === "string" ? socket.servername : "",
@@ -224,7 +231,6 @@ export class Listener {
     socket.on("error", close);
     this.#pending.add(socket);
     void admit(socket)
-      .catch((error: unknown) => errorText(error))
       .then((problem) => {
         this.#pending.remove(socket);
         socket.off("error", close);
@@ -235,7 +241,8 @@ export class Listener {
         }
         this.#rejected(socket, problem);
         socket.destroy();
-      });
+      })
+      .catch(exceptionHandlerOf(socket));
   }
 
   #admitted(socket: TLSSocket): void {

@@ -1,4 +1,4 @@
-// Connections that are not identified yet: in a TLS handshake, or before their first bytes. Each one costs
+// Connections that wait for their client: for a TLS handshake, first bytes or a request. Each one costs
 // memory and a file descriptor, so their number is limited. Beyond the limit the oldest one is closed.
 import type { Socket } from "node:net";
 
@@ -26,6 +26,11 @@ export class PendingConnections {
     }
     this.#sockets.add(socket);
     socket.once("close", () => this.#sockets.delete(socket));
+  }
+
+  /** The connection was used, so it is now the last to be closed. */
+  refresh(socket: Socket): void {
+    if (this.#sockets.delete(socket)) this.#sockets.add(socket);
   }
 
   /** The connection is identified, so it no longer counts. */

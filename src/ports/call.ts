@@ -45,6 +45,8 @@ export interface CallPeer {
   readonly remoteAddress: string;
   /** Common name of the verified client certificate; undefined without a certificate, "" without a name in it. */
   readonly commonName: string | undefined;
+  /** Closes the connection after an exception, or throws it again if it is fatal. Absent without a connection. */
+  readonly onException?: ((error: unknown) => void) | undefined;
 }
 
 export interface ServerCall {

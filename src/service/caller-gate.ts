@@ -19,11 +19,37 @@ export function identifying(callers: Callers, [path, method]: [string, Method]):
       return;
     }
     const kept = copyBytes(message);
-    callers.whenKnown(call, () => {
-      if (!call.done) handle(call, kept);
-    });
+    whenKnown(callers, call, () => handle(call, kept));
   };
-  return [path, { kind, handle: identified }];
+  // A call that waited in a flow gets here outside of its connection's events.
+  const contained = (call: ServerCall, message: Uint8Array): void => {
+    try {
+      identified(call, message);
+    } catch (error) {
+      passException(call, error);
+    }
+  };
+  return [path, { kind, handle: contained }];
+}
+
+function whenKnown(callers: Callers, call: ServerCall, then: () => void): void {
+  callers.whenKnown(call, () => {
+    if (!call.done) containCall(call, then);
+  });
+}
+
+/** Reads a request that had to wait. An exception then still belongs to its connection (decision 132). */
+export function containCall(call: ServerCall, read: () => void): void {
+  try {
+    read();
+  } catch (error) {
+    passException(call, error);
+  }
+}
+
+export function passException({ peer }: ServerCall, error: unknown): void {
+  if (peer.onException === undefined) throw error;
+  peer.onException(error);
 }
 
 /** A stream whose requests wait until its caller is known. */
@@ -33,8 +59,7 @@ class HeldStream implements RequestStream {
   #ended = false;
 
   constructor(callers: Callers, call: ServerCall, open: (call: ServerCall) => RequestStream) {
-    callers.whenKnown(call, () => {
-      if (call.done) return;
+    whenKnown(callers, call, () => {
       const stream = open(call);
       this.#stream = stream;
       for (const message of this.#early.splice(0)) stream.message(message);

@@ -14,6 +14,7 @@ const LOCAL_PEER: CallPeer = { remoteAddress: "127.0.0.1:1", commonName: undefin
 const CHUNK_BYTES = 64 << 10;
 
 export type LocalCallOptions = {
+  readonly onException?: CallPeer["onException"];
   readonly metadata?: Readonly<Record<string, string>>;
   /**
    * The call for which this one is made: it has the same credentials. Without it, credentials are the metadata
@@ -90,7 +91,7 @@ export class LocalCall implements ServerCall {
     const { onBehalfOf } = options;
     this.#metadata = options.metadata ?? {};
     this.#onBehalfOf = onBehalfOf;
-    this.peer = onBehalfOf?.peer ?? LOCAL_PEER;
+    this.peer = onBehalfOf?.peer ?? { ...LOCAL_PEER, onException: options.onException };
     this.caller = onBehalfOf?.caller;
     this.#onPart = options.onPart;
     this.#onProceed = options.onProceed;

@@ -1,6 +1,6 @@
 // Accepts raft messages, snapshots and delivery reports from the network. Messages of removed members are
 // refused; raft checks the rest.
-import { LostEntriesError } from "../../base/assert.ts";
+import { brokenInvariant, LostEntriesError } from "../../base/assert.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { advice, CannotGoOnError, rejoiningOf, rejoinSteps } from "../membership/advice.ts";
 import type { TransportReceiver } from "../network/transport.ts";
@@ -26,10 +26,19 @@ export function newReceiver(
       return undefined;
     },
     receiveSnapshot: (message, body) => snapshots.receive(message, body),
-    reportConnected: () => engine.reportConnected(),
-    reportUnreachable: (id) => engine.reportUnreachable(id),
-    reportSnapshot: (id, failed) => snapshots.reported(id, failed),
+    reportConnected: () => report(() => engine.reportConnected()),
+    reportUnreachable: (id) => report(() => engine.reportUnreachable(id)),
+    reportSnapshot: (id, failed) => report(() => snapshots.reported(id, failed)),
   };
+}
+
+/** Reports change raft's state from a connection's event, which must not contain their exceptions. */
+function report(deliver: () => void): void {
+  try {
+    deliver();
+  } catch (error) {
+    throw brokenInvariant(error);
+  }
 }
 
 /**
@@ -40,7 +49,7 @@ function receive(replica: Replica, engine: RaftEngine, message: Message): void {
   try {
     engine.receive(message);
   } catch (error) {
-    if (!(error instanceof LostEntriesError)) throw error;
+    if (!(error instanceof LostEntriesError)) throw brokenInvariant(error);
     const { dataDirectory } = replica.options;
     const why =
       `the leader counts on entries that this member acknowledged, and ${dataDirectory} does not hold them: it was restored from an ` +

@@ -4,6 +4,7 @@
 // context.ts.
 import type { Socket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
+import { containTls } from "../containment.ts";
 import type { TlsContext } from "./context.ts";
 import { tlsFailureText } from "./failure.ts";
 
@@ -40,6 +41,7 @@ export class TlsAcceptor {
       // Without a server of node:tls this only means that a certificate is required, not that it is verified.
       rejectUnauthorized: tls.requiresClientCertificate,
     });
+    containTls(socket, below);
     let isHandshaking = true;
     const ended = (reason: string): void => {
       if (isHandshaking) onFailure(socket, reason);

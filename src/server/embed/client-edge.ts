@@ -160,6 +160,8 @@ export class ClientEdge {
       onHttp2: traffic === "http" ? undefined : (socket, head) => this.grpc.accept(socket, head),
       onHttp1: traffic === "grpc" ? undefined : (socket: Socket) => http.emit("connection", socket),
       logger: logger.named("node/listener.ts"),
+      metrics: this.#options.metrics,
+      endpoint: http === this.#metricsHttp ? "metrics" : "client",
       connectionsMax: this.#connectionsMax,
     });
     this.#listeners.push(listener);

@@ -3,12 +3,17 @@
 import { createServer } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import { Containment, containRequests } from "../../node/containment.ts";
 import type { DashboardHost, OpenDashboard } from "../../node/dashboard-host.ts";
 import { Listener } from "../../node/listener.ts";
+import { PendingConnections } from "../../node/pending-connections.ts";
 import { listenTargets } from "../config/listening.ts";
 import type { ClientEdge, ClientEdgeOptions } from "./client-edge.ts";
 
-/** Browsers must not use up the file descriptors of clients. */
+/**
+ * Browsers must not use up the file descriptors of clients. At the limit the connection with the oldest request is
+ * closed: refusing the new one would let silent connections lock everybody out.
+ */
 const CONNECTIONS_MAX = 256;
 
 /** Resolves with the function that closes the dashboard. Rejects if its address cannot be bound. */
@@ -20,7 +25,12 @@ export async function serveDashboard(
   const { config, tls } = options;
   const logger = options.logger.named("server/embed/dashboard-edge.ts");
   const dashboard = await open(hostOf(options, edge));
-  const http = createServer((request, response) => dashboard.handle(request, response));
+  const connections = new PendingConnections(CONNECTIONS_MAX);
+  const http = createServer((request, response) => {
+    connections.refresh(request.socket);
+    dashboard.handle(request, response);
+  });
+  containRequests(http);
   // Starts Node's checks for slow connections, see http/server.ts.
   http.emit("listening");
   const { address, secure } = listenTargets(config.listenDashboardUrls, config.socketReusePort)[0]!;
@@ -28,9 +38,14 @@ export async function serveDashboard(
     address,
     tls: secure ? tls : undefined,
     onHttp2: undefined,
-    onHttp1: (socket) => http.emit("connection", socket),
+    onHttp1: (socket) => {
+      connections.add(socket);
+      http.emit("connection", socket);
+    },
     logger,
-    connectionsMax: CONNECTIONS_MAX,
+    metrics: options.metrics,
+    endpoint: "dashboard",
+    pendingMax: CONNECTIONS_MAX,
   });
   const url = `${config.listenDashboardUrls[0]!.scheme}://${listener.address}`;
   logger.info("serving the dashboard", { url, "allow-writes": config.dashboardAllowWrites });
@@ -41,7 +56,8 @@ export async function serveDashboard(
   };
 }
 
-function hostOf({ config, member, metrics }: ClientEdgeOptions, edge: ClientEdge): DashboardHost {
+function hostOf({ config, member, metrics, logger }: ClientEdgeOptions, edge: ClientEdge): DashboardHost {
+  const containment = new Containment("dashboard", logger, metrics);
   const tls = config.clientTls;
   const urls = [...config.listenDashboardUrls, ...config.advertiseClientUrls];
   return {
@@ -57,7 +73,7 @@ function hostOf({ config, member, metrics }: ClientEdgeOptions, edge: ClientEdge
     dial: (commonName) => {
       const near: Duplex = pipeEnd(() => far);
       const far: Duplex = pipeEnd(() => near);
-      edge.grpc.accept(far as Socket, Buffer.alloc(0), commonName);
+      containment.accept(far as Socket, () => edge.grpc.accept(far as Socket, Buffer.alloc(0), commonName));
       return near;
     },
     metricsText: () => {

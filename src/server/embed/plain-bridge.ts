@@ -5,6 +5,7 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { type DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { goQuote } from "../../base/go/quote.ts";
+import { containEvents } from "../../node/containment.ts";
 import type { PlainHandler, PlainRequest } from "../grpc/plain-request.ts";
 import type { RequestHandler } from "../http/handler.ts";
 
@@ -24,7 +25,9 @@ export function plainBridge(handler: RequestHandler): PlainHandler {
       return;
     }
     const request = incomingMessage(plain);
-    handler(request, capturedResponse(request, plain));
+    const response = capturedResponse(request, plain);
+    for (const emitter of [request, response]) containEvents(emitter, plain.peer.onException);
+    handler(request, response);
   };
 }
 

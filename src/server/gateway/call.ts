@@ -5,6 +5,7 @@ import { Code, type EtcdError, errors, isEtcdError } from "../../base/errors.ts"
 import type { HeldMemory } from "../../base/held-memory.ts";
 import type { Method, RequestStream } from "../../ports/call.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import { containCall } from "../../service/caller-gate.ts";
 import { LocalCall } from "../../service/local-call.ts";
 import type { MethodDescriptor } from "../../wire/descriptor.ts";
 import type { MethodStats } from "../grpc/stats.ts";
@@ -76,7 +77,7 @@ export class GatewayCall {
   #begin(timeout: number): LocalCall {
     const { clock, memory } = this.#parts;
     const { stats } = this.#route;
-    const local = new LocalCall({
+    const local: LocalCall = new LocalCall({
       metadata: metadataOf(this.#exchange.headers),
       deadline: clock.now() + timeout,
       memory,
@@ -84,7 +85,8 @@ export class GatewayCall {
         if (last) stats.sent++;
         if (!this.#writer.part(part, last)) local.pause();
       },
-      onProceed: () => this.#streamed?.work(),
+      onProceed: () => containCall(local, () => this.#streamed?.work()),
+      onException: this.#exchange.onException,
     });
     stats.started++;
     this.#local = local;

@@ -1,5 +1,6 @@
 // One request to the gateway and its response, over HTTP or over a WebSocket.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
+import { type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import { send } from "../../node/http-reply.ts";
 
 /** Receives the body of a request. */
@@ -10,6 +11,7 @@ export type BodyReader = {
 
 export interface Exchange {
   readonly headers: IncomingHttpHeaders;
+  readonly onException: ExceptionHandler;
   /** Starts to deliver the body. `isSingle`: it contains one message only. */
   read(reader: BodyReader, isSingle: boolean): void;
   /** Holds the body back, so that flow control stops the client. */
@@ -31,6 +33,7 @@ export interface Exchange {
 
 export class HttpExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
+  readonly onException: ExceptionHandler;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   #ended = false;
@@ -39,6 +42,7 @@ export class HttpExchange implements Exchange {
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.headers = request.headers;
+    this.onException = exceptionHandlerOf(request);
     this.#request = request;
     this.#response = response;
     response.on("drain", () => this.onDrain());

@@ -3,6 +3,7 @@
 // the first connection.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { WebSocket, WebSocketServer } from "ws";
+import { contain, containEvents, type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import type { BodyReader, Exchange } from "./exchange.ts";
 
 /** Unread bytes above which responses wait for the client. */
@@ -33,17 +34,18 @@ export class WebSockets {
     const { socket } = request;
     response.detachSocket(socket);
     this.#server ??= this.#load();
-    this.#server.then(
-      (server) =>
+    this.#server
+      .then((server) =>
         server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
+          containEvents(webSocket, exceptionHandlerOf(request));
           const exchange = new WebSocketExchange(webSocket, forwardedHeaders(request.headers));
           this.#exchanges.add(exchange);
           webSocket.on("close", () => this.#exchanges.delete(exchange));
           if (this.#isClosed) exchange.destroy();
           else accepted(exchange);
         }),
-      () => socket.destroy(),
-    );
+      )
+      .catch(exceptionHandlerOf(request));
   }
 
   close(): void {
@@ -78,6 +80,7 @@ function forwardedHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
 
 class WebSocketExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
+  readonly onException: ExceptionHandler;
   readonly #socket: WebSocket;
   #ended = false;
   onDrain: () => void = () => {};
@@ -85,6 +88,7 @@ class WebSocketExchange implements Exchange {
 
   constructor(socket: WebSocket, headers: IncomingHttpHeaders) {
     this.headers = headers;
+    this.onException = exceptionHandlerOf(socket);
     this.#socket = socket;
     socket.on("close", () => {
       if (!this.#ended) this.onGone();
@@ -118,7 +122,7 @@ class WebSocketExchange implements Exchange {
 
   write(text: string, endsLine: boolean): boolean {
     this.#socket.send(text, { fin: endsLine }, () => {
-      if (this.#socket.bufferedAmount < UNREAD_BYTES_MAX) this.onDrain();
+      if (this.#socket.bufferedAmount < UNREAD_BYTES_MAX) contain(this.#socket, this.onDrain);
     });
     return this.#socket.bufferedAmount < UNREAD_BYTES_MAX;
   }

@@ -4,6 +4,7 @@ import { gunzipSync } from "node:zlib";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
 import type { BidiMethod, MessageSource, RequestStream, ServerCall, UnaryMethod } from "../../ports/call.ts";
+import { containCall } from "../../service/caller-gate.ts";
 import type { Connection } from "../http2/connection.ts";
 import { CALL_BYTES, UNREAD_BYTES_MAX } from "../http2/limits.ts";
 import type { RequestHead } from "../http2/request-head.ts";
@@ -254,7 +255,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     this.#heldBack = undefined;
     this.#stream.withheld = false;
     this.#hold(-bytes.length);
-    this.data(bytes, 0, bytes.length, last);
+    containCall(this, () => this.data(bytes, 0, bytes.length, last));
     this.connection.creditStream(this.#stream);
   }
 
@@ -358,9 +359,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
 
   send(message: Uint8Array): void {
     if (this.#finished) return;
-    const sender = this.connection.sender;
-    if (this.#begin(message.length)) sender.output.put(message, 0, message.length);
-    else sender.enqueue(this.#stream, message);
+    if (this.#begin(message.length)) this.connection.sender.output.put(message, 0, message.length);
+    else this.connection.sender.enqueue(this.#stream, message);
   }
 
   sendCopy(message: Uint8Array): void {

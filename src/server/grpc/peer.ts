@@ -3,6 +3,7 @@
 
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
+import { type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import { remoteHostPort } from "../../node/socket-address.ts";
 import { commonNameOf } from "../../node/tls/peer-certificate.ts";
 
@@ -16,6 +17,10 @@ export class Peer {
   constructor(socket: Socket, verifiedName?: string) {
     this.#commonName = verifiedName;
     this.#socket = socket;
+  }
+
+  get onException(): ExceptionHandler {
+    return exceptionHandlerOf(this.#socket);
   }
 
   get secure(): boolean {

@@ -3,6 +3,7 @@
 // with unshift.
 import { createServer, type IncomingMessage, type Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { containRequests } from "../../node/containment.ts";
 import type { RequestHandler } from "./handler.ts";
 
 /** Go's DefaultMaxHeaderBytes. */
@@ -28,6 +29,7 @@ export function isWebSocket({ headers }: IncomingMessage): boolean {
 }
 
 export function createHttpServer(handler: RequestHandler, limits: HttpLimits = LIMITS): Server {
+  const queues = new WeakMap<Socket, Set<ServerResponse>>();
   const server = createServer(
     {
       ...UPGRADES,
@@ -41,6 +43,7 @@ export function createHttpServer(handler: RequestHandler, limits: HttpLimits = L
     (request, response) => {
       // Node 24.9 and later answer no further request on a connection whose upgrade was ignored.
       if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false;
+      if (response.socket === null) closeWithSocket(queues, request.socket, response);
       handler(request, response);
     },
   );
@@ -54,13 +57,30 @@ export function createHttpServer(handler: RequestHandler, limits: HttpLimits = L
     socket.end(head + status);
   });
   server.on("upgrade", (request, socket: Socket, head) => {
-    if (isWebSocket(request)) upgrade(handler, request, socket, head);
+    // Node hands the socket over even if it still belongs to the response of an earlier, pipelined request.
+    if ((socket as { _httpMessage?: unknown })._httpMessage) socket.on("error", () => {}).destroy();
+    else if (isWebSocket(request)) upgrade(handler, request, socket, head);
     else repeatWithoutUpgrade(server, request, socket, head);
   });
   // Node only checks for slow connections after the server's "listening" event. A server that takes over all
   // its sockets never listens, and would keep a client that sends half a header forever.
   server.emit("listening");
-  return server;
+  return containRequests(server);
+}
+
+/** Node does not report a closed connection to a response that waits behind another: its watch would never end. */
+function closeWithSocket(
+  queues: WeakMap<Socket, Set<ServerResponse>>,
+  socket: Socket,
+  response: ServerResponse,
+): void {
+  const queue = queues.get(socket) ?? new Set();
+  if (!queues.has(socket))
+    socket.once("close", () => {
+      for (const waiting of queue) waiting.emit("close");
+    });
+  queues.set(socket, queue.add(response));
+  response.once("socket", () => queue.delete(response));
 }
 
 /** Passes the request to the handler, which may take over its socket. */

@@ -5,6 +5,7 @@ import type { Socket } from "node:net";
 import { millis } from "../../base/brand.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { TurnTime } from "../../base/turn-time.ts";
+import { contain } from "../../node/containment.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { INPUT_MILLIS, LONG_INPUT_BYTES } from "./limits.ts";
 
@@ -95,7 +96,7 @@ export class SocketInput {
   proceed(): void {
     const chunk = this.#waiting!;
     this.#waiting = undefined;
-    this.#handle(chunk);
+    contain(this.#socket, () => this.#handle(chunk));
     this.resume();
   }
 

@@ -1,8 +1,7 @@
 // The paths of the peer port, as in etcd's peer mux. An error in a handler only closes its connection.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { AssertionError } from "../../base/assert.ts";
-import { errorText } from "../../base/error-text.ts";
+import { exceptionHandlerOf } from "../../node/containment.ts";
 import { cleanPath, sendError, sendNotFound, sendRedirect } from "../../node/http-reply.ts";
 import type { PeerHost } from "./peer-host.ts";
 import { handleOffer, handlePipeline, handleProbing, handleStream } from "./raft-handlers.ts";
@@ -60,30 +59,10 @@ export function createPeerHandler(host: PeerHost): PeerHandler {
       sendNotFound(response);
       return;
     }
-    runHandler(answer, request, response, path).then(
-      () => closeUnlessRead(request, response),
-      (error: unknown) => {
-        // A failed assertion must end the process, here as everywhere.
-        if (error instanceof AssertionError) throw error;
-        // The sender has disconnected, so no response is possible.
-        host.logger.warn("failed to answer a member", {
-          path,
-          error: errorText(error),
-        });
-        response.destroy();
-      },
-    );
+    Promise.resolve(answer(request, response, path))
+      .then(() => closeUnlessRead(request, response))
+      .catch(exceptionHandlerOf(request));
   };
-}
-
-/** Also turns synchronous exceptions into rejections. */
-async function runHandler(
-  answer: Handler,
-  request: IncomingMessage,
-  response: ServerResponse,
-  path: string,
-): Promise<void> {
-  await answer(request, response, path);
 }
 
 function decodedPath(request: IncomingMessage): string | undefined {

@@ -117,6 +117,7 @@ export class PeerNetwork {
             onHttp1: (socket) => this.#server.accept(socket),
             logger,
             endpoint: "peer",
+            metrics: this.#options.metrics,
             ...(connectionsMax === undefined ? {} : { connectionsMax }),
             ...(tls.skipClientSanVerification ? {} : { admit }),
           }),

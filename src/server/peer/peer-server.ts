@@ -2,6 +2,7 @@
 // until the member has started.
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { containRequests } from "../../node/containment.ts";
 import { sendError } from "../../node/http-reply.ts";
 import type { PeerHandler } from "./handler.ts";
 import type { PeerTimings } from "./limits.ts";
@@ -26,6 +27,7 @@ export class PeerServer {
       },
       (request, response) => this.#handler(request, response),
     );
+    containRequests(this.#server);
     this.#server.on("clientError", (error, socket) => {
       const malformed = "code" in error && String(error.code).startsWith("HPE_");
       if (malformed && socket.writable) socket.end("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");

@@ -102,7 +102,7 @@ class GrpcProxy {
       enablePprof: flags.bool("enable-pprof"),
     });
     const server = grpcServer(flags, methods, metrics, handler, logger);
-    const listeners = await listen(flags, own, server, handler, logger);
+    const listeners = await listen(flags, own, server, handler, { logger, metrics });
     const stop = new AbortController();
     const registered = registration.prefix === "" ? Promise.resolve() : register(registration, stop.signal);
     return new GrpcProxy(server, listeners, async () => {
@@ -248,7 +248,7 @@ async function listen(
   own: ListenTls | undefined,
   server: GrpcServer,
   handler: RequestHandler,
-  logger: NodeLogger,
+  { logger, metrics }: { logger: NodeLogger; metrics: MetricsRegistry },
 ): Promise<readonly Listener[]> {
   const http = createHttpServer(handler);
   const onHttp1 = (socket: object): void => void http.emit("connection", socket);
@@ -260,6 +260,7 @@ async function listen(
     tls: own?.context,
     onHttp2: (socket, head) => server.accept(socket, head),
     onHttp1,
+    metrics,
     logger,
   });
   logger.info("listening for gRPC proxy client requests", { address: text });
@@ -273,6 +274,8 @@ async function listen(
     tls: isSecure ? own?.context : undefined,
     onHttp2: undefined,
     onHttp1,
+    metrics,
+    endpoint: "metrics",
     logger,
   });
   logger.info("gRPC proxy listening for metrics", { address: metricsText });

@@ -7,6 +7,7 @@ import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { parseEndpoint } from "../../client/transport/endpoint.ts";
 import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
+import { exceptionHandlerOf } from "../../node/containment.ts";
 import { allowGet, type Handler, send, sendError, sendText } from "../../node/http-reply.ts";
 import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
@@ -36,7 +37,10 @@ export type ProxyHttpOptions = {
 export function proxyHandler(options: ProxyHttpOptions): RequestHandler {
   const { client, proxyClient, enablePprof } = options;
   const handlers = new Map<string, Handler>([
-    ["/metrics", (_request, response) => void sendClusterMetrics(options, response)],
+    [
+      "/metrics",
+      (request, response) => void sendClusterMetrics(options, response).catch(exceptionHandlerOf(request)),
+    ],
     ["/health", healthHandler(() => clusterProblem(client))],
     ["/proxy/metrics", metricsHandler(options)],
     ["/proxy/health", healthHandler(() => proxyProblem(proxyClient))],
@@ -48,10 +52,12 @@ export function proxyHandler(options: ProxyHttpOptions): RequestHandler {
 function healthHandler(problemOf: () => Promise<string>): Handler {
   return (request, response) => {
     if (!allowGet(request, response)) return;
-    void problemOf().then((reason) => {
-      if (reason === "") sendText(response, `{"health":"true","reason":""}`);
-      else sendError(response, 503, `{"health":"false","reason":${JSON.stringify(reason)}}`);
-    });
+    void problemOf()
+      .then((reason) => {
+        if (reason === "") sendText(response, `{"health":"true","reason":""}`);
+        else sendError(response, 503, `{"health":"false","reason":${JSON.stringify(reason)}}`);
+      })
+      .catch(exceptionHandlerOf(request));
   };
 }
 

@@ -3,6 +3,7 @@
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { goDuration } from "../../base/go/duration.ts";
 import { joinHostPort } from "../../base/host-port.ts";
+import { Containment, containEvents, exceptionHandlerOf } from "../../node/containment.ts";
 import { listenError } from "../../node/listener.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Target } from "./discover.ts";
@@ -43,7 +44,8 @@ export class TcpProxy {
       isActive: true,
     }));
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, pauseOnConnect: true };
-    this.#server = createServer(settings, (socket) => this.#serve(socket));
+    const containment = new Containment("client", options.logger);
+    this.#server = createServer(settings, (socket) => containment.accept(socket, () => this.#serve(socket)));
     this.#monitor = setInterval(() => this.#checkFailed(), options.retryMillis);
     options.logger.info("ready to proxy client requests", {
       endpoints: this.#remotes.map(({ address }) => address),
@@ -53,7 +55,8 @@ export class TcpProxy {
   /** Resolves with the bound port. Rejects with Go's text. */
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      this.#server.once("error", (error) => reject(listenError({ kind: "tcp", host, port }, error)));
+      // The listener stays: a failed accept, for lack of file descriptors, must not end the process.
+      this.#server.on("error", (error) => reject(listenError({ kind: "tcp", host, port }, error)));
       this.#server.listen({ host, port }, () => {
         const address = this.#server.address();
         resolve(typeof address === "object" && address !== null ? address.port : port);
@@ -101,6 +104,7 @@ export class TcpProxy {
       return;
     }
     const server = this.#dial(remote);
+    containEvents(server, exceptionHandlerOf(client));
     const leave = (): void => void server.destroy();
     client.once("close", leave);
     const fail = (error: Error): void => {

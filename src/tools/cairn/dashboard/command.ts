@@ -7,6 +7,7 @@ import { createServer as createSecureServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { errorText } from "../../../base/error-text.ts";
 import { joinHostPort } from "../../../base/host-port.ts";
+import { commandContainment, containServer } from "../../../node/containment.ts";
 import { ExitError, type Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../etcdctl/context.ts";
 import { readKeyPair } from "../../etcdctl/tls-files.ts";
@@ -57,6 +58,7 @@ async function listen(flags: Flags, isSecure: boolean): Promise<Server> {
     const server = isSecure
       ? createSecureServer(readKeyPair(flags.string("listen-cert"), flags.string("listen-key")))
       : createServer();
+    containServer(server, commandContainment("dashboard"));
     await once(server.listen(Number(port), host || "127.0.0.1"), "listening");
     return server;
   } catch (error) {

@@ -35,11 +35,16 @@ export class Query {
   }
 }
 
-export async function readQuery(request: IncomingMessage, bytesMax: number): Promise<Query> {
-  if (!(Number(request.headers["content-length"]) <= bytesMax))
-    throw new Failure("invalid", `A request may have ${bytesMax} bytes. Use etcdctl for larger ones.`);
-  const chunks: Buffer[] = await request.toArray();
+/** The announced length of the body. Check it before `readQuery`. */
+export function queryBytes({ headers }: IncomingMessage, bytesMax: number): number {
+  const bytes = Number(headers["content-length"]);
+  if (bytes <= bytesMax) return bytes;
+  throw new Failure("invalid", `A request may have ${bytesMax} bytes. Use etcdctl for larger ones.`);
+}
+
+export async function readQuery(request: IncomingMessage): Promise<Query> {
   try {
+    const chunks: Buffer[] = await request.toArray();
     return new Query(Object(parseLimited(Buffer.concat(chunks), FIELDS_MAX)));
   } catch {
     throw new Failure("invalid", `The request must be JSON with at most ${FIELDS_MAX} fields.`);

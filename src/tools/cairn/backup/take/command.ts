@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { errorText } from "../../../../base/error-text.ts";
 import { splitHostPort } from "../../../../base/host-port.ts";
+import { commandContainment, containServer } from "../../../../node/containment.ts";
 import { sendError, sendNotFound, sendText } from "../../../../node/http-reply.ts";
 import { MetricsRegistry } from "../../../../node/metrics/registry.ts";
 import { args, type CommandSpec } from "../../../cli/command.ts";
@@ -96,6 +97,7 @@ async function serveMetrics(text: string, health: Health): Promise<Server> {
     else if (health.problems.length === 0) sendText(response, "ok\n");
     else sendError(response, 503, health.problems.join("\n"));
   });
+  containServer(server, commandContainment("metrics", metrics));
   await once(server.listen(address.port, address.host || undefined), "listening").catch((error: unknown) => {
     throw new BackupError(`${errorText(error)}: choose another --listen-metrics`);
   });

@@ -2,6 +2,7 @@
 // over a socket in the lab's directory.
 import { connect, createServer, type Server } from "node:net";
 import { errorText } from "../../../../base/error-text.ts";
+import { commandContainment } from "../../../../node/containment.ts";
 import type { LinkRule } from "./link-rules.ts";
 
 export type MemberVerb = "start" | "stop" | "kill" | "restart";
@@ -47,7 +48,9 @@ export type Answer = {
 const ANSWER_MILLIS = 30_000;
 
 export function serveControl(path: string, handle: (request: Request) => Promise<Answer>): Promise<Server> {
+  const containment = commandContainment("control");
   const server = createServer((socket) => {
+    containment.accept(socket);
     let text = "";
     socket.on("error", () => socket.destroy());
     socket.on("data", (bytes) => {

@@ -1,0 +1,46 @@
+// A logger for lines that a stranger can cause. etcd's sampling still grows with a flood; this has a fixed maximum
+// of lines and of their length. Messages must be constant texts: each has its own count.
+import type { Fields, Logger } from "../../ports/logger.ts";
+
+export const LINES_PER_MINUTE = 10;
+const MINUTE_MILLIS = 60_000;
+/** Enough for a stack trace. An error's text may quote a whole request. */
+const FIELD_LENGTH_MAX = 4096;
+
+/** The first line after a gap has the field `suppressed-lines`. `now` returns milliseconds. */
+export function boundedLogger(logger: Logger, now: () => number = () => performance.now()): Logger {
+  const minutes = new Map<string, { readonly ends: number; lines: number }>();
+  const bounded =
+    (level: "debug" | "info" | "warn" | "error") =>
+    (message: string, fields: Fields = {}): void => {
+      const minute = minutes.get(message);
+      if (minute !== undefined && now() < minute.ends) {
+        if (++minute.lines <= LINES_PER_MINUTE) logger[level](message, shortened(fields));
+        return;
+      }
+      minutes.set(message, { ends: now() + MINUTE_MILLIS, lines: 1 });
+      const suppressed = (minute?.lines ?? 0) - LINES_PER_MINUTE;
+      logger[level](
+        message,
+        shortened(suppressed > 0 ? { ...fields, "suppressed-lines": suppressed } : fields),
+      );
+    };
+  return {
+    debug: bounded("debug"),
+    info: bounded("info"),
+    warn: bounded("warn"),
+    error: bounded("error"),
+    get debugEnabled() {
+      return logger.debugEnabled;
+    },
+  };
+}
+
+function shortened(fields: Fields): Fields {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      typeof value === "string" ? value.slice(0, FIELD_LENGTH_MAX) : value,
+    ]),
+  );
+}

@@ -1,0 +1,216 @@
+// Goal: no input of a stranger causes an exception, not even a contained one, and no forged token is accepted.
+// Method: seeded input over real connections to every listener of a member. FUZZ_SEED=seed FUZZ_RUNS=1 repeats one.
+import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
+import { connect } from "node:net";
+import { Duplex } from "node:stream";
+import { test } from "node:test";
+import { connect as connectTls } from "node:tls";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import { gatewayRoutes } from "../gateway/routes.ts";
+import { Dice } from "../grpc/testing/dice.ts";
+import { message } from "../grpc/testing/wire.ts";
+import {
+  damaged,
+  http1,
+  http2,
+  oddJson,
+  oddRequest,
+  oddText,
+  type Request,
+  UPGRADE,
+  webSocketFrame,
+} from "./testing/hostile-input.ts";
+import { JWT_SECRET, type OpenMember, openMember, type Port, received } from "./testing/open-member.ts";
+
+const RUNS = Number(process.env["FUZZ_RUNS"] ?? 100);
+const FIRST = Number(process.env["FUZZ_SEED"] ?? 1);
+
+const words = (text: string): string[] => text.split(" ");
+const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
+const PAGES = words(
+  "/health /health?exclude=NOSPACE&serializable=true /livez /readyz?verbose /metrics /version /debug/vars /v3",
+);
+/** Without the calls that rightly stop a member from serving. */
+const ROUTES = [...gatewayRoutes].filter(([path]) => !/cluster|alarm|downgrade|enable/.test(path));
+const FIELDS = words(
+  "key value range_end ID TTL name lease leader perm revision success compare request_put create_request",
+);
+const PEER_GETS = words(
+  "/raft/probing /raft/stream/message/1 /raft/stream/msgapp/2 /raft/snapshot/1 /members /members/hashkv /version /downgrade/enabled",
+);
+const PEER_POSTS = words("/raft /raft/snapshot /leases /leases/internal /members/promote/1");
+const VIEWS = words("setup login logout list search usage head value history write leases lease access");
+
+const get = (path: string): Request => ({ method: "GET", path, headers: {}, body: Buffer.alloc(0) });
+const page = (dice: Dice): Request => get(dice.pick(PAGES));
+
+function gatewayCall(dice: Dice): Request {
+  return { method: "POST", path: dice.pick(ROUTES)[0], headers: {}, body: json(oddJson(dice, FIELDS)) };
+}
+
+function grpcCall(dice: Dice): Request {
+  const body = message(damaged(dice, Buffer.from("0a016112016218012001", "hex")), dice.once(8) ? 1 : 0);
+  const headers = { "content-type": "application/grpc", "client-api-version": "3.7" };
+  return { method: "POST", path: dice.pick(ROUTES)[1], headers, body };
+}
+
+function peerRequest(dice: Dice, { server }: OpenMember): Request {
+  const headers = {
+    "x-etcd-cluster-id": hexId(server.member.replica.membership.clusterId),
+    "x-server-from": dice.below(1000).toString(16),
+    "x-server-version": "3.7.0",
+    "x-min-cluster-version": "3.0.0",
+    "x-peerurls": oddText(dice, "http://127.0.0.1:1"),
+    "x-raft-to": hexId(server.member.replica.localId),
+    "x-cairn-ticket": "1",
+  };
+  if (dice.once(2)) return { ...get(dice.pick(PEER_GETS)), headers, body: json(oddJson(dice, ["revision"])) };
+  const body = Buffer.from(dice.pick(["080810011802", "0000000000000006080710011802", "0a020801"]), "hex");
+  return { method: "POST", path: dice.pick(PEER_POSTS), headers, body: damaged(dice, body) };
+}
+
+function dashboardRequest(dice: Dice): Request {
+  if (dice.once(5)) return get("/");
+  const query = oddJson(dice, words("cluster session user password key prefix from text revision id"));
+  const headers = { "content-type": "application/json" };
+  return {
+    method: "POST",
+    path: `/api/${dice.pick(VIEWS)}`,
+    headers,
+    body: json({ cluster: "c", ...query }),
+  };
+}
+
+type Conversation = (dice: Dice, member: OpenMember) => Promise<string>;
+
+/** `reached` matches a response that only comes from behind the parser: the input must get that far. */
+async function fuzz(member: OpenMember, reached: RegExp, converse: Conversation): Promise<void> {
+  let deep = 0;
+  for (let seed = FIRST; seed < FIRST + RUNS; seed++) {
+    const answer = await converse(new Dice(seed), member).catch((cause: unknown) => {
+      throw new Error(`seed ${seed}`, { cause });
+    });
+    if (reached.test(answer)) deep++;
+    const [exception] = await member.exceptions();
+    assert.ok(exception === undefined, `seed ${seed}: ${exception}`);
+  }
+  assert.ok(RUNS < 100 || deep > 0, `no response matched ${reached}`);
+  assert.equal((await fetch(`http://127.0.0.1:${member.ports.client}/livez`)).status, 200);
+}
+
+function requests(port: Port, encode: typeof http1, valid: typeof peerRequest): Conversation {
+  return (dice, member) => {
+    const count = 1 + dice.below(encode === http2 ? 12 : 3);
+    const bytes = encode(Array.from({ length: count }, () => oddRequest(dice, valid(dice, member))));
+    const socket = member.dial(port);
+    const sent = dice.once(6) ? damaged(dice, bytes) : bytes;
+    // HTTP/2 drops its responses at a half-close, so that waits for the server's first frames.
+    if (encode === http2 && sent === bytes) socket.once("data", () => socket.end()).write(sent);
+    else socket.end(sent);
+    return received(socket);
+  };
+}
+
+const webSocket: Conversation = (dice, member) => {
+  const path = dice.pick(["/v3/watch", "/v3/lease/keepalive", dice.pick(ROUTES)[0]]);
+  const opening = { ...get(path), headers: { host: "localhost", ...UPGRADE } };
+  const frames = Array.from({ length: 6 }, () =>
+    webSocketFrame(dice, oddRequest(dice, gatewayCall(dice)).body),
+  );
+  const socket = member.dial("client");
+  if (dice.once(3)) socket.end(Buffer.concat([http1([oddRequest(dice, opening)]), ...frames]));
+  else socket.once("data", () => socket.end(Buffer.concat(frames))).write(http1([opening]));
+  return received(socket);
+};
+
+/** A real handshake, of which one flight is damaged. The seed fixes the damage, but not the keys. */
+const handshake: Conversation = (dice, { ports }) => {
+  const socket = connect(ports.secure, "127.0.0.1").on("error", () => {});
+  let intact = dice.below(2);
+  const write = (bytes: Buffer, _encoding: string, done: () => void): void => {
+    if (intact-- > 0) socket.write(bytes);
+    else if (socket.writable) socket.end(damaged(dice, bytes));
+    done();
+  };
+  const wire = new Duplex({ read: () => {}, write });
+  const maxVersion = dice.pick(["TLSv1.2", "TLSv1.3"] as const);
+  const options = { maxVersion, servername: "localhost", ALPNProtocols: ["h2"], rejectUnauthorized: false };
+  const client = connectTls({ socket: wire, ...options }).on("error", () => socket.end());
+  return received(socket.on("data", (bytes) => wire.push(bytes))).finally(() => client.destroy());
+};
+
+const PARSERS: readonly (readonly [string, RegExp, Conversation])[] = [
+  ["TLS records", /^.{500}/s, handshake],
+  ["HTTP/1", /200 OK/, requests("client", http1, page)],
+  [
+    "HTTP over HTTP/2",
+    /etcdcluster/,
+    requests("secure", http2, (dice) => dice.pick([page, gatewayCall])(dice)),
+  ],
+  ["gRPC", /unmarshal/, requests("client", http2, grpcCall)],
+  ["gateway", /"code":/, requests("client", http1, gatewayCall)],
+  ["WebSocket", /101 Switching.*"(code|result)":/s, webSocket],
+  ["peer requests", /raft message/, requests("peer", http1, peerRequest)],
+  ["metrics port", /200 OK/, requests("metrics", http1, page)],
+  ["dashboard", /"kind":/, requests("dashboard", http1, dashboardRequest)],
+];
+for (const [name, reached, converse] of PARSERS)
+  test(`${name}: no input causes an exception`, async (t) => fuzz(await openMember(t), reached, converse));
+
+/** Either the key is wrong, or the claims do not name root. */
+function forgedJwt(dice: Dice, valid: string): string {
+  const isRoot = dice.once(2);
+  const header = {
+    alg: dice.pick(["HS256", "HS256", "none", "RS256"]),
+    ...oddJson(dice, words("crit b64 jwk kid typ")),
+  };
+  const claims = {
+    username: "nobody",
+    revision: 9,
+    ...oddJson(dice, words("username revision exp nbf iat")),
+  };
+  const signed = `${json(header).toString("base64url")}.${isRoot ? valid.split(".")[1] : json(claims).toString("base64url")}`;
+  const signature = createHmac("sha256", isRoot ? "" : JWT_SECRET)
+    .update(signed)
+    .digest("base64url");
+  return `${signed}.${dice.once(5) ? "" : signature}`;
+}
+
+for (const kind of ["simple", "jwt"] as const)
+  test(`${kind} tokens: no forged one is accepted or causes an exception`, async (t) => {
+    const member = await openMember(t, kind);
+    const url = `http://127.0.0.1:${member.ports.client}`;
+    const client = new ServiceClient({ endpoints: [url] });
+    await client.auth.userAdd("root", "pw", false);
+    await client.auth.userGrantRole("root", "root");
+    await client.auth.enable();
+    client.close();
+    const login = await fetch(`${url}/v3/auth/authenticate`, {
+      method: "POST",
+      body: '{"name":"root","password":"pw"}',
+    });
+    const { token } = (await login.json()) as { token: string };
+    const read = (authorization: string, timeout: string): Promise<string> => {
+      const body = json({ key: "YQ==" });
+      const headers = {
+        host: "localhost",
+        connection: "close",
+        "content-length": `${body.length}`,
+        "grpc-timeout": timeout,
+        authorization,
+      };
+      const socket = member.dial("client");
+      socket.write(http1([{ method: "POST", path: "/v3/kv/range", headers, body }]));
+      return received(socket);
+    };
+    assert.match(await read(token, "1H"), /200 OK/);
+    await fuzz(member, /invalid auth token/, async (dice) => {
+      const forged = kind === "jwt" ? forgedJwt(dice, token) : `${"a".repeat(16)}.${dice.below(4)}`;
+      // A simple token from the future waits until its call's deadline.
+      const answer = await read(dice.once(2) ? oddText(dice, forged) : forged, kind === "jwt" ? "1H" : "50m");
+      assert.doesNotMatch(answer, /200 OK/);
+      return answer;
+    });
+  });

@@ -1,0 +1,194 @@
+// Goal: an exception closes only its connection, unless the replicated state is concerned, and slow clients do not
+// occupy the dashboard. Method: a real member, with exceptions planted in its parsers.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { ServerResponse } from "node:http";
+import { connect } from "node:http2";
+import { Socket } from "node:net";
+import { test } from "node:test";
+import { AssertionError } from "../../base/assert.ts";
+import type { Message } from "../../core/raft/message.ts";
+import { Callers } from "../../member/callers.ts";
+import { newReceiver } from "../../member/consensus/receiver.ts";
+import { Containment } from "../../node/containment.ts";
+import { FrameReader } from "../../node/http2/frame-reader.ts";
+import { boundedLogger, LINES_PER_MINUTE } from "../../node/logger/bounded.ts";
+import { ReceivedBodies } from "../../node/received-bodies.ts";
+import { TlsAcceptor } from "../../node/tls/acceptor.ts";
+import { TlsContext } from "../../node/tls/context.ts";
+import { type Fields, silentLogger } from "../../ports/logger.ts";
+import { LocalCall } from "../../service/local-call.ts";
+import { caller } from "../../tools/cairn/dashboard/testing/caller.ts";
+import { TRANSFER_BYTES_MAX, Transfers } from "../../tools/cairn/dashboard/transfers.ts";
+import { RequestMessages } from "../gateway/request-messages.ts";
+import { message } from "../grpc/testing/wire.ts";
+import { InputQueue } from "../http2/socket-input.ts";
+import { PeerMetrics, SENDERS_MAX } from "../peer/peer-metrics.ts";
+import { type Headers, http1, http2, type Request, UPGRADE } from "./testing/hostile-input.ts";
+import { openMember, type Port, received } from "./testing/open-member.ts";
+
+function post(path: string, body: string | Buffer = "{}", more: Headers = {}): Request {
+  const headers = {
+    host: "localhost",
+    "content-type": "application/json",
+    "content-length": `${body.length}`,
+    ...more,
+  };
+  return { method: "POST", path, headers, body: Buffer.from(body) };
+}
+
+function planted(): never {
+  throw new TypeError("planted");
+}
+
+const RANGE = post("/v3/kv/range");
+const GRPC = post("/etcdserverpb.KV/Range", message(Buffer.of(10, 1, 97)), {
+  "content-type": "application/grpc",
+});
+const OPENING = http1([{ ...post("/v3/watch", "", UPGRADE), method: "GET" }]);
+const FAULTS: readonly (readonly [string, Port, { prototype: object }, string, Buffer])[] = [
+  ["before a handshake", "secure", TlsAcceptor, "accept", http2([])],
+  ["after a handshake", "secure", TlsContext, "refusal", http2([])],
+  ["HTTP/2", "client", FrameReader, "read", http2([])],
+  ["HTTP/2 over TLS", "secure", FrameReader, "read", http2([])],
+  ["queued input", "client", FrameReader, "read", http2([post("/", "x".repeat(60_000))])],
+  ["HTTP/1", "client", ServerResponse, "writeHead", http1([post("/version")])],
+  ["gateway", "client", RequestMessages, "whole", http1([RANGE])],
+  ["gateway over HTTP/2", "secure", RequestMessages, "whole", http2([RANGE])],
+  [
+    "WebSocket",
+    "client",
+    RequestMessages,
+    "next",
+    Buffer.concat([OPENING, Buffer.of(0x81, 0x80, 0, 0, 0, 0)]),
+  ],
+  ["token", "client", Callers, "identify", http2([GRPC])],
+  ["token of the gateway", "client", Callers, "identify", http1([RANGE])],
+  ["peer head", "peer", ServerResponse, "writeHead", http1([post("/%")])],
+  ["peer body", "peer", ReceivedBodies, "add", http1([post("/leases")])],
+  ["metrics", "metrics", ServerResponse, "writeHead", http1([post("/metrics")])],
+  ["dashboard", "dashboard", Transfers, "begin", http1([post("/api/list")])],
+];
+
+test("an exception in any parser closes its connection, is counted, and is logged at a bounded rate", async (t) => {
+  const { server, dial, exceptions } = await openMember(t);
+  const bystander = dial("client");
+  const counted = (port: Port): number => {
+    const series = `cairn_connection_exceptions_total{listener="${port === "secure" ? "client" : port}"} `;
+    return Number.parseInt(server.metrics.text().split(series)[1]!, 10);
+  };
+  for (const [name, port, { prototype }, method, bytes] of [
+    ...FAULTS,
+    ...Array(20).fill(FAULTS.at(-1)),
+  ] as typeof FAULTS) {
+    const before = counted(port);
+    t.mock.method(prototype as Record<string, () => void>, method, planted);
+    t.mock.method(InputQueue.prototype, "admits", () => false);
+    t.mock.getter(Callers.prototype, "needed", () => true);
+    const socket = dial(port);
+    socket.write(bytes);
+    await received(socket);
+    t.mock.reset();
+    assert.equal(counted(port), before + 1, name);
+  }
+  const lines = (await exceptions()).filter((line) => line.includes('"listener":"dashboard"'));
+  assert.equal(lines.length, LINES_PER_MINUTE);
+  assert.match(lines[0]!, /"remote-addr":"127.0.0.1:\d+".*TypeError: planted/);
+  bystander.write(http1([post("/v3/kv/put", '{"key":"YQ=="}', { connection: "close" })]));
+  assert.match(await received(bystander), /200 OK/);
+});
+
+test("no exception of raft is contained", async (t) => {
+  const { replica } = (await openMember(t)).server.member;
+  const receiver = newReceiver(
+    replica,
+    { receive: planted, reportUnreachable: planted } as never,
+    undefined as never,
+  );
+  const socket = new Socket()
+    .on("timeout", () => receiver.reportUnreachable(replica.localId))
+    .on("data", () => receiver.receive({ from: 1n } as Message));
+  new Containment("peer", silentLogger).accept(socket);
+  for (const event of ["data", "timeout"]) assert.throws(() => socket.emit(event), AssertionError);
+});
+
+test("a bounded log shortens its fields, and reports how many lines it left out", () => {
+  const lines: (Fields | undefined)[] = [];
+  let now = 0;
+  const logger = boundedLogger({ ...silentLogger, warn: (_, fields) => lines.push(fields) }, () => now);
+  for (; now <= 60_000; now += 600) logger.warn("flood", { text: "x".repeat(5000) });
+  assert.deepEqual(lines.slice(LINES_PER_MINUTE), [{ text: "x".repeat(4096), "suppressed-lines": 90 }]);
+});
+
+test("response headers that quote a long request arrive complete", async (t) => {
+  const { ports } = await openMember(t);
+  const session = connect(`https://127.0.0.1:${ports.secure}`, { rejectUnauthorized: false });
+  const answer = async (headers: Headers) =>
+    (await once(session.request(headers).end().resume(), "response"))[0];
+  const path = `/${"x".repeat(20_000)}`;
+  assert.equal((await answer({ ":path": `/${path}` })).location, path);
+  assert.equal((await answer({ ":path": `/${path}${path}` }))[":status"], 414);
+  const call = {
+    ":method": "POST",
+    ":path": `/${"\xff".repeat(5000)}/a`,
+    "content-type": "application/grpc",
+  };
+  assert.equal((await answer(call))["grpc-status"], "12");
+  session.destroy();
+});
+
+test("pipelined watches end with their connection, also when an upgrade follows them", async (t) => {
+  const { dial, exceptions } = await openMember(t);
+  const { cancel } = LocalCall.prototype;
+  let open = 3;
+  await new Promise<void>((resolve) => {
+    t.mock.method(
+      LocalCall.prototype,
+      "cancel",
+      function (this: LocalCall, ...reason: Parameters<typeof cancel>) {
+        cancel.apply(this, reason);
+        if (--open === 0) resolve();
+      },
+    );
+    const socket = dial("client").once("data", () => socket.write(OPENING));
+    socket.write(http1(Array(open).fill(post("/v3/watch", '{"create_request":{"key":"YQ=="}}'))));
+  });
+  assert.deepEqual(await exceptions(), []);
+});
+
+test("invented senders add a bounded number of series", async (t) => {
+  const { metrics, member } = (await openMember(t)).server;
+  const peers = new PeerMetrics(metrics, member.replica.localId);
+  for (let id = 0n; id < 1000n; id++) {
+    peers.received(id, 1);
+    peers.receivedFailures(`127.0.0.1:${id}`);
+    peers.snapshotsFrom(`f${id}`);
+  }
+  assert.equal(new Set(metrics.text().match(/From="[^"]*"/g)).size, SENDERS_MAX + 1);
+});
+
+test("unfinished requests occupy neither the dashboard's calls nor its connections", async (t) => {
+  const { ports, dial } = await openMember(t);
+  const closed: Promise<string>[] = [];
+  for (let count = 0; count < 260; count++) {
+    const socket = dial("dashboard");
+    socket.write(http1([post("/api/list", "{", { "content-length": "9", expect: "100-continue" })]));
+    closed.push(received(socket));
+    await once(socket, "data");
+  }
+  assert.deepEqual((await caller(`http://127.0.0.1:${ports.dashboard}`, { cluster: "c" })("list")).rows, []);
+  await closed[0];
+});
+
+test("the oldest unfinished transfer makes room for a new one", () => {
+  const transfers = new Transfers();
+  const sockets = Array.from({ length: 4 }, () => new Socket());
+  for (const socket of sockets) {
+    transfers.begin(socket, TRANSFER_BYTES_MAX / 2);
+    transfers.end(sockets[0]!);
+  }
+  assert.deepEqual(
+    sockets.map(({ destroyed }) => destroyed),
+    [false, true, false, false],
+  );
+});

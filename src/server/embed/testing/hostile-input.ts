@@ -1,0 +1,158 @@
+// Seeded input for the parsers that run before a caller is known. Most of it is nearly valid, because random bytes
+// never get past the first check.
+import { Flag, FRAME_BYTES, FrameType, PREFACE } from "../../../node/http2/protocol.ts";
+import type { Dice } from "../../grpc/testing/dice.ts";
+import { frame } from "../../grpc/testing/wire.ts";
+
+export type Headers = Readonly<Record<string, string>>;
+export type Request = { method: string; path: string; headers: Headers; body: Buffer };
+
+const ODD = [
+  ...[
+    "",
+    " ",
+    "-1",
+    "0",
+    "1e999",
+    "9".repeat(30),
+    "null",
+    "__proto__",
+    "constructor",
+    "%",
+    "%ff",
+    "%00",
+    "%0d%0a",
+  ],
+  ...[
+    "%ed%a0%80",
+    "//",
+    "/../",
+    "?",
+    "//?\x01",
+    "//?\x7f",
+    "\x01",
+    "\x7f",
+    "\xff",
+    "\t",
+    '"',
+    "\\",
+    ",",
+    ".",
+    "[",
+    "{",
+  ],
+  ...[
+    "\\ud800",
+    "http://[",
+    "http://a:99999",
+    "x".repeat(20_000),
+    `//${"\xff".repeat(3000)}`,
+    "[".repeat(12_000),
+  ],
+];
+const METHODS = ["GET", "POST", "HEAD", "OPTIONS", "CONNECT", "PUT"];
+export const UPGRADE: Headers = {
+  connection: "Upgrade",
+  upgrade: "websocket",
+  "sec-websocket-version": "13",
+  "sec-websocket-key": "dGhlIHNhbXBsZSBub25jZQ==",
+};
+const EXTRAS: readonly Headers[] = [
+  UPGRADE,
+  { connection: "Upgrade", upgrade: "h2c" },
+  { origin: "http://localhost" },
+  { expect: "100-continue" },
+  { "transfer-encoding": "chunked" },
+  { "accept-encoding": "gzip" },
+  { "grpc-timeout": "5S", "grpc-encoding": "gzip" },
+  { "grpc-metadata-client-api-version": "3.7", "grpc-metadata-hasleader": "true" },
+  { cookie: "token=a.1", "sec-websocket-protocol": "Bearer, a.1", authorization: "a.1" },
+  { te: "trailers", trailer: "x" },
+];
+
+export function oddText(dice: Dice, text: string): string {
+  if (dice.once(4)) return dice.pick(ODD);
+  const at = dice.once(2) ? text.length : dice.below(text.length);
+  return text.slice(0, at) + dice.pick(ODD) + text.slice(at + dice.below(3));
+}
+
+export function damaged(dice: Dice, bytes: Buffer): Buffer {
+  const at = dice.below(bytes.length);
+  if (dice.once(4)) return bytes.subarray(0, at);
+  const inserted = dice.bytes(1 + dice.below(3));
+  const removed = dice.once(4) ? dice.below(8) : inserted.length;
+  return Buffer.concat([bytes.subarray(0, at), inserted, bytes.subarray(at + removed)]);
+}
+
+/** Valid JSON with the given fields and values of any type. */
+export function oddJson(dice: Dice, fields: readonly string[], depth = 0): object {
+  const value = (): unknown => {
+    if (depth < 3 && dice.once(4)) return oddJson(dice, fields, depth + 1);
+    return dice.once(8)
+      ? [value()]
+      : dice.pick(["YQ==", "YQ==", 1, -1, 2 ** 63, 0.5, true, null, dice.pick(ODD)]);
+  };
+  return Object.fromEntries(Array.from({ length: dice.below(4) }, () => [dice.pick(fields), value()]));
+}
+
+export function oddRequest(dice: Dice, valid: Request): Request {
+  const body = dice.once(4)
+    ? Buffer.from(oddText(dice, valid.body.toString("latin1")), "latin1")
+    : valid.body;
+  const headers: Record<string, string> = {
+    host: "localhost",
+    "content-length": `${body.length}`,
+    ...valid.headers,
+    ...(dice.once(2) ? dice.pick(EXTRAS) : {}),
+  };
+  const name = dice.pick(Object.keys(headers));
+  if (dice.once(3)) headers[name] = oddText(dice, headers[name]!);
+  const method = dice.once(8) ? dice.pick(METHODS) : valid.method;
+  return { method, path: dice.once(3) ? oddText(dice, valid.path) : valid.path, headers, body };
+}
+
+export function http1(requests: readonly Request[]): Buffer {
+  return Buffer.concat(
+    requests.flatMap(({ method, path, headers, body }) => {
+      const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+      return [Buffer.from(`${method} ${path} HTTP/1.1\r\n${lines.join("")}\r\n`, "latin1"), body];
+    }),
+  );
+}
+
+export function http2(requests: readonly Request[]): Buffer {
+  const parts = [Buffer.from(PREFACE, "latin1"), frame(FrameType.Settings, 0, 0)];
+  for (const [index, { method, path, headers, body }] of requests.entries()) {
+    const id = 2 * index + 1;
+    const fields = Object.entries({ ":method": method, ":scheme": "https", ":path": path, ...headers });
+    const block = Buffer.concat(
+      fields.flatMap(([name, value]) => [Buffer.of(0), literal(name), literal(value)]),
+    );
+    for (let at = 0; at < block.length; at += FRAME_BYTES) {
+      const flags = at + FRAME_BYTES < block.length ? 0 : Flag.EndHeaders;
+      const type = at === 0 ? FrameType.Headers : FrameType.Continuation;
+      parts.push(frame(type, flags, id, block.subarray(at, at + FRAME_BYTES)));
+    }
+    for (let at = 0; at < body.length; at += FRAME_BYTES)
+      parts.push(frame(FrameType.Data, 0, id, body.subarray(at, at + FRAME_BYTES)));
+    parts.push(frame(FrameType.Data, Flag.EndStream, id));
+  }
+  return Buffer.concat(parts);
+}
+
+/** An HPACK string of any length. */
+function literal(text: string): Buffer {
+  const length = [Math.min(text.length, 127)];
+  let rest = text.length - 127;
+  for (; rest >= 128; rest >>= 7) length.push((rest & 127) | 128);
+  if (rest >= 0) length.push(rest);
+  return Buffer.concat([Buffer.from(length), Buffer.from(text, "latin1")]);
+}
+
+/** Mostly a complete text message. Its mask is zero. */
+export function webSocketFrame(dice: Dice, body: Buffer): Buffer {
+  const first = dice.once(3) ? dice.pick([0x01, 0x00, 0x80, 0x82, 0x88, 0x89, 0x8a, dice.below(256)]) : 0x81;
+  const length = body.length < 126 ? [0x80 | body.length] : [0xfe, body.length >> 8, body.length];
+  const bytes = Buffer.concat([Buffer.of(first, ...length, 0, 0, 0, 0), body]);
+  return dice.once(5) ? damaged(dice, bytes) : bytes;
+}

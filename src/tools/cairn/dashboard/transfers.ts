@@ -1,0 +1,29 @@
+// Limits the memory of requests that browsers are still sending, and of responses that they have not read. At the
+// limit the oldest transfer is closed. A new one must never be refused: slow browsers would lock the others out.
+
+/** Sixteen of the largest writes. */
+export const TRANSFER_BYTES_MAX = 64 << 20;
+
+type Transfer = { destroy(): unknown };
+
+export class Transfers {
+  /** Oldest first. */
+  readonly #sizes = new Map<Transfer, number>();
+  #bytes = 0;
+
+  begin(transfer: Transfer, bytes: number): void {
+    this.end(transfer);
+    for (const oldest of this.#sizes.keys()) {
+      if (this.#bytes + bytes <= TRANSFER_BYTES_MAX) break;
+      this.end(oldest);
+      oldest.destroy();
+    }
+    this.#sizes.set(transfer, bytes);
+    this.#bytes += bytes;
+  }
+
+  end(transfer: Transfer): void {
+    this.#bytes -= this.#sizes.get(transfer) ?? 0;
+    this.#sizes.delete(transfer);
+  }
+}
