@@ -1,7 +1,8 @@
 // One request to the gateway and its response, over HTTP or over a WebSocket.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import { type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
+import { contain, type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import { send } from "../../node/http-reply.ts";
+import type { ReceivedBodies, ReceivedBody } from "../../node/received-bodies.ts";
 
 /** Receives the body of a request. */
 export type BodyReader = {
@@ -21,8 +22,10 @@ export interface Exchange {
   respond(status: number, headers: ReadonlyMap<string, string>, text: string): void;
   /** Starts a response whose length is unknown. */
   start(status: number, headers: ReadonlyMap<string, string>): void;
-  /** Sends a part of the response. False: wait for onDrain. `endsLine`: a message of the stream is complete. */
-  write(text: string, endsLine: boolean): boolean;
+  /** Sends a part of the only message. False: wait for onDrain. */
+  write(text: string, isLast: boolean): boolean;
+  /** The same for a message of a stream, which is a line. */
+  writeLine(text: string, isLast: boolean): boolean;
   end(): void;
   /** Cuts the connection: a response that has started cannot be completed. */
   destroy(): void;
@@ -31,16 +34,23 @@ export interface Exchange {
   onGone: () => void;
 }
 
+type LongLine = { readonly parts: Buffer[]; readonly counted: ReceivedBody; readonly release: () => void };
+
 export class HttpExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
   readonly onException: ExceptionHandler;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
+  readonly #longLines: ReceivedBodies;
+  /** The long line that is being collected. */
+  #line: LongLine | undefined;
   #ended = false;
   onDrain: () => void = () => {};
   onGone: () => void = () => {};
 
-  constructor(request: IncomingMessage, response: ServerResponse) {
+  /** `longLines` limits the memory of the long lines of all exchanges. */
+  constructor(request: IncomingMessage, response: ServerResponse, longLines: ReceivedBodies) {
+    this.#longLines = longLines;
     this.headers = request.headers;
     this.onException = exceptionHandlerOf(request);
     this.#request = request;
@@ -82,8 +92,43 @@ export class HttpExchange implements Exchange {
     for (const [name, value] of headers) this.#response.setHeader(name, value);
   }
 
-  write(text: string, endsLine: boolean): boolean {
-    return this.#response.write(endsLine ? `${text}\n` : text);
+  write(text: string): boolean {
+    return this.#response.write(text);
+  }
+
+  /** Over HTTP/1 a line is one chunk, as in etcd: clients such as etcd3gw parse each chunk as a message. */
+  writeLine(text: string, isLast: boolean): boolean {
+    const part = isLast ? `${text}\n` : text;
+    if (this.#request.httpVersionMajor !== 1 || (isLast && this.#line === undefined)) return this.write(part);
+    const { socket } = this.#request;
+    if (socket.destroyed) return false;
+    this.#line ??= this.#beginLine();
+    const { parts, counted, release } = this.#line;
+    const bytes = Buffer.from(part);
+    parts.push(bytes);
+    if (!this.#longLines.add(counted, bytes.length)) {
+      socket.destroy();
+      return false;
+    }
+    if (!isLast) {
+      // One part per turn, so that a long message does not stop the member.
+      setImmediate(() => contain(this.#request, this.onDrain));
+      return false;
+    }
+    this.#line = undefined;
+    return this.#response.write(Buffer.concat(parts), release);
+  }
+
+  /** The line counts until it is sent, or its connection is closed. */
+  #beginLine(): LongLine {
+    const { socket } = this.#request;
+    const counted = this.#longLines.begin(socket);
+    const release = (): void => {
+      socket.off("close", release);
+      this.#longLines.end(counted);
+    };
+    socket.on("close", release);
+    return { parts: [], counted, release };
   }
 
   end(): void {

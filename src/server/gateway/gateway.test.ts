@@ -3,7 +3,8 @@
 // that record what they get.
 import assert from "node:assert/strict";
 import { request, type Server } from "node:http";
-import { type AddressInfo, connect } from "node:net";
+import { type AddressInfo, connect, type Socket } from "node:net";
+import { text as readText } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { WebSocket } from "ws";
 import { type EtcdError, errors } from "../../base/errors.ts";
@@ -52,7 +53,12 @@ let server: Server;
 let port = 0;
 
 before(async () => {
-  gateway = new Gateway({ methods, clock: nodeClock(), memory: new HeldMemory(), maxReceiveBytes: 1 << 20 });
+  gateway = new Gateway({
+    methods,
+    clock: nodeClock(),
+    memory: new HeldMemory({ answerBytesMax: 32 << 20 }),
+    maxReceiveBytes: 1 << 20,
+  });
   server = createHttpServer((incoming, response) => gateway.handle(incoming, response, incoming.url!));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   port = (server.address() as AddressInfo).port;
@@ -155,29 +161,64 @@ test("a long response is read only as fast as the client reads it", async () => 
   assert(bytes > count * value.length * (4 / 3));
 });
 
-test("a long message of a stream waits for its client, and counts as unread", async () => {
-  const value = Buffer.alloc(30 << 20, "x");
-  const events = [{ ...createEvent(), kv: { ...createKeyValue(), value } }];
-  const message = encodeWatchResponse({ ...createWatchResponse(), events });
-  let call: ServerCall | undefined;
-  opened = (watching) => {
-    call = watching;
-    call.send(message);
-  };
-  const client = connect(port, "127.0.0.1");
-  client.pause();
+function eventOf(valueBytes: number): Uint8Array {
+  const events = [{ ...createEvent(), kv: { ...createKeyValue(), value: Buffer.alloc(valueBytes, "x") } }];
+  return encodeWatchResponse({ ...createWatchResponse(), events });
+}
+
+/** Opens a watch that gets these messages. Its client does not read yet. */
+function watch(messages: readonly Uint8Array[]): Promise<{ client: Socket; call: ServerCall }> {
+  const client = connect(port, "127.0.0.1").pause();
   client.write("POST /v3/watch HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
-  const unread = await settled(() => call?.bufferedBytes ?? -1);
-  assert(unread > 10 << 20, `${unread} bytes are unread`);
-  let bytes = 0;
-  client.on("data", (chunk: Buffer) => {
-    bytes += chunk.length;
+  return new Promise((resolve) => {
+    opened = (call) => {
+      opened = () => {};
+      for (const message of messages) call.send(message);
+      resolve({ client, call });
+    };
   });
-  client.resume();
-  await new Promise((resolve) => client.on("close", resolve));
-  assert(bytes > value.length * (4 / 3));
-  assert.equal(call!.bufferedBytes, 0);
-  opened = () => {};
+}
+
+test("each message of a stream is one HTTP chunk", async () => {
+  const sizes = [100, 100, 70_000, 1, 1_000_000, 65_530, 100];
+  const { client } = await watch(sizes.map(eventOf));
+  const body = (await readText(client)).split("\r\n\r\n")[1]!;
+  const chunks = body.split("\r\n").filter((_, at) => at % 2 === 1);
+  const values = chunks.map((chunk) => Buffer.from(JSON.parse(chunk).result.events[0].kv.value, "base64"));
+  assert.deepEqual(
+    values.map((value) => value.length),
+    sizes,
+  );
+});
+
+test("long messages of a stream wait for their client, and count as unread", async () => {
+  const { client, call } = await watch(Array(10).fill(eventOf(3 << 20)));
+  const unread = await settled(() => call.bufferedBytes);
+  assert(unread > 10 << 20, `${unread} bytes are unread`);
+  assert((await readText(client)).length > 40 << 20);
+  assert.equal(call.bufferedBytes, 0);
+});
+
+test("when unread long messages need too much memory, the longest one loses its connection", async () => {
+  const longest = await watch([eventOf(20 << 20)]);
+  await settled(() => longest.call.bufferedBytes);
+  const other = await watch([eventOf(6 << 20)]);
+  assert((await readText(other.client)).length > 8 << 20);
+  assert((await readText(longest.client)).length < 20 << 20);
+});
+
+test("a long single response is a complete message of a WebSocket", async () => {
+  const kvs = [{ ...createKeyValue(), value: Buffer.alloc(300_000) }];
+  handle = (call) => {
+    call.send(encodeRangeResponse({ ...createRangeResponse(), kvs }));
+    call.end();
+  };
+  const socket = new WebSocket(`ws://127.0.0.1:${port}/v3/kv/range`);
+  const lengths: number[] = [];
+  socket.on("open", () => socket.send("{}"));
+  socket.on("message", (data: Buffer) => lengths.push(JSON.parse(data.toString()).kvs[0].value.length));
+  await new Promise((resolve) => socket.on("close", resolve));
+  assert.deepEqual(lengths, [400_000]);
 });
 
 test("a stream takes no more requests while its client does not read the responses", async () => {

@@ -36,10 +36,12 @@ export class Gateway {
   readonly #routes = new Map<string, Route>();
   readonly #clientRequests: ClientRequests;
   readonly #webSockets: WebSockets;
+  readonly #longLines: ReceivedBodies;
 
   constructor(options: GatewayOptions) {
     const { methods, clock, memory, maxReceiveBytes, methodStats = uncounted } = options;
     this.#parts = { clock, memory, maxReceiveBytes, bodies: new ReceivedBodies(BODIES_BYTES_MAX) };
+    this.#longLines = new ReceivedBodies(memory.limits.answerBytesMax);
     this.#clientRequests = options.clientRequests ?? uncountedClients;
     this.#webSockets = new WebSockets(2 * maxReceiveBytes);
     for (const [path, name] of gatewayRoutes) {
@@ -54,8 +56,8 @@ export class Gateway {
     if (isWebSocket(request))
       this.#webSockets.accept(request, response, (exchange) => this.#call(path, exchange));
     else if (request.method === "POST" || !this.#routes.has(path))
-      this.#call(path, new HttpExchange(request, response));
-    else refuse(new HttpExchange(request, response), METHOD_NOT_ALLOWED);
+      this.#call(path, new HttpExchange(request, response, this.#longLines));
+    else refuse(new HttpExchange(request, response, this.#longLines), METHOD_NOT_ALLOWED);
   };
 
   /** Closes the WebSockets, which the HTTP server no longer knows. */

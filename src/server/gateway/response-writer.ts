@@ -54,8 +54,8 @@ export class ResponseWriter {
       return true;
     }
     this.#start(200, SUCCEEDED);
-    if (!this.#isStream) return this.#exchange.write(json, false);
-    return this.#exchange.write(`${isFirst ? '{"result":' : ""}${json}${last ? "}" : ""}`, last);
+    if (!this.#isStream) return this.#exchange.write(json, last);
+    return this.#exchange.writeLine(`${isFirst ? '{"result":' : ""}${json}${last ? "}" : ""}`, last);
   }
 
   /** The call has ended without an error. */
@@ -72,7 +72,7 @@ export class ResponseWriter {
       this.#exchange.destroy();
     } else {
       this.#start(HTTP_STATUS[error.code]!, FAILED);
-      this.#exchange.write(`{"error":${errorJson(error, true)}}`, true);
+      this.#exchange.writeLine(`{"error":${errorJson(error, true)}}`, true);
       this.#exchange.end();
     }
   }

@@ -120,8 +120,12 @@ class WebSocketExchange implements Exchange {
   /** A WebSocket has no place for status and headers. */
   start(): void {}
 
-  write(text: string, endsLine: boolean): boolean {
-    this.#socket.send(text, { fin: endsLine }, () => {
+  writeLine(text: string, isLast: boolean): boolean {
+    return this.write(text, isLast);
+  }
+
+  write(text: string, isLast: boolean): boolean {
+    this.#socket.send(text, { fin: isLast }, () => {
       if (this.#socket.bufferedAmount < UNREAD_BYTES_MAX) contain(this.#socket, this.onDrain);
     });
     return this.#socket.bufferedAmount < UNREAD_BYTES_MAX;
