@@ -28,6 +28,7 @@ import { doctorMembersCases } from "./cases/doctor-members.ts";
 import { etcdFilesCases } from "./cases/etcd-files.ts";
 import { etcdctlCases } from "./cases/etcdctl.ts";
 import { etcdctlClusterCases } from "./cases/etcdctl-cluster.ts";
+import { etcdctlInputCases } from "./cases/etcdctl-input.ts";
 import { executableCases } from "./cases/executable.ts";
 import { failoverCases } from "./cases/failover.ts";
 import { framingCases } from "./cases/framing.ts";
@@ -58,6 +59,7 @@ const defaultLimitMs = 180_000;
 const all: readonly Case[] = [
   ...etcdctlCases,
   ...etcdctlClusterCases,
+  ...etcdctlInputCases,
   ...snapshotCases,
   ...backupCases,
   ...backupRestoreCases,

@@ -1,74 +1,126 @@
-// Reads stdin: passwords without echo, single lines, or everything.
-/** Prompts for a password. A terminal does not show it; otherwise it is read as a line of stdin. */
-export async function askPassword(prompt: string): Promise<string> {
-  process.stdout.write(prompt);
+// Reads stdin: passwords without echo, words, lines, or everything. It must never wait for more input than
+// etcdctl does, because a terminal or an open pipe has no end. All readers share what was read ahead.
+import { readSync } from "node:fs";
+import { isatty } from "node:tty";
+
+const CHUNK_BYTES = 64 << 10;
+const NO_BYTES: Buffer = Buffer.alloc(0);
+const ENDING_SIGNALS = ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"] as const;
+/** etcdctl's exit code after a signal at a password prompt. */
+const INTERRUPTED = 255;
+const [CONTROL_C, CONTROL_D, DELETE] = ["\u0003", "\u0004", "\u007f"];
+
+/** Returns the next bytes of stdin, and none at its end. */
+type Source = () => Promise<Buffer>;
+
+let readAhead = NO_BYTES;
+
+/** Takes whatever has arrived. Connections and signals are served while it waits. */
+function nextChunk(): Promise<Buffer> {
   const { stdin } = process;
-  if (!stdin.isTTY) return await pipedLine();
-  stdin.setRawMode(true);
-  stdin.resume();
-  return await new Promise((resolve) => {
-    let text = "";
-    const onData = (chunk: Buffer): void => {
-      for (const c of chunk.toString("utf8")) {
-        if (c === "\u0003") process.exit(130);
-        else if (c === "\r" || c === "\n") {
-          stdin.off("data", onData);
-          stdin.setRawMode(false);
-          stdin.pause();
-          process.stdout.write("\n");
-          resolve(text);
-          return;
-        } else if (c === "\u007f") text = text.slice(0, -1);
-        else text += c;
-      }
+  if (!stdin.readable) return Promise.resolve(NO_BYTES);
+  return new Promise((resolve) => {
+    const received = (chunk: unknown): void => {
+      stdin.off("data", received).off("end", received).off("error", received).pause();
+      resolve(Buffer.isBuffer(chunk) ? chunk : NO_BYTES);
     };
-    stdin.on("data", onData);
+    stdin.on("data", received).on("end", received).on("error", received).resume();
   });
 }
 
-let piped: LineReader | undefined;
+/** Blocks, and takes at most `count` bytes: the rest may belong to the next command of a script. */
+async function nextBytes(count = 1): Promise<Buffer> {
+  const bytes = Buffer.alloc(count);
+  try {
+    return bytes.subarray(0, readSync(0, bytes));
+  } catch {
+    // Stdin may be non-blocking, and only the stream can wait for that.
+    return await nextChunk();
+  }
+}
 
-/**
- * etcdctl runs stty to turn the echo off and on, which fails without a terminal. Its error output is
- * reproduced here.
- */
-async function pipedLine(): Promise<string> {
-  const sttyError = "stty: 'standard input': Inappropriate ioctl for device\n";
-  process.stderr.write(sttyError);
-  piped ??= new LineReader();
-  const line = await piped.next();
-  process.stderr.write(sttyError);
-  process.stdout.write("\n");
-  return (line ?? piped.rest()).replace(/\r$/, "");
+/** Returns the text before the first character that matches `delimiter`, and that character if there was one. */
+async function readUntil(delimiter: RegExp, source: Source): Promise<{ text: string; end?: string }> {
+  const parts: Buffer[] = [];
+  for (;;) {
+    const bytes = readAhead.length > 0 ? readAhead : await source();
+    if (bytes.length === 0) return { text: Buffer.concat(parts).toString() };
+    const found = delimiter.exec(bytes.toString("latin1"));
+    parts.push(bytes.subarray(0, found?.index));
+    readAhead = found === null ? NO_BYTES : bytes.subarray(found.index + 1);
+    if (found !== null) return { text: Buffer.concat(parts).toString(), end: found[0] };
+  }
+}
+
+/** As in Go's ReadString, an incomplete last line counts as the end of input. */
+export async function readLine(): Promise<string | undefined> {
+  const { text, end } = await readUntil(/\n/, nextChunk);
+  return end === undefined ? undefined : text;
+}
+
+/** The first word of the line, like Go's Scanf("%s"). */
+export async function readWord(): Promise<string> {
+  for (;;) {
+    const { text, end = "\n" } = await readUntil(/[ \t-\r]/, nextBytes);
+    const word = text.trim().split(/\s/, 1)[0]!;
+    if (word !== "" || end === "\n") return word;
+  }
 }
 
 export async function readAllInput(): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
+  const chunks = [readAhead];
+  readAhead = NO_BYTES;
+  if (isatty(0)) {
+    // Ctrl-D would end the stream for good, but a password may still be typed.
+    do chunks.push(Buffer.from(await nextBytes(CHUNK_BYTES)));
+    while (chunks.at(-1)!.length > 0);
+  } else {
+    for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
+  }
   return Buffer.concat(chunks);
 }
 
-/** Reads stdin line by line. As in Go's ReadString, an incomplete last line counts as the end of input. */
-export class LineReader {
-  readonly #input = process.stdin[Symbol.asyncIterator]();
-  #held = Buffer.alloc(0);
+/** Prompts for a password, which a terminal does not show. Spaces around it are dropped, as in speakeasy v0.2.0. */
+export async function askPassword(prompt: string): Promise<string> {
+  const line = await (isatty(0) ? typedLine(prompt) : pipedLine(prompt));
+  process.stdout.write("\n");
+  return line.trim();
+}
 
-  async next(): Promise<string | undefined> {
-    for (;;) {
-      const end = this.#held.indexOf(10);
-      if (end >= 0) {
-        const line = this.#held.subarray(0, end).toString("utf8");
-        this.#held = this.#held.subarray(end + 1);
-        return line;
-      }
-      const { done, value } = await this.#input.next();
-      if (done === true) return undefined;
-      this.#held = Buffer.concat([this.#held, value as Buffer]);
-    }
-  }
+/** Only turns the echo off, so that the terminal still edits the line and keeps what was typed ahead. */
+async function typedLine(prompt: string): Promise<string> {
+  const { spawnSync } = await import("node:child_process");
+  const stty = (mode: string): boolean => spawnSync("stty", [mode], { stdio: "inherit" }).status === 0;
+  // Node restores the terminal when it exits.
+  const interrupt = (): never => process.exit(INTERRUPTED);
+  for (const signal of ENDING_SIGNALS) process.on(signal, interrupt);
+  const hasStty = stty("-echo");
+  if (!hasStty) process.stdin.setRawMode(true);
+  process.stdout.write(prompt);
+  const line = hasStty ? (await readUntil(/\n/, nextChunk)).text : await rawLine();
+  if (hasStty) stty("echo");
+  else process.stdin.setRawMode(false);
+  for (const signal of ENDING_SIGNALS) process.off(signal, interrupt);
+  return line;
+}
 
-  /** Returns the text after the last line end. */
-  rest(): string {
-    return this.#held.toString("utf8");
+/** For container images without stty. Node can only hide input in raw mode, where nothing edits the line. */
+async function rawLine(): Promise<string> {
+  const special = new RegExp(`[\r\n${CONTROL_C}${CONTROL_D}${DELETE}]`);
+  for (let line = ""; ; ) {
+    const { text, end } = await readUntil(special, nextChunk);
+    if (end === CONTROL_C) process.exit(INTERRUPTED);
+    if (end !== DELETE) return line + text;
+    line = [...line, ...text].slice(0, -1).join("");
   }
+}
+
+/** etcdctl runs stty without a terminal too. Its error output is reproduced here. */
+async function pipedLine(prompt: string): Promise<string> {
+  const sttyError = "stty: 'standard input': Inappropriate ioctl for device\n";
+  process.stdout.write(prompt);
+  process.stderr.write(sttyError);
+  const { text } = await readUntil(/\n/, nextBytes);
+  process.stderr.write(sttyError);
+  return text;
 }

@@ -17,21 +17,20 @@ import { Exit, fail } from "../environment.ts";
 import { type Chunk, parseInt64, scanQuoted } from "../format.ts";
 import { fieldsHeader, type Shown, show } from "../show.ts";
 import { DEL_USE, delFlags, GET_USE, getFlags, PUT_USE, putFlags, type Run } from "../specs.ts";
-import { LineReader } from "../terminal.ts";
+import { readLine } from "../terminal.ts";
 import { splitWords } from "../words.ts";
 import { deleteFromArguments, shownDelete } from "./del.ts";
 import { getRequest, shownRange } from "./get.ts";
 import { putFromArguments, shownPut } from "./put.ts";
 
-/** Reads the lines of one block. */
-async function readBlock(reader: LineReader): Promise<string[]> {
-  const lines: string[] = [];
+/** The lines of one block as they arrive, so that a wrong one ends the command at once. */
+async function* readBlock(): AsyncGenerator<string> {
   for (;;) {
-    const line = await reader.next();
+    const line = await readLine();
     if (line === undefined) return fail(Exit.InvalidInput, "EOF");
     const trimmed = line.trim();
-    if (trimmed === "") return lines;
-    lines.push(trimmed);
+    if (trimmed === "") return;
+    yield trimmed;
   }
 }
 
@@ -200,17 +199,16 @@ export const run: Run = async (invocation) => {
   if (invocation.args.length !== 0) fail(Exit.BadArgs, "txn command does not accept argument");
   const context = await openContext(invocation);
   const client = await connect(context);
-  const reader = new LineReader();
   const prompt = (text: string): void => {
     if (invocation.flags.bool("interactive")) invocation.output.out(`${text}\n`);
   };
   const txn = createTxnRequest();
   prompt("compares:");
-  for (const line of await readBlock(reader)) txn.compare.push(parseCompare(line));
+  for await (const line of readBlock()) txn.compare.push(parseCompare(line));
   prompt("success requests (get, put, del):");
-  for (const line of await readBlock(reader)) txn.success.push(await parseOperation(line));
+  for await (const line of readBlock()) txn.success.push(await parseOperation(line));
   prompt("failure requests (get, put, del):");
-  for (const line of await readBlock(reader)) txn.failure.push(await parseOperation(line));
+  for await (const line of readBlock()) txn.failure.push(await parseOperation(line));
   const response = await orExit(client.kv.txn(txn));
   client.close();
   await show(context, {

@@ -4,7 +4,7 @@ import { connect, openContext, orExit } from "../context.ts";
 import { Exit, fail } from "../environment.ts";
 import { show, shownLine } from "../show.ts";
 import type { Run } from "../specs.ts";
-import { askPassword, readAllInput } from "../terminal.ts";
+import { askPassword, readWord } from "../terminal.ts";
 import { shownRole } from "./role.ts";
 
 async function typedPassword(name: string): Promise<string> {
@@ -15,12 +15,6 @@ async function typedPassword(name: string): Promise<string> {
   return first;
 }
 
-/** Returns the first word of stdin. */
-async function pipedPassword(): Promise<string> {
-  const line = (await readAllInput()).toString("utf8").split("\n", 1)[0]!;
-  return line.trim().split(/\s+/, 1)[0]!;
-}
-
 async function newUser(invocation: Parameters<Run>[0]): Promise<{ name: string; password: string }> {
   const { flags, args } = invocation;
   const [given] = args as [string];
@@ -29,7 +23,7 @@ async function newUser(invocation: Parameters<Run>[0]): Promise<{ name: string; 
   if (fromFlag !== "") return { name: given, password: fromFlag };
   const colon = given.indexOf(":");
   if (colon < 0) {
-    const password = flags.bool("interactive") ? await typedPassword(given) : await pipedPassword();
+    const password = flags.bool("interactive") ? await typedPassword(given) : await readWord();
     return { name: given, password };
   }
   if (colon === 0) fail(Exit.BadArgs, "empty user name is not allowed");
@@ -108,7 +102,7 @@ export const passwd: Run = async (invocation) => {
     fail(Exit.BadArgs, "user passwd command requires user name as its argument");
   }
   const [name] = invocation.args as [string];
-  const password = invocation.flags.bool("interactive") ? await typedPassword(name) : await pipedPassword();
+  const password = invocation.flags.bool("interactive") ? await typedPassword(name) : await readWord();
   const context = await openContext(invocation);
   const client = await connect(context);
   const response = await orExit(client.auth.userChangePassword(name, password));

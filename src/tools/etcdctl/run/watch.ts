@@ -11,7 +11,7 @@ import { Exit, fail } from "../environment.ts";
 import { integer } from "../format.ts";
 import { fieldsHeader, fieldsKv, show, simpleKv } from "../show.ts";
 import { type Run, watchFlags } from "../specs.ts";
-import { LineReader } from "../terminal.ts";
+import { readLine } from "../terminal.ts";
 import { splitWords } from "../words.ts";
 import { parseWatchArguments, type WatchArguments } from "./watch-arguments.ts";
 
@@ -153,9 +153,8 @@ async function interactive(
   envKey: string,
   envRange: string,
 ): Promise<never> {
-  const reader = new LineReader();
   for (;;) {
-    const line = await reader.next();
+    const line = await readLine();
     if (line === undefined) return fail(Exit.InvalidInput, "error reading watch request line: EOF");
     const words = splitWords(line);
     if (words.length < 1) {

@@ -1,0 +1,34 @@
+// Goal: no reader waits for more input than etcdctl does, or takes that of the next one. Method: child processes
+// whose stdin stays open. The interop cases `input` compare whole commands with the real ones, also on a terminal.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { promisify } from "node:util";
+
+const MODULE = new URL("./terminal.js", import.meta.url).href;
+
+async function results(input: string, ...calls: string[]): Promise<unknown> {
+  const program = `import { askPassword, readLine, readWord } from "${MODULE}";
+    import { execSync } from "node:child_process";
+    console.log(JSON.stringify([${calls.map((call) => `await ${call}`)}]));
+    process.exit();`;
+  const run = promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+    timeout: 60_000,
+  });
+  run.child.stdin!.write(input);
+  return JSON.parse((await run).stdout);
+}
+
+test("a word ends at a space or at the end of its line", async () => {
+  assert.deepEqual(await results(" \tone\n\nvoilà ", ...Array(3).fill("readWord()")), ["one", "", "voilà"]);
+});
+
+test("a password is trimmed, and leaves the following lines to the command", async () => {
+  const read = await results(" a b \r\nput k v\n\n", 'askPassword("")', "readLine()", "readLine()");
+  assert.deepEqual(read, ["a b", "put k v", ""]);
+});
+
+test("passwords leave the following input to the next process", async () => {
+  const next = 'execSync("head -n 1", { stdio: [0], encoding: "utf8" })';
+  assert.deepEqual(await results("a\nb\nc\n", "readWord()", 'askPassword("")', next), ["a", "b", "c\n"]);
+});
