@@ -161,7 +161,12 @@ async function connectCluster(
     receiveBytesMax: flags.number("max-recv-bytes") || Number.POSITIVE_INFINITY,
     now: () => clock.now(),
   });
-  const stopSync = syncEndpoints(flags.durationMillis("endpoints-auto-sync-interval"), client, upstream);
+  const stopSync = syncEndpoints(
+    flags.durationMillis("endpoints-auto-sync-interval"),
+    client,
+    upstream,
+    logger,
+  );
   const prefix = flags.string("resolver-prefix");
   const registration: Registration = {
     client,
@@ -179,13 +184,30 @@ async function connectCluster(
 }
 
 /** Follows the client URLs that the cluster's members advertise. Returns a function that ends it. */
-function syncEndpoints(intervalMillis: number, client: ServiceClient, upstream: Upstream): () => void {
+function syncEndpoints(
+  intervalMillis: number,
+  client: ServiceClient,
+  upstream: Upstream,
+  logger: NodeLogger,
+): () => void {
+  let logged = "";
+  const logChange = (): void => {
+    const endpoints = [...client.endpoints].sort();
+    // grpc-go's words, which tools wait for in the log of etcd's proxy.
+    if (String(endpoints) !== logged) logger.info("Resolver state updated", { endpoints });
+    logged = String(endpoints);
+  };
+  logChange();
   if (intervalMillis <= 0) return () => undefined;
   const timer = setInterval(() => {
     client.sync({ timeoutMillis: intervalMillis }).then(
-      () => upstream.channel.learnEndpoints(client.endpoints),
+      async () => {
+        await upstream.channel.learnEndpoints(client.endpoints);
+        logChange();
+        logger.debug("set etcd endpoints by autoSync", { endpoints: client.endpoints });
+      },
       // The endpoints stay as they are until the cluster answers.
-      () => undefined,
+      (error: unknown) => logger.info("Auto sync endpoints failed.", { error: errorText(error) }),
     );
   }, intervalMillis);
   return () => clearInterval(timer);
