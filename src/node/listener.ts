@@ -9,7 +9,7 @@ import { errnoText } from "../base/go/errno.ts";
 import { joinHostPort, portProblem } from "../base/host-port.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
-import { Containment, exceptionHandlerOf } from "./containment.ts";
+import { Containment, contain, exceptionHandlerOf } from "./containment.ts";
 import { SNIFF_TIMEOUT_MS, sniff } from "./listener-sniff.ts";
 import { PendingConnections } from "./pending-connections.ts";
 import { bindAddresses, isWildcard, type LookupAll, remoteHostPort, systemLookup } from "./socket-address.ts";
@@ -45,6 +45,8 @@ export type ListenerOptions = {
   readonly onHttp1: ((socket: Socket) => void) | undefined;
   /** Sees every accepted connection before its protocol is known. */
   readonly onConnection?: ((socket: Socket) => void) | undefined;
+  /** Connections get no answer, not even a handshake, until release() is called. */
+  readonly isHeld?: boolean;
   readonly logger: Logger;
   /** Maximum number of open connections; further ones are closed. Absent = no limit. */
   readonly connectionsMax?: number;
@@ -82,6 +84,8 @@ export class Listener {
   /** Servers for further addresses of the same name. They pass their connections to #server. */
   readonly #others: Server[] = [];
   readonly #pending: PendingConnections;
+  /** Until release(): a function for each waiting connection that starts to serve it. */
+  #held: Set<() => void> | undefined;
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
@@ -91,10 +95,11 @@ export class Listener {
     this.#server = createServer(this.#socketOptions, (socket) =>
       containment.accept(socket, () => {
         options.onConnection?.(socket);
-        if (this.#takesPlain) this.#sniff(socket);
-        else this.#startHandshake(socket);
+        if (this.#held === undefined) this.#identify(socket);
+        else this.#hold(socket, this.#held);
       }),
     );
+    this.#held = options.isHeld === true ? new Set() : undefined;
   }
 
   /** Starts to listen. Rejects with Go's text if that fails. */
@@ -146,6 +151,38 @@ export class Listener {
    */
   get #socketOptions(): ServerOpts {
     return { ...SOCKET_OPTIONS, allowHalfOpen: this.#takesPlain };
+  }
+
+  /** Serves the connections that have waited because of `isHeld`, and all later ones. */
+  release(): void {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    for (const serve of held) serve();
+  }
+
+  #hold(socket: Socket, held: Set<() => void>): void {
+    const close = (): void => void socket.destroy();
+    // The end of a connection is not seen behind unread data, so each one needs a timeout.
+    const timer = setTimeout(close, SNIFF_TIMEOUT_MS);
+    const forget = (): void => {
+      clearTimeout(timer);
+      held.delete(serve);
+    };
+    const serve = (): void => {
+      if (socket.destroyed) return;
+      forget();
+      socket.off("end", close).off("close", forget);
+      this.#pending.remove(socket);
+      contain(socket, () => this.#identify(socket));
+    };
+    socket.on("error", close).on("end", close).on("close", forget);
+    this.#pending.add(socket);
+    held.add(serve);
+  }
+
+  #identify(socket: Socket): void {
+    if (this.#takesPlain) this.#sniff(socket);
+    else this.#startHandshake(socket);
   }
 
   /** Stops listening and closes unidentified connections. Connections that were passed on stay open. */

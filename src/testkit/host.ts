@@ -5,7 +5,6 @@ import type { Duplex } from "node:stream";
 import { errorText } from "../base/error-text.ts";
 import type { Member } from "../member/member.ts";
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
-import { publish } from "../member/membership/publish.ts";
 import { openMember } from "../member/open.ts";
 import type { World } from "../member/world.ts";
 import { nodeDigest } from "../node/digest.ts";
@@ -183,7 +182,7 @@ export class Host {
     await edge.listen();
     this.port = edge.clientPorts[0]!;
     registerTransport(metrics, edge.grpc.stats);
-    void publish(member.replica, edge.advertisedUrls);
+    void edge.publish();
   }
 
   async #world(run: Run, config: Config, metrics: MetricsRegistry): Promise<World> {

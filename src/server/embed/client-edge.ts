@@ -5,6 +5,7 @@ import type { Socket } from "node:net";
 import { goDuration } from "../../base/go/duration.ts";
 import { HeldMemory, memoryLimits } from "../../base/held-memory.ts";
 import type { Member } from "../../member/member.ts";
+import { publish } from "../../member/membership/publish.ts";
 import { Listener } from "../../node/listener.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { memoryLimit } from "../../node/memory-limit.ts";
@@ -125,6 +126,12 @@ export class ClientEdge {
     });
   }
 
+  /** Publishes the member's client URLs. Once it has applied that entry, it has all earlier data, and serves. */
+  async publish(): Promise<void> {
+    await publish(this.#options.member.replica, this.advertisedUrls);
+    for (const { listener } of this.#clientListeners) listener.release();
+  }
+
   /** Logs the lines that tools wait for before they connect. */
   announce(logger: NodeLogger): void {
     for (const { listener, target, traffic } of this.#clientListeners) {
@@ -151,10 +158,13 @@ export class ClientEdge {
   }
 
   async #listenOn(target: ListenTarget, traffic: Traffic, http: HttpServer): Promise<Listener> {
-    const { tls, logger } = this.#options;
+    const { tls, logger, member } = this.#options;
+    // Scripts take any answer of a new member for "has joined" (decision 135).
+    const hasJoined = (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
     const listener = await Listener.open({
       address: target.address,
       tls: target.secure ? tls : undefined,
+      isHeld: !hasJoined && http === this.#clientHttp,
       alsoPlain: target.plain,
       onConnection: this.#options.intercept?.connection,
       onHttp2: traffic === "http" ? undefined : (socket, head) => this.grpc.accept(socket, head),

@@ -6,7 +6,6 @@ import { humanBytes } from "../../base/go/human-bytes.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Member } from "../../member/member.ts";
-import { publish } from "../../member/membership/publish.ts";
 import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
@@ -66,7 +65,7 @@ export async function startServer(
   registerTransport(metrics, edge.grpc.stats);
   processMetrics.serving();
   void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
-  await Promise.race([publish(member.replica, edge.advertisedUrls), removal.promise]);
+  await Promise.race([edge.publish(), removal.promise]);
   announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts"));
   const close = async (): Promise<void> => {
     const fields = {

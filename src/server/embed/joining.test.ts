@@ -1,0 +1,55 @@
+// Goal: a member that has never caught up answers no client, and later answers those that waited. Method: a whole
+// server gets requests while the second member of its new cluster is not started.
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { request } from "node:http";
+import { request as secureRequest } from "node:https";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { freePorts } from "../../tools/cairn/lab/engine/ports.ts";
+import { embed } from "./embed.ts";
+
+function get(url: string): Promise<string> {
+  const send = url.startsWith("https:") ? secureRequest : request;
+  return new Promise((resolve, reject) => {
+    send(url, { agent: false, rejectUnauthorized: false }, (response) => resolve(text(response)))
+      .on("error", reject)
+      .end();
+  });
+}
+
+test("a new member answers on its metrics port at once, and on its client ports when it has caught up", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "cairn-joining-"));
+  const [a, b, plain, tls, metrics] = (await freePorts(5)).map((port) => `http://127.0.0.1:${port}`);
+  const secure = tls!.replace("http", "https");
+  const start = (name: string, peer: string, clients: string, ...more: string[]) =>
+    embed([
+      ...["--name", name, "--data-dir", join(directory, name), "--log-outputs", "/dev/null"],
+      ...[
+        "--listen-peer-urls",
+        peer,
+        "--initial-advertise-peer-urls",
+        peer,
+        `--initial-cluster=a=${a},b=${b}`,
+      ],
+      ...["--listen-client-urls", clients, "--advertise-client-urls", clients, ...more],
+    ]);
+  const first = start("a", a!, `${plain},${secure}`, "--auto-tls", `--listen-metrics-urls=${metrics}`);
+  while ((await get(`${metrics}/livez`).catch(() => "")) !== "ok\n");
+  const client = new ServiceClient({ endpoints: [plain!] });
+  const status = client.maintenance.status({ timeoutMillis: 60_000 });
+  const health = [plain, secure].map((url) => get(`${url}/health`));
+  const early = await get(`${metrics}/health`);
+  const servers = await Promise.all([first, start("b", b!, "http://127.0.0.1:0")]);
+  t.after(async () => {
+    client.close();
+    await Promise.all(servers.map((server) => server.close()));
+    rmSync(directory, { recursive: true });
+  });
+  assert.match(early, /RAFT NO LEADER/);
+  assert.notEqual((await status).leader, 0n);
+  for (const answer of health) assert.match(await answer, /"health":"true"/);
+});
