@@ -5,8 +5,8 @@ import type { Caller } from "./call.ts";
 export interface Passwords {
   /** `done` is called later, once, with a bcrypt hash in Go's form (`$2a$…`). */
   hash(password: string, cost: number, done: (hash: string | EtcdError) => void): void;
-  /** `done` is called later, once. A hash that cannot be read matches no password. */
-  matches(password: string, hash: string, done: (matches: boolean | EtcdError) => void): void;
+  /** `done` is called later, once. A hash that cannot be read matches no password. Client hosts take turns. */
+  matches(password: string, hash: string, host: string, done: (matches: boolean | EtcdError) => void): void;
 }
 
 /** Tokens that contain their user and are signed, such as JWT. */

@@ -183,7 +183,7 @@ export class AuthService {
     if (notReady !== undefined) return notReady;
     for (;;) {
       const { revision } = store;
-      const refused = await this.#checkPassword(request);
+      const refused = await this.#checkPassword(request, call.peer.remoteAddress.replace(/:\d+$/, ""));
       if (refused !== undefined) return refused;
       if (call.done) return errors.canceled;
       const granted = await grantToken(this.#parts, request.name);
@@ -193,7 +193,10 @@ export class AuthService {
   }
 
   /** For an unknown user this takes as long as for a wrong password, so that names cannot be guessed. */
-  async #checkPassword({ name, password }: AuthenticateRequest): Promise<EtcdError | undefined> {
+  async #checkPassword(
+    { name, password }: AuthenticateRequest,
+    host: string,
+  ): Promise<EtcdError | undefined> {
     const { replica, passwords } = this.#parts;
     const { logger, options } = replica;
     const { store } = replica.applyContext.access;
@@ -204,7 +207,7 @@ export class AuthService {
     else {
       const hash = user === undefined ? nobodysHash(options.authentication.bcryptCost) : user.password;
       const matches = await new Promise<boolean | EtcdError>((resolve) => {
-        passwords.matches(password, typeof hash === "string" ? hash : utf8FromBytes(hash), resolve);
+        passwords.matches(password, typeof hash === "string" ? hash : utf8FromBytes(hash), host, resolve);
       });
       if (isEtcdError(matches)) return matches;
       if (user === undefined || !matches) refused = errors.authFailed;

@@ -9,7 +9,7 @@ import type { Caller, CallPeer, MessageSource, ServerCall } from "../ports/call.
 const LOW_WATER_BYTES = 64 << 10;
 /** The metadata from which member/callers.ts takes a call's credentials. */
 const CREDENTIALS: ReadonlySet<string> = new Set(["token", "authorization", "grpcgateway-accept"]);
-const LOCAL_PEER: CallPeer = { remoteAddress: "127.0.0.1:1", commonName: undefined };
+const LOCAL_ADDRESS = "127.0.0.1:1";
 /** The chunk size requested from a message source. */
 const CHUNK_BYTES = 64 << 10;
 
@@ -21,6 +21,8 @@ export type LocalCallOptions = {
    * `token` or `authorization`.
    */
   readonly onBehalfOf?: ServerCall;
+  /** Host and port of the client, if the call came over a network. */
+  readonly remoteAddress?: string | undefined;
   readonly deadline?: number;
   /** How many bytes each unread byte counts as, so that a small history can fill large buffers. */
   readonly weight?: number;
@@ -91,7 +93,11 @@ export class LocalCall implements ServerCall {
     const { onBehalfOf } = options;
     this.#metadata = options.metadata ?? {};
     this.#onBehalfOf = onBehalfOf;
-    this.peer = onBehalfOf?.peer ?? { ...LOCAL_PEER, onException: options.onException };
+    this.peer = onBehalfOf?.peer ?? {
+      remoteAddress: options.remoteAddress ?? LOCAL_ADDRESS,
+      commonName: undefined,
+      onException: options.onException,
+    };
     this.caller = onBehalfOf?.caller;
     this.#onPart = options.onPart;
     this.#onProceed = options.onProceed;

@@ -7,7 +7,7 @@ export const simPasswords: Passwords = {
   hash(password, _cost, done): void {
     void Promise.resolve().then(() => done(hashOf(password)));
   },
-  matches(password, hash, done): void {
+  matches(password, hash, _host, done): void {
     void Promise.resolve().then(() => done(hash === hashOf(password)));
   },
 };

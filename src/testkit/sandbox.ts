@@ -72,7 +72,8 @@ export class Sandbox {
       void this.#run(() => new Promise<T>(begin)).then(done);
     return {
       hash: (password, cost, done) => wait((ended) => passwords.hash(password, cost, ended), done),
-      matches: (password, hash, done) => wait((ended) => passwords.matches(password, hash, ended), done),
+      matches: (password, hash, host, done) =>
+        wait((ended) => passwords.matches(password, hash, host, ended), done),
     };
   }
 

@@ -1,13 +1,20 @@
 // Goal: hashes are those of Go, a flood of logins is refused beyond a limit, and a failed thread is replaced.
 // Method: the real thread, and hashes made with golang.org/x/crypto/bcrypt.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readdirSync } from "node:fs";
+import { getPriority } from "node:os";
 import { test } from "node:test";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { passwordThread } from "./password-thread.ts";
 
 const passwords = passwordThread();
-const matches = (password: string, hash: string, by = passwords): Promise<boolean | EtcdError> =>
-  new Promise((resolve) => by.matches(password, hash, resolve));
+const matches = (
+  password: string,
+  hash: string,
+  by = passwords,
+  host = "10.0.0.1",
+): Promise<boolean | EtcdError> => new Promise((resolve) => by.matches(password, hash, host, resolve));
 const hash = (password: string): Promise<string | EtcdError> =>
   new Promise((resolve) => passwords.hash(password, 4, resolve));
 
@@ -65,4 +72,40 @@ test("when the thread fails, waiting logins get an error", async () => {
     assert.ok(isEtcdError(result));
     assert.match(result.message, /cannot check passwords: broken/);
   }
+});
+
+test("a login waits for at most two hashes of another host's flood", async () => {
+  const fresh = passwordThread();
+  const [password, hashed] = OF_GO[0]!;
+  let checked = 0;
+  const flood = Array.from({ length: 200 }, async (_, i) => {
+    if ((await matches(`guess ${i}`, hashed, fresh)) === false) checked++;
+  });
+  assert.equal(await matches(password, hashed, fresh, "10.0.0.2"), true);
+  assert.equal(checked, 2);
+  await Promise.all(flood);
+});
+
+test("no thread yields to the other programs of the host", {
+  skip: process.platform !== "linux",
+}, async () => {
+  await hash("secret");
+  for (const thread of readdirSync("/proc/self/task"))
+    assert.equal(getPriority(Number(thread)), getPriority());
+});
+
+test("a thread that is kept ready starts before the first login, and outlasts idle times", async ({
+  mock,
+}) => {
+  mock.timers.enable({ apis: ["setTimeout"] });
+  const fresh = passwordThread();
+  fresh.keepReady(true);
+  const [worker] = await once(process, "worker");
+  const terminate = mock.method(worker, "terminate");
+  await matches("wrong", OF_GO[0]![1], fresh);
+  mock.timers.tick(3_600_000);
+  assert.equal(terminate.mock.callCount(), 0);
+  fresh.keepReady(false);
+  mock.timers.tick(3_600_000);
+  assert.equal(terminate.mock.callCount(), 1);
 });

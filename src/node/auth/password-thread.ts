@@ -12,23 +12,33 @@ const WORKER = new URL("./password-worker.js", import.meta.url);
 const WAITING_MAX = 64;
 /** Users whose last password is recognized. */
 const RECOGNIZED_MAX = 10_000;
-/** The thread ends when it had nothing to do for so long. */
+/** The thread ends when it had nothing to do for so long, unless it is kept ready. */
 const IDLE_MILLIS = 60_000;
+/** Just enough work for V8 to optimize bcrypt. */
+const WARM_UP: PasswordJob = { password: "warm-up", cost: 6 };
+/** The queue of jobs that are no logins. */
+const NO_HOST = "";
 
 type Done = (result: string | boolean | EtcdError) => void;
-type NewJob = PasswordJob extends infer Job ? (Job extends PasswordJob ? Omit<Job, "id"> : never) : never;
+type Waiting = { readonly job: PasswordJob; readonly done: Done };
+
+export interface ThreadPasswords extends Passwords {
+  /** True starts the thread and keeps it, because its start costs almost as much as a hash. */
+  keepReady(isKept: boolean): void;
+}
 
 /** Tests pass another `worker` program that fails. */
-export function passwordThread(worker: URL = WORKER): Passwords {
+export function passwordThread(worker: URL = WORKER): ThreadPasswords {
   const thread = new PasswordThread(worker);
   const recognized = new RecognizedPasswords();
   /** The callers of each running check: clients that log in at the same time share one hash. */
   const checks = new Map<string, ((result: boolean | EtcdError) => void)[]>();
   return {
+    keepReady: (isKept) => thread.keepReady(isKept),
     hash(password, cost, done): void {
-      thread.run({ password, cost }, done as Done);
+      thread.run(NO_HOST, { password, cost }, done as Done);
     },
-    matches(password, hash, done): void {
+    matches(password, hash, host, done): void {
       const digest = recognized.digest(password, hash);
       if (recognized.has(digest)) {
         queueMicrotask(() => done(true));
@@ -40,7 +50,7 @@ export function passwordThread(worker: URL = WORKER): Passwords {
         return;
       }
       checks.set(digest, [done]);
-      thread.run({ password, hash }, (result) => {
+      thread.run(host, { password, hash }, (result) => {
         const waiting = checks.get(digest) ?? [];
         checks.delete(digest);
         if (result === true) recognized.add(digest);
@@ -77,60 +87,92 @@ class RecognizedPasswords {
 
 class PasswordThread {
   readonly #program: URL;
-  readonly #waiting = new Map<number, Done>();
+  /** The waiting jobs of each client host, in the order of the hosts' turns. No list is empty. */
+  readonly #queues = new Map<string, Waiting[]>();
+  #running: Waiting | undefined;
   #worker: Worker | undefined;
   #idle: NodeJS.Timeout | undefined;
-  #lastId = 0;
+  #isKept = false;
 
   constructor(program: URL) {
     this.#program = program;
   }
 
-  run(job: NewJob, done: Done): void {
-    if (this.#waiting.size >= WAITING_MAX) {
-      queueMicrotask(() => done(errors.tooManyRequests));
+  run(host: string, job: PasswordJob, done: Done): void {
+    const own = this.#queues.get(host) ?? [];
+    own.push({ job, done });
+    this.#queues.set(host, own);
+    this.#refuseExcess(host);
+    if (this.#running === undefined) this.#next();
+  }
+
+  keepReady(isKept: boolean): void {
+    if (isKept === this.#isKept) return;
+    this.#isKept = isKept;
+    if (isKept && this.#worker === undefined) this.run(NO_HOST, WARM_UP, () => {});
+    else if (this.#running === undefined) this.#next();
+  }
+
+  /** Above the limit, the host with the most waiting jobs loses its newest one. */
+  #refuseExcess(newest: string): void {
+    let count = this.#running === undefined ? 0 : 1;
+    let longest = { host: newest, jobs: this.#queues.get(newest)! };
+    for (const [host, jobs] of this.#queues) {
+      count += jobs.length;
+      if (jobs.length > longest.jobs.length) longest = { host, jobs };
+    }
+    if (count <= WAITING_MAX) return;
+    const { done } = longest.jobs.pop()!;
+    if (longest.jobs.length === 0) this.#queues.delete(longest.host);
+    queueMicrotask(() => done(errors.tooManyRequests));
+  }
+
+  #next(): void {
+    clearTimeout(this.#idle);
+    const [first] = this.#queues;
+    if (first === undefined) {
+      this.#running = undefined;
+      // A thread without work does not keep the process alive.
+      this.#worker?.unref();
+      if (!this.#isKept) this.#idle = setTimeout(() => this.#end(), IDLE_MILLIS).unref();
       return;
     }
-    const id = ++this.#lastId;
-    this.#waiting.set(id, done);
-    clearTimeout(this.#idle);
+    const [host, jobs] = first;
+    this.#running = jobs.shift()!;
+    this.#queues.delete(host);
+    if (jobs.length > 0) this.#queues.set(host, jobs);
     this.#worker ??= this.#start();
     this.#worker.ref();
-    this.#worker.postMessage({ id, ...job } satisfies PasswordJob);
+    this.#worker.postMessage(this.#running.job);
   }
 
   #start(): Worker {
     const worker = startThread(this.#program);
-    worker.on("message", ({ id, result }: PasswordResult) => {
-      const done = this.#waiting.get(id);
-      this.#waiting.delete(id);
-      if (this.#waiting.size === 0) {
-        // A thread without work does not keep the process alive.
-        worker.unref();
-        this.#endWhenIdle(worker);
-      }
-      done?.(result);
+    worker.on("message", (result: PasswordResult) => {
+      // A late result of a failed thread must not be taken for that of another job.
+      if (worker !== this.#worker) return;
+      const finished = this.#running;
+      this.#next();
+      finished?.done(result);
     });
     worker.on("error", (error) => this.#fail(worker, error));
     worker.on("exit", (code) => this.#fail(worker, new Error(`the thread ended with code ${code}`)));
     return worker;
   }
 
-  #endWhenIdle(worker: Worker): void {
-    clearTimeout(this.#idle);
-    this.#idle = setTimeout(() => {
-      this.#worker = undefined;
-      void worker.terminate();
-    }, IDLE_MILLIS).unref();
+  #end(): void {
+    void this.#worker?.terminate();
+    this.#worker = undefined;
   }
 
   /** The next request starts another thread. */
   #fail(worker: Worker, error: Error): void {
     if (worker !== this.#worker) return;
+    const failed = [this.#running, ...this.#queues.values()].flat();
     this.#worker = undefined;
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
+    this.#running = undefined;
+    this.#queues.clear();
     const failure = etcdError(Code.Unavailable, `etcdserver: cannot check passwords: ${error.message}`);
-    for (const done of waiting) done(failure);
+    for (const each of failed) each?.done(failure);
   }
 }

@@ -64,6 +64,7 @@ export async function startServer(
   const { edge, closeDashboard } = await openEdge(parts, peers, openDashboard);
   registerTransport(metrics, edge.grpc.stats);
   processMetrics.serving();
+  member.batchAnswered.add(() => world.passwords.keepReady(member.replica.applyContext.access.enabled));
   void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
   await Promise.race([edge.publish(), removal.promise]);
   announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts"));
@@ -81,6 +82,7 @@ export async function startServer(
     await tracing?.close();
     await member.close();
     await peers.close();
+    world.passwords.keepReady(false);
     processMetrics.stop();
     logger.info("closed etcd server", fields);
   };

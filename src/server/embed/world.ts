@@ -3,7 +3,7 @@
 
 import { advice, CannotGoOnError } from "../../member/membership/advice.ts";
 import type { World } from "../../member/world.ts";
-import { passwordThread } from "../../node/auth/password-thread.ts";
+import { passwordThread, type ThreadPasswords } from "../../node/auth/password-thread.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
 import { nodeDigest } from "../../node/digest.ts";
@@ -27,7 +27,7 @@ export function nodeWorld(
   logger: NodeLogger,
   metrics: MetricsRegistry,
   signedTokens: SignedTokens | undefined,
-): World {
+): World & { readonly passwords: ThreadPasswords } {
   return {
     disk: nodeDisk({ flushes: !config.unsafeNoFsync }),
     clock: nodeClock(),

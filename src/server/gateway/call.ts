@@ -79,6 +79,7 @@ export class GatewayCall {
     const { stats } = this.#route;
     const local: LocalCall = new LocalCall({
       metadata: metadataOf(this.#exchange.headers),
+      remoteAddress: this.#exchange.remoteAddress,
       deadline: clock.now() + timeout,
       memory,
       onPart: (part, last) => {

@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:
 import { contain, type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import { send } from "../../node/http-reply.ts";
 import type { ReceivedBodies, ReceivedBody } from "../../node/received-bodies.ts";
+import { remoteHostPort } from "../../node/socket-address.ts";
 
 /** Receives the body of a request. */
 export type BodyReader = {
@@ -13,6 +14,7 @@ export type BodyReader = {
 export interface Exchange {
   readonly headers: IncomingHttpHeaders;
   readonly onException: ExceptionHandler;
+  readonly remoteAddress: string | undefined;
   /** Starts to deliver the body. `isSingle`: it contains one message only. */
   read(reader: BodyReader, isSingle: boolean): void;
   /** Holds the body back, so that flow control stops the client. */
@@ -39,6 +41,7 @@ type LongLine = { readonly parts: Buffer[]; readonly counted: ReceivedBody; read
 export class HttpExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
   readonly onException: ExceptionHandler;
+  readonly remoteAddress: string | undefined;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #longLines: ReceivedBodies;
@@ -53,6 +56,7 @@ export class HttpExchange implements Exchange {
     this.#longLines = longLines;
     this.headers = request.headers;
     this.onException = exceptionHandlerOf(request);
+    this.remoteAddress = remoteHostPort(request.socket);
     this.#request = request;
     this.#response = response;
     response.on("drain", () => this.onDrain());

@@ -108,6 +108,16 @@ test("the method gets the token of the request, and no name from its connection"
   assert.deepEqual(seen, ["abc", "true", "*/*", undefined, undefined]);
 });
 
+test("the method gets the address of the client", async () => {
+  const client = connect(port, "127.0.0.1");
+  client.write("POST /v3/kv/range HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}");
+  const call = await new Promise<ServerCall>((resolve) => {
+    handle = resolve;
+  });
+  assert.equal(call.peer.remoteAddress, `127.0.0.1:${client.localPort}`);
+  client.destroy();
+});
+
 test("a call ends with its timeout, and with its client", async () => {
   const reasons: EtcdError[] = [];
   let wake = (): void => {};

@@ -4,6 +4,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { WebSocket, WebSocketServer } from "ws";
 import { contain, containEvents, type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
+import { remoteHostPort } from "../../node/socket-address.ts";
 import type { BodyReader, Exchange } from "./exchange.ts";
 
 /** Unread bytes above which responses wait for the client. */
@@ -38,7 +39,7 @@ export class WebSockets {
       .then((server) =>
         server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
           containEvents(webSocket, exceptionHandlerOf(request));
-          const exchange = new WebSocketExchange(webSocket, forwardedHeaders(request.headers));
+          const exchange = new WebSocketExchange(webSocket, request);
           this.#exchanges.add(exchange);
           webSocket.on("close", () => this.#exchanges.delete(exchange));
           if (this.#isClosed) exchange.destroy();
@@ -81,13 +82,15 @@ function forwardedHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
 class WebSocketExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
   readonly onException: ExceptionHandler;
+  readonly remoteAddress: string | undefined;
   readonly #socket: WebSocket;
   #ended = false;
   onDrain: () => void = () => {};
   onGone: () => void = () => {};
 
-  constructor(socket: WebSocket, headers: IncomingHttpHeaders) {
-    this.headers = headers;
+  constructor(socket: WebSocket, request: IncomingMessage) {
+    this.headers = forwardedHeaders(request.headers);
+    this.remoteAddress = remoteHostPort(request.socket);
     this.onException = exceptionHandlerOf(socket);
     this.#socket = socket;
     socket.on("close", () => {
