@@ -1,5 +1,6 @@
 // Counts the memory that one server uses for its clients, with its limits (docs/limits.md). One object per
 // server. Plain numbers, so that counting costs one addition.
+import type { OnLimit } from "./limits.ts";
 
 export type MemoryLimits = {
   /**
@@ -54,13 +55,16 @@ export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLi
 
 export class HeldMemory {
   readonly limits: MemoryLimits;
+  /** Reports every limit of this server. */
+  readonly onLimit: OnLimit;
   requests = 0;
   /** The part of `requests` that has arrived completely, and is freed without further input. */
   running = 0;
   answers = 0;
   lists = 0;
 
-  constructor(limits: Partial<MemoryLimits> = {}) {
+  constructor(limits: Partial<MemoryLimits> = {}, onLimit: OnLimit = () => {}) {
+    this.onLimit = onLimit;
     this.limits = { ...MEMORY_LIMITS, ...limits };
   }
 }

@@ -1,7 +1,10 @@
 // A member's counters, as plain numbers: counting costs one addition, and the metrics read them on request.
 // Operations on keys are counted in core/apply/op-counts.ts.
+import type { OnLimit } from "../base/limits.ts";
 
 export class Counters {
+  /** Set by the server, which logs and counts. */
+  onLimit: OnLimit = () => {};
   watchStreams = 0;
   /** Undecodable messages of clients. */
   watchReceiveFailures = 0;

@@ -244,6 +244,7 @@ function newEngine(member: Member, state: RecoveredState, options: MemberOptions
       preVote: options.preVote,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
+      onLimit: (limit) => replica.counters.onLimit(limit),
       onReadSlow: () => {
         counters.slowReadIndexes++;
       },

@@ -99,6 +99,7 @@ export class Replica {
     this.lessor = parts.lessor;
     this.membership = parts.membership;
     this.applyContext = parts.applyContext;
+    this.applyContext.answer.onTooLarge = () => this.counters.onLimit("answer-size");
     this.#onFatal = parts.onFatal;
     this.#onCorruption = parts.onCorruption;
     this.timings = new Timings(parts.metrics);
@@ -161,6 +162,7 @@ export class Replica {
   ): void {
     const { engine, proposals } = this;
     if (engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length)) {
+      this.counters.onLimit("pending-writes");
       waiter.failed(errors.tooManyRequests);
       return;
     }
@@ -173,6 +175,7 @@ export class Replica {
     const id = this.#ids.next();
     const data = encodeRequest(field, body, id, caller);
     if (data.length > this.options.requestBytesMax) {
+      this.counters.onLimit("message-size");
       waiter.failed(errors.requestTooLarge);
       return;
     }

@@ -2,7 +2,10 @@
 // HTTP/1.x, and a TLS handshake has a distinctive first byte. On the plain port, which serves both versions
 // of HTTP, an invalid request line is neither: etcd's multiplexer (cmux v0.1.5, HTTP1) closes such
 // connections without a response.
+
 import type { Socket } from "node:net";
+import type { OnLimit } from "../base/limits.ts";
+import { remoteHostPort } from "./socket-address.ts";
 
 const PREFACE = "PRI * HTTP/2.0";
 /** This many bytes of the preface are enough. */
@@ -51,7 +54,7 @@ function requestLine(head: Uint8Array): "http1" | "neither" | undefined {
  */
 export function sniff(
   socket: Socket,
-  options: SniffOptions & { readonly timeoutMs: number },
+  options: SniffOptions & { readonly timeoutMs: number; readonly onLimit?: OnLimit },
   decided: (speaks: Protocol, head: Buffer) => void,
 ): void {
   let head: Buffer | undefined;
@@ -70,16 +73,20 @@ export function sniff(
     stop();
     socket.destroy();
   };
+  const expire = (): void => {
+    options.onLimit?.("pending-connections", remoteHostPort(socket));
+    abort();
+  };
   const stop = (): void => {
     socket.off("data", onData);
     socket.off("end", abort);
     socket.off("error", abort);
-    socket.off("timeout", abort);
+    socket.off("timeout", expire);
     socket.setTimeout(0);
   };
   socket.on("data", onData);
   socket.on("end", abort);
   socket.on("error", abort);
-  socket.on("timeout", abort);
+  socket.on("timeout", expire);
   socket.setTimeout(options.timeoutMs);
 }

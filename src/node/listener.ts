@@ -7,9 +7,11 @@ import { TLSSocket } from "node:tls";
 import { errorText } from "../base/error-text.ts";
 import { errnoText } from "../base/go/errno.ts";
 import { joinHostPort, portProblem } from "../base/host-port.ts";
+import type { OnLimit } from "../base/limits.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
 import { Containment, contain, exceptionHandlerOf } from "./containment.ts";
+import { limitReporter } from "./limit-reporter.ts";
 import { SNIFF_TIMEOUT_MS, sniff } from "./listener-sniff.ts";
 import { PendingConnections } from "./pending-connections.ts";
 import { bindAddresses, isWildcard, type LookupAll, remoteHostPort, systemLookup } from "./socket-address.ts";
@@ -83,13 +85,15 @@ export class Listener {
   readonly #secure: TlsAcceptor | undefined;
   /** Servers for further addresses of the same name. They pass their connections to #server. */
   readonly #others: Server[] = [];
+  readonly #onLimit: OnLimit;
   readonly #pending: PendingConnections;
   /** Until release(): a function for each waiting connection that starts to serve it. */
   #held: Set<() => void> | undefined;
 
   private constructor(options: ListenerOptions) {
     this.#options = options;
-    this.#pending = new PendingConnections(options.pendingMax);
+    this.#onLimit = limitReporter(options.logger, options.metrics);
+    this.#pending = new PendingConnections(options.pendingMax, this.#onLimit);
     this.#secure = options.tls === undefined ? undefined : this.#tlsAcceptor(options.tls);
     const containment = new Containment(options.endpoint ?? "client", options.logger, options.metrics);
     this.#server = createServer(this.#socketOptions, (socket) =>
@@ -113,6 +117,7 @@ export class Listener {
     const server = listener.#server;
     const { connectionsMax = Number.POSITIVE_INFINITY } = options;
     if (Number.isFinite(connectionsMax)) server.maxConnections = connectionsMax;
+    server.on("drop", (peer) => listener.#onLimit("connections", peer?.remoteAddress));
     const addresses = await bindable(address, options.lookup);
     await listenOn(server, addresses[0]!);
     server.on("error", (error) => options.logger.warn("listener failed", { error: error.message }));
@@ -300,7 +305,7 @@ export class Listener {
     // response.
     const strict = isPlain && onHttp1 !== undefined && onHttp2 !== undefined;
     const tls = isPlain && this.#secure !== undefined;
-    sniff(socket, { timeoutMs: SNIFF_TIMEOUT_MS, strict, tls }, (speaks, head) => {
+    sniff(socket, { onLimit: this.#onLimit, timeoutMs: SNIFF_TIMEOUT_MS, strict, tls }, (speaks, head) => {
       this.#pending.remove(socket);
       if (speaks === "http2") {
         this.#http2(socket, head);

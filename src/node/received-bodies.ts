@@ -11,9 +11,11 @@ export type ReceivedBody = {
 export class ReceivedBodies {
   readonly #bytesMax: number;
   readonly #bodies = new Set<ReceivedBody>();
+  readonly #onDropped: () => void;
   #bytes = 0;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, onDropped: () => void = () => {}) {
+    this.#onDropped = onDropped;
     this.#bytesMax = bytesMax;
   }
 
@@ -37,6 +39,7 @@ export class ReceivedBodies {
     while (this.#bytes > this.#bytesMax) {
       const longest = this.#longest(body);
       this.#drop(longest);
+      this.#onDropped();
       if (longest === body) return false;
       longest.request.destroy();
     }

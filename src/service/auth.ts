@@ -168,6 +168,7 @@ export class AuthService {
       return;
     }
     passwords.hash(password, replica.options.authentication.bcryptCost, (hash) => {
+      if (hash === errors.tooManyRequests) replica.counters.onLimit("logins", call.peer.remoteAddress);
       if (isEtcdError(hash)) call.fail(hash);
       else if (!call.done) then(base64FromBytes(utf8ToBytes(hash)));
     });
@@ -209,6 +210,7 @@ export class AuthService {
       const matches = await new Promise<boolean | EtcdError>((resolve) => {
         passwords.matches(password, typeof hash === "string" ? hash : utf8FromBytes(hash), host, resolve);
       });
+      if (matches === errors.tooManyRequests) replica.counters.onLimit("logins", host);
       if (isEtcdError(matches)) return matches;
       if (user === undefined || !matches) refused = errors.authFailed;
       if (user !== undefined && !matches) logger.info("invalid password", { "user-name": name });

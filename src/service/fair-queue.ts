@@ -3,8 +3,10 @@
 // (request-flow.ts), and all flows get equal time. So turns stay short, and whatever does not wait here is answered
 // within a turn or two: raft, lease renewals, watches, health. See
 // docs/decisions/106-requests-wait-in-flows.md.
+
 import { copyBytes, EMPTY } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";
+import type { OnLimit } from "../base/limits.ts";
 import { TurnTime } from "../base/turn-time.ts";
 import type { ServerCall, UnaryMethod } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -65,6 +67,7 @@ export type FairQueueOptions = {
   /** Bytes of all waiting messages. Further ones are refused: the JSON gateway has no limit of its own for them. */
   readonly bytesMax: number;
   readonly waitingMax?: number;
+  readonly onLimit?: OnLimit;
 };
 
 export class FairQueue {
@@ -72,6 +75,7 @@ export class FairQueue {
   readonly #waitMillisMax: number;
   readonly #waitingMax: number;
   readonly #bytesMax: number;
+  readonly #onLimit: OnLimit | undefined;
   readonly #flows = new Map<string, Flow>();
   /** The flows that have waiting requests, the next one first. */
   readonly #round: Flow[] = [];
@@ -79,7 +83,8 @@ export class FairQueue {
   #bytes = 0;
   readonly #turn: TurnTime;
 
-  constructor({ clock, waitMillisMax, bytesMax, waitingMax = WAITING_MAX }: FairQueueOptions) {
+  constructor({ clock, waitMillisMax, bytesMax, waitingMax = WAITING_MAX, onLimit }: FairQueueOptions) {
+    this.#onLimit = onLimit;
     this.#clock = clock;
     this.#turn = new TurnTime(clock, TURN_MILLIS);
     this.#waitMillisMax = waitMillisMax;
@@ -103,9 +108,14 @@ export class FairQueue {
     };
   }
 
+  #refuse(call: ServerCall): void {
+    this.#onLimit?.("waiting-requests", call.peer.remoteAddress);
+    call.fail(errors.tooManyRequests);
+  }
+
   #wait(call: ServerCall, message: Uint8Array, handle: Handle, wanted: string): void {
     if (this.#size >= this.#waitingMax || this.#bytes + message.length > this.#bytesMax) {
-      call.fail(errors.tooManyRequests);
+      this.#refuse(call);
       return;
     }
     const name = this.#flows.size < FLOWS_MAX || this.#flows.has(wanted) ? wanted : SHARED_FLOW;
@@ -149,7 +159,7 @@ export class FairQueue {
       const { call, message, handle, since } = waiting;
       this.#release(waiting);
       this.#size--;
-      if (now - since > this.#waitMillisMax) call.fail(errors.tooManyRequests);
+      if (now - since > this.#waitMillisMax) this.#refuse(call);
       else if (!call.done) handle(call, message);
       const before = now;
       now = this.#clock.now();

@@ -115,7 +115,9 @@ export class LocalCall implements ServerCall {
     if (memory === undefined || this.done) return true;
     this.#kept += bytes;
     memory.requests += bytes;
-    return memory.requests <= memory.limits.requestBytesMax;
+    const fits = memory.requests <= memory.limits.requestBytesMax;
+    if (!fits && bytes > 0) memory.onLimit("request-memory");
+    return fits;
   }
 
   proceed(): void {

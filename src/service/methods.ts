@@ -78,6 +78,7 @@ export function methodTable(
     clock: replica.clock,
     waitMillisMax: requestTimeoutMillis(replica.options),
     bytesMax: memory.limits.requestBytesMax,
+    onLimit: memory.onLimit,
   });
   for (const [path, method] of guarded) {
     unqueued.set(path, method);

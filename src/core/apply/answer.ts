@@ -22,6 +22,8 @@ export class Answer {
   #bytes = 0;
   #heldBytes = 0;
   #refused: EtcdError | undefined;
+  /** Called for each reply that is refused because of its size. */
+  onTooLarge: () => void = () => {};
   #damage: DamagedDataError | undefined;
 
   /** Starts a new reply. `wanted`: a client of this member waits for it. */
@@ -68,6 +70,7 @@ export class Answer {
     if (this.#bytes <= most) return true;
     const message = `grpc: trying to send message larger than max (${this.#bytes} vs. ${most})`;
     this.#refused = etcdError(Code.ResourceExhausted, message);
+    this.onTooLarge();
     return false;
   }
 

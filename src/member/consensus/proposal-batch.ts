@@ -2,6 +2,7 @@
 // there is no leader or a leadership transfer is under way. The deadlines of their callers bound how long
 // they are held.
 
+import type { OnLimit } from "../../base/limits.ts";
 import { decodeConfChangeEntry } from "../../core/raft/conf-change-codec.ts";
 import { EntryType, newEntry } from "../../core/raft/message.ts";
 import type { Entry } from "../../storage/log/contract.ts";
@@ -20,12 +21,14 @@ export class ProposalBatch {
   /** Gives entries to raft; false = not accepted. */
   readonly #propose: (entries: readonly Entry[]) => boolean;
   readonly #timeoutMillis: number;
+  readonly #onLimit: OnLimit | undefined;
   #batch: Entry[] = [];
   #held: Held[] = [];
   #heldEntries = 0;
   #heldBytes = 0;
 
-  constructor(propose: (entries: readonly Entry[]) => boolean, timeoutMillis: number) {
+  constructor(propose: (entries: readonly Entry[]) => boolean, timeoutMillis: number, onLimit?: OnLimit) {
+    this.#onLimit = onLimit;
     this.#propose = propose;
     this.#timeoutMillis = timeoutMillis;
   }
@@ -40,8 +43,13 @@ export class ProposalBatch {
    * message.
    */
   holdForwarded(entries: readonly Entry[], now: number): void {
-    if (this.#heldEntries + entries.length > HELD_FORWARDED_MAX) return;
-    if (this.#heldBytes + bytesOf(entries) > HELD_FORWARDED_BYTES_MAX) return;
+    if (
+      this.#heldEntries + entries.length > HELD_FORWARDED_MAX ||
+      this.#heldBytes + bytesOf(entries) > HELD_FORWARDED_BYTES_MAX
+    ) {
+      this.#onLimit?.("peer-entries");
+      return;
+    }
     const readable = entries.filter(
       ({ type, data }) => type === EntryType.Normal || decodeConfChangeEntry(type, data) !== undefined,
     );

@@ -1,9 +1,11 @@
 // Raft over our own log. Messages to other members are sent first, then entries are staged and flushed
 // (log-thread.ts), then committed entries are applied, also while an earlier flush is under way. The
 // proposals of one turn share one message per follower and one flush.
+
 import { assert } from "../../base/assert.ts";
 import type { Index, MemberId } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
 import {
   type ConfState,
@@ -69,6 +71,7 @@ export type RaftEngineOptions = {
   readonly requestTimeoutMillis: number;
   /** Unique among the members of the cluster. */
   readonly nextId: () => bigint;
+  readonly onLimit: OnLimit;
   readonly onReadSlow: () => void;
   readonly onReadFailed: () => void;
   readonly onHeartbeatLate: () => void;
@@ -105,7 +108,6 @@ export class RaftEngine implements Engine {
   /** Messages to other members that are not sent yet. */
   #outgoing: Message[] = [];
   #receivedBytes = 0;
-  #droppedMessages = 0;
   readonly #run = (): void => this.#work(true);
 
   constructor(options: RaftEngineOptions, events: EngineEvents) {
@@ -135,6 +137,7 @@ export class RaftEngine implements Engine {
       ask: (context) => {
         if (this.leader !== NONE) this.#node.readIndex(context);
       },
+      onLimit: options.onLimit,
       onSlow: options.onReadSlow,
       onFailed: options.onReadFailed,
     });
@@ -157,7 +160,7 @@ export class RaftEngine implements Engine {
       if (!this.#stopped) this.#transport?.send([message]);
     });
     const take = (entries: readonly Entry[]) => this.#node.proposeAll(entries) === undefined;
-    this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis);
+    this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, options.onLimit);
     this.#node = new RawNode({
       id: options.id,
       ...elections(options.electionTicks, options.preVote),
@@ -236,16 +239,13 @@ export class RaftEngine implements Engine {
     this.#confState = this.#node.applyConfChange(change);
   }
 
-  /**
-   * Takes a message of another member. Never blocks: messages beyond the limit are dropped, and raft repeats
-   * them.
-   */
+  /** Takes a message of another member. Beyond the limit it is dropped, and raft repeats it. */
   receive(message: Message): void {
     if (this.#stopped || isLocalMessage(message.type)) return;
     if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {
       const bytes = payloadsSize(message.entries);
       if (this.#receivedBytes > 0 && this.#receivedBytes + bytes > RECEIVED_BYTES_MAX) {
-        this.#droppedMessages++;
+        this.#options.onLimit("peer-entries");
         return;
       }
       this.#receivedBytes += bytes;
@@ -351,7 +351,7 @@ export class RaftEngine implements Engine {
 
   describe(): string {
     const leader = this.leader.toString(16);
-    return `raft: term ${this.term}, leader ${leader}, committed ${this.committedIndex}, applied ${this.#appliedIndex}, ${this.#droppedMessages} messages dropped`;
+    return `raft: term ${this.term}, leader ${leader}, committed ${this.committedIndex}, applied ${this.#appliedIndex}`;
   }
 
   get #isSoleVoter(): boolean {

@@ -1,8 +1,10 @@
 // Linearizable reads: requests a read index from raft, one round at a time, and releases the waiting reads
 // when that index is applied. All reads that wait when a round starts share its index; later reads wait for
 // the next round. Like etcd's linearizableReadLoop, but driven by the engine's turns.
+
 import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
+import type { OnLimit } from "../../base/limits.ts";
 import { NONE } from "../../core/raft/message.ts";
 import type { ReadState } from "../../core/raft/read-only.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -21,6 +23,7 @@ export type ReadRoundsOptions = {
   readonly nextId: () => bigint;
   /** A read without a read index fails after this. */
   readonly timeoutMillis: number;
+  readonly onLimit?: OnLimit;
   /** Requests a read index from raft. The answer is a read state with the same context; there may be none. */
   readonly ask: (context: Uint8Array) => void;
   /** A round timed out, or an answer came after its round had ended: etcd's slow_read_indexes. */
@@ -60,6 +63,7 @@ export class ReadRounds {
 
   add(ready: () => void, failed: (error: EtcdError) => void): void {
     if (this.#size >= READERS_MAX) {
+      this.#options.onLimit?.("pending-reads");
       failed(errors.tooManyRequests);
       return;
     }

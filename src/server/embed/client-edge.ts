@@ -1,11 +1,13 @@
 // The server's side towards clients: the sockets of all client and metrics URLs, and the gRPC and HTTP
 // servers behind them. Open it after the member, and close it before the member.
+
 import type { Server as HttpServer } from "node:http";
 import type { Socket } from "node:net";
 import { goDuration } from "../../base/go/duration.ts";
 import { HeldMemory, memoryLimits } from "../../base/held-memory.ts";
 import type { Member } from "../../member/member.ts";
 import { publish } from "../../member/membership/publish.ts";
+import { limitReporter } from "../../node/limit-reporter.ts";
 import { Listener } from "../../node/listener.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { memoryLimit } from "../../node/memory-limit.ts";
@@ -82,11 +84,13 @@ export class ClientEdge {
     this.#connectionsMax = checkedConnectionsMax();
     this.#separateHttp = config.listenClientHttpUrls.length > 0;
     const shared = sharedByProtocols(options);
+    const { onLimit } = shared.memory;
+    member.replica.counters.onLimit = onLimit;
     this.#gateway = new Gateway(shared);
     const http = httpOptions(options, this.#gateway);
     const clientHandler = createClientHandler(http);
-    this.#clientHttp = createHttpServer(clientHandler);
-    this.#metricsHttp = createHttpServer(createMetricsHandler(http));
+    this.#clientHttp = createHttpServer(clientHandler, { onLimit });
+    this.#metricsHttp = createHttpServer(createMetricsHandler(http), { onLimit });
     const onPlainRequest = this.#separateHttp ? undefined : plainBridge(clientHandler);
     this.grpc = grpcServer(options, shared, this.#separateHttp, onPlainRequest);
     member.batchAnswered.add(() => this.grpc.flush());
@@ -191,9 +195,17 @@ export async function probeAddresses(config: Config): Promise<void> {
 }
 
 /** What gRPC and the JSON gateway have in common: methods, limits and counters. */
-function sharedByProtocols({ config, member, health, metrics, intercept }: ClientEdgeOptions): Shared {
+function sharedByProtocols({
+  config,
+  member,
+  health,
+  metrics,
+  logger,
+  intercept,
+}: ClientEdgeOptions): Shared {
+  const onLimit = limitReporter(logger.named("node/limit-reporter.ts"), metrics);
   const maxReceiveBytes = config.member.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
-  const memory = new HeldMemory(memoryLimits(memoryLimit(), maxReceiveBytes));
+  const memory = new HeldMemory(memoryLimits(memoryLimit(), maxReceiveBytes), onLimit);
   const methods = methodTable(member, health, memory);
   return {
     methods: intercept?.methods(methods) ?? methods,

@@ -148,3 +148,29 @@ test("every failed start throws a StartError with the reason", () =>
         return true;
       });
   }));
+
+test("a limit counts each refusal, and logs only the first ones", () =>
+  withDirectory(async (directory) => {
+    const log = join(directory, "log.json");
+    const flags = ["--log-outputs", log, "--max-request-bytes", "1000"];
+    const server = await embed(["--data-dir", join(directory, "data"), ...URLS, ...flags]);
+    const url = `http://127.0.0.1:${server.clientPorts[0]}`;
+    const client = new ServiceClient({ endpoints: [url] });
+    try {
+      for (let i = 0; i < 12; i++)
+        await assert.rejects(client.kv.put("k", new Uint8Array(600_000)), /larger/);
+      const body = JSON.stringify({ key: "AAAA".repeat(200_000) });
+      assert.match(await (await fetch(`${url}/v3/kv/put`, { method: "POST", body })).text(), /larger/);
+      const metrics = await (await fetch(`${url}/metrics`)).text();
+      assert.deepEqual(metrics.match(/^cairn_limit.* [1-9].*/gm), [
+        'cairn_limit_exceeded_total{limit="message-size"} 13',
+      ]);
+    } finally {
+      await client.close();
+      await server.close();
+    }
+    assert.equal(
+      readFileSync(log, "utf8").match(/"limit":"message-size","remote-addr":"127.*"advice"/g)?.length,
+      10,
+    );
+  }));

@@ -137,6 +137,7 @@ export class GatewayCall {
     if (this.#reason !== undefined) return;
     this.#reason = reason;
     this.#isGone = isGone;
+    if (reason.code === Code.ResourceExhausted) this.#parts.memory.onLimit("message-size");
     this.#messages.release();
     if (this.#local !== undefined) {
       this.#local.cancel(reason);

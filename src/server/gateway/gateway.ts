@@ -40,8 +40,15 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     const { methods, clock, memory, maxReceiveBytes, methodStats = uncounted } = options;
-    this.#parts = { clock, memory, maxReceiveBytes, bodies: new ReceivedBodies(BODIES_BYTES_MAX) };
-    this.#longLines = new ReceivedBodies(memory.limits.answerBytesMax);
+    this.#longLines = new ReceivedBodies(memory.limits.answerBytesMax, () =>
+      memory.onLimit("unread-answers"),
+    );
+    this.#parts = {
+      clock,
+      memory,
+      maxReceiveBytes,
+      bodies: new ReceivedBodies(BODIES_BYTES_MAX, () => memory.onLimit("http-bodies")),
+    };
     this.#clientRequests = options.clientRequests ?? uncountedClients;
     this.#webSockets = new WebSockets(2 * maxReceiveBytes);
     for (const [path, name] of gatewayRoutes) {

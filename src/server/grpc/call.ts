@@ -260,7 +260,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   }
 
   keep(bytes: number): boolean {
-    return this.#finished || this.#hold(bytes);
+    if (this.#finished || this.#hold(bytes)) return true;
+    this.connection.report("request-memory");
+    return false;
   }
 
   refuseUnfinished(time: number): void {
@@ -330,6 +332,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   /** Ends the call with an error of the transport, and cancels the method if it is running. */
   #refuse(error: EtcdError): void {
     if (this.#finished) return;
+    if (error.code === Code.ResourceExhausted)
+      this.connection.report(error === TOO_MANY_REQUESTS ? "request-memory" : "message-size");
     const cancel = this.#requests !== undefined || this.#dispatched ? this.onCancel : undefined;
     this.connection.sender.discard(this.#stream);
     this.fail(error);
@@ -343,10 +347,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const stream = this.#stream;
     this.route.stats.sent++;
     this.responseBytes += length;
-    if (!stream.headersSent) {
-      stream.headersSent = true;
-      writeResponseHeaders(this.connection, stream.id);
-    }
+    if (!stream.headersSent) writeResponseHeaders(this.connection, stream.id);
+    stream.headersSent = true;
     const sender = this.connection.sender;
     if (!sender.openData(stream, PREFIX_BYTES + length)) {
       sender.enqueue(stream, prefixOf(length));
@@ -392,10 +394,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
       const stream = this.#stream;
       this.route.stats.sent++;
       this.responseBytes += source.totalBytes;
-      if (!stream.headersSent) {
-        stream.headersSent = true;
-        writeResponseHeaders(this.connection, stream.id);
-      }
+      if (!stream.headersSent) writeResponseHeaders(this.connection, stream.id);
+      stream.headersSent = true;
       this.connection.sender.enqueue(stream, prefixOf(source.totalBytes));
       this.connection.sender.enqueueSource(stream, source);
     }

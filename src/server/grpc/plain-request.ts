@@ -103,6 +103,7 @@ export class PlainRequest implements StreamOwner {
     }
     if (this.#bodyBytes > PLAIN_BODY_BYTES_MAX) {
       this.#parts = [];
+      this.#connection.report("http-bodies");
       this.respond(413, [["content-type", "text/plain; charset=utf-8"]], "request body too large\n");
       return;
     }
@@ -173,6 +174,7 @@ export class PlainRequest implements StreamOwner {
 
   #refuse(): void {
     this.#parts = [];
+    this.#connection.report("request-memory");
     this.respond(503, [["content-type", "text/plain; charset=utf-8"]], "too many requests\n");
   }
 

@@ -9,9 +9,10 @@ import { SlabPool } from "../../node/http2/output.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
 import type { MethodTable } from "../../ports/call.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { Connection, type ConnectionHost } from "../http2/connection.ts";
+import { Connection } from "../http2/connection.ts";
+import type { ConnectionHost } from "../http2/connection-host.ts";
 import { HeldPings } from "../http2/held-pings.ts";
-import { LONG_ANSWERS_MILLIS, SWEEP_MS, UNFINISHED_TIMEOUT_MS } from "../http2/limits.ts";
+import { LONG_ANSWERS_MILLIS, RAPID_RESET_MS, SWEEP_MS, UNFINISHED_TIMEOUT_MS } from "../http2/limits.ts";
 import type { PingLimits } from "../http2/ping-policy.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { InputQueue } from "../http2/socket-input.ts";
@@ -65,7 +66,7 @@ export type GrpcServerOptions = {
   readonly onHandled?: (call: GrpcCall, code: Code) => void;
 };
 
-export class GrpcServer implements ConnectionHost, CallHost {
+export class GrpcServer implements ConnectionHost<Connection>, CallHost {
   readonly stats = new TransportStats();
   readonly slabs = new SlabPool();
   readonly memory: HeldMemory;
@@ -159,6 +160,7 @@ export class GrpcServer implements ConnectionHost, CallHost {
       plan = planRequest(head, this.#routes);
       head.route = plan;
     }
+    stream.cancelableAt = this.turnNow() + Math.min(RAPID_RESET_MS, plan.timeoutMs / 2);
     const route = plan.route;
     if (route === undefined) {
       this.#refuse(connection, stream, head, plan, last);
@@ -223,8 +225,10 @@ export class GrpcServer implements ConnectionHost, CallHost {
       if (connection.requestBytes > most.requestBytes) most = connection;
     if (most.requestBytes < 2 * asker.requestBytes) return false;
     most.refuseUnfinished(Number.POSITIVE_INFINITY);
-    if (this.memory.requests > limits.requestBytesMax)
+    if (this.memory.requests > limits.requestBytesMax) {
+      most.report("request-memory");
       most.fail(ErrorCode.EnhanceYourCalm, "too_much_memory");
+    }
     return this.memory.requests <= limits.requestBytesMax;
   }
 
@@ -303,6 +307,7 @@ export class GrpcServer implements ConnectionHost, CallHost {
     slow.sort((a, b) => b.stale - a.stale);
     for (const { connection } of slow) {
       if (memory.answers <= memory.limits.answerBytesMax) return;
+      connection.report("unread-answers");
       connection.fail(ErrorCode.EnhanceYourCalm, "too many bytes wait");
       connection.destroy();
     }

@@ -1,9 +1,12 @@
 // A node:http server with etcd's limits. It can listen itself, or take over sockets on which the gRPC
 // listener detected HTTP/1.1: `server.emit("connection", socket)`, after putting back the bytes already read
 // with unshift.
+
 import { createServer, type IncomingMessage, type Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import type { OnLimit } from "../../base/limits.ts";
 import { containRequests } from "../../node/containment.ts";
+import { remoteHostPort } from "../../node/socket-address.ts";
 import type { RequestHandler } from "./handler.ts";
 
 /** Go's DefaultMaxHeaderBytes. */
@@ -13,7 +16,11 @@ const HEADER_TIMEOUT_MILLIS = 5 * 60 * 1000;
 /** How often Node checks for connections that exceed these timeouts. */
 const CHECK_INTERVAL_MILLIS = 30 * 1000;
 
-export type HttpLimits = { readonly headerTimeoutMillis: number; readonly checkIntervalMillis: number };
+export type HttpLimits = {
+  readonly headerTimeoutMillis: number;
+  readonly checkIntervalMillis: number;
+  readonly onLimit?: OnLimit;
+};
 
 const LIMITS: HttpLimits = {
   headerTimeoutMillis: HEADER_TIMEOUT_MILLIS,
@@ -28,7 +35,8 @@ export function isWebSocket({ headers }: IncomingMessage): boolean {
   return upgrade.toLowerCase() === "websocket" && /\bupgrade\b/i.test(connection);
 }
 
-export function createHttpServer(handler: RequestHandler, limits: HttpLimits = LIMITS): Server {
+export function createHttpServer(handler: RequestHandler, given: Partial<HttpLimits> = {}): Server {
+  const limits = { ...LIMITS, ...given };
   const queues = new WeakMap<Socket, Set<ServerResponse>>();
   const server = createServer(
     {
@@ -49,6 +57,8 @@ export function createHttpServer(handler: RequestHandler, limits: HttpLimits = L
   );
   server.on("clientError", (error, socket) => {
     const status = refusal(error);
+    if (status?.startsWith("431") && socket.writable)
+      limits.onLimit?.("header-size", remoteHostPort(socket as Socket));
     if (status === undefined || !socket.writable) {
       socket.destroy();
       return;

@@ -1,11 +1,11 @@
 // Server side of one HTTP/2 connection (RFC 9113): handles frames, keeps the stream states, and passes
 // requests to its ConnectionHost. Every protocol violation resets the stream or sends GOAWAY, and every kind
 // of flood is limited (limits.ts). All output goes through the Sender, in one write per event-loop turn.
+
 import type { Socket } from "node:net";
-import type { HeldMemory } from "../../base/held-memory.ts";
 import { IdTable } from "../../base/id-table.ts";
+import type { Limit } from "../../base/limits.ts";
 import { FrameReader, type FrameSink } from "../../node/http2/frame-reader.ts";
-import type { SlabPool } from "../../node/http2/output.ts";
 import {
   ErrorCode,
   Flag,
@@ -17,6 +17,8 @@ import {
   STREAM_ID_MAX,
   WINDOW_BYTES_MAX,
 } from "../../node/http2/protocol.ts";
+import { remoteHostPort } from "../../node/socket-address.ts";
+import type { ConnectionHost } from "./connection-host.ts";
 import { Floods } from "./floods.ts";
 import { HeaderIntake } from "./header-intake.ts";
 import { Keepalive } from "./keepalive.ts";
@@ -29,32 +31,12 @@ import {
   STREAM_WINDOW_BYTES,
   STREAMS_PER_FRAME,
 } from "./limits.ts";
-import { type PingLimits, PingPolicy } from "./ping-policy.ts";
+import { PingPolicy } from "./ping-policy.ts";
 import type { RequestHead } from "./request-head.ts";
 import { Sender, type SenderHost } from "./sender.ts";
 import { sendSettings } from "./server-settings.ts";
-import { type InputQueue, SocketInput } from "./socket-input.ts";
+import { SocketInput } from "./socket-input.ts";
 import { Stream } from "./stream.ts";
-
-/** What the connection needs from the server that owns it. */
-export interface ConnectionHost {
-  readonly slabs: SlabPool;
-  readonly memory: HeldMemory;
-  readonly input: InputQueue;
-  readonly maxConcurrentStreams: number;
-  readonly now: () => number;
-  /** Undefined: pings on this socket are not limited. */
-  pingLimitsOf(socket: Socket): PingLimits | undefined;
-  /** Called for each new request; must set stream.owner. `last`: the request has no body. */
-  open(connection: Connection, stream: Stream, head: RequestHead, last: boolean): void;
-  /** Must call connection.sender.flush() at the end of this turn. Called at most once between two flushes. */
-  wantsFlush(connection: Connection): void;
-  /** Must call connection.pong() within PONG_WAIT_MS, and flush the sender after another PONG_WAIT_MS. */
-  holdPing(connection: Connection): void;
-  closed(connection: Connection): void;
-  countSent(bytes: number): void;
-  countReceived(bytes: number): void;
-}
 
 const PING_DATA_KEEPALIVE = Buffer.from("keepaliv", "latin1");
 const PING_DATA_DRAIN = Buffer.from("draining", "latin1");
@@ -78,7 +60,7 @@ export class Connection implements FrameSink, SenderHost {
   /** Free for the gRPC layer: what it stores about this connection's peer. */
   peer: unknown = undefined;
 
-  readonly #host: ConnectionHost;
+  readonly #host: ConnectionHost<Connection>;
   readonly #reader: FrameReader;
   readonly #input: SocketInput;
   readonly #intake = new HeaderIntake();
@@ -96,7 +78,7 @@ export class Connection implements FrameSink, SenderHost {
   #pingHeld: Buffer | undefined = undefined;
   #closingAt = 0;
 
-  constructor(socket: Socket, host: ConnectionHost) {
+  constructor(socket: Socket, host: ConnectionHost<Connection>) {
     this.socket = socket;
     this.#host = host;
     this.#now = host.now;
@@ -121,10 +103,6 @@ export class Connection implements FrameSink, SenderHost {
     socket.on("close", () => this.destroy());
     sendSettings(this.sender, this.#host.maxConcurrentStreams);
     if (head.length > 0) this.#read(head);
-  }
-
-  get streamCount(): number {
-    return this.#streams.size;
   }
 
   describe(): string {
@@ -212,7 +190,11 @@ export class Connection implements FrameSink, SenderHost {
   /** A frame without effect: harmless alone, but limited, because a client could flood us with them. */
   #idleFrame(): boolean {
     if (this.#floods.idleFrames.take(this.#now)) return true;
-    return this.fail(ErrorCode.EnhanceYourCalm, "too_many_frames");
+    return this.#failAtLimit("frames", "too_many_frames");
+  }
+
+  #lateFrame(): boolean {
+    return this.#floods.takeLateFrame() || this.#idleFrame();
   }
 
   /** A client error. Counts like a reset by the client; otherwise it evades that limit (CVE-2025-8671). */
@@ -223,7 +205,7 @@ export class Connection implements FrameSink, SenderHost {
 
   #countReset(): boolean {
     if (this.#floods.resets.take(this.#now)) return this.#alive;
-    return this.fail(ErrorCode.EnhanceYourCalm, "too_many_resets");
+    return this.#failAtLimit("resets", "too_many_resets");
   }
 
   // ── DATA ──
@@ -286,7 +268,7 @@ export class Connection implements FrameSink, SenderHost {
     if (streamId > this.#lastStreamId || (streamId & 1) === 0) {
       return this.fail(ErrorCode.ProtocolError, "DATA on an idle stream");
     }
-    if (this.#floods.wasReset(streamId)) return this.#idleFrame();
+    if (this.#floods.wasReset(streamId)) return this.#lateFrame();
     this.#floods.rememberReset(streamId);
     this.sender.resetStream(streamId, ErrorCode.StreamClosed);
     return this.#countReset();
@@ -322,7 +304,7 @@ export class Connection implements FrameSink, SenderHost {
   #continuation(flags: number, streamId: number, buffer: Buffer, start: number, end: number): boolean {
     const intake = this.#intake;
     if (intake.openStreamId === 0) return this.fail(ErrorCode.ProtocolError, "CONTINUATION without HEADERS");
-    if (!intake.add(buffer, start, end)) return this.fail(ErrorCode.EnhanceYourCalm, "header block too long");
+    if (!intake.add(buffer, start, end)) return this.#failAtLimit("header-size", "header block too long");
     if ((flags & Flag.EndHeaders) === 0) return true;
     const block = intake.take();
     return this.#block(streamId, intake.endsStream, block, 0, block.length);
@@ -336,6 +318,7 @@ export class Connection implements FrameSink, SenderHost {
     this.#lastStreamId = streamId;
     const wrong = head.malformed || !head.complete || (last && head.contentLength > 0);
     if (wrong || this.#intake.tooLarge) {
+      if (this.#intake.tooLarge) this.report("header-size");
       const code = this.#intake.tooLarge ? ErrorCode.EnhanceYourCalm : ErrorCode.ProtocolError;
       return this.#refuse(streamId, code) && this.#countReset();
     }
@@ -345,13 +328,16 @@ export class Connection implements FrameSink, SenderHost {
   #open(streamId: number, head: RequestHead, last: boolean): boolean {
     const full = this.#streams.size >= this.#host.maxConcurrentStreams;
     if (full || this.#draining || this.sender.queuedBytes > QUEUED_BYTES_REFUSE) {
-      return this.#refuse(streamId, ErrorCode.RefusedStream);
+      if (!this.#draining) this.report(full ? "concurrent-calls" : "unread-answers");
+      this.#floods.expectLateFrames();
+      // The client knows only the limit of streams, so the other refusals are not its fault.
+      return this.#refuse(streamId, ErrorCode.RefusedStream) && (!full || this.#idleFrame());
     }
     const stream = new Stream(streamId, this.sender.initialWindow, STREAM_WINDOW_BYTES);
     stream.remoteClosed = last;
     stream.contentLength = head.contentLength;
     this.#streams.set(streamId, stream);
-    this.#floods.idleFrames.give(); // pays for the client's reset of a stream that has just ended
+    this.#floods.idleFrames.give(); // pays for a PRIORITY or an early WINDOW_UPDATE
     this.#host.open(this, stream, head, last);
     return this.#alive;
   }
@@ -364,13 +350,13 @@ export class Connection implements FrameSink, SenderHost {
   #refuse(streamId: number, code: ErrorCode): boolean {
     this.#floods.rememberReset(streamId);
     this.sender.resetStream(streamId, code);
-    return this.#idleFrame();
+    return this.#alive;
   }
 
   #trailers(streamId: number, head: RequestHead, last: boolean): boolean {
     const stream = this.#streams.get(streamId);
     if (stream === undefined) {
-      if (this.#floods.wasReset(streamId)) return this.#idleFrame();
+      if (this.#floods.wasReset(streamId)) return this.#lateFrame();
       return this.fail(ErrorCode.StreamClosed, "HEADERS on a closed stream");
     }
     if (stream.remoteClosed) return this.fail(ErrorCode.StreamClosed, "HEADERS after END_STREAM");
@@ -407,12 +393,13 @@ export class Connection implements FrameSink, SenderHost {
       return this.fail(ErrorCode.ProtocolError, "RST_STREAM on an idle stream");
     }
     const stream = this.#streams.get(streamId);
-    if (stream === undefined) return this.#idleFrame();
+    if (stream === undefined) return this.#lateFrame();
     this.#streams.delete(streamId);
     this.#drop(stream);
     this.#closeWhenDrained();
-    // The response was complete, so this reset did not waste any of our work.
-    if (stream.ending) return true;
+    // This is how clients close a watch, or give up a call that takes too long (decision 140).
+    if (stream.ending || stream.headersSent || this.#host.turnNow() >= stream.cancelableAt)
+      return this.#alive;
     return this.#countReset();
   }
 
@@ -481,7 +468,7 @@ export class Connection implements FrameSink, SenderHost {
     this.sender.answered = false;
     this.#acknowledge(buffer.subarray(start, end), answered);
     if (this.#pings !== undefined && !this.#pings.ping(this.#now(), answered, this.#streams.size)) {
-      return this.fail(ErrorCode.EnhanceYourCalm, "too_many_pings");
+      return this.#failAtLimit("pings", "too_many_pings");
     }
     return answered || this.#idleFrame();
   }
@@ -520,7 +507,7 @@ export class Connection implements FrameSink, SenderHost {
     if (stream === undefined) {
       if (streamId > this.#lastStreamId)
         return this.fail(ErrorCode.ProtocolError, "WINDOW_UPDATE on an idle stream");
-      return this.#idleFrame();
+      return this.#floods.takeLateFrame() || this.#creditFrame();
     }
     if (bytes === 0) return this.#rejectStream(stream, ErrorCode.ProtocolError);
     if (!this.sender.creditStream(stream, bytes)) {
@@ -541,6 +528,8 @@ export class Connection implements FrameSink, SenderHost {
   /** The owner has sent END_STREAM. If the client has not, the stream is reset: we ignore the rest. */
   ended(stream: Stream): void {
     stream.localClosed = true;
+    this.#floods.expectLateFrames();
+    if (stream.headersSent) this.#floods.resets.give();
     if (!stream.remoteClosed) {
       this.#floods.rememberReset(stream.id);
       this.sender.resetStream(stream.id, ErrorCode.NoError);
@@ -582,36 +571,37 @@ export class Connection implements FrameSink, SenderHost {
   /** Closes the connection because of a client error. Returns false, for callers to return. */
   fail(code: ErrorCode, reason: string): false {
     if (!this.#alive) return false;
-    this.#goaway(this.#lastStreamId, code, reason);
+    this.sender.goaway(this.#lastStreamId, code, reason);
     this.#close();
     return false;
+  }
+
+  #failAtLimit(limit: Limit, reason: string): false {
+    if (this.#alive) this.report(limit);
+    return this.fail(ErrorCode.EnhanceYourCalm, reason);
+  }
+
+  report(limit: Limit): void {
+    this.#host.memory.onLimit(limit, remoteHostPort(this.socket));
   }
 
   /** Starts a graceful shutdown: running streams finish, new ones need another connection. */
   drain(): void {
     if (this.#state !== "open") return;
     this.#state = "draining";
-    this.#goaway(STREAM_ID_MAX, ErrorCode.NoError, "graceful_stop");
+    this.sender.goaway(STREAM_ID_MAX, ErrorCode.NoError, "graceful_stop");
     this.sender.ping(0, PING_DATA_DRAIN);
   }
 
   /** The ping is acknowledged: all streams opened before the first GOAWAY have arrived. */
   #sendLastStreamId(): void {
     this.#closingAt = this.#now();
-    this.#goaway(this.#lastStreamId, ErrorCode.NoError, "");
+    this.sender.goaway(this.#lastStreamId, ErrorCode.NoError, "");
     this.#closeWhenDrained();
   }
 
   #closeWhenDrained(): void {
     if (this.#draining && this.#streams.size === 0) this.#close();
-  }
-
-  #goaway(lastStreamId: number, code: ErrorCode, reason: string): void {
-    const output = this.sender.control(8 + reason.length, FrameType.Goaway, 0, 0);
-    output.u32(lastStreamId);
-    output.u32(code);
-    const debug = Buffer.from(reason, "latin1");
-    output.copy(debug, 0, debug.length);
   }
 
   /** Sends pending output and our FIN. sweep() destroys the socket if the client does not close its side. */
@@ -650,7 +640,7 @@ export class Connection implements FrameSink, SenderHost {
       return;
     }
     if (this.sender.queuedBytes > QUEUED_BYTES_MAX) {
-      this.fail(ErrorCode.EnhanceYourCalm, "too many bytes wait");
+      this.#failAtLimit("unread-answers", "too many bytes wait");
       return;
     }
     const verdict = this.#keepalive.sweep(now, intervalMs, timeoutMs);

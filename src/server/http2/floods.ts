@@ -3,6 +3,8 @@
 import {
   IDLE_FRAMES_BURST,
   IDLE_FRAMES_PER_SECOND,
+  LATE_FRAMES_MAX,
+  LATE_FRAMES_PER_STREAM,
   RECENT_RESETS_KEPT,
   RESETS_BURST,
   RESETS_PER_SECOND,
@@ -14,18 +16,35 @@ export class Floods {
   readonly idleFrames: TokenBucket;
   readonly #recentResets = new Int32Array(RECENT_RESETS_KEPT);
   #recentResetAt = 0;
+  /** The highest id that was removed from #recentResets. */
+  #forgottenId = 0;
+  #lateFrames = 0;
 
   constructor(now: number) {
     this.resets = new TokenBucket(RESETS_BURST, RESETS_PER_SECOND, now);
     this.idleFrames = new TokenBucket(IDLE_FRAMES_BURST, IDLE_FRAMES_PER_SECOND, now);
   }
 
+  /** We have ended a stream without a fault of the client, which may still send frames for it. */
+  expectLateFrames(): void {
+    this.#lateFrames = Math.min(this.#lateFrames + LATE_FRAMES_PER_STREAM, LATE_FRAMES_MAX);
+  }
+
+  /** Counts a frame on a closed stream. False: no such frame is expected. */
+  takeLateFrame(): boolean {
+    if (this.#lateFrames === 0) return false;
+    this.#lateFrames--;
+    return true;
+  }
+
   rememberReset(streamId: number): void {
+    this.#forgottenId = Math.max(this.#forgottenId, this.#recentResets[this.#recentResetAt]!);
     this.#recentResets[this.#recentResetAt] = streamId;
     this.#recentResetAt = (this.#recentResetAt + 1) % RECENT_RESETS_KEPT;
   }
 
+  /** Also true if that is no longer known. */
   wasReset(streamId: number): boolean {
-    return this.#recentResets.includes(streamId);
+    return streamId <= this.#forgottenId || this.#recentResets.includes(streamId);
   }
 }

@@ -57,11 +57,17 @@ export const LONG_ANSWERS_MILLIS = 5;
 export const DRAIN_BYTES = 64 << 10;
 
 /**
- * Resets of unanswered streams, by the client or by us because of invalid frames: burst, and rate per second.
+ * Rapid resets by the client, and resets by us because of invalid frames: burst, and rate per second.
  * Exceeded: GOAWAY ENHANCE_YOUR_CALM.
  */
 export const RESETS_BURST = 5000;
 export const RESETS_PER_SECOND = 500;
+/** A reset is rapid if its call has no answer, and is younger than this and than half of its timeout. */
+export const RAPID_RESET_MS = 100;
+/** Frames that may be under way when a stream ends: a window of DATA, END_STREAM, WINDOW_UPDATE and a reset. */
+export const LATE_FRAMES_PER_STREAM = 8;
+/** Enough for all calls that fit into a connection's memory. More cannot be saved up for a flood. */
+export const LATE_FRAMES_MAX = 1 << 19;
 /**
  * Frames without effect (SETTINGS, PRIORITY, empty DATA, unknown types, frames on closed streams, pings,
  * refused streams, more WINDOW_UPDATEs than DATA): burst, and rate per second. Exceeded: GOAWAY

@@ -129,6 +129,14 @@ export class Sender {
     this.control(8, FrameType.Ping, flags, 0).copy(data, 0, 8);
   }
 
+  goaway(lastStreamId: number, code: ErrorCode, reason: string): void {
+    const output = this.control(8 + reason.length, FrameType.Goaway, 0, 0);
+    output.u32(lastStreamId);
+    output.u32(code);
+    const debug = Buffer.from(reason, "latin1");
+    output.copy(debug, 0, debug.length);
+  }
+
   /** Writes a ping acknowledgement without requesting a flush. `data`: eight bytes. */
   pong(data: Uint8Array): void {
     this.output.frame(8, FrameType.Ping, Flag.Ack, 0);

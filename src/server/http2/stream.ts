@@ -74,6 +74,8 @@ export class Stream {
   remoteClosed = false;
   localClosed = false;
   headersSent = false;
+  /** From this time on, the client has a reason to give up waiting. */
+  cancelableAt = 0;
   /** The client's content-length, or -1. */
   contentLength = -1;
   contentReceived = 0;

@@ -1,8 +1,10 @@
 // The network between members: listeners on the peer URLs, the Transport for raft messages, and a client for
 // other requests. The client works before the member exists; `connect` attaches the member.
+
 import type { TLSSocket } from "node:tls";
 import type { Connect } from "../../member/network/network.ts";
 import type { PeerClient, Transport } from "../../member/network/transport.ts";
+import { limitReporter } from "../../node/limit-reporter.ts";
 import { type ListenAddress, Listener } from "../../node/listener.ts";
 import { ReceivedBodies } from "../../node/received-bodies.ts";
 import { TlsContext, type TlsOptions } from "../../node/tls/context.ts";
@@ -143,6 +145,7 @@ export class PeerNetwork {
       peerUrls,
     };
     const metrics = new PeerMetrics(this.#options.metrics, receiver.localId);
+    const onLimit = limitReporter(logger, this.#options.metrics);
     const common = {
       introduction,
       receiver,
@@ -158,7 +161,8 @@ export class PeerNetwork {
         ...common,
         service,
         transport: this.#transport,
-        bodies: new ReceivedBodies(BODIES_BYTES_MAX),
+        bodies: new ReceivedBodies(BODIES_BYTES_MAX, () => onLimit("peer-bodies")),
+        onLimit,
       }),
     );
     this.#transport.start({ ...common, clock, onRemoved });

@@ -1,5 +1,7 @@
 // What the handlers of the peer port share.
+
 import type { ServerResponse } from "node:http";
+import type { OnLimit } from "../../base/limits.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { PeerService, TransportReceiver } from "../../member/network/transport.ts";
 import { send } from "../../node/http-reply.ts";
@@ -20,6 +22,7 @@ export type PeerHost = {
   readonly dialer: Dialer;
   readonly offers: SnapshotOffers;
   readonly bodies: ReceivedBodies;
+  readonly onLimit: OnLimit;
   readonly metrics: PeerMetrics;
   readonly logger: Logger;
   readonly timings: PeerTimings;

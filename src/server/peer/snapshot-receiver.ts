@@ -122,6 +122,7 @@ export class SnapshotReceiver {
       logger.warn("rejected Raft message to mismatch member", fields);
       sendError(response, 500, `failed to process raft message (${MISMATCHED_MEMBER})`);
     } else if (this.#senders.has(from) || this.#senders.size >= SNAPSHOTS_RECEIVED_MAX) {
+      this.#host.onLimit("snapshots");
       sendError(response, 500, "failed to save KV snapshot (another snapshot is being received)");
     } else {
       return false;

@@ -3,12 +3,14 @@
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Code } from "../../base/errors.ts";
+import { HeldMemory } from "../../base/held-memory.ts";
 import { splitHostPort } from "../../base/host-port.ts";
 import { sleep } from "../../client/clock.ts";
 import { Namespace } from "../../client/services/namespace.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { nodeClock } from "../../node/clock.ts";
+import { limitReporter } from "../../node/limit-reporter.ts";
 import { Listener } from "../../node/listener.ts";
 import { createLogger, DEFAULT_LOGGING, type NodeLogger } from "../../node/logger/logger.ts";
 import { GrpcMetrics } from "../../node/metrics/grpc.ts";
@@ -237,6 +239,7 @@ function grpcServer(
   const minTimeMs = flags.durationMillis("grpc-keepalive-min-time");
   return new GrpcServer({
     methods: methods.table,
+    memory: new HeldMemory({}, limitReporter(logger, metrics)),
     methodStats: new GrpcMetrics(metrics, false).method,
     clock: nodeClock(),
     maxReceiveBytes: RECEIVE_BYTES_MAX,
@@ -272,7 +275,7 @@ async function listen(
   handler: RequestHandler,
   { logger, metrics }: { logger: NodeLogger; metrics: MetricsRegistry },
 ): Promise<readonly Listener[]> {
-  const http = createHttpServer(handler);
+  const http = createHttpServer(handler, { onLimit: server.memory.onLimit });
   const onHttp1 = (socket: object): void => void http.emit("connection", socket);
   const text = flags.string("listen-addr");
   const address = splitHostPort(text);
