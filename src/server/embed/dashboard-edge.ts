@@ -5,6 +5,7 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { Containment, containRequests } from "../../node/containment.ts";
 import type { DashboardHost, OpenDashboard } from "../../node/dashboard-host.ts";
+import { limitReporter } from "../../node/limit-reporter.ts";
 import { Listener } from "../../node/listener.ts";
 import { PendingConnections } from "../../node/pending-connections.ts";
 import { listenTargets } from "../config/listening.ts";
@@ -25,7 +26,7 @@ export async function serveDashboard(
   const { config, tls } = options;
   const logger = options.logger.named("server/embed/dashboard-edge.ts");
   const dashboard = await open(hostOf(options, edge));
-  const connections = new PendingConnections(CONNECTIONS_MAX);
+  const connections = new PendingConnections(CONNECTIONS_MAX, limitReporter(logger, options.metrics));
   const http = createServer((request, response) => {
     connections.refresh(request.socket);
     dashboard.handle(request, response);

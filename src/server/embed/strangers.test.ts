@@ -156,6 +156,14 @@ test("pipelined watches end with their connection, also when an upgrade follows 
   assert.deepEqual(await exceptions(), []);
 });
 
+test("requests cannot pile up behind a response that never ends", async (t) => {
+  const { server, dial } = await openMember(t);
+  const socket = dial("client");
+  socket.write(http1(Array(40).fill(post("/v3/watch", "", { padding: "x".repeat(1_000_000) }))));
+  await received(socket);
+  assert.match(server.metrics.text(), /limit="request-memory"} 1$/m);
+});
+
 test("invented senders add a bounded number of series", async (t) => {
   const { metrics, member } = (await openMember(t)).server;
   const peers = new PeerMetrics(metrics, member.replica.localId);

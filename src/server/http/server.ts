@@ -8,6 +8,7 @@ import type { OnLimit } from "../../base/limits.ts";
 import { containRequests } from "../../node/containment.ts";
 import { remoteHostPort } from "../../node/socket-address.ts";
 import type { RequestHandler } from "./handler.ts";
+import { Pipeline } from "./pipeline.ts";
 
 /** Go's DefaultMaxHeaderBytes. */
 const HEADER_BYTES_MAX = 1024 * 1024;
@@ -37,7 +38,7 @@ export function isWebSocket({ headers }: IncomingMessage): boolean {
 
 export function createHttpServer(handler: RequestHandler, given: Partial<HttpLimits> = {}): Server {
   const limits = { ...LIMITS, ...given };
-  const queues = new WeakMap<Socket, Set<ServerResponse>>();
+  const admits = pipelineLimit(limits.onLimit);
   const server = createServer(
     {
       ...UPGRADES,
@@ -51,8 +52,7 @@ export function createHttpServer(handler: RequestHandler, given: Partial<HttpLim
     (request, response) => {
       // Node 24.9 and later answer no further request on a connection whose upgrade was ignored.
       if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false;
-      if (response.socket === null) closeWithSocket(queues, request.socket, response);
-      handler(request, response);
+      if (response.socket !== null || admits(request.socket, response)) handler(request, response);
     },
   );
   server.on("clientError", (error, socket) => {
@@ -78,19 +78,17 @@ export function createHttpServer(handler: RequestHandler, given: Partial<HttpLim
   return containRequests(server);
 }
 
-/** Node does not report a closed connection to a response that waits behind another: its watch would never end. */
-function closeWithSocket(
-  queues: WeakMap<Socket, Set<ServerResponse>>,
-  socket: Socket,
-  response: ServerResponse,
-): void {
-  const queue = queues.get(socket) ?? new Set();
-  if (!queues.has(socket))
-    socket.once("close", () => {
-      for (const waiting of queue) waiting.emit("close");
-    });
-  queues.set(socket, queue.add(response));
-  response.once("socket", () => queue.delete(response));
+/** The returned function queues a pipelined response. False: its connection is closed. */
+function pipelineLimit(onLimit: OnLimit | undefined): (socket: Socket, response: ServerResponse) => boolean {
+  const pipelines = new WeakMap<Socket, Pipeline>();
+  return (socket, response) => {
+    if (socket.destroyed) return false;
+    if (!pipelines.has(socket)) pipelines.set(socket, new Pipeline(socket));
+    if (pipelines.get(socket)!.add(response)) return true;
+    onLimit?.("request-memory", remoteHostPort(socket));
+    socket.destroy();
+    return false;
+  };
 }
 
 /** Passes the request to the handler, which may take over its socket. */
