@@ -3,13 +3,12 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Page } from "playwright-core";
 import { Client } from "../../src/client/client.ts";
-import { commonNameIn } from "../../src/node/tls/peer-certificate.ts";
+import { leafInPem } from "../../src/node/x509/certificate.ts";
 import { caller } from "../../src/tools/cairn/dashboard/testing/caller.ts";
 import { enableUsers } from "../../src/tools/cairn/dashboard/testing/users.ts";
 import { needsChromium, photograph, press, withPage } from "../lib/browser.ts";
@@ -98,7 +97,7 @@ async function behindTls(): Promise<void> {
   match(plain.stderr, /would bypass the check of client certificates/, "a dashboard without TLS");
   // The usual client certificate is root's.
   const files = readTls({ ...tls, clientCert: tls.serverCert, clientKey: tls.serverKey });
-  const user = commonNameIn(new X509Certificate(files.cert))!;
+  const user = leafInPem(files.cert).commonName;
   const body = async (cluster: Cluster): Promise<void> => {
     const member = cluster.members[0]!;
     const client = new Client({ endpoints: member.server.clientUrl, tls: files });

@@ -18,9 +18,8 @@ import { protocolOf } from "./listener-sniff.ts";
 import { canReusePort } from "./reuse-port.ts";
 import { remoteHost } from "./socket-address.ts";
 import { TlsContext, type TlsOptions } from "./tls/context.ts";
-import { revokedSerials } from "./tls/crl.ts";
-import { addressBytes, selfSignedCertificate } from "./tls/self-signed.ts";
-import { revocationList } from "./tls/testing/revocation-list.ts";
+import { selfSignedCertificate } from "./tls/self-signed.ts";
+import { revocationList } from "./x509/testing/revocation-list.ts";
 
 const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const directory = mkdtempSync(join(tmpdir(), "cairn-listener-"));
@@ -251,13 +250,6 @@ test("an existing self-signed certificate is reused", async () => {
   assert.equal(readFileSync(server.certFile, "latin1"), before);
 });
 
-test("addresses are converted to bytes in network order", () => {
-  assert.deepEqual([...addressBytes("10.0.0.255")], [10, 0, 0, 255]);
-  assert.deepEqual([...addressBytes("::1")], [...new Array<number>(15).fill(0), 1]);
-  assert.deepEqual([...addressBytes("fe80::1:ab")].slice(-4), [0, 1, 0, 0xab]);
-  assert.deepEqual([...addressBytes("::ffff:1.2.3.4")].slice(-6), [255, 255, 1, 2, 3, 4]);
-});
-
 test("over TLS, ALPN determines the protocol, or else the first bytes", async () => {
   const listener = await open(new TlsContext(tlsOptions(server), logger));
   assert.equal(await ask(listener.port, { ALPNProtocols: ["h2"] }, ""), "h2!");
@@ -365,16 +357,6 @@ test("only allowed host names are accepted, and revoked certificates are rejecte
   // The certificate is no longer revoked, and the file is read again.
   writeFileSync(crlFile, revocationList(["01"]));
   assert.equal(await ask(revoking.port, pair), "h2!");
-});
-
-test("the serials of a CRL are read from DER and PEM, and a damaged CRL is rejected", () => {
-  const bytes = revocationList(["00ff", "7f"]);
-  assert.deepEqual([...revokedSerials(Buffer.from(bytes))].sort(), ["7f", "ff"]);
-  const pem = `-----BEGIN X509 CRL-----\n${Buffer.from(bytes).toString("base64")}\n-----END X509 CRL-----\n`;
-  assert.equal(revokedSerials(Buffer.from(pem)).size, 2);
-  for (let cut = 0; cut < bytes.length; cut++) {
-    assert.throws(() => revokedSerials(Buffer.from(bytes.subarray(0, cut))), /malformed crl/);
-  }
 });
 
 test("configured cipher suites and versions are enforced, and TLS 1.3 stays usable", async () => {

@@ -1,9 +1,13 @@
 // The TLS context of a client: its own CA certificates, or the system's if none are given. Created once and
 // on demand, because reading the system's certificates is slow. Connections without TLS must not request it.
+
+import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
-import { systemAuthorities } from "../../node/system-authorities.ts";
-import { SERVER_USAGE, TrustedAuthorities } from "../../node/tls/trusted-authorities.ts";
+import { sentCertificates, verifyPeer } from "../../node/tls/peer-certificate.ts";
+import { certificatesInPem } from "../../node/x509/certificate.ts";
+import { systemAuthorities } from "../../node/x509/system-authorities.ts";
+import { SERVER_USAGE, Verifier } from "../../node/x509/verifier.ts";
 
 const HTTPS_PORT = 443;
 
@@ -26,7 +30,7 @@ export type ClientTls = {
    * Returns the reason why the server is not trusted as `host`, or undefined if it is. Call it after the
    * handshake.
    */
-  refusal(socket: TLSSocket, host: string): string | undefined;
+  refusal(socket: TLSSocket, host: string, sent?: readonly X509Certificate[]): string | undefined;
 };
 
 /** The returned function throws if the certificates or the key cannot be used. */
@@ -43,22 +47,40 @@ export function secureContextOf(tls: TlsOptions = {}): () => ClientTls {
 }
 
 function certificateCheck(ca: string | Buffer | undefined): ClientTls["refusal"] {
-  let trusted = ca === undefined ? undefined : TrustedAuthorities.fromPem(ca.toString("latin1"));
-  return (socket, host) => {
-    trusted ??= systemAuthorities();
-    return trusted.refusal(socket, SERVER_USAGE, host)?.text;
+  let verifier = ca === undefined ? undefined : new Verifier(certificatesInPem(ca));
+  return (socket, host, sent) => {
+    verifier ??= systemAuthorities();
+    return verifyPeer(socket, verifier, { usage: SERVER_USAGE, host, sent }).refusal;
   };
 }
 
-/** Connects to an https URL. The socket fails with an error if the server is not trusted. */
-export function connectSecurely({ hostname, port }: URL, tls: TlsOptions = {}): TLSSocket {
-  const { context, refusal } = secureContextOf(tls)();
-  const host = hostname.replace(/^\[|\]$/g, "");
-  const name = tls.serverName ?? host;
-  const where = { host, port: Number(port || HTTPS_PORT), servername: isIP(name) === 0 ? name : "" };
-  const socket = connect({ ...where, secureContext: context, rejectUnauthorized: false }, () => {
-    const problem = refusal(socket, name);
-    if (problem !== undefined) socket.destroy(new Error(problem));
+/**
+ * Connects to an https URL. The socket fails with an error if the server is not trusted. `onCertificate` sees
+ * the server's certificate before it is verified.
+ */
+export function connectSecurely(
+  { hostname, port }: URL,
+  tls: TlsOptions = {},
+  onCertificate?: (raw: Buffer) => void,
+): TLSSocket {
+  const where = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || HTTPS_PORT) };
+  return connectVerified(where, secureContextOf(tls)(), tls.serverName, onCertificate);
+}
+
+/** The same with a context that many connections share. An untrusted server is the error ERR_TLS_CERT_REFUSED. */
+export function connectVerified(
+  where: { readonly host: string; readonly port: number },
+  { context, refusal }: ClientTls,
+  name = where.host,
+  onCertificate?: (raw: Buffer) => void,
+): TLSSocket {
+  const servername = isIP(name) === 0 ? name : "";
+  const socket = connect({ ...where, servername, secureContext: context, rejectUnauthorized: false }, () => {
+    const sent = onCertificate && sentCertificates(socket);
+    if (sent?.[0] !== undefined) onCertificate?.(sent[0].raw);
+    const problem = refusal(socket, name, sent);
+    if (problem !== undefined)
+      socket.destroy(Object.assign(new Error(problem), { code: "ERR_TLS_CERT_REFUSED" }));
   });
   return socket;
 }

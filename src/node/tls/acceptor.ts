@@ -7,6 +7,7 @@ import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { containTls } from "../containment.ts";
 import type { TlsContext } from "./context.ts";
 import { tlsFailureText } from "./failure.ts";
+import { HandshakePacer } from "./handshake-pacer.ts";
 
 /** etcd's tlsHandshakeTimeout. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -22,6 +23,7 @@ export type AcceptorOptions = {
 
 export class TlsAcceptor {
   readonly #options: AcceptorOptions;
+  readonly #pacer = new HandshakePacer();
   #context: SecureContext;
   #generation: number;
 
@@ -47,10 +49,11 @@ export class TlsAcceptor {
       if (isHandshaking) onFailure(socket, reason);
       isHandshaking = false;
     };
-    const expired = (): void => {
-      ended("i/o timeout");
+    const fail = (reason: string): void => {
+      ended(reason);
       socket.destroy();
     };
+    const expired = (): void => fail("i/o timeout");
     const closed = (): void => ended("EOF");
     socket.setTimeout(HANDSHAKE_TIMEOUT_MS, expired);
     socket.once("close", closed);
@@ -65,6 +68,7 @@ export class TlsAcceptor {
       socket.off("close", closed);
       onSecure(socket, below);
     });
+    if (tls.requiresClientCertificate) this.#pacer.pace(socket, below, fail);
   }
 
   /** The current secure context. Changed files take effect at the next handshake. */

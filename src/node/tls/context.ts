@@ -1,17 +1,18 @@
 // The TLS configuration of a listener: certificate, key, CA bundle and CRL. Changed files are loaded before
-// the next handshake. If they are unusable, the old ones stay in use, and an error is logged.
+// the next handshake. If they are unusable, the old ones stay in use, except for the CRL.
 
-import { constants, X509Certificate } from "node:crypto";
+import { constants } from "node:crypto";
 import { createSecureContext, type SecureContextOptions, type SecureVersion, type TLSSocket } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../ports/logger.ts";
-import { nameProblem } from "./certificate-problem.ts";
-import { revokedSerials } from "./crl.ts";
+import { type Certificate, leafInPem } from "../x509/certificate.ts";
+import { hostProblem } from "../x509/names.ts";
+import { CLIENT_USAGE, SERVER_USAGE } from "../x509/verifier.ts";
 import { isEncryptedKey, keyPairProblem } from "./key-pair.ts";
-import { commonNameIn, peerCertificate, sentSerials } from "./peer-certificate.ts";
-import { CLIENT_USAGE, SERVER_USAGE } from "./trusted-authorities.ts";
+import { verifyPeer } from "./peer-certificate.ts";
 import { WatchedAuthorities, warnIfExpired } from "./watched-authorities.ts";
 import { WatchedFile } from "./watched-file.ts";
+import { WatchedRevocations } from "./watched-revocations.ts";
 
 export type TlsOptions = {
   readonly certFile: string;
@@ -22,7 +23,7 @@ export type TlsOptions = {
    */
   readonly trustedCaFile: string;
   readonly clientCertAuth: boolean;
-  /** A CRL as DER, as in etcd, or as PEM. Empty = none. */
+  /** CRLs as DER, as in etcd, or as PEM. Empty = none. */
   readonly crlFile: string;
   readonly allowedCommonNames: readonly string[];
   readonly allowedHostnames: readonly string[];
@@ -57,8 +58,7 @@ export class TlsContext {
   readonly #cert: WatchedFile;
   readonly #key: WatchedFile;
   readonly #authorities: WatchedAuthorities;
-  readonly #crl: WatchedFile | undefined;
-  #revoked: ReadonlySet<string> = new Set();
+  readonly #revocations: WatchedRevocations | undefined;
   #current: SecureContextOptions;
   /** Incremented with each new secure context, so that the listener knows when to replace its own. */
   generation = 1;
@@ -74,11 +74,10 @@ export class TlsContext {
     this.#logger = logger;
     this.#cert = new WatchedFile(options.certFile);
     this.#key = new WatchedFile(options.keyFile);
-    this.#crl = options.crlFile === "" ? undefined : new WatchedFile(options.crlFile);
-    for (const file of [this.#cert, this.#key, this.#crl]) file?.refresh();
+    for (const file of [this.#cert, this.#key]) file.refresh();
     this.#current = this.#build();
     this.#authorities = new WatchedAuthorities(options.trustedCaFile, logger);
-    if (this.#crl !== undefined) this.#revoked = readRevoked(this.#crl);
+    this.#revocations = options.crlFile === "" ? undefined : new WatchedRevocations(options.crlFile);
   }
 
   get requiresClientCertificate(): boolean {
@@ -103,7 +102,7 @@ export class TlsContext {
     const built: SecureContextOptions = {
       cert,
       key,
-      // Certificates are verified by trusted-authorities.ts. With authorities here, OpenSSL would verify them
+      // Certificates are verified by x509/verifier.ts. With authorities here, OpenSSL would verify them
       // a second time.
       ca: [],
       minVersion: minVersion ?? "TLSv1.2",
@@ -117,7 +116,7 @@ export class TlsContext {
     } catch (error) {
       throw new Error(`${errorText(error)} (certificate ${certFile}, key ${keyFile})`, { cause: error });
     }
-    warnIfExpired(new X509Certificate(cert), certFile, this.#logger);
+    warnIfExpired(leafInPem(cert), certFile, this.#logger);
     return built;
   }
 
@@ -126,79 +125,43 @@ export class TlsContext {
    * loaded.
    */
   refresh(): void {
-    const { certFile, keyFile, crlFile } = this.#options;
-    this.#reload({ "cert-file": certFile, "key-file": keyFile }, () => {
+    const { certFile, keyFile } = this.#options;
+    this.#authorities.refresh();
+    try {
       const changed = [this.#cert.refresh(), this.#key.refresh()];
       if (!changed.includes(true)) return;
       this.#current = this.#build();
       this.generation++;
       this.#logger.info("reloaded TLS certificates", { "cert-file": certFile });
-    });
-    this.#authorities.refresh();
-    this.#reload({ "crl-file": crlFile }, () => {
-      if (this.#crl?.refresh() === true) this.#revoked = readRevoked(this.#crl);
-    });
-  }
-
-  #reload(files: Readonly<Record<string, string>>, body: () => void): void {
-    try {
-      body();
     } catch (error) {
-      const fields = { ...files, error: errorText(error) };
+      const fields = { "cert-file": certFile, "key-file": keyFile, error: errorText(error) };
       this.#logger.warn("failed to reload TLS files, keeping those in force", fields);
     }
   }
 
   /** Checks a client after the handshake. Returns etcd's text of the reason if it must be rejected. */
   refusal(socket: TLSSocket): string | undefined {
-    if (this.requiresClientCertificate) {
-      if (socket.getPeerCertificate().raw === undefined) return "tls: client didn't provide a certificate";
-      const untrusted = this.#authorities.trusted.refusal(socket, CLIENT_USAGE);
-      if (untrusted !== undefined) return untrusted.text;
-    }
-    return this.#nameRefusal(socket) ?? this.#revocation(socket);
+    if (!this.requiresClientCertificate) return this.#nameRefusal(undefined);
+    const verdict = verifyPeer(socket, this.#authorities.verifier, { usage: CLIENT_USAGE });
+    if (verdict.refusal !== undefined) return verdict.refusal;
+    return this.#nameRefusal(verdict.certificates[0]) ?? this.#revocations?.refusal(verdict.certificates);
   }
 
   /** Checks the server `host` after the handshake. Returns the reason if it is not trusted. */
   serverRefusal(socket: TLSSocket, host: string): string | undefined {
-    const untrusted = this.#authorities.trusted.refusal(socket, SERVER_USAGE, host);
-    return untrusted?.text ?? this.#nameRefusal(socket);
+    const verdict = verifyPeer(socket, this.#authorities.verifier, { usage: SERVER_USAGE, host });
+    return verdict.refusal === undefined ? this.#nameRefusal(verdict.certificates[0]) : verdict.refusal;
   }
 
-  #nameRefusal(socket: TLSSocket): string | undefined {
+  #nameRefusal(peer: Certificate | undefined): string | undefined {
     const { allowedCommonNames, allowedHostnames } = this.#options;
     if (allowedCommonNames.length === 0 && allowedHostnames.length === 0) return undefined;
-    const peer = peerCertificate(socket);
     return peer !== undefined && this.#allows(peer) ? undefined : "client certificate authentication failed";
   }
 
-  #revocation(socket: TLSSocket): string | undefined {
-    if (this.#revoked.size === 0) return undefined;
-    const revoked = sentSerials(socket)
-      .map(normalSerial)
-      .find((serial) => this.#revoked.has(serial));
-    return revoked === undefined ? undefined : `transport: certificate serial ${revoked} revoked`;
-  }
-
-  #allows(certificate: X509Certificate): boolean {
+  #allows(peer: Certificate): boolean {
     const { allowedCommonNames, allowedHostnames } = this.#options;
-    if (allowedCommonNames.length > 0) {
-      const name = commonNameIn(certificate);
-      return name !== undefined && allowedCommonNames.includes(name);
-    }
-    return allowedHostnames.some((host) => nameProblem(host, certificate) === undefined);
+    if (allowedCommonNames.length > 0) return allowedCommonNames.includes(peer.commonName);
+    return allowedHostnames.some((host) => hostProblem(peer, host) === undefined);
   }
-}
-
-function readRevoked({ content, path }: WatchedFile): ReadonlySet<string> {
-  try {
-    return revokedSerials(content);
-  } catch (error) {
-    throw new Error(`${errorText(error)} (CRL file ${path})`, { cause: error });
-  }
-}
-
-/** Lower-case hexadecimal without leading zeros, as in revokedSerials. */
-function normalSerial(serial: string): string {
-  return serial.toLowerCase().replace(/^0+(?=.)/, "");
 }

@@ -42,12 +42,6 @@ const TEXTS: readonly (readonly [Error, string])[] = [
     ),
     "EOF",
   ],
-  [
-    Object.assign(new Error("unable to verify the first certificate"), {
-      code: "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
-    }),
-    "tls: failed to verify certificate: x509: certificate signed by unknown authority",
-  ],
   [Object.assign(new Error("read ECONNRESET"), { code: "ECONNRESET" }), "read: connection reset by peer"],
   [new Error("something new"), "something new"],
 ];

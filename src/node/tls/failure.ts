@@ -1,6 +1,5 @@
 // Translates errors of TLS handshakes into Go's texts, because runbooks and alerts search for them in etcd's
 // log.
-import { chainProblem } from "./certificate-problem.ts";
 
 /** Go's texts for alerts from the peer (RFC 8446, 6). */
 const ALERTS: Readonly<Record<number, string>> = {
@@ -51,8 +50,6 @@ const CLOSED = [
 /** Returns Go's text, or the original message if the error is unknown. */
 export function tlsFailureText(error: Error & { readonly code?: string }): string {
   const { message, code = "" } = error;
-  const problem = chainProblem(code);
-  if (problem !== undefined) return problem;
   if (CLOSED.includes(message)) return "EOF";
   if (code === "ECONNRESET") return "read: connection reset by peer";
   const alert = /SSL alert number (\d+)/.exec(message);

@@ -1,16 +1,9 @@
 // Checks that a certificate and a private key belong together, with the texts of Go's tls.X509KeyPair. It
 // reads PEM texts, never files.
-import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-
-type Block = { readonly type: string; readonly text: string };
-
-function pemBlocks(bytes: Buffer): Block[] {
-  const blocks: Block[] = [];
-  for (const match of bytes.toString("latin1").matchAll(/-----BEGIN ([^-]+)-----[\s\S]*?-----END \1-----/g)) {
-    blocks.push({ type: match[1]!, text: match[0] });
-  }
-  return blocks;
-}
+import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
+import { errorText } from "../../base/error-text.ts";
+import { parseCertificate } from "../x509/certificate.ts";
+import { pemBlocks } from "../x509/pem.ts";
 
 const isKey = (type: string): boolean => type === "PRIVATE KEY" || type.endsWith(" PRIVATE KEY");
 
@@ -36,7 +29,7 @@ export function keyPairProblem(cert: Buffer, key: Buffer): string | undefined {
     }
     return `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: [${skipped.join(" ")}]`;
   }
-  return mismatch(leaf.text, secret.text);
+  return mismatch(leaf.bytes, secret.text);
 }
 
 /** True if the key needs a passphrase, for which etcd has no flag. */
@@ -48,12 +41,14 @@ export function isEncryptedKey(key: Buffer): boolean {
   );
 }
 
-function mismatch(leaf: string, secret: string): string | undefined {
-  let certificate: X509Certificate;
+function mismatch(leaf: Buffer, secret: string): string | undefined {
+  let publicKey: KeyObject;
   try {
-    certificate = new X509Certificate(leaf);
-  } catch {
-    return "x509: malformed certificate";
+    const { type, raw } = parseCertificate(leaf).publicKey;
+    if (type === "other") return "tls: unknown public key algorithm";
+    publicKey = createPublicKey({ key: raw, format: "der", type: "spki" });
+  } catch (error) {
+    return errorText(error);
   }
   let key: KeyObject;
   try {
@@ -61,7 +56,7 @@ function mismatch(leaf: string, secret: string): string | undefined {
   } catch {
     return "tls: failed to parse private key";
   }
-  if (certificate.publicKey.asymmetricKeyType !== key.asymmetricKeyType)
+  if (publicKey.asymmetricKeyType !== key.asymmetricKeyType)
     return "tls: private key type does not match public key type";
-  return certificate.checkPrivateKey(key) ? undefined : "tls: private key does not match public key";
+  return publicKey.equals(createPublicKey(key)) ? undefined : "tls: private key does not match public key";
 }

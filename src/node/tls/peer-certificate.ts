@@ -1,47 +1,90 @@
-// Reads the peer's certificates of a TLS connection. Node's getPeerX509Certificate (20 and 24) must never be
-// called: it leaks seven kilobytes per connection, and on the client side it removes the certificate from the
-// result of getPeerCertificate.
+// The certificates of a TLS connection's peer. Nothing else may ask Node for them: `getPeerCertificate`
+// interprets what a stranger sent, and `getPeerX509Certificate` answers only once on some versions.
 import { X509Certificate } from "node:crypto";
+import type { Duplex } from "node:stream";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
-
-/** The peer's certificate; undefined if it sent none. */
-export function peerCertificate(socket: TLSSocket): X509Certificate | undefined {
-  const { raw } = socket.getPeerCertificate();
-  return raw === undefined ? undefined : new X509Certificate(raw);
-}
-
-/** The last common name of a subject, as in Go; undefined if there is none. */
-export function commonNameOf(subject: { readonly CN?: unknown } | undefined): string | undefined {
-  const names = subject?.CN;
-  const name: unknown = Array.isArray(names) ? names.at(-1) : names;
-  return typeof name === "string" ? name : undefined;
-}
-
-/** The common name of a certificate's subject. */
-export function commonNameIn(certificate: X509Certificate): string | undefined {
-  return commonNameOf(certificate.toLegacyObject().subject);
-}
+import { errorText } from "../../base/error-text.ts";
+import type { Certificate } from "../x509/certificate.ts";
+import { SENT_MAX, type Verdict, type Verifier } from "../x509/verifier.ts";
 
 /**
- * The certificates sent by the peer, starting with its own, as long as each one is the issuer of the previous
- * one.
+ * On Node 20 and 22, `getPeerX509Certificate` never frees the intermediates. When they add up to this much,
+ * the process goes on with `linkedCertificates`.
  */
-export function sentCertificates(socket: TLSSocket): Buffer[] {
-  return chainOf(socket).map((certificate) => certificate.raw);
-}
+const LEAKED_BYTES_MAX = 32 << 20;
+/** OpenSSL's structures for a certificate, which are largest for many tiny fields. */
+const heapBytesOf = ({ raw }: X509Certificate): number => 2000 + 10 * raw.length;
+const TRUSTED_CHAINS_MAX = 256;
 
-/** The serial numbers of these certificates, in Node's format. */
-export function sentSerials(socket: TLSSocket): string[] {
-  return chainOf(socket).map((certificate) => certificate.serialNumber);
-}
+/** Undefined until a peer has sent intermediates. */
+let doesNodeLeak: boolean | undefined;
+let leakedBytes = 0;
+/** Where Node leaks: what trusted peers sent, by their own certificate, so that its order never matters. */
+const trustedChains = new Map<string, readonly X509Certificate[]>();
 
-/** Node would append certificates that OpenSSL trusts, but our secure contexts have none. */
-function chainOf(socket: TLSSocket): DetailedPeerCertificate[] {
-  const chain: DetailedPeerCertificate[] = [];
-  let certificate = socket.getPeerCertificate(true);
-  while (certificate?.raw !== undefined && !chain.includes(certificate)) {
-    chain.push(certificate);
-    certificate = certificate.issuerCertificate;
+const verifiedPeers = new WeakMap<Duplex, Certificate>();
+const commonNames = new WeakMap<Duplex, string>();
+
+export type PeerCheck = {
+  readonly usage: string;
+  readonly host?: string;
+  /** From `sentCertificates`, if the caller has already asked for them. */
+  readonly sent?: readonly X509Certificate[] | undefined;
+};
+
+/** Verifies the peer, once, after the handshake. Never throws: any failure is a refusal. */
+export function verifyPeer(socket: TLSSocket, verifier: Verifier, check: PeerCheck): Verdict {
+  try {
+    const { usage, host, sent = sentCertificates(socket) } = check;
+    const verdict = verifier.verify(sent, { usage, host, now: Date.now() });
+    if (verdict.refusal !== undefined) return verdict;
+    verifiedPeers.set(socket, verdict.certificates[0]!);
+    if (doesNodeLeak && sent.length > 1) trustedChains.set(sent[0]!.fingerprint256, sent);
+    if (trustedChains.size > TRUSTED_CHAINS_MAX) trustedChains.delete(trustedChains.keys().next().value!);
+    return verdict;
+  } catch (error) {
+    return { refusal: `tls: failed to verify certificate: ${errorText(error)}` };
   }
-  return chain;
+}
+
+/** The peer's own certificate; undefined unless it has been verified. */
+export function verifiedPeer(socket: Duplex): Certificate | undefined {
+  return verifiedPeers.get(socket);
+}
+
+/** The common name of a verified peer: undefined without a certificate, "" without a name in it. */
+export function peerCommonName(socket: Duplex): string | undefined {
+  return verifiedPeers.get(socket)?.commonName ?? commonNames.get(socket);
+}
+
+/** For a socket that stands in for the connection of a verified peer. */
+export function assignCommonName(socket: Duplex, name: string | undefined): void {
+  if (name !== undefined) commonNames.set(socket, name);
+}
+
+/** Everything that the peer sent, its own certificate first. Call it only once for a connection. */
+export function sentCertificates(socket: TLSSocket): readonly X509Certificate[] {
+  const isNode = !("bun" in process.versions || "deno" in process.versions);
+  if (!isNode || leakedBytes > LEAKED_BYTES_MAX) return linkedCertificates(socket);
+  const sent: X509Certificate[] = [];
+  for (let next = socket.getPeerX509Certificate(); next !== undefined; next = next.issuerCertificate)
+    sent.push(next);
+  // A Node that leaks the intermediates has taken them out of the connection.
+  if (sent.length > 1) doesNodeLeak ??= socket.getPeerX509Certificate()?.issuerCertificate === undefined;
+  if (doesNodeLeak) for (const intermediate of sent.slice(1)) leakedBytes += heapBytesOf(intermediate);
+  return sent;
+}
+
+/** The certificates that Node links by their names. It misses some of those that are out of order. */
+function linkedCertificates(socket: TLSSocket): readonly X509Certificate[] {
+  const linked: DetailedPeerCertificate[] = [];
+  let next = socket.getPeerCertificate(true);
+  while (next?.raw !== undefined && !linked.includes(next) && linked.length <= SENT_MAX) {
+    linked.push(next);
+    next = next.issuerCertificate;
+  }
+  const before = trustedChains.get(linked[0]?.fingerprint256 ?? "") ?? [];
+  const isUnchanged =
+    before.length > 0 && linked.every(({ raw }) => before.some((one) => one.raw.equals(raw)));
+  return isUnchanged ? before : linked.map(({ raw }) => new X509Certificate(raw));
 }

@@ -1,18 +1,17 @@
 // The authorities of a trusted CA file, read again after it has changed, or those of the system. If a changed
 // file is unusable, the old authorities stay in use.
-import type { X509Certificate } from "node:crypto";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../ports/logger.ts";
-import { systemAuthorities } from "../system-authorities.ts";
-import { checkedCertificatesInPem } from "./certificate.ts";
-import { TrustedAuthorities } from "./trusted-authorities.ts";
+import { type Certificate, certificatesInPem } from "../x509/certificate.ts";
+import { systemAuthorities } from "../x509/system-authorities.ts";
+import { Verifier } from "../x509/verifier.ts";
 import { WatchedFile } from "./watched-file.ts";
 
 export class WatchedAuthorities {
   readonly #file: WatchedFile | undefined;
   readonly #logger: Logger;
   /** Undefined until the system's authorities are needed. */
-  #trusted: TrustedAuthorities | undefined;
+  #verifier: Verifier | undefined;
 
   /**
    * An empty `path` selects the system's authorities. Throws an error with the reason if the file is
@@ -23,12 +22,12 @@ export class WatchedAuthorities {
     if (path === "") return;
     this.#file = new WatchedFile(path);
     this.#file.refresh();
-    this.#trusted = readAuthorities(this.#file, logger);
+    this.#verifier = readAuthorities(this.#file, logger);
   }
 
-  get trusted(): TrustedAuthorities {
-    this.#trusted ??= systemAuthorities();
-    return this.#trusted;
+  get verifier(): Verifier {
+    this.#verifier ??= systemAuthorities();
+    return this.#verifier;
   }
 
   refresh(): void {
@@ -37,7 +36,7 @@ export class WatchedAuthorities {
     const fields = { "trusted-ca-file": file.path };
     try {
       if (!file.refresh()) return;
-      this.#trusted = readAuthorities(file, this.#logger);
+      this.#verifier = readAuthorities(file, this.#logger);
       this.#logger.info("reloaded TLS certificates", fields);
     } catch (error) {
       const text = "failed to reload TLS files, keeping those in force";
@@ -46,17 +45,17 @@ export class WatchedAuthorities {
   }
 }
 
-function readAuthorities({ content, path }: WatchedFile, logger: Logger): TrustedAuthorities {
-  let authorities: TrustedAuthorities;
+function readAuthorities({ content, path }: WatchedFile, logger: Logger): Verifier {
+  let authorities: Verifier;
   try {
-    authorities = new TrustedAuthorities(checkedCertificatesInPem(content.toString("latin1")));
+    authorities = new Verifier(certificatesInPem(content));
   } catch (error) {
     throw new Error(`${errorText(error)} (trusted CA file ${path})`, { cause: error });
   }
   // Stricter than etcd, which starts with such a file and then rejects every client.
-  if (authorities.certificates.length === 0)
+  if (authorities.roots.length === 0)
     throw new Error(`tls: failed to find any PEM data in certificate input (trusted CA file ${path})`);
-  for (const { x509 } of authorities.certificates) warnIfExpired(x509, path, logger);
+  for (const root of authorities.roots) warnIfExpired(root, path, logger);
   return authorities;
 }
 
@@ -65,17 +64,17 @@ function readAuthorities({ content, path }: WatchedFile, logger: Logger): Truste
  * not check it.
  */
 export function warnIfExpired(
-  { validFrom, validTo, subject }: X509Certificate,
+  { notBefore, notAfter, commonName, organization }: Certificate,
   path: string,
   logger: Logger,
 ): void {
   const now = Date.now();
-  if (now >= Date.parse(validFrom) && now <= Date.parse(validTo)) return;
+  if (now >= notBefore && now <= notAfter) return;
   const fields = {
     path,
-    subject: subject?.replaceAll("\n", ", "),
-    "not-before": validFrom,
-    "not-after": validTo,
+    subject: commonName === "" ? `O=${organization}` : `CN=${commonName}`,
+    "not-before": new Date(notBefore).toISOString(),
+    "not-after": new Date(notAfter).toISOString(),
   };
   logger.warn("certificate has expired or is not yet valid", fields);
 }

@@ -3,10 +3,11 @@
 
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
-import { type DetailedPeerCertificate, TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 import { goQuote } from "../../base/go/quote.ts";
 import { splitHostPort } from "../../base/host-port.ts";
 import { containEvents } from "../../node/containment.ts";
+import { assignCommonName } from "../../node/tls/peer-certificate.ts";
 import type { PlainHandler, PlainRequest } from "../grpc/plain-request.ts";
 import type { RequestHandler } from "../http/handler.ts";
 
@@ -40,13 +41,13 @@ export function isPassedInParts(path: string): boolean {
 function incomingMessage(plain: PlainRequest): IncomingMessage {
   // Only TLS requests get here. The handlers check the socket's type to tell TLS from plain text.
   const socket = new TLSSocket(new Socket());
-  socket.getPeerCertificate = () => ({ subject: { CN: plain.peer.commonName } }) as DetailedPeerCertificate;
   const address = splitHostPort(plain.peer.remoteAddress);
   if (address.problem === undefined)
     Object.defineProperties(socket, {
       remoteAddress: { value: address.host },
       remotePort: { value: address.port },
     });
+  assignCommonName(socket, plain.peer.commonName);
   const request = new IncomingMessage(socket);
   request.method = plain.method;
   request.url = plain.path;

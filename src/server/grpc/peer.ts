@@ -5,17 +5,15 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { type ExceptionHandler, exceptionHandlerOf } from "../../node/containment.ts";
 import { remoteHostPort } from "../../node/socket-address.ts";
-import { commonNameOf } from "../../node/tls/peer-certificate.ts";
+import { assignCommonName, peerCommonName } from "../../node/tls/peer-certificate.ts";
 
 export class Peer {
   readonly #socket: Socket;
   #address: string | undefined = undefined;
-  #commonName: string | undefined = undefined;
-  #commonNameKnown = false;
 
   /** `verifiedName`: for a connection in memory, the common name that another listener has verified. */
   constructor(socket: Socket, verifiedName?: string) {
-    this.#commonName = verifiedName;
+    assignCommonName(socket, verifiedName);
     this.#socket = socket;
   }
 
@@ -40,12 +38,6 @@ export class Peer {
    * refuse untrusted certificates, so it can be trusted.
    */
   get commonName(): string | undefined {
-    if (!this.#commonNameKnown) {
-      this.#commonNameKnown = true;
-      const subject =
-        this.#socket instanceof TLSSocket ? this.#socket.getPeerCertificate().subject : undefined;
-      if (subject !== undefined) this.#commonName = commonNameOf(subject) ?? "";
-    }
-    return this.#commonName;
+    return peerCommonName(this.#socket);
   }
 }

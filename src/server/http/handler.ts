@@ -16,7 +16,7 @@ import {
 } from "../../node/http-reply.ts";
 import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
-import { commonNameOf } from "../../node/tls/peer-certificate.ts";
+import { peerCommonName } from "../../node/tls/peer-certificate.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { debugVarsHandler } from "./debug-vars.ts";
 import { healthHandlers } from "./health.ts";
@@ -146,7 +146,7 @@ function admit(
     return false;
   }
   const guarded = options.clientCertAuth && options.enableGrpcGateway && path.startsWith("/v3/");
-  if (secure && guarded && options.source.authEnabled() && commonName(request) !== "") {
+  if (secure && guarded && options.source.authEnabled() && (peerCommonName(request.socket) ?? "") !== "") {
     const ignored =
       "CommonName of client sending a request against gateway will be ignored and not used as expected";
     sendError(response, 400, ignored);
@@ -173,11 +173,6 @@ function addCors(response: ServerResponse, origin: string): void {
 /** The host of Go's net.SplitHostPort, or the whole text if it has no port. */
 function hostname(host: string): string {
   return /^\[([^\]]*)\]:\d*$/.exec(host)?.[1] ?? /^([^:[\]]*):[^:]*$/.exec(host)?.[1] ?? host;
-}
-
-function commonName(request: IncomingMessage): string {
-  if (!(request.socket instanceof TLSSocket)) return "";
-  return commonNameOf(request.socket.getPeerCertificate().subject) ?? "";
 }
 
 function rebindingText(host: string): string {

@@ -2,8 +2,9 @@
 // and CA files apply to new connections, without a restart.
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { TlsContext, type TlsOptions } from "../../node/tls/context.ts";
-import { SERVER_USAGE } from "../../node/tls/trusted-authorities.ts";
+import { verifyPeer } from "../../node/tls/peer-certificate.ts";
 import { WatchedAuthorities } from "../../node/tls/watched-authorities.ts";
+import { SERVER_USAGE } from "../../node/x509/verifier.ts";
 import type { Logger } from "../../ports/logger.ts";
 
 export type DialTlsOptions = TlsOptions & {
@@ -41,6 +42,6 @@ export class DialTls {
   refusal(socket: TLSSocket, host: string): string | undefined {
     if (this.#options.skipVerification) return undefined;
     if (this.#context !== undefined) return this.#context.serverRefusal(socket, host);
-    return this.#authorities!.trusted.refusal(socket, SERVER_USAGE, host)?.text;
+    return verifyPeer(socket, this.#authorities!.verifier, { usage: SERVER_USAGE, host }).refusal;
   }
 }

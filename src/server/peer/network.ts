@@ -8,7 +8,7 @@ import { limitReporter } from "../../node/limit-reporter.ts";
 import { type ListenAddress, Listener } from "../../node/listener.ts";
 import { ReceivedBodies } from "../../node/received-bodies.ts";
 import { TlsContext, type TlsOptions } from "../../node/tls/context.ts";
-import { peerCertificate } from "../../node/tls/peer-certificate.ts";
+import { verifiedPeer } from "../../node/tls/peer-certificate.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metrics } from "../../ports/metrics.ts";
@@ -207,7 +207,7 @@ function dialTls(tls: PeerTlsOptions, logger: Logger): DialTls {
 
 /** Checks that the calling member's certificate matches its address. */
 async function judge(socket: TLSSocket, resolver: Resolver): Promise<string | undefined> {
-  const certificate = peerCertificate(socket);
+  const certificate = verifiedPeer(socket);
   if (certificate === undefined) return undefined;
   return sanProblem(certificate, socket.remoteAddress ?? "", resolver);
 }

@@ -2,11 +2,10 @@
 // must be the address, or one of the DNS names must match it by reverse or forward lookup. Without such names
 // there is no lookup.
 
-import type { X509Certificate } from "node:crypto";
 import { lookup as dnsLookup, reverse as dnsReverse } from "node:dns/promises";
 import { errorText } from "../../base/error-text.ts";
 import { canonicalIp } from "../../base/ip-address.ts";
-import { alternativeNames, nameProblem } from "../../node/tls/certificate-problem.ts";
+import { hostProblem, type Named, namesOfKind } from "../../node/x509/names.ts";
 
 export type Resolver = {
   /** Host names of an address. */
@@ -26,15 +25,15 @@ export const systemResolver: Resolver = {
  * matches.
  */
 export async function sanProblem(
-  certificate: X509Certificate,
+  certificate: Named,
   remoteAddress: string,
   resolver: Resolver,
 ): Promise<string | undefined> {
-  const { addresses, names } = alternativeNames(certificate);
+  const [addresses, names] = [namesOfKind(certificate, "IP address"), namesOfKind(certificate, "DNS name")];
   if (addresses.length === 0 && names.length === 0) return undefined;
   const host = canonicalIp(remoteAddress) ?? remoteAddress;
   if (addresses.length > 0) {
-    const problem = nameProblem(host, certificate);
+    const problem = hostProblem(certificate, host);
     if (problem === undefined || names.length === 0) return problem;
   }
   const found = await hostInNames(host, names, resolver);

@@ -2,12 +2,12 @@
 // allowed names; changed files apply without a restart. Method: generated certificates, each its own
 // authority.
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { selfSignedCertificate } from "../../node/tls/self-signed.ts";
+import { leafInPem } from "../../node/x509/certificate.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import type { PeerTlsOptions } from "./network.ts";
 import { type Resolver, sanProblem } from "./san-check.ts";
@@ -174,7 +174,7 @@ test("names and addresses of a certificate are checked like in etcd", async () =
   ): Promise<string | undefined> => {
     const { certFile } = await certificateFor(...host.split(","));
     const none: Resolver = { reverse: async () => [], lookup: async () => [] };
-    return sanProblem(new X509Certificate(readFileSync(certFile)), address, { ...none, ...resolver });
+    return sanProblem(leafInPem(readFileSync(certFile)), address, { ...none, ...resolver });
   };
   assert.equal(await judge("10.0.0.1", "10.0.0.1", {}), undefined);
   assert.equal(await judge("10.0.0.1", "::ffff:10.0.0.1", {}), undefined);

@@ -1,12 +1,11 @@
 // TLS of the gRPC proxy, on both sides: towards the cluster as a client, and towards its own clients.
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { TlsContext } from "../../node/tls/context.ts";
-import { commonNameIn } from "../../node/tls/peer-certificate.ts";
 import { selfSignedCertificate } from "../../node/tls/self-signed.ts";
+import { leafInPem } from "../../node/x509/certificate.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { FlagSet } from "../../tools/cli/flag-set.ts";
 import { opensslCiphers } from "../config/cipher-suites.ts";
@@ -36,7 +35,7 @@ export function clusterTls(flags: FlagSet, logger: Logger): TlsOptions | undefin
   }
   if (cert === "") return { insecureSkipVerify, ...(ca === "" ? {} : { ca: read(ca) }) };
   const own = read(cert);
-  const name = commonNameIn(new X509Certificate(own)) ?? "";
+  const name = leafInPem(own).commonName;
   if (name !== "") throw new Error(`cert has non empty Common Name (${name}): ${cert}`);
   return { insecureSkipVerify, cert: own, key: read(key), ...(ca === "" ? {} : { ca: read(ca) }) };
 }

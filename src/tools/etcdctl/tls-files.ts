@@ -2,8 +2,8 @@
 // connection. An error ends the program with exit code 128 and Go's text.
 import { readFileSync } from "node:fs";
 import { errnoText } from "../../base/go/errno.ts";
-import { checkedCertificatesInPem } from "../../node/tls/certificate.ts";
 import { keyPairProblem } from "../../node/tls/key-pair.ts";
+import { certificatesInPem } from "../../node/x509/certificate.ts";
 import { Exit, fail } from "./environment.ts";
 
 function read(path: string): Buffer {
@@ -28,7 +28,7 @@ export function readKeyPair(certPath: string, keyPath: string): { cert: Buffer; 
 export function readAuthorities(path: string): Buffer {
   const bytes = read(path);
   try {
-    checkedCertificatesInPem(bytes.toString("latin1"));
+    certificatesInPem(bytes);
   } catch {
     fail(Exit.BadArgs, "x509: malformed tbs certificate");
   }

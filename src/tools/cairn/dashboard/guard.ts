@@ -4,7 +4,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
 import { TLSSocket } from "node:tls";
-import { commonNameOf } from "../../../node/tls/peer-certificate.ts";
+import { peerCommonName } from "../../../node/tls/peer-certificate.ts";
 
 export const SECURITY_HEADERS = {
   "content-security-policy":
@@ -47,6 +47,5 @@ export function hasToken({ headers }: IncomingMessage, token: string): boolean {
 
 /** Listeners refuse untrusted certificates, or do not ask for one. */
 export function certifiedName({ socket }: IncomingMessage): string | undefined {
-  const subject = socket instanceof TLSSocket ? socket.getPeerCertificate()?.subject : undefined;
-  return subject === undefined ? undefined : (commonNameOf(subject) ?? "");
+  return peerCommonName(socket);
 }

@@ -1,8 +1,8 @@
 // The people who look at one cluster. Each certificate and each login has a client of its own, and a session only
 // works together with the certificate that opened it.
-import { randomBytes, X509Certificate } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { Client } from "../../../client/client.ts";
-import { commonNameIn } from "../../../node/tls/peer-certificate.ts";
+import { leafInPem } from "../../../node/x509/certificate.ts";
 import type { MemberListResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { Failure, failureOf } from "./failure.ts";
 import { SharedResult } from "./shared-result.ts";
@@ -123,7 +123,7 @@ export class Viewers {
       receiveBytesMax: MESSAGE_BYTES_MAX,
     });
     const cert = options.tls?.cert;
-    const certified = cert === undefined ? commonName : commonNameIn(new X509Certificate(cert));
+    const certified = cert === undefined ? commonName : leafInPem(cert).commonName;
     return new Viewer(client, options.username ?? certified ?? "", this.#keepMillis);
   }
 

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import type { S3, S3ClientConfig } from "@aws-sdk/client-s3";
 import { errorText } from "../../../../base/error-text.ts";
-import { systemTrust } from "../../../../node/system-authorities.ts";
+import { httpsAgent } from "../../../../client/transport/https-agent.ts";
 import { installCommand, loadAwsPackage } from "../../aws-package.ts";
 import { Attempts } from "./s3-attempts.ts";
 import { StoreError } from "./store.ts";
@@ -72,16 +72,18 @@ function configOf(options: S3Options): S3ClientConfig {
     requestChecksumCalculation: "WHEN_REQUIRED",
     responseChecksumValidation: "WHEN_REQUIRED",
     expectContinueHeader: false,
-    requestHandler: { httpsAgent: trustOf(options.caFile || env["AWS_CA_BUNDLE"] || "") },
+    requestHandler: {
+      httpsAgent: httpsAgent(trustOf(options.caFile || env["AWS_CA_BUNDLE"] || ""), { keepAlive: true }),
+    },
   };
 }
 
-function trustOf(caFile: string): { readonly ca?: string[] } {
-  if (caFile === "") return systemTrust();
+function trustOf(caFile: string): { readonly ca?: string } {
+  if (caFile === "") return {};
   try {
     const text = readFileSync(caFile, "utf8");
     if (!text.includes("CERTIFICATE-----")) throw new Error("it contains no certificate in PEM form");
-    return { ca: [text] };
+    return { ca: text };
   } catch (error) {
     throw new StoreError("failed", `cannot use ${caFile}: ${errorText(error)}. Check --s3-cacert.`);
   }

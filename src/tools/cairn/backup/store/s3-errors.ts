@@ -35,8 +35,8 @@ const LASTING: readonly (readonly [RegExp, string])[] = [
     "Allow these credentials s3:ListBucket and s3:GetObject, for a backup also s3:PutObject, s3:DeleteObject, " +
       "s3:AbortMultipartUpload and s3:ListBucketMultipartUploads",
   ],
-  [/^ERR_TLS_CERT_ALTNAME/, "Use a name from the server's certificate in --s3-endpoint"],
-  [/^\w*(CERT|UNABLE_TO_VERIFY)/, "Check the server's certificate, and give its authority with --s3-cacert"],
+  [/^ERR_TLS_CERT_REFUSED.*(valid for|SANs)/, "Use a name from the server's certificate in --s3-endpoint"],
+  [/^\w*CERT/, "Check the server's certificate, and give its authority with --s3-cacert"],
   [/^EPROTO|HTTP request to an HTTPS/, "Check whether --s3-endpoint must begin with http:// or https://"],
 ];
 

@@ -21,6 +21,7 @@ export function certificateView(bytes: Buffer | string, from: string): Certifica
   };
 }
 
-function oneLine(name: string): string {
+/** Node has no text for an empty name. */
+function oneLine(name = ""): string {
   return name.split("\n").join(", ");
 }

@@ -37,12 +37,8 @@ export function dial(endpoint: string, tls: TlsOptions | undefined, timeoutMilli
     );
     try {
       if (isSecure && path === "") {
-        const secure = connectSecurely(new URL(`https://${where}`), tls);
-        socket = secure;
-        // Must run before the listener that closes connections to untrusted servers.
-        secure.prependOnceListener("secureConnect", () => {
-          const { raw } = secure.getPeerCertificate();
-          if (raw !== undefined) certificate = certificateView(raw, endpoint);
+        socket = connectSecurely(new URL(`https://${where}`), tls, (raw) => {
+          certificate = viewIfReadable(raw, endpoint);
         });
       } else socket = connect(path === "" ? { host, port } : { path });
     } catch (error) {
@@ -52,6 +48,15 @@ export function dial(endpoint: string, tls: TlsOptions | undefined, timeoutMilli
     socket.once("error", end);
     socket.once(isSecure ? "secureConnect" : "connect", () => setImmediate(end));
   });
+}
+
+/** A malformed certificate is reported by the connection's error. */
+function viewIfReadable(raw: Buffer, endpoint: string): CertificateView | undefined {
+  try {
+    return certificateView(raw, endpoint);
+  } catch {
+    return undefined;
+  }
 }
 
 function dialError(error: unknown, where: string): string {

@@ -6,11 +6,12 @@ import {
   Agent as PlainAgent,
   request as plainRequest,
 } from "node:http";
-import { Agent, request } from "node:https";
+import { type Agent, request } from "node:https";
 import { isIP, type Socket } from "node:net";
 import { StringDecoder } from "node:string_decoder";
-import type { TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 import { errorText } from "../../../../../base/error-text.ts";
+import { httpsAgent } from "../../../../../client/transport/https-agent.ts";
 import type { Deadline } from "../deadline.ts";
 import type { KubeTls } from "./kubeconfig.ts";
 
@@ -44,18 +45,9 @@ export class ApiConnection {
   constructor(login: ApiLogin, deadline: Deadline, socketsMax = 1) {
     this.#login = login;
     this.#deadline = deadline;
-    const { ca, cert, key, serverName, insecureSkipVerify } = login.tls;
     const sockets = { keepAlive: true, maxSockets: socketsMax };
     this.#agent = login.server.startsWith("https:")
-      ? new Agent({
-          ...sockets,
-          ...(ca === undefined ? {} : { ca }),
-          ...(cert === undefined ? {} : { cert, key }),
-          ...(serverName === undefined ? {} : { servername: serverName }),
-          rejectUnauthorized: !insecureSkipVerify,
-          // Some load balancers route a resumed TLS session to the same replica.
-          maxCachedSessions: 0,
-        })
+      ? httpsAgent(login.tls, sockets)
       : new PlainAgent(sockets);
   }
 
@@ -119,7 +111,7 @@ function followSteps(socket: Socket, reach: (step: ApiStep) => void): void {
     reach("http");
     return;
   }
-  const isSecure = "getPeerCertificate" in (socket as TLSSocket);
+  const isSecure = socket instanceof TLSSocket;
   socket.once("lookup", (error: Error | null) => {
     if (error === null) reach("tcp");
   });
@@ -131,7 +123,7 @@ function stepOf(error: unknown, step: ApiStep): ApiStep {
   const code = String((error as NodeJS.ErrnoException | undefined)?.code ?? "");
   if (/^(ENOTFOUND|EAI_)/.test(code)) return "dns";
   if (/^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT)$/.test(code)) return "tcp";
-  if (/CERT|SELF_SIGNED|SIGNATURE|^ERR_(SSL|TLS|OSSL)|^EPROTO$/.test(code)) return "tls";
+  if (/^ERR_(SSL|TLS|OSSL)|^EPROTO$/.test(code)) return "tls";
   return step;
 }
 

@@ -2,9 +2,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
-import { certificatesInPem, isFormatError } from "./tls/certificate.ts";
-import type { Certificate } from "./tls/certificate-fields.ts";
-import { TrustedAuthorities } from "./tls/trusted-authorities.ts";
+import { FormatError } from "../../base/format-error.ts";
+import { type Certificate, parseCertificate } from "./certificate.ts";
+import { pemBlocks } from "./pem.ts";
+import { Verifier } from "./verifier.ts";
 
 /**
  * Bundles of common systems, as in crypto/x509/root_linux.go and root_bsd.go. The first existing one is used.
@@ -41,18 +42,18 @@ export function systemTrust(env: NodeJS.ProcessEnv = process.env): { readonly ca
  * Parses the default authorities. Certificates that Go cannot parse are skipped, as in Go. Slow: there are
  * over a hundred.
  */
-export function systemAuthorities(env: NodeJS.ProcessEnv = process.env): TrustedAuthorities {
+export function systemAuthorities(env: NodeJS.ProcessEnv = process.env): Verifier {
   const { ca = [...rootCertificates, certificatesOf(env["NODE_EXTRA_CA_CERTS"] ?? "")] } = systemTrust(env);
-  return new TrustedAuthorities(ca.flatMap(readableCertificates));
+  return new Verifier(ca.flatMap(readableCertificates));
 }
 
-function readableCertificates(pem: string): Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g) ?? [];
-  return blocks.flatMap((block) => {
+/** The certificates of a bundle, without those that Go cannot parse. */
+export function readableCertificates(pem: string | Buffer): Certificate[] {
+  return pemBlocks(pem).flatMap(({ bytes }) => {
     try {
-      return certificatesInPem(block);
+      return [parseCertificate(bytes)];
     } catch (error) {
-      if (!isFormatError(error)) throw error;
+      if (!(error instanceof FormatError)) throw error;
       return [];
     }
   });

@@ -2,10 +2,12 @@
 // text. Method: the table that `interop/certificates -kinds` writes, with the results of Go's crypto/x509.
 // The interop suite tries the same certificates with a real etcd.
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { certificatesInPem } from "./certificate.ts";
-import { CLIENT_USAGE, SERVER_USAGE, TrustedAuthorities, type VerifyOptions } from "./trusted-authorities.ts";
+import { pemBlocks } from "./pem.ts";
+import { CLIENT_USAGE, SERVER_USAGE, Verifier, type VerifyOptions } from "./verifier.ts";
 
 type Kind = {
   readonly name: string;
@@ -15,14 +17,14 @@ type Kind = {
   readonly server: string;
 };
 
-const path = new URL("../../../../src/node/tls/testdata/certificate-kinds.json", import.meta.url);
+const path = new URL("../../../../src/node/x509/testdata/certificate-kinds.json", import.meta.url);
 const kinds = JSON.parse(readFileSync(path, "utf8")) as readonly Kind[];
 const now = Date.UTC(2026, 0, 1);
 
-function textFor({ trusted, sent }: Kind, options: Omit<VerifyOptions, "sent" | "now">): string {
-  const [leaf, ...others] = certificatesInPem(sent);
-  const problem = TrustedAuthorities.fromPem(trusted).problem(leaf!, { ...options, sent: others, now });
-  return typeof problem === "number" ? "" : problem.text;
+function textFor({ trusted, sent }: Kind, options: Omit<VerifyOptions, "now">): string {
+  const chain = pemBlocks(sent).map(({ bytes }) => new X509Certificate(bytes));
+  const { refusal = "" } = new Verifier(certificatesInPem(trusted)).verify(chain, { ...options, now });
+  return refusal.replace("tls: failed to verify certificate: ", "");
 }
 
 for (const kind of kinds) {

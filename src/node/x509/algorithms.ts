@@ -1,0 +1,133 @@
+// The public keys and signature algorithms that Go supports. A key is checked here before node:crypto loads
+// it, because Node aborts the process on some invalid ones, such as the point at infinity.
+import { ECDH } from "node:crypto";
+import { malformed } from "../../base/format-error.ts";
+import { Tag, Value } from "./asn1.ts";
+
+export type PublicKey = {
+  /** "other": a certificate may have such a key, but nothing is verified with it. */
+  readonly type: "RSA" | "ECDSA" | "Ed25519" | "other";
+  /** SubjectPublicKeyInfo. */
+  readonly raw: Buffer;
+  readonly rsaBits?: number;
+  /** Why Go verifies no signature with this key. */
+  readonly problem?: string | undefined;
+};
+
+const UNIMPLEMENTED = "x509: cannot verify signature: algorithm unimplemented";
+const RSA_BITS_MIN = 1024;
+const UNCOMPRESSED_POINT = 4;
+
+const CURVES = new Map([
+  ["1.3.132.0.33", "secp224r1"],
+  ["1.2.840.10045.3.1.7", "prime256v1"],
+  ["1.3.132.0.34", "secp384r1"],
+  ["1.3.132.0.35", "secp521r1"],
+]);
+
+const ED25519 = "1.3.101.112";
+const RSA_PSS = "1.2.840.113549.1.1.10";
+const MGF1 = "1.2.840.113549.1.1.8";
+/** RSA and ECDSA, each with SHA-256, SHA-384 and SHA-512. */
+const SECURE_SIGNATURE = /^1\.2\.840\.(113549\.1\.1\.1[123]|10045\.4\.3\.[234])$/;
+const INSECURE_SIGNATURES = new Map([
+  ["1.2.840.113549.1.1.4", "MD5-RSA"],
+  ["1.2.840.113549.1.1.5", "SHA1-RSA"],
+  ["1.3.14.3.2.29", "SHA1-RSA"],
+  ["1.2.840.10045.4.1", "ECDSA-SHA1"],
+]);
+const DIGEST_BYTES = new Map([
+  ["2.16.840.1.101.3.4.2.1", 32n],
+  ["2.16.840.1.101.3.4.2.2", 48n],
+  ["2.16.840.1.101.3.4.2.3", 64n],
+]);
+
+function readIdentifier(value: Value): { readonly id: string; readonly parameters: Value | undefined } {
+  const fields = value.fields();
+  return { id: fields.next().oid(), parameters: fields.optional() };
+}
+
+/** Reads a SubjectPublicKeyInfo. Throws a FormatError for an invalid key of a known type. */
+export function readPublicKey(info: Value): PublicKey {
+  const { raw } = info;
+  const fields = info.fields();
+  const { id, parameters } = readIdentifier(fields.next());
+  const { bytes, unused } = fields.next().bits();
+  if (unused !== 0) malformed(0, "x509: malformed subjectPublicKey");
+  if (id === "1.2.840.113549.1.1.1") {
+    if (parameters?.tag !== Tag.Null) malformed(0, "x509: RSA key missing NULL parameters");
+    return { type: "RSA", raw, ...readRsaKey(bytes) };
+  }
+  if (id === "1.2.840.10045.2.1") {
+    if (parameters?.tag !== Tag.Oid) malformed(0, "x509: invalid ECDSA parameters");
+    const curve = CURVES.get(parameters.oid()) ?? malformed(0, "x509: unsupported elliptic curve");
+    if (!isPointOn(curve, bytes)) malformed(0, "x509: invalid elliptic curve point");
+    return { type: "ECDSA", raw };
+  }
+  if (id === ED25519) {
+    if (parameters !== undefined) malformed(0, "x509: Ed25519 key encoded with illegal parameters");
+    if (bytes.length !== 32) malformed(0, "x509: wrong Ed25519 public key size");
+    return { type: "Ed25519", raw };
+  }
+  if (id === "1.2.840.10040.4.1") {
+    const numbers = [Value.decode(bytes, "x509: invalid DSA public key"), ...(parameters?.items() ?? [])];
+    if (numbers.length !== 4 || numbers.some((number) => number.integer() <= 0n))
+      malformed(0, "x509: invalid DSA parameters");
+  }
+  return { type: "other", raw, problem: UNIMPLEMENTED };
+}
+
+function readRsaKey(bytes: Buffer): Pick<PublicKey, "rsaBits" | "problem"> {
+  const fields = Value.decode(bytes, "x509: invalid RSA public key").fields();
+  const [modulus, exponent] = [fields.next().integer(), fields.next().integer()];
+  fields.end();
+  if (modulus <= 0n) malformed(0, "x509: RSA modulus is not a positive number");
+  if (exponent <= 0n || exponent >= 2n ** 63n) malformed(0, "x509: invalid RSA public exponent");
+  const rsaBits = modulus.toString(2).length;
+  if (rsaBits < RSA_BITS_MIN) return { rsaBits, problem: `crypto/rsa: ${rsaBits}-bit keys are insecure` };
+  const isUsable = (modulus & exponent & 1n) === 1n && exponent > 1n && exponent < 2n ** 31n;
+  return { rsaBits, problem: isUsable ? undefined : "crypto/rsa: invalid public key" };
+}
+
+function isPointOn(curve: string, point: Buffer): boolean {
+  if (point[0] !== UNCOMPRESSED_POINT) return false;
+  try {
+    ECDH.convertKey(point, curve);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Why Go accepts no signature of this algorithm, even a right one. */
+export function signatureAlgorithmProblem(algorithm: Value): string | undefined {
+  const { id, parameters } = readIdentifier(algorithm);
+  const insecure = INSECURE_SIGNATURES.get(id);
+  if (insecure !== undefined) return `x509: cannot verify signature: insecure algorithm ${insecure}`;
+  const isSupported =
+    SECURE_SIGNATURE.test(id) ||
+    (id === ED25519 && parameters === undefined) ||
+    (id === RSA_PSS && parameters !== undefined && isUsualPss(parameters));
+  return isSupported ? undefined : UNIMPLEMENTED;
+}
+
+/** One SHA-2 digest for message and mask, and a salt of its length (RFC 4055, 3.1). */
+function isUsualPss(parameters: Value): boolean {
+  const fields = parameters.fields();
+  const [digest, mask, salt, trailer] = [0, 1, 2, 3].map((number) => {
+    const tag = Tag.Constructed + number;
+    return fields.optional(tag)?.fields(tag).next();
+  });
+  if (digest === undefined || mask === undefined || salt === undefined) return false;
+  const generator = readIdentifier(mask);
+  if (generator.id !== MGF1 || generator.parameters === undefined) return false;
+  return (
+    (trailer?.integer() ?? 1n) === 1n &&
+    [digest, generator.parameters]
+      .map(readIdentifier)
+      .every(
+        (one) =>
+          DIGEST_BYTES.get(one.id) === salt.integer() && (one.parameters?.tag ?? Tag.Null) === Tag.Null,
+      )
+  );
+}

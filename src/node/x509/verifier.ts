@@ -1,0 +1,176 @@
+// Decides whether a peer's certificates are trusted, with the verdicts of Go's crypto/x509 and crypto/tls
+// (decision 051). Only signatures are remembered between connections, never a verdict.
+import { createHash } from "node:crypto";
+import { FormatError } from "../../base/format-error.ts";
+import { type Certificate, parseCertificate } from "./certificate.ts";
+import { constraintProblem } from "./name-constraints.ts";
+import { hostProblem } from "./names.ts";
+import { hasValidPolicies } from "./policies.ts";
+import {
+  CHECKS_EXCEEDED,
+  isSameAuthority,
+  type SentCertificate,
+  type Signed,
+  traceSignatures,
+  UNKNOWN_AUTHORITY,
+} from "./signatures.ts";
+
+export const CLIENT_USAGE = "1.3.6.1.5.5.7.3.2";
+export const SERVER_USAGE = "1.3.6.1.5.5.7.3.1";
+const ANY_USAGE = "2.5.29.37.0";
+
+/** Certificates in one handshake. Real chains have up to four. */
+export const SENT_MAX = 16;
+/** Authorities that sign each other multiply the chains. Go's limit. */
+const LINKS_MAX = 100;
+const RSA_BITS_MAX = 8192;
+const REMEMBERED_MAX = 1024;
+
+export type VerifyOptions = {
+  /** The object identifier of the required extended key usage. */
+  readonly usage: string;
+  readonly host?: string | undefined;
+  /** Milliseconds since 1970. */
+  readonly now: number;
+};
+
+export type Verdict =
+  /** All that were sent, the peer's own first. */
+  | { readonly refusal?: undefined; readonly certificates: readonly Certificate[] }
+  | { readonly refusal: string };
+
+type Chain = readonly Certificate[];
+
+export class Verifier {
+  readonly roots: readonly Certificate[];
+  /** By the hash of everything that a trusted peer sent. */
+  readonly #remembered = new Map<string, { readonly leaf: Signed; readonly certificates: Chain }>();
+
+  constructor(roots: readonly Certificate[]) {
+    this.roots = roots;
+  }
+
+  /** `sent`: the certificate whose key the peer has proved to hold, then others in any order. */
+  verify(sent: readonly SentCertificate[], options: VerifyOptions): Verdict {
+    if (sent.length === 0) return { refusal: "tls: no certificate was sent" };
+    if (sent.length > SENT_MAX) return { refusal: `tls: more than ${SENT_MAX} certificates were sent` };
+    try {
+      return this.#verify(sent, options);
+    } catch (error) {
+      if (!(error instanceof FormatError)) throw error;
+      const whose = options.usage === CLIENT_USAGE ? "client certificate" : "certificate from server";
+      return { refusal: `tls: failed to parse ${whose}: ${error.message}` };
+    }
+  }
+
+  #verify(sent: readonly SentCertificate[], options: VerifyOptions): Verdict {
+    const id = sent.reduce((hash, { raw }) => hash.update(raw), createHash("sha256")).digest("base64");
+    const known = this.#remembered.get(id);
+    const leaf = known?.leaf ?? traceSignatures(this.roots, sent);
+    if (typeof leaf === "string") return untrusted(leaf);
+    const problem = trustProblem(leaf, options);
+    if (problem !== undefined) return untrusted(problem);
+    // The peer is no stranger now. etcd refuses it for a malformed or revoked certificate outside its chain too.
+    const certificates = known?.certificates ?? [
+      leaf.certificate,
+      ...sent.slice(1).map(({ raw }) => parseCertificate(raw)),
+    ];
+    const refusal = keyProblem(certificates);
+    if (refusal !== undefined) return { refusal };
+    this.#remembered.set(id, { leaf, certificates });
+    if (this.#remembered.size > REMEMBERED_MAX)
+      this.#remembered.delete(this.#remembered.keys().next().value!);
+    return { certificates };
+  }
+}
+
+function untrusted(problem: string): Verdict {
+  return { refusal: `tls: failed to verify certificate: ${problem}` };
+}
+
+function trustProblem(leaf: Signed, { usage, host, now }: VerifyOptions): string | undefined {
+  const { certificate } = leaf;
+  const own =
+    validityProblem(certificate, now) ?? (host === undefined ? undefined : hostProblem(certificate, host));
+  if (own !== undefined) return own;
+  const chains = validChains(leaf, now);
+  if (typeof chains === "string") return chains;
+  const usable = chains.filter((chain) => hasValidPolicies(chain) && allowsUsage(chain, usage));
+  if (usable.length === 0) return unusableText(chains);
+  const violations = usable.map(constraintProblem);
+  if (violations.includes(undefined)) return undefined;
+  return `x509: a root or intermediate certificate is not authorized to sign for this name: ${violations[0]}`;
+}
+
+/** The chains of valid authorities from `leaf` to a root, or the problem of the last issuer if there is none. */
+function validChains(leaf: Signed, now: number): Chain[] | string {
+  const chains: Chain[] = [];
+  const paths = [{ top: leaf, chain: [leaf.certificate] }];
+  let problem = UNKNOWN_AUTHORITY;
+  for (const { top, chain } of paths) {
+    if (top.isRoot) chains.push(chain);
+    for (const issuer of top.issuers) {
+      if (chain.some((link) => repeats(link, issuer.certificate))) continue;
+      const invalid =
+        paths.length > LINKS_MAX ? CHECKS_EXCEEDED : issuerProblem(issuer, chain.length - 1, now);
+      if (invalid === undefined) paths.push({ top: issuer, chain: [...chain, issuer.certificate] });
+      else problem = invalid;
+    }
+  }
+  return chains.length > 0 ? chains : problem;
+}
+
+function repeats(a: Certificate, b: Certificate): boolean {
+  return isSameAuthority(a, b) && JSON.stringify(a.names) === JSON.stringify(b.names);
+}
+
+function validityProblem(
+  { notBefore, notAfter, hasUnhandledCritical }: Certificate,
+  now: number,
+): string | undefined {
+  if (hasUnhandledCritical) return "x509: unhandled critical extension";
+  if (now >= notBefore && now <= notAfter) return undefined;
+  const limit = now < notBefore ? `before ${timeText(notBefore)}` : `after ${timeText(notAfter)}`;
+  return `x509: certificate has expired or is not yet valid: current time ${timeText(now)} is ${limit}`;
+}
+
+function issuerProblem(
+  { certificate, isRoot }: Signed,
+  intermediates: number,
+  now: number,
+): string | undefined {
+  const problem = validityProblem(certificate, now);
+  if (problem !== undefined) return problem;
+  if (!isRoot && certificate.isAuthority !== true)
+    return "x509: certificate is not authorized to sign other certificates";
+  if (intermediates > (certificate.pathLengthMax ?? Infinity))
+    return "x509: too many intermediates for path length constraint";
+  return undefined;
+}
+
+function timeText(millis: number): string {
+  return new Date(millis).toISOString().replace(/\.\d+/, "");
+}
+
+function allowsUsage(chain: Chain, usage: string): boolean {
+  return chain.every(
+    ({ extendedUsages: own }) => own.length === 0 || own.includes(ANY_USAGE) || own.includes(usage),
+  );
+}
+
+function unusableText(chains: readonly Chain[]): string {
+  const policies = chains.filter((chain) => !hasValidPolicies(chain)).length;
+  if (policies === 0) return "x509: certificate specifies an incompatible key usage";
+  const usages = chains.length - policies;
+  const first = usages === 0 ? "" : `${usages} candidate chains with incompatible key usage, `;
+  return `x509: no valid chains built: ${first}${policies} candidate chains with invalid policies`;
+}
+
+/** Keys with which OpenSSL completes a handshake and Go does not. */
+function keyProblem(certificates: Chain): string | undefined {
+  if (certificates.some(({ publicKey }) => (publicKey.rsaBits ?? 0) > RSA_BITS_MAX))
+    return `tls: certificate contains an RSA key larger than ${RSA_BITS_MAX} bits`;
+  const { type, problem } = certificates[0]!.publicKey;
+  if (type === "other") return "tls: certificate contains an unsupported public key";
+  return problem && `tls: invalid signature by the certificate: ${problem}`;
+}
