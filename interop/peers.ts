@@ -40,6 +40,7 @@ const peers = {
   "etcdutl-3.6": { module: "interop/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: { module: "interop/h2spec", package: "github.com/summerwind/h2spec/cmd/h2spec", coldSeconds: 20 },
   certificates: { module: "interop", package: "./certificates", coldSeconds: 10 },
+  certfuzz: { module: "interop", package: "./certfuzz", coldSeconds: 10 },
   "clientv3-suite": { module: "interop", package: "./clientv3", coldSeconds: 30 },
   differential: { module: "interop", package: "./differential", coldSeconds: 30 },
   clusterload: { module: "interop", package: "./clusterload", coldSeconds: 30 },

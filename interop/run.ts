@@ -12,6 +12,7 @@ import { backupRestoreCases } from "./cases/backup-restore.ts";
 import { backupS3Cases } from "./cases/backup-s3.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { careCases } from "./cases/care.ts";
+import { certificateFuzzCases } from "./cases/certificate-fuzz.ts";
 import { certificateKindsCases } from "./cases/certificate-kinds.ts";
 import { ownClientCases } from "./cases/client.ts";
 import { clientCases } from "./cases/clientv3.ts";
@@ -82,6 +83,7 @@ const all: readonly Case[] = [
   ...crashCases,
   ...clusterCases,
   ...clusterTlsCases,
+  ...certificateFuzzCases,
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
@@ -109,7 +111,7 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --jobs N          cases that run at the same time (1); those that measure time always run alone
   --attempts N      how often a failing case is tried (1); the run ends with a list of those that failed once
   --seed S          seed for random choices (default: random)
-  --ops N           operations of the differential case (100,000)
+  --ops N           operations of the differential case, and chains of the certificate fuzzer (100,000)
   --rounds N        rounds of kills and failovers (50)
   --seconds N       seconds of load (60)
   --executable      builds the single executable, and tests it instead of the scripts of bin/
