@@ -2,12 +2,12 @@
 // requests without it and with the token of a user who is not root, and the latency of puts without logins,
 // with 50 per second, and with a flood of wrong passwords.
 import { parseArgs } from "node:util";
+import { keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
 import { runProgram } from "../interop/lib/run-program.ts";
 import { subject } from "../interop/lib/server.ts";
 import { ServiceClient } from "../src/client/services/service-client.ts";
 import { Rpc } from "../src/client/transport/rpc.ts";
 import { decodeAuthenticateResponse, encodeAuthenticateRequest } from "../src/wire/generated/etcdserverpb.ts";
-import { keyOf, paths, put, range } from "./load/requests.ts";
 import { type LoadMeasures, ownLoad, type Session, withSession } from "./session.ts";
 
 const USERS = 20;

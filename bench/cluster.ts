@@ -5,12 +5,12 @@ import type { Cluster, ClusterMember } from "../interop/lib/cluster.ts";
 import { until } from "../interop/lib/cluster-case.ts";
 import { ClusterLoad } from "../interop/lib/cluster-load.ts";
 import { tail } from "../interop/lib/command.ts";
+import { callOn } from "../interop/lib/load/closed-loop.ts";
+import { Connection } from "../interop/lib/load/connection.ts";
+import { keyOf, paths, put } from "../interop/lib/load/requests.ts";
 import { freePort } from "../interop/lib/ports.ts";
+import { memoryMb } from "../interop/lib/process-usage.ts";
 import type { Server } from "../interop/lib/server.ts";
-import { callOn } from "./load/closed-loop.ts";
-import { Connection } from "./load/connection.ts";
-import { keyOf, paths, put } from "./load/requests.ts";
-import { memoryMb } from "./process-usage.ts";
 import { fill, type Measures, type Session } from "./session.ts";
 
 const CATCH_UP_LIMIT_MS = 180_000;

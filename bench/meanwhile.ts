@@ -4,13 +4,13 @@
 // etcd, Cairn's longest event-loop block, and during which requests the leader changed.
 
 import { parseArgs } from "node:util";
+import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
+import { Connection, type Target } from "../interop/lib/load/connection.ts";
+import { countField, fieldOf, message, numberField } from "../interop/lib/load/protobuf.ts";
+import { leaseGrant, paths, put, range, txnOfPuts } from "../interop/lib/load/requests.ts";
+import { type Filled, type WholePass, wholePasses } from "../interop/lib/load/whole-passes.ts";
 import { runProgram } from "../interop/lib/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
-import { callOn, callOnce, fixedCount } from "./load/closed-loop.ts";
-import { Connection, type Target } from "./load/connection.ts";
-import { countField, fieldOf, message, numberField } from "./load/protobuf.ts";
-import { leaseGrant, paths, put, range, txnOfPuts } from "./load/requests.ts";
-import { type Filled, type WholePass, wholePasses } from "./load/whole-passes.ts";
 import { type Session, withSession } from "./session.ts";
 
 const LEASE = 77;

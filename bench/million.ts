@@ -1,10 +1,10 @@
 // One server with a million keys: its memory, and the time to fill it, take a snapshot and restart; also the
 // effect of a compaction on slow puts, and the longest event-loop block.
-import { callOnce, closedLoop } from "./load/closed-loop.ts";
-import { Connection } from "./load/connection.ts";
-import { fieldOf } from "./load/protobuf.ts";
-import { compact, keyOf, paths, put, range } from "./load/requests.ts";
-import { memoryMb } from "./process-usage.ts";
+import { callOnce, closedLoop } from "../interop/lib/load/closed-loop.ts";
+import { Connection } from "../interop/lib/load/connection.ts";
+import { fieldOf } from "../interop/lib/load/protobuf.ts";
+import { compact, keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
+import { memoryMb } from "../interop/lib/process-usage.ts";
 import { fill, type Measures, type Session } from "./session.ts";
 
 const value256 = Buffer.alloc(256, "w");

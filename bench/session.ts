@@ -3,13 +3,13 @@
 import type { Certificates } from "../interop/lib/certificates.ts";
 import { Cluster } from "../interop/lib/cluster.ts";
 import { mustRun } from "../interop/lib/command.ts";
+import { closedLoop, fixedCount, type LoopOptions } from "../interop/lib/load/closed-loop.ts";
+import type { Target } from "../interop/lib/load/connection.ts";
+import { keyOf, paths, put, txnOfPuts } from "../interop/lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
+import { cpuMs, memoryMb } from "../interop/lib/process-usage.ts";
 import { readTls, type Server, type ServerCommand } from "../interop/lib/server.ts";
 import { peer } from "../interop/peers.ts";
-import { closedLoop, fixedCount, type LoopOptions } from "./load/closed-loop.ts";
-import type { Target } from "./load/connection.ts";
-import { keyOf, paths, put, txnOfPuts } from "./load/requests.ts";
-import { cpuMs, memoryMb } from "./process-usage.ts";
 
 /** The results of one run, by metric. */
 export type Measures = Record<string, number>;

@@ -1,12 +1,12 @@
 // The workloads of the benchmark, their metrics, and whether more or less is better. Every workload gets a
 // new server. Names with "own" use our generator, the others etcd's `benchmark` tool.
 
+import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range, txnPut } from "../interop/lib/load/requests.ts";
 import { catchUp, failover } from "./cluster.ts";
-import { keepAliveStreams } from "./load/keepalive.ts";
-import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range, txnPut } from "./load/requests.ts";
-import { fanOut, watchLatency } from "./load/watch.ts";
+import { keepAliveStreams } from "./keepalive.ts";
 import { million } from "./million.ts";
 import { etcdBenchmark, fill, type Measures, ownLoad, type Session } from "./session.ts";
+import { fanOut, watchLatency } from "./watch.ts";
 
 export interface Metric {
   readonly unit: string;

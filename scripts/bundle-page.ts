@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { build } from "esbuild";
 
-const FOLDER = "src/tools/cairn/dashboard";
+const FOLDER = "src/tools/dashboard";
 const LIBRARIES = ["preact", "uplot"];
 
 export async function bundlePage(root: string): Promise<void> {

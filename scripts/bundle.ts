@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
-import { findingFiles } from "../src/tools/cairn/doctor/findings/all.ts";
+import { findingFiles } from "../src/tools/doctor/findings/all.ts";
 import { bundleLibrary } from "./bundle-library.ts";
 import { bundlePage } from "./bundle-page.ts";
 
@@ -44,18 +44,18 @@ const { metafile } = await build({
     etcd: "dist/src/main.js",
     etcdctl: "dist/src/tools/etcdctl/main.js",
     etcdutl: "dist/src/tools/etcdutl/main.js",
-    backup: "dist/src/tools/cairn/backup/main.js",
-    restore: "dist/src/tools/cairn/backup/main.js",
-    heal: "dist/src/tools/cairn/heal.js",
-    entry: "dist/src/tools/cairn/entry.js",
-    dashboard: "dist/src/tools/cairn/dashboard/main.js",
-    doctor: "dist/src/tools/cairn/doctor/main.js",
-    lab: "dist/src/tools/cairn/lab/main.js",
+    backup: "dist/src/tools/backup/main.js",
+    restore: "dist/src/tools/backup/main.js",
+    heal: "dist/src/tools/repair/heal.js",
+    entry: "dist/src/tools/repair/entry.js",
+    dashboard: "dist/src/tools/dashboard/main.js",
+    doctor: "dist/src/tools/doctor/main.js",
+    lab: "dist/src/tools/lab/main.js",
     // Started by file name from the same directory, see node/hash-thread.ts and node/auth/password-thread.ts.
     "hash-worker": "dist/src/node/hash-worker.js",
     "password-worker": "dist/src/node/auth/password-worker.js",
-    // Loaded into the members of a lab, see tools/cairn/lab/engine/disk-faults.ts.
-    "slow-disk": "dist/src/tools/cairn/lab/engine/slow-disk.js",
+    // Loaded into the members of a lab, see tools/lab/engine/disk-faults.ts.
+    "slow-disk": "dist/src/tools/lab/engine/slow-disk.js",
   },
   outdir: OUT,
   bundle: true,

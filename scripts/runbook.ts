@@ -3,12 +3,12 @@
 // example. With --check nothing is written, and the exit code says whether the file is up to date.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { type Finding, type Occurrence, SEVERITIES } from "../src/tools/cairn/doctor/finding.ts";
-import { allFindings } from "../src/tools/cairn/doctor/findings/all.ts";
-import { sentence } from "../src/tools/cairn/doctor/report/text.ts";
+import { type Finding, type Occurrence, SEVERITIES } from "../src/tools/doctor/finding.ts";
+import { allFindings } from "../src/tools/doctor/findings/all.ts";
+import { sentence } from "../src/tools/doctor/report/text.ts";
 
 const RUNBOOK = fileURLToPath(new URL("../../docs/runbook.md", import.meta.url));
-const FINDINGS = new URL("../src/tools/cairn/doctor/findings/", import.meta.url);
+const FINDINGS = new URL("../src/tools/doctor/findings/", import.meta.url);
 
 const AREAS: readonly (readonly [title: string, areas: readonly string[]])[] = [
   ["Members and quorum", ["quorum", "member", "leader", "learner"]],

@@ -27,15 +27,17 @@ const RANKS: readonly (readonly string[])[] = [
   ["service"],
   ["node"],
   ["client"],
+  ["cli"],
   ["server/http2", "server/http", "server/peer", "server/config"],
   ["server/grpc", "server/bootstrap", "server/metrics"],
   ["server/gateway"],
   ["server/embed"],
-  ["tools/cli"],
   // Proxies are programs of the server with command lines of their own.
   ["server/proxy"],
-  ["tools/etcdctl", "tools/etcdutl"],
-  ["tools/cairn"],
+  ["tools/datafile", "tools/lab-state"],
+  ["tools/etcdctl", "tools/etcdutl", "tools/backup", "tools/repair", "tools/lab"],
+  ["tools/doctor"],
+  ["tools/dashboard"],
   ["sim"],
   ["testkit"],
   ["main.ts"],
@@ -43,7 +45,7 @@ const RANKS: readonly (readonly string[])[] = [
 /** Synchronous and pure. */
 const CORE: ReadonlySet<string> = new Set(["base", "wire", "core", "storage/bbolt"]);
 /** The only code that names `node:` modules and packages. */
-const EDGE: ReadonlySet<string> = new Set(["node", "client", "server", "tools", "testkit", "main.ts"]);
+const EDGE: ReadonlySet<string> = new Set(["node", "client", "cli", "server", "tools", "testkit", "main.ts"]);
 /** More public names than a reader can hold. Split one and take it off; none may be added, none may grow. */
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
@@ -94,15 +96,15 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/main.ts",
   "src/client/index.ts",
   "src/server/embed/embed.ts",
-  "src/tools/cairn/backup/main.ts",
-  "src/tools/cairn/dashboard/main.ts",
-  "src/tools/cairn/dashboard/page-files.d.ts",
-  "src/tools/cairn/dashboard/page/app.tsx",
-  "src/tools/cairn/doctor/main.ts",
-  "src/tools/cairn/entry.ts",
-  "src/tools/cairn/heal.ts",
-  "src/tools/cairn/lab/main.ts",
-  "src/tools/cairn/lab/engine/slow-disk.ts",
+  "src/tools/backup/main.ts",
+  "src/tools/dashboard/main.ts",
+  "src/tools/dashboard/page-files.d.ts",
+  "src/tools/dashboard/page/app.tsx",
+  "src/tools/doctor/main.ts",
+  "src/tools/repair/entry.ts",
+  "src/tools/repair/heal.ts",
+  "src/tools/lab/main.ts",
+  "src/tools/lab/engine/slow-disk.ts",
   "src/tools/etcdctl/main.ts",
   "src/tools/etcdutl/main.ts",
   "src/testkit/index.ts",

@@ -3,8 +3,6 @@
 // users, which members under test do not store. An entry that etcd cannot apply has the same result on all
 // members: it is refused, or it ends them.
 import { connect } from "node:http2";
-import { bytesField, message } from "../../bench/load/protobuf.ts";
-import { paths, put, range, txnOfPuts } from "../../bench/load/requests.ts";
 import { utf8ToBytes } from "../../src/base/bytes.ts";
 import { ConfChangeType } from "../../src/core/raft/conf-change.ts";
 import { encodeConfChange } from "../../src/core/raft/conf-change-codec.ts";
@@ -13,6 +11,8 @@ import { type Case, check, equal, match } from "../lib/case.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
+import { bytesField, message } from "../lib/load/protobuf.ts";
+import { paths, put, range, txnOfPuts } from "../lib/load/requests.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { proposeEntry } from "../lib/propose-entry.ts";
 import { realEtcd, type ServerCommand } from "../lib/server.ts";

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
-import { openS3Store } from "../../src/tools/cairn/backup/store/s3.ts";
-import { PART_BYTES } from "../../src/tools/cairn/backup/store/s3-writer.ts";
-import type { Body, Store, StoreError } from "../../src/tools/cairn/backup/store/store.ts";
+import { openS3Store } from "../../src/tools/backup/store/s3.ts";
+import { PART_BYTES } from "../../src/tools/backup/store/s3-writer.ts";
+import type { Body, Store, StoreError } from "../../src/tools/backup/store/store.ts";
 import { BRISK, cairn, makeKey, withBackup } from "../lib/backup.ts";
 import { withBackupLoad } from "../lib/backup-load.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";

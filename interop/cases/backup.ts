@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { Catalog } from "../../src/tools/cairn/backup/catalog.ts";
-import { Repository } from "../../src/tools/cairn/backup/repository.ts";
-import { statusOf } from "../../src/tools/cairn/backup/status.ts";
-import { DirectoryStore } from "../../src/tools/cairn/backup/store/directory.ts";
+import { Catalog } from "../../src/tools/backup/catalog.ts";
+import { Repository } from "../../src/tools/backup/repository.ts";
+import { statusOf } from "../../src/tools/backup/status.ts";
+import { DirectoryStore } from "../../src/tools/backup/store/directory.ts";
 import {
   alsoOnEtcd,
   type BackupProcess,

@@ -2,10 +2,6 @@
 // file, or serve exactly the same data. A wrong read must never happen.
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import type { Target } from "../../bench/load/connection.ts";
-import { fieldsOf } from "../../bench/load/protobuf.ts";
-import { paths, range } from "../../bench/load/requests.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { makeDirectory } from "../../src/sim/disk-errors.ts";
 import { fileKind } from "../../src/sim/file-kind.ts";
@@ -13,6 +9,10 @@ import { simulation } from "../lib/campaign.ts";
 import { type Case, check, type Settings, withServer } from "../lib/case.ts";
 import { fillMixed, hashKv } from "../lib/fill.ts";
 import { flipEachKind } from "../lib/flip-campaign.ts";
+import { callOnce } from "../lib/load/closed-loop.ts";
+import type { Target } from "../lib/load/connection.ts";
+import { fieldsOf } from "../lib/load/protobuf.ts";
+import { paths, range } from "../lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { random } from "../lib/random.ts";
 import { Server } from "../lib/server.ts";

@@ -4,12 +4,12 @@
 import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import type { Target } from "../../bench/load/connection.ts";
-import { compact, paths } from "../../bench/load/requests.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { type Case, type Settings, withServer } from "../lib/case.ts";
 import { Ledger, load, prefix, readAll, verify } from "../lib/ledger.ts";
+import { callOnce } from "../lib/load/closed-loop.ts";
+import type { Target } from "../lib/load/connection.ts";
+import { compact, paths } from "../lib/load/requests.ts";
 import { random } from "../lib/random.ts";
 import type { Server } from "../lib/server.ts";
 

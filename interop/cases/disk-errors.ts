@@ -3,9 +3,6 @@
 // continue, end, or refuse to start, but it must name the file, and no acknowledged write may be lost.
 import { writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import type { Target } from "../../bench/load/connection.ts";
-import { compact, paths, put } from "../../bench/load/requests.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { countOperations, type DiskErrorPlan, tryDiskError } from "../../src/sim/disk-errors.ts";
 import { Campaign, simulation } from "../lib/campaign.ts";
@@ -13,6 +10,9 @@ import { type Case, type Settings, withServer } from "../lib/case.ts";
 import { until } from "../lib/cluster-case.ts";
 import { type DiskFault, FAULT_MARK, FAULT_VARIABLE, NEXT_FAULT_SIGNAL } from "../lib/disk-faults.ts";
 import { Ledger, load, prefix, readAll, verify } from "../lib/ledger.ts";
+import { callOnce } from "../lib/load/closed-loop.ts";
+import type { Target } from "../lib/load/connection.ts";
+import { compact, paths, put } from "../lib/load/requests.ts";
 import { random } from "../lib/random.ts";
 import type { Server, ServerCommand } from "../lib/server.ts";
 

@@ -2,14 +2,14 @@
 // restored. The damage must be refused with the file's name, or harmless. Wrong data must never be served.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import type { Target } from "../../bench/load/connection.ts";
-import { paths, put } from "../../bench/load/requests.ts";
 import { usedBytes } from "../../src/sim/flips.ts";
 import { DATA_DIRECTORY } from "../../src/sim/machine.ts";
 import { type Case, type Settings, withServer } from "../lib/case.ts";
 import { mustRun } from "../lib/command.ts";
 import { flipEachKind } from "../lib/flip-campaign.ts";
+import { callOnce } from "../lib/load/closed-loop.ts";
+import type { Target } from "../lib/load/connection.ts";
+import { paths, put } from "../lib/load/requests.ts";
 import { realEtcd, type Server } from "../lib/server.ts";
 import { peer } from "../peers.ts";
 

@@ -3,10 +3,10 @@
 // not grow.
 import { connect } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import { keyOf, paths, put, range } from "../../bench/load/requests.ts";
-import { memoryMb } from "../../bench/process-usage.ts";
 import { type Case, check, type Settings, withServer } from "../lib/case.ts";
+import { callOnce } from "../lib/load/closed-loop.ts";
+import { keyOf, paths, put, range } from "../lib/load/requests.ts";
+import { memoryMb } from "../lib/process-usage.ts";
 import { random } from "../lib/random.ts";
 import type { Server } from "../lib/server.ts";
 

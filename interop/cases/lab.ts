@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { hostProcesses } from "../../src/node/host-processes.ts";
+import { hostProcesses } from "../../src/node/host/processes.ts";
 import { type Case, check, match, type Settings } from "../lib/case.ts";
 import { endWithRun } from "../lib/children.ts";
 import { until } from "../lib/cluster-case.ts";

@@ -4,12 +4,12 @@
 import { execFileSync } from "node:child_process";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
-import { callOnce, fixedCount } from "../../bench/load/closed-loop.ts";
-import { fieldOf } from "../../bench/load/protobuf.ts";
-import { compact, keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../../bench/load/requests.ts";
-import { memoryMb } from "../../bench/process-usage.ts";
 import { type Case, check, equal, type Settings, withServer } from "../lib/case.ts";
 import { mustRun } from "../lib/command.ts";
+import { callOnce, fixedCount } from "../lib/load/closed-loop.ts";
+import { fieldOf } from "../lib/load/protobuf.ts";
+import { compact, keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../lib/load/requests.ts";
+import { memoryMb } from "../lib/process-usage.ts";
 import type { Server } from "../lib/server.ts";
 import { peer } from "../peers.ts";
 

@@ -3,13 +3,13 @@
 // depend on the machine and are only printed.
 import { mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { callOn, callOnce, fixedCount } from "../../bench/load/closed-loop.ts";
-import { Connection } from "../../bench/load/connection.ts";
-import { type Flood, flood } from "../../bench/load/flood.ts";
-import { Histogram } from "../../bench/load/histogram.ts";
-import { leaseGrant, leaseKeepAlive, paths, put } from "../../bench/load/requests.ts";
-import { memoryMb } from "../../bench/process-usage.ts";
 import { type Case, check, equal, type Settings, withServer } from "../lib/case.ts";
+import { callOn, callOnce, fixedCount } from "../lib/load/closed-loop.ts";
+import { Connection } from "../lib/load/connection.ts";
+import { type Flood, flood } from "../lib/load/flood.ts";
+import { Histogram } from "../lib/load/histogram.ts";
+import { leaseGrant, leaseKeepAlive, paths, put } from "../lib/load/requests.ts";
+import { memoryMb } from "../lib/process-usage.ts";
 import type { Server, ServerCommand } from "../lib/server.ts";
 
 const MEMORY_BYTES = 512 * 1024 ** 2;

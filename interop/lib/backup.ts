@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
-import type { Status } from "../../src/tools/cairn/backup/status.ts";
+import type { Status } from "../../src/tools/backup/status.ts";
 import { peer } from "../peers.ts";
 import type { Point } from "./backup-load.ts";
 import { type Case, check, equal, match } from "./case.ts";

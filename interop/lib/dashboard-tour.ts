@@ -2,7 +2,7 @@
 import type { Page } from "playwright-core";
 import type { Client } from "../../src/client/client.ts";
 import { op } from "../../src/client/services/kv.ts";
-import { storedObject } from "../../src/tools/cairn/dashboard/testing/objects.ts";
+import { storedObject } from "../../src/tools/dashboard/testing/objects.ts";
 import { photograph, press } from "./browser.ts";
 import { equal } from "./case.ts";
 

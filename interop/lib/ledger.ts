@@ -1,10 +1,11 @@
 // Writes without pause on several connections and records every acknowledged write. Used to check after a
 // crash or disk error that nothing was lost.
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import { Connection, type Target } from "../../bench/load/connection.ts";
-import { fieldOf, fieldsOf } from "../../bench/load/protobuf.ts";
-import { paths, put, range } from "../../bench/load/requests.ts";
+
 import { check } from "./case.ts";
+import { callOnce } from "./load/closed-loop.ts";
+import { Connection, type Target } from "./load/connection.ts";
+import { fieldOf, fieldsOf } from "./load/protobuf.ts";
+import { paths, put, range } from "./load/requests.ts";
 
 const connections = 4;
 const clientsPerConnection = 8;

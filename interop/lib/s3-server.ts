@@ -7,7 +7,7 @@ import { createServer } from "node:https";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import type { S3 } from "@aws-sdk/client-s3";
-import { openBucket, type S3Options } from "../../src/tools/cairn/backup/store/s3-bucket.ts";
+import { openBucket, type S3Options } from "../../src/tools/backup/store/s3-bucket.ts";
 import { makeCertificates } from "./certificates.ts";
 import { buildClient, type ClientProgram, missingTool } from "./client-program.ts";
 import { until } from "./cluster-case.ts";

@@ -4,7 +4,7 @@
 import { basename } from "node:path";
 import { isMainThread } from "node:worker_threads";
 import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "../../src/node/executable-layout.ts";
-import { DISK_DELAY_VARIABLE } from "../../src/tools/cairn/lab/engine/disk-delay.ts";
+import { DISK_DELAY_VARIABLE } from "../../src/tools/lab/engine/disk-delay.ts";
 
 type Context = { readonly parentURL?: string; readonly conditions: Iterable<string> };
 type Next = (name: string, context: Context) => object;

@@ -2,9 +2,9 @@
 // a short pause after each, and measures each call. It runs in its own thread, so that the fuzzer's work does
 // not delay it. Every message requests the results since the last one.
 import { parentPort, workerData } from "node:worker_threads";
-import { Connection } from "../../bench/load/connection.ts";
-import { Histogram } from "../../bench/load/histogram.ts";
-import { paths, put, range } from "../../bench/load/requests.ts";
+import { Connection } from "../../interop/lib/load/connection.ts";
+import { Histogram } from "../../interop/lib/load/histogram.ts";
+import { paths, put, range } from "../../interop/lib/load/requests.ts";
 
 export type Measured = {
   readonly calls: number;

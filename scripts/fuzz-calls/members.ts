@@ -1,11 +1,12 @@
 // The real member processes that the fuzzer talks to: one or three, whose data survives their restarts. Every
 // check throws an error with the reason.
-import { callOnce } from "../../bench/load/closed-loop.ts";
-import { numberField } from "../../bench/load/protobuf.ts";
-import { paths, range } from "../../bench/load/requests.ts";
-import { memoryMb } from "../../bench/process-usage.ts";
+
 import { Cluster } from "../../interop/lib/cluster.ts";
+import { callOnce } from "../../interop/lib/load/closed-loop.ts";
+import { numberField } from "../../interop/lib/load/protobuf.ts";
+import { paths, range } from "../../interop/lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../../interop/lib/paths.ts";
+import { memoryMb } from "../../interop/lib/process-usage.ts";
 import type { Server, ServerCommand } from "../../interop/lib/server.ts";
 import { decodeHashKVResponse, decodeRangeResponse } from "../../src/wire/generated/etcdserverpb.ts";
 

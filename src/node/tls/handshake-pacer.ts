@@ -33,7 +33,10 @@ const scratch = Buffer.allocUnsafe(CHUNK_BYTES);
 
 export class HandshakePacer {
   /** Chunks that wait for OpenSSL, by the size of their handshake so far. Small handshakes go first. */
-  readonly #queues = Array.from({ length: HANDSHAKE_BYTES_MAX / CHUNK_BYTES }, () => new Map<Handshake, Buffer>());
+  readonly #queues = Array.from(
+    { length: HANDSHAKE_BYTES_MAX / CHUNK_BYTES },
+    () => new Map<Handshake, Buffer>(),
+  );
   #isScheduled = false;
 
   /**

@@ -2,7 +2,7 @@
 // advertises the address of its default route instead. A server with only --name set renames the default
 // member of --initial-cluster.
 import { joinHostPort } from "../../base/host-port.ts";
-import type { DefaultHost } from "../../node/default-route.ts";
+import type { DefaultHost } from "../../node/host/default-route.ts";
 import { type EndpointUrl, parseUrls } from "../../node/urls.ts";
 import type { Fields } from "../../ports/logger.ts";
 import type { FlagValues } from "./flag-values.ts";

@@ -2,8 +2,8 @@
 // server to start.
 import { readFileSync } from "node:fs";
 import { goQuote } from "../../base/go/quote.ts";
-import { findDefaultHost } from "../../node/default-route.ts";
 import { goFileError } from "../../node/go-file-error.ts";
+import { findDefaultHost } from "../../node/host/default-route.ts";
 import {
   createLogger,
   DEFAULT_LOGGING,

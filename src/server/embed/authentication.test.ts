@@ -14,7 +14,7 @@ import { RpcError } from "../../client/errors.ts";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import type { ClientOptions } from "../../client/transport/rpc.ts";
 import { revocationList } from "../../node/x509/testing/revocation-list.ts";
-import { makeAuthority, writeCertificates } from "../../tools/cairn/lab/engine/certificates.ts";
+import { makeAuthority, writeCertificates } from "../../tools/lab-state/certificates.ts";
 import { embed, type Server } from "./embed.ts";
 
 const QUICK = [

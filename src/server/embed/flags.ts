@@ -1,6 +1,6 @@
 // Reads the flags of a server that runs inside another program. Ignores the environment and prints nothing.
 import { readFileSync } from "node:fs";
-import { findDefaultHost } from "../../node/default-route.ts";
+import { findDefaultHost } from "../../node/host/default-route.ts";
 import type { Config } from "../config/config.ts";
 import { parseConfig } from "../config/parse.ts";
 import { StartError } from "./start-error.ts";

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { ServiceClient } from "../../client/services/service-client.ts";
-import { freePorts } from "../../tools/cairn/lab/engine/ports.ts";
+import { freePorts } from "../../tools/lab/engine/ports.ts";
 import { embed } from "./embed.ts";
 
 function get(url: string): Promise<string> {

@@ -1,7 +1,7 @@
 // `etcd gateway` and `etcd grpc-proxy`: the commands of the server's program that start no member.
 import { writeSync } from "node:fs";
-import type { CommandSpec, Output } from "../../tools/cli/command.ts";
-import { commandTree, execute } from "../../tools/cli/execute.ts";
+import type { CommandSpec, Output } from "../../cli/command.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
 import { GATEWAY } from "./gateway.ts";
 import { GRPC_PROXY } from "./grpc-proxy.ts";
 

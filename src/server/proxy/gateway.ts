@@ -4,11 +4,11 @@ import { lookup } from "node:dns/promises";
 import { errorText } from "../../base/error-text.ts";
 import { goQuote } from "../../base/go/quote.ts";
 import { splitHostPort } from "../../base/host-port.ts";
+import type { CommandSpec, Invocation, Output } from "../../cli/command.ts";
+import type { FlagSet } from "../../cli/flag-set.ts";
 import { createLogger, DEFAULT_LOGGING, type NodeLogger } from "../../node/logger/logger.ts";
 import { notifySystemd } from "../../node/sd-notify.ts";
 import { handleSignals } from "../../node/signals.ts";
-import type { CommandSpec, Invocation, Output } from "../../tools/cli/command.ts";
-import type { FlagSet } from "../../tools/cli/flag-set.ts";
 import { discover, type Target } from "./discover.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 

@@ -1,7 +1,7 @@
 // Goal: wrong TLS flags of the gRPC proxy give the texts of etcd's grpc_proxy.go (3.7.4). Method: command lines.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { commandTree } from "../../tools/cli/execute.ts";
+import { commandTree } from "../../cli/execute.ts";
 import { flagProblem, GRPC_PROXY_FLAGS } from "./grpc-proxy-flags.ts";
 
 function problemOf(...words: readonly string[]): string | undefined {

@@ -1,7 +1,7 @@
 // The flags of `etcd grpc-proxy start`, with etcd's names, defaults and help, and the checks before the start.
 
-import type { FlagSpec } from "../../tools/cli/flag.ts";
-import type { FlagSet } from "../../tools/cli/flag-set.ts";
+import type { FlagSpec } from "../../cli/flag.ts";
+import type { FlagSet } from "../../cli/flag-set.ts";
 import { cipherSuiteProblem } from "../config/cipher-suites.ts";
 import { tlsRangeProblem, tlsVersionProblem } from "../config/tls-checks.ts";
 

@@ -1,13 +1,13 @@
 // TLS of the gRPC proxy, on both sides: towards the cluster as a client, and towards its own clients.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import type { FlagSet } from "../../cli/flag-set.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { TlsContext } from "../../node/tls/context.ts";
 import { selfSignedCertificate } from "../../node/tls/self-signed.ts";
 import { leafInPem } from "../../node/x509/certificate.ts";
 import type { Logger } from "../../ports/logger.ts";
-import type { FlagSet } from "../../tools/cli/flag-set.ts";
 import { opensslCiphers } from "../config/cipher-suites.ts";
 
 function read(path: string): Buffer {

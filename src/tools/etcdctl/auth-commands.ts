@@ -1,6 +1,6 @@
 // The etcdctl commands auth, user and role.
-import type { CommandSpec } from "../cli/command.ts";
-import { AUTHENTICATION, bool, lazily, string } from "./specs.ts";
+import type { CommandSpec } from "../../cli/command.ts";
+import { AUTHENTICATION, bool, lazily, string } from "../../cli/specs.ts";
 
 const authModule = () => import("./run/auth.ts");
 export const auth: CommandSpec = {

@@ -1,8 +1,7 @@
 // The command tree of etcdctl 3.7: names, flags and help texts. The code of a command is imported only when
 // it runs, so that `etcdctl get` starts fast.
-import type { CommandSpec } from "../cli/command.ts";
-import { auth, role, user } from "./auth-commands.ts";
-import { GLOBAL_FLAGS } from "./global-flags.ts";
+import type { CommandSpec } from "../../cli/command.ts";
+import { GLOBAL_FLAGS } from "../../cli/connection/global-flags.ts";
 import {
   AUTHENTICATION,
   bool,
@@ -20,7 +19,8 @@ import {
   string,
   UTILITY,
   watchFlags,
-} from "./specs.ts";
+} from "../../cli/specs.ts";
+import { auth, role, user } from "./auth-commands.ts";
 import { check, completion, makeMirror } from "./utility-commands.ts";
 
 const get: CommandSpec = {

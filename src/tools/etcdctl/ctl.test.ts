@@ -5,18 +5,18 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
+import { completions } from "../../cli/completion.ts";
+import { commandTree } from "../../cli/execute.ts";
+import { FlagSet } from "../../cli/flag-set.ts";
+import { hexBytes, hexIdPadded, hexLease, parseInt64, parseUint64, scanQuoted } from "../../cli/format.ts";
+import { watchFlags } from "../../cli/specs.ts";
+import { drawTable } from "../../cli/table.ts";
 import { createStatusResponse } from "../../wire/generated/etcdserverpb.ts";
-import { completions } from "../cli/completion.ts";
-import { commandTree } from "../cli/execute.ts";
-import { FlagSet } from "../cli/flag-set.ts";
-import { drawTable } from "../cli/table.ts";
 import { etcdctl } from "./commands.ts";
-import { hexBytes, hexIdPadded, hexLease, parseInt64, parseUint64, scanQuoted } from "./format.ts";
 import { jsonMessage, jsonString } from "./json.ts";
 import { POSSIBLE_VALUES } from "./possible-values.ts";
 import { parseCompare } from "./run/txn.ts";
 import { parseWatchArguments, type WatchArguments } from "./run/watch-arguments.ts";
-import { watchFlags } from "./specs.ts";
 import { splitWords } from "./words.ts";
 
 test("bytes are quoted like Go's %q", () => {

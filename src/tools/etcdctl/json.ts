@@ -1,9 +1,10 @@
 // Prints messages as Go's encoding/json prints etcd's structs: fields in declaration order, no zero values,
 // bytes in base64, and 64-bit ids as numbers. JSON.stringify cannot print 64-bit numbers, so the text is
 // built by hand.
+
+import { integer } from "../../cli/format.ts";
 import type { FieldDescriptor } from "../../wire/descriptor.ts";
 import { fieldsOf } from "../../wire/descriptor.ts";
-import { integer } from "./format.ts";
 
 /** Quotes a string like encoding/json, which also escapes HTML characters. */
 export function jsonString(text: string): string {

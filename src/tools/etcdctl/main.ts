@@ -1,11 +1,11 @@
 // The entry of etcdctl: builds the command tree, runs one command, and ends with its exit code.
 
+import type { Output } from "../../cli/command.ts";
+import { complete } from "../../cli/completion.ts";
+import { SilentExit } from "../../cli/connection/environment.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
-import type { Output } from "../cli/command.ts";
-import { complete } from "../cli/completion.ts";
-import { commandTree, execute } from "../cli/execute.ts";
 import { etcdctl } from "./commands.ts";
-import { SilentExit } from "./environment.ts";
 import { POSSIBLE_VALUES } from "./possible-values.ts";
 
 const OPTIONS_PROMPT =

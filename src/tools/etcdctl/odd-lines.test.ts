@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import type { Command } from "../cli/command.ts";
-import { commandTree } from "../cli/execute.ts";
-import { assertReadable, firstError, runLines } from "../cli/testing/run-lines.ts";
+import type { Command } from "../../cli/command.ts";
+import { commandTree } from "../../cli/execute.ts";
+import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
 import { etcdctl } from "./commands.ts";
 
 const PROGRAM = [new URL("./main.js", import.meta.url).href, "main"] as const;

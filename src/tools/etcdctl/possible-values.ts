@@ -1,5 +1,5 @@
 // The values of etcdctl's flags and arguments that shells can complete.
-import { COMPLETION_SHELLS, type PossibleValues } from "../cli/completion.ts";
+import { COMPLETION_SHELLS, type PossibleValues } from "../../cli/completion.ts";
 
 export const POSSIBLE_VALUES: PossibleValues = {
   flags: {

@@ -2,11 +2,11 @@
 // table; JSON and protobuf are encoded from the message. An unsupported format ends the program only after
 // the request was made.
 import { goQuoteBytes } from "../../base/go/quote.ts";
+import type { Context, Format } from "../../cli/connection/context.ts";
+import { Exit, fail } from "../../cli/connection/environment.ts";
+import { type Chunk, hexBytes, hexId, hexLease, integer, joinChunks } from "../../cli/format.ts";
 import type { ResponseHeader } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
-import type { Context, Format } from "./context.ts";
-import { Exit, fail } from "./environment.ts";
-import { type Chunk, hexBytes, hexId, hexLease, integer, joinChunks } from "./format.ts";
 
 export type Shown = {
   /** Full name of the message type, for JSON and protobuf. */

@@ -1,7 +1,7 @@
 // The etcdctl commands make-mirror, check and completion.
-import { args, type CommandSpec } from "../cli/command.ts";
-import { COMPLETION_SHELLS, completionScript } from "../cli/completion.ts";
-import { bool, int64, lazily, string, UTILITY } from "./specs.ts";
+import { args, type CommandSpec } from "../../cli/command.ts";
+import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
+import { bool, int64, lazily, string, UTILITY } from "../../cli/specs.ts";
 
 export const makeMirror: CommandSpec = {
   use: "make-mirror [options] <destination>",

@@ -1,7 +1,7 @@
 // Splits a line of interactive input into words, as etcdctl does: quotes keep spaces, and a word in double
 // quotes is a Go string literal.
-import { Exit, fail } from "./environment.ts";
-import { scanQuoted } from "./format.ts";
+import { Exit, fail } from "../../cli/connection/environment.ts";
+import { scanQuoted } from "../../cli/format.ts";
 
 const WORDS = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 

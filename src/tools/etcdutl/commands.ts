@@ -1,14 +1,14 @@
 // The command tree of etcdutl 3.7: names, flags and help texts. There are no long descriptions, because
 // etcdutl's help prints only the usage.
 import { SERVER_VERSION } from "../../base/version.ts";
-import { args, type CommandSpec } from "../cli/command.ts";
-import { COMPLETION_SHELLS, completionScript } from "../cli/completion.ts";
-import type { FlagSpec } from "../cli/flag.ts";
+import { args, type CommandSpec } from "../../cli/command.ts";
+import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
+import type { FlagSpec } from "../../cli/flag.ts";
+import { hashKv } from "../datafile/hash-kv.ts";
+import { MEMBER_FLAGS } from "../datafile/initial-cluster.ts";
+import { snapshotRestore } from "../datafile/snapshot-restore.ts";
 import { defrag } from "./defrag.ts";
-import { hashKv } from "./hash-kv.ts";
-import { MEMBER_FLAGS } from "./initial-cluster.ts";
 import { migrate } from "./migrate.ts";
-import { snapshotRestore } from "./snapshot-restore.ts";
 import { snapshotStatus } from "./snapshot-status.ts";
 
 const RESTORE_FLAGS: readonly FlagSpec[] = [

@@ -4,12 +4,12 @@ import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { formatDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { ExitError, type Invocation } from "../../cli/command.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
-import { ExitError, type Invocation } from "../cli/command.ts";
-import { consoleLog } from "./console-log.ts";
-import { copyBuckets } from "./copy-buckets.ts";
-import { openDatabase, replaceDatabase, withDatabase } from "./database.ts";
-import { ExitCode, fileCall } from "./exit.ts";
+import { consoleLog } from "../datafile/console-log.ts";
+import { copyBuckets } from "../datafile/copy-buckets.ts";
+import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
+import { ExitCode, fileCall } from "../datafile/exit.ts";
 
 const CALLER = "tools/etcdutl/defrag.ts";
 

@@ -1,9 +1,9 @@
 // The entry of etcdutl: parses the command line, runs it, and returns etcdutl's exit code.
 import { writeSync } from "node:fs";
+import type { Outcome, Output } from "../../cli/command.ts";
+import { complete } from "../../cli/completion.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
-import type { Outcome, Output } from "../cli/command.ts";
-import { complete } from "../cli/completion.ts";
-import { commandTree, execute } from "../cli/execute.ts";
 import { ETCDUTL } from "./commands.ts";
 
 const COMPLETE = "__complete";

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { goQuote } from "../../base/go/quote.ts";
 import { strconvError } from "../../base/go/values.ts";
+import { ExitError, type Invocation } from "../../cli/command.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
@@ -23,11 +24,10 @@ import {
 import { DecodeError } from "../../wire/decode-error.ts";
 import { decodeEntryRequest } from "../../wire/entry-request.ts";
 import { EntryType } from "../../wire/generated/raftpb.ts";
-import { ExitError, type Invocation } from "../cli/command.ts";
-import { type ConsoleLog, consoleLog } from "./console-log.ts";
-import { copyBuckets } from "./copy-buckets.ts";
-import { openDatabase, replaceDatabase, withDatabase } from "./database.ts";
-import { ExitCode, fileCall } from "./exit.ts";
+import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
+import { copyBuckets } from "../datafile/copy-buckets.ts";
+import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
+import { ExitCode, fileCall } from "../datafile/exit.ts";
 
 const CALLER = "tools/etcdutl/migrate.ts";
 

@@ -6,9 +6,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import type { Command } from "../cli/command.ts";
-import { commandTree } from "../cli/execute.ts";
-import { assertReadable, firstError, runLines } from "../cli/testing/run-lines.ts";
+import type { Command } from "../../cli/command.ts";
+import { commandTree } from "../../cli/execute.ts";
+import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
 import { ETCDUTL } from "./commands.ts";
 
 const PROGRAM = [new URL("./main.js", import.meta.url).href, "runEtcdutl"] as const;

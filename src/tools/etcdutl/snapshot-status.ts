@@ -4,15 +4,15 @@ import { statSync } from "node:fs";
 import { hexFromBytes, latin1FromBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { crc32c, crc32cRange } from "../../base/crc32c.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { ExitError, type Invocation } from "../../cli/command.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
-import { ExitError, type Invocation } from "../cli/command.ts";
-import { openDatabase, withDatabase } from "./database.ts";
-import { ExitCode, fileCall } from "./exit.ts";
-import { printerOf, type SnapshotStatus } from "./printer.ts";
+import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { ExitCode, fileCall } from "../datafile/exit.ts";
+import { printerOf, type SnapshotStatus } from "../datafile/printer.ts";
 
 type Counted = { hash: number; revision: number; readonly alive: Set<string>; version: string };
 

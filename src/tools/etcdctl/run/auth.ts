@@ -1,11 +1,11 @@
 // The commands auth enable, auth disable and auth status.
 import { errors } from "../../../base/errors.ts";
+import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
-import { connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { integer } from "../format.ts";
 import { show } from "../show.ts";
-import type { Run } from "../specs.ts";
 
 function noArguments(args: readonly string[], command: string): void {
   if (args.length !== 0) fail(Exit.BadArgs, `auth ${command} command does not accept any arguments`);

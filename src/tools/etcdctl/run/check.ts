@@ -4,13 +4,13 @@ import { randomBytes } from "node:crypto";
 import { setTimeout as wait } from "node:timers/promises";
 import { errorText } from "../../../base/error-text.ts";
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, SilentExit } from "../../../cli/connection/environment.ts";
+import { integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { connectSecurely } from "../../../client/transport/secure-context.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, SilentExit } from "../environment.ts";
-import { integer } from "../format.ts";
-import type { Run } from "../specs.ts";
 
 type PerfLoad = { readonly limit: number; readonly clients: number; readonly seconds: number };
 const PERF: Record<string, PerfLoad> = {

@@ -1,9 +1,9 @@
 // The command compaction: deletes old revisions.
 
-import { connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, orFail } from "../environment.ts";
-import { parseInt64 } from "../format.ts";
-import type { Run } from "../specs.ts";
+import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { parseInt64 } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 
 export const run: Run = async (invocation) => {
   const { args, flags, output } = invocation;

@@ -1,14 +1,14 @@
 // The command del: deletes one key or a range.
 import { setTimeout as wait } from "node:timers/promises";
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import { integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { deleteRequest } from "../../../client/services/kv.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "../../../wire/generated/etcdserverpb.ts";
-import type { FlagSet } from "../../cli/flag-set.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { integer } from "../format.ts";
 import { fieldsHeader, fieldsKv, type Shown, show, simpleKv } from "../show.ts";
-import type { Run } from "../specs.ts";
 import { rangeArguments } from "./get.ts";
 
 /** Time to cancel before a range is deleted without --range. */

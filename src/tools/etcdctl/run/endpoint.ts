@@ -5,15 +5,15 @@ import { errors } from "../../../base/errors.ts";
 import { formatDuration } from "../../../base/go/duration.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, connectWith, openContext } from "../../../cli/connection/context.ts";
+import { Exit, fail, SilentExit } from "../../../cli/connection/environment.ts";
+import { hexId, integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
+import { drawTable } from "../../../cli/table.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { alarmName } from "../../../core/cluster/alarms.ts";
 import { AlarmType, type HashKVResponse, type StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
-import { drawTable } from "../../cli/table.ts";
-import { type Context, connect, connectWith, openContext } from "../context.ts";
-import { Exit, fail, SilentExit } from "../environment.ts";
-import { hexId, integer } from "../format.ts";
 import { fieldsHeader, type Shown, show } from "../show.ts";
-import type { Run } from "../specs.ts";
 
 /** Returns the time since `start` as Go prints a duration. */
 export function took(start: bigint): string {

@@ -1,6 +1,11 @@
 // The command get: reads one key or a range.
 
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import { integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import type { Bytes } from "../../../client/keys.ts";
 import { type GetOptions, rangeRequest } from "../../../client/services/kv.ts";
 import {
@@ -10,12 +15,7 @@ import {
   SortOrder,
   SortTarget,
 } from "../../../wire/generated/etcdserverpb.ts";
-import type { FlagSet } from "../../cli/flag-set.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { integer } from "../format.ts";
 import { fieldsHeader, fieldsKv, type Shown, show, simpleKv } from "../show.ts";
-import type { Run } from "../specs.ts";
 
 const ORDERS: Record<string, SortOrder> = {
   "": SortOrder.NONE,

@@ -1,5 +1,9 @@
 // The commands lease grant, revoke, timetolive, list and keep-alive.
 import { goQuoteBytes } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { type Chunk, hexLease, integer, parseInt64 } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import type {
   LeaseGrantResponse,
   LeaseKeepAliveResponse,
@@ -7,11 +11,7 @@ import type {
   LeaseTimeToLiveResponse,
   ResponseHeader,
 } from "../../../wire/generated/etcdserverpb.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, orFail } from "../environment.ts";
-import { type Chunk, hexLease, integer, parseInt64 } from "../format.ts";
 import { fieldsHeader, type Shown, show } from "../show.ts";
-import type { Run } from "../specs.ts";
 
 const HEADER = "etcdserverpb.ResponseHeader";
 

@@ -2,15 +2,15 @@
 // loss of the session.
 import { spawn } from "node:child_process";
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { integer } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { Queue } from "../../../client/concurrency/queue.ts";
 import { Session } from "../../../client/concurrency/session.ts";
 import { canceled, RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { integer } from "../format.ts";
 import { show } from "../show.ts";
-import type { Run } from "../specs.ts";
 import { shownRange } from "./get.ts";
 
 /** Returns a controller that aborts on SIGINT or SIGTERM. */

@@ -1,5 +1,9 @@
 // The commands alarm list, alarm disarm, defrag, move-leader and downgrade.
 
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, orFail, SilentExit } from "../../../cli/connection/environment.ts";
+import { hexId, parseUint64 } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { alarmName } from "../../../core/cluster/alarms.ts";
@@ -8,11 +12,7 @@ import {
   DowngradeAction,
   type DowngradeResponse,
 } from "../../../wire/generated/etcdserverpb.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, orFail, SilentExit } from "../environment.ts";
-import { hexId, parseUint64 } from "../format.ts";
 import { fieldsHeader, show } from "../show.ts";
-import type { Run } from "../specs.ts";
 import { endpointsOf, took } from "./endpoint.ts";
 
 async function showAlarms(context: Context, response: AlarmResponse): Promise<void> {

@@ -1,16 +1,16 @@
 // The commands member add, remove, update, list and promote.
 import { goQuote } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { hexId, hexIdPadded, integer, parseUint64 } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import type {
   Member,
   MemberAddResponse,
   MemberListResponse,
   ResponseHeader,
 } from "../../../wire/generated/etcdserverpb.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, orFail } from "../environment.ts";
-import { hexId, hexIdPadded, integer, parseUint64 } from "../format.ts";
 import { fieldsHeader, show } from "../show.ts";
-import type { Run } from "../specs.ts";
 import { isSerializable } from "./get.ts";
 
 type MembersResponse = { readonly header: ResponseHeader | undefined; readonly members: readonly Member[] };
@@ -176,7 +176,7 @@ export const list: Run = async (invocation) => {
     client.cluster.memberList({ serializable, timeoutMillis: context.timeoutMillis }),
   );
   client.close();
-  const { drawTable } = await import("../../cli/table.ts");
+  const { drawTable } = await import("../../../cli/table.ts");
   await show(context, {
     type: "etcdserverpb.MemberListResponse",
     message: response,

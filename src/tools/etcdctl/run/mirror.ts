@@ -2,14 +2,14 @@
 // by revision.
 
 import { errors } from "../../../base/errors.ts";
+import { connect, connectWith, credentialsOf, openContext, tlsOf } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { op } from "../../../client/services/kv.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { RequestOp } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
-import { connect, connectWith, credentialsOf, openContext, tlsOf } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import type { Run } from "../specs.ts";
 
 const REPORT_MILLIS = 30_000;
 

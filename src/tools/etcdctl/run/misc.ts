@@ -1,7 +1,7 @@
 // The commands version and options, which need no cluster.
 import { SERVER_VERSION } from "../../../base/version.ts";
-import { flagUsages } from "../../cli/flag.ts";
-import type { Run } from "../specs.ts";
+import { flagUsages } from "../../../cli/flag.ts";
+import type { Run } from "../../../cli/specs.ts";
 
 export const version: Run = ({ output }) => {
   output.out(

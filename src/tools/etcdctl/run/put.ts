@@ -1,15 +1,15 @@
 // The command put: writes one key, with a value from the command line or from stdin.
 
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import { parseInt64 } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
+import { readAllInput } from "../../../cli/terminal.ts";
 import type { Bytes } from "../../../client/keys.ts";
 import { putRequest } from "../../../client/services/kv.ts";
 import type { PutRequest, PutResponse } from "../../../wire/generated/etcdserverpb.ts";
-import type { FlagSet } from "../../cli/flag-set.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail, orFail } from "../environment.ts";
-import { parseInt64 } from "../format.ts";
 import { fieldsHeader, fieldsKv, type Shown, show, simpleKv } from "../show.ts";
-import type { Run } from "../specs.ts";
-import { readAllInput } from "../terminal.ts";
 
 const USAGE = "put command needs 1 argument and input from stdin or 2 arguments";
 

@@ -1,15 +1,15 @@
 // The commands role add, delete, get, list, grant-permission and revoke-permission.
 
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import type { Chunk } from "../../../cli/format.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { prefixEnd, toBytes, ZERO_BYTE } from "../../../client/keys.ts";
 import { type Permission, PermissionType } from "../../../wire/generated/authpb.ts";
 import type { AuthRoleGetResponse } from "../../../wire/generated/etcdserverpb.ts";
-import type { FlagSet } from "../../cli/flag-set.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import type { Chunk } from "../format.ts";
 import { fieldsHeader, type Shown, show, shownLine } from "../show.ts";
-import type { Run } from "../specs.ts";
 
 const NONE = new Uint8Array(0);
 const isOpen = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;

@@ -4,11 +4,11 @@ import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { errnoText } from "../../../base/go/errno.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { SERVER_VERSION } from "../../../base/version.ts";
+import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { type LogField, logLine } from "../../../cli/log.ts";
+import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
-import { type Context, connect, openContext } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { type LogField, logLine } from "../log.ts";
-import type { Run } from "../specs.ts";
 import { took } from "./endpoint.ts";
 
 /** The module name in clientv3's log lines. */

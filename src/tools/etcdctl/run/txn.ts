@@ -2,6 +2,13 @@
 // with a blank line.
 
 import { goQuoteBytes } from "../../../base/go/quote.ts";
+import type { Invocation } from "../../../cli/command.ts";
+import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { commandTree, execute } from "../../../cli/execute.ts";
+import { type Chunk, parseInt64, scanQuoted } from "../../../cli/format.ts";
+import { DEL_USE, delFlags, GET_USE, getFlags, PUT_USE, putFlags, type Run } from "../../../cli/specs.ts";
+import { readLine } from "../../../cli/terminal.ts";
 import { type CompareSign, compare } from "../../../client/services/kv.ts";
 import {
   type Compare,
@@ -10,14 +17,7 @@ import {
   type ResponseOp,
   type TxnResponse,
 } from "../../../wire/generated/etcdserverpb.ts";
-import type { Invocation } from "../../cli/command.ts";
-import { commandTree, execute } from "../../cli/execute.ts";
-import { type Context, connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { type Chunk, parseInt64, scanQuoted } from "../format.ts";
 import { fieldsHeader, type Shown, show } from "../show.ts";
-import { DEL_USE, delFlags, GET_USE, getFlags, PUT_USE, putFlags, type Run } from "../specs.ts";
-import { readLine } from "../terminal.ts";
 import { splitWords } from "../words.ts";
 import { deleteFromArguments, shownDelete } from "./del.ts";
 import { getRequest, shownRange } from "./get.ts";

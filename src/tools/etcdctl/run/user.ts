@@ -1,10 +1,10 @@
 // The commands user add, delete, get, list, passwd, grant-role and revoke-role.
 
-import { connect, openContext, orExit } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
+import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import type { Run } from "../../../cli/specs.ts";
+import { askPassword, readWord } from "../../../cli/terminal.ts";
 import { show, shownLine } from "../show.ts";
-import type { Run } from "../specs.ts";
-import { askPassword, readWord } from "../terminal.ts";
 import { shownRole } from "./role.ts";
 
 async function typedPassword(name: string): Promise<string> {

@@ -1,6 +1,6 @@
 // Interprets the arguments of `watch`: keys from arguments or variables, and after "--" a command to run. The
 // rules are etcdctl's, including the odd ones.
-import type { FlagSet } from "../../cli/flag-set.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
 
 export type WatchArguments = { readonly keys: readonly string[]; readonly command: readonly string[] };
 

@@ -1,17 +1,17 @@
 // The command watch: prints events, or runs a command for each. With -i it reads watch requests from stdin.
 import { spawn } from "node:child_process";
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
+import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
+import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { FlagSet } from "../../../cli/flag-set.ts";
+import { integer } from "../../../cli/format.ts";
+import { type Run, watchFlags } from "../../../cli/specs.ts";
+import { readLine } from "../../../cli/terminal.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Watcher, watchError } from "../../../client/services/watch.ts";
 import { createWatchResponse, type WatchResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
-import { FlagSet } from "../../cli/flag-set.ts";
-import { type Context, connect, openContext } from "../context.ts";
-import { Exit, fail } from "../environment.ts";
-import { integer } from "../format.ts";
 import { fieldsHeader, fieldsKv, show, simpleKv } from "../show.ts";
-import { type Run, watchFlags } from "../specs.ts";
-import { readLine } from "../terminal.ts";
 import { splitWords } from "../words.ts";
 import { parseWatchArguments, type WatchArguments } from "./watch-arguments.ts";
 

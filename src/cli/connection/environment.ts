@@ -1,0 +1,81 @@
+// Reads ETCDCTL_* variables, which set global flags that the command line does not set. Setting both a flag
+// and its variable is a fatal error; an unknown variable causes a warning.
+import { ExitError } from "../command.ts";
+import type { Flag } from "../flag.ts";
+import { setFlag } from "../flag.ts";
+import type { FlagSet } from "../flag-set.ts";
+import { logLine } from "../log.ts";
+
+const PREFIX = "ETCDCTL";
+
+export function variableName(flag: string): string {
+  return `${PREFIX}_${flag.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** `silent`: variables without a flag that cause no warning. */
+export function applyEnvironment(flags: FlagSet, globals: readonly Flag[], silent: readonly string[]): void {
+  const onCommandLine = new Set<string>();
+  const used = new Set<string>(
+    silent.filter((name) => (process.env[variableName(name)] ?? "") !== "").map(variableName),
+  );
+  for (const { spec } of globals) {
+    const flag = flags.lookup(spec.name);
+    const name = variableName(spec.name);
+    if (flag === undefined) continue;
+    if (flag.changed) {
+      onCommandLine.add(name);
+      continue;
+    }
+    const value = process.env[name] ?? "";
+    if (value === "") continue;
+    used.add(name);
+    setFlag(flag, value);
+  }
+  for (const [name, value] of Object.entries(process.env)) {
+    if (used.has(name)) continue;
+    if (onCommandLine.has(name)) {
+      const text =
+        "conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag))";
+      logLine("fatal", "", "flags/flag.go:86", text, { "environment-variable": name });
+      throw new SilentExit(1);
+    }
+    if (name.startsWith(`${PREFIX}_`)) {
+      logLine("warn", "", "flags/flag.go:94", "unrecognized environment variable", {
+        "environment-variable": `${name}=${value ?? ""}`,
+      });
+    }
+  }
+}
+
+/** Ends the program with an exit code and prints nothing. */
+export class SilentExit extends Error {
+  override readonly name = "SilentExit";
+  readonly code: number;
+  constructor(code: number) {
+    super(`exit ${code}`);
+    this.code = code;
+  }
+}
+
+export const Exit = {
+  Error: 1,
+  BadConnection: 2,
+  InvalidInput: 3,
+  BadFeature: 4,
+  Interrupted: 5,
+  BadArgs: 128,
+} as const;
+
+export function fail(code: number, message: string): never {
+  throw new ExitError(code, message);
+}
+
+/** Returns the value, or ends the program if it is an error text. */
+export function orFail<T>(
+  value: T | string,
+  code: number,
+  wrap: (text: string) => string = (text) => text,
+): T {
+  if (typeof value === "string") return fail(code, wrap(value));
+  return value;
+}

@@ -1,0 +1,70 @@
+// Builds a command tree and runs a command line on it, with cobra's texts for what is wrong.
+import { must } from "../base/assert.ts";
+import {
+  Command,
+  type CommandSpec,
+  ExitError,
+  type Outcome,
+  type Output,
+  type RootOptions,
+} from "./command.ts";
+import { helpText, usageText } from "./usage.ts";
+
+/** Builds the command tree, and adds cobra's `help` command. */
+export function commandTree(spec: CommandSpec, options: RootOptions = {}): Command {
+  const help: CommandSpec = {
+    use: "help [command]",
+    short: "Help about any command",
+    long: `Help provides help for any command in the application.\nSimply type ${spec.use} help [path to command] for full details.`,
+    run: ({ command, args: path, output }) => {
+      const root = must(command.parent, "help is a subcommand of the root");
+      const found = root.find(path);
+      if (found.error === undefined) return output.out(helpText(found.command));
+      output.err(`Unknown help topic [${path.map((p) => `\`${p}\``).join(" ")}]\n${usageText(root, false)}`);
+    },
+  };
+  const grouped = options.helpGroup === undefined ? help : { ...help, group: options.helpGroup };
+  return new Command({ ...spec, commands: [...(spec.commands ?? []), grouped] }, options);
+}
+
+/** Returns the error of wrong arguments or missing required flags. */
+function refusal(command: Command): string | undefined {
+  const wrong = command.spec.args?.(command.flags.args, command);
+  if (wrong !== undefined) return wrong;
+  const missing = command.flags.all().filter((flag) => flag.spec.required === true && !flag.changed);
+  if (missing.length === 0) return undefined;
+  return `required flag(s) "${missing.map((flag) => flag.spec.name).join('", "')}" not set`;
+}
+
+/** etcd's programs show a group's help for an unknown subcommand too; a group with `args` refuses it. */
+function isGroupAlone(command: Command): boolean {
+  return !command.runnable && command.spec.args?.(command.flags.args, command) === undefined;
+}
+
+/** Runs a command line, given without the program's name. Throws only on internal errors. */
+export async function execute(root: Command, given: readonly string[], output: Output): Promise<Outcome> {
+  const { command, rest, error } = root.find(given);
+  if (error !== undefined) {
+    output.err(`Error: ${error}\nRun '${command.path()} --help' for usage.\n`);
+    return { code: 1, error };
+  }
+  const parseError = command.flags.parse(rest);
+  for (const notice of command.flags.notices) output.err(`${notice}\n`);
+  if (parseError === undefined && (command.flags.bool("help") || isGroupAlone(command))) {
+    output.out(helpText(command));
+    return { code: 0, error: undefined };
+  }
+  const refused = parseError ?? refusal(command);
+  if (refused !== undefined) {
+    output.err(`Error: ${refused}\n${usageText(command)}\n`);
+    return { code: 1, error: refused };
+  }
+  try {
+    await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output });
+  } catch (failure) {
+    if (!(failure instanceof ExitError)) throw failure;
+    output.err(`Error: ${failure.message}\n`);
+    return { code: failure.code, error: undefined };
+  }
+  return { code: 0, error: undefined };
+}

@@ -1,0 +1,105 @@
+// Formats values as Go prints them: %q of bytes, %x of ids, and integers. Also parses quoted strings
+// and numbers. Scripts parse etcdctl's output, so every character counts.
+import { parseInteger, strconvError } from "../base/go/values.ts";
+
+/** Part of the output. Strings are written as UTF-8, bytes unchanged. */
+export type Chunk = string | Uint8Array;
+
+export function joinChunks(chunks: readonly Chunk[]): Buffer {
+  return Buffer.concat(chunks.map((chunk) => (typeof chunk === "string" ? Buffer.from(chunk) : chunk)));
+}
+
+const SIMPLE_ESCAPES: Readonly<Record<string, number>> = {
+  a: 7,
+  b: 8,
+  f: 12,
+  n: 10,
+  r: 13,
+  t: 9,
+  v: 11,
+  "\\": 92,
+  '"': 34,
+};
+
+/** Parses a Go string literal ("…" or `…`) at `at`, like Sscanf's %q. */
+export function scanQuoted(text: string, at: number): { value: Uint8Array; end: number } | undefined {
+  const quote = text[at];
+  if (quote === "`") {
+    const end = text.indexOf("`", at + 1);
+    return end < 0 ? undefined : { value: Buffer.from(text.slice(at + 1, end)), end: end + 1 };
+  }
+  if (quote !== '"') return undefined;
+  const parts: Buffer[] = [];
+  for (let i = at + 1; i < text.length; i++) {
+    const c = text[i]!;
+    if (c === '"') return { value: Buffer.concat(parts), end: i + 1 };
+    if (c !== "\\") {
+      const rune = String.fromCodePoint(text.codePointAt(i)!);
+      parts.push(Buffer.from(rune));
+      i += rune.length - 1;
+      continue;
+    }
+    const escaped = scanEscape(text, i + 1);
+    if (escaped === undefined) return undefined;
+    parts.push(escaped.bytes);
+    i = escaped.end - 1;
+  }
+  return undefined;
+}
+
+/** Parses the escape sequence after a backslash. */
+function scanEscape(text: string, at: number): { bytes: Buffer; end: number } | undefined {
+  const c = text[at] ?? "";
+  const simple = SIMPLE_ESCAPES[c];
+  if (simple !== undefined) return { bytes: Buffer.of(simple), end: at + 1 };
+  const octal = /^[0-3][0-7]{2}/.exec(text.slice(at, at + 3));
+  if (octal !== null) return { bytes: Buffer.of(Number.parseInt(octal[0], 8)), end: at + 3 };
+  const digits = c === "x" ? 2 : c === "u" ? 4 : c === "U" ? 8 : 0;
+  const hex = text.slice(at + 1, at + 1 + digits);
+  if (digits === 0 || hex.length !== digits || !/^[0-9a-fA-F]+$/.test(hex)) return undefined;
+  const code = Number.parseInt(hex, 16);
+  if (digits === 2) return { bytes: Buffer.of(code), end: at + 3 };
+  if (code > 0x10ffff || (code >= 0xd800 && code < 0xe000)) return undefined;
+  return { bytes: Buffer.from(String.fromCodePoint(code)), end: at + 1 + digits };
+}
+
+/** Formats bytes as `\x66\x6f\x6f`, for --hex. */
+export function hexBytes(bytes: Uint8Array): string {
+  let out = "";
+  for (const byte of bytes) out += `\\x${byte.toString(16).padStart(2, "0")}`;
+  return out;
+}
+
+/** %x of an unsigned id. */
+export function hexId(id: bigint): string {
+  return BigInt.asUintN(64, id).toString(16);
+}
+
+/** %16x: padded with spaces. */
+export function hexIdPadded(id: bigint): string {
+  return hexId(id).padStart(16);
+}
+
+/** %016x of a signed lease id. */
+export function hexLease(id: bigint): string {
+  return id < 0n ? `-${(-id).toString(16).padStart(15, "0")}` : id.toString(16).padStart(16, "0");
+}
+
+/** Formats a number as an integer, without an exponent however large it is. */
+export function integer(value: number): string {
+  return Number.isSafeInteger(value) ? String(value) : BigInt(value).toString();
+}
+
+const I64_MAX = 2n ** 63n - 1n;
+const U64_MAX = 2n ** 64n - 1n;
+
+/** strconv.ParseInt with 64 bits. Returns the value, or Go's error text. */
+export function parseInt64(text: string, base: 10 | 16): bigint | string {
+  const result = parseInteger(text, -I64_MAX - 1n, I64_MAX, base);
+  return result.ok ? result.value : strconvError("ParseInt", text, result.error);
+}
+
+export function parseUint64(text: string, base: 10 | 16): bigint | string {
+  const result = parseInteger(text, 0n, U64_MAX, base);
+  return result.ok ? result.value : strconvError("ParseUint", text, result.error);
+}

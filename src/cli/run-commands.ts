@@ -1,0 +1,19 @@
+// Runs a tree of commands that take etcdctl's connection flags, with the output of this process.
+import type { CommandSpec } from "./command.ts";
+import { SilentExit } from "./connection/environment.ts";
+import { commandTree, execute } from "./execute.ts";
+
+/** Returns the exit code. */
+export async function runCommands(root: CommandSpec, words: readonly string[]): Promise<number> {
+  const tree = commandTree(root);
+  const output = {
+    out: (text: string | Uint8Array) => void process.stdout.write(text),
+    err: (text: string) => void process.stderr.write(text),
+  };
+  try {
+    return (await execute(tree, words, output)).code;
+  } catch (error) {
+    if (error instanceof SilentExit) return error.code;
+    throw error;
+  }
+}

@@ -1,0 +1,82 @@
+// Reads the load of this machine and of a process's control group from Linux. Unknown values are undefined,
+// never 0.
+
+import { existsSync } from "node:fs";
+import { readText } from "../read-text.ts";
+
+export type Pressure = { readonly cpu: number; readonly io: number; readonly memory: number };
+
+/** Share of the last 10 seconds in which some task had to wait, 0 to 100. */
+export function pressure(): Pressure | undefined {
+  const some = (what: string): number => {
+    const share = /^some avg10=([\d.]+)/m.exec(readText(`/proc/pressure/${what}`))?.[1];
+    return share === undefined ? Number.NaN : Number(share);
+  };
+  const seen = { cpu: some("cpu"), io: some("io"), memory: some("memory") };
+  return Object.values(seen).some(Number.isNaN) ? undefined : seen;
+}
+
+/**
+ * Ticks since boot, summed over all processors. `stolen` are those that the hypervisor gave to other
+ * machines.
+ */
+export type ProcessorTime = { readonly all: number; readonly stolen: number };
+
+export function processorTime(): ProcessorTime | undefined {
+  const ticks = /^cpu +(.*)$/m.exec(readText("/proc/stat"))?.[1]?.split(" ").map(Number);
+  if (ticks === undefined || ticks.length < 8) return undefined;
+  return { all: ticks.slice(0, 8).reduce((sum, value) => sum + value, 0), stolen: ticks[7]! };
+}
+
+export type ControlGroup = {
+  readonly memoryBytes: number;
+  /** 0 = no limit. */
+  readonly memoryMax: number;
+  readonly oomKills: number;
+  /** Microseconds since the start in which the CPU limit stopped the process. */
+  readonly throttledMicros: number;
+};
+
+/** For control groups of versions 2 and 1. Undefined if there are none. */
+export function controlGroup(pid: number): ControlGroup | undefined {
+  const rows = readText(`/proc/${pid}/cgroup`)
+    .trim()
+    .split("\n")
+    .map((row) => row.split(":"))
+    // An empty file means that the process has ended.
+    .filter((row) => row.length >= 3);
+  const folder = (controller: string): string | undefined => {
+    const one = rows.find(([, names]) => names!.split(",").includes(controller));
+    const unified = rows.find(([id]) => id === "0");
+    const places = [
+      ...(one === undefined ? [] : [`/sys/fs/cgroup/${controller}${one[2]}`, `/sys/fs/cgroup/${controller}`]),
+      ...(unified === undefined ? [] : [`/sys/fs/cgroup${unified[2]}`, "/sys/fs/cgroup"]),
+    ];
+    return places.find((path) => existsSync(`${path}/${controller}.stat`));
+  };
+  const memory = folder("memory");
+  if (memory === undefined) return undefined;
+  const isFirst = existsSync(`${memory}/memory.usage_in_bytes`);
+  const limit = number(`${memory}/${isFirst ? "memory.limit_in_bytes" : "memory.max"}`);
+  const kills = field(`${memory}/${isFirst ? "memory.oom_control" : "memory.events"}`, "oom_kill");
+  const cpu = folder("cpu");
+  const throttled = cpu === undefined ? undefined : field(`${cpu}/cpu.stat`, "throttled_usec");
+  const nanos = cpu === undefined ? undefined : field(`${cpu}/cpu.stat`, "throttled_time");
+  return {
+    memoryBytes: number(`${memory}/${isFirst ? "memory.usage_in_bytes" : "memory.current"}`) ?? 0,
+    // Version 1 writes "no limit" as the largest number of pages.
+    memoryMax: limit === undefined || limit > 2 ** 62 ? 0 : limit,
+    oomKills: kills ?? 0,
+    throttledMicros: throttled ?? (nanos ?? 0) / 1000,
+  };
+}
+
+function number(path: string): number | undefined {
+  const value = Number.parseInt(readText(path), 10);
+  return Number.isNaN(value) ? undefined : value;
+}
+
+function field(path: string, name: string): number | undefined {
+  const value = new RegExp(`^${name} (\\d+)$`, "m").exec(readText(path))?.[1];
+  return value === undefined ? undefined : Number(value);
+}

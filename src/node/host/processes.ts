@@ -1,0 +1,71 @@
+// Reads other processes of this machine from /proc, for tools that inspect a server. The lists are empty on
+// systems without /proc or without permission.
+
+import { readdirSync, readlinkSync, statSync } from "node:fs";
+import { readText } from "../read-text.ts";
+
+export type HostProcess = {
+  readonly pid: number;
+  /** The command line, split into words. */
+  readonly words: readonly string[];
+};
+
+export function hostProcesses(): HostProcess[] {
+  return entries("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .flatMap((name) => {
+      // A process that has changed its title leaves zeros after it.
+      const line = readText(`/proc/${name}/cmdline`).replace(/\0+$/, "");
+      return line === "" ? [] : [{ pid: Number(name), words: line.split("\0") }];
+    });
+}
+
+/** The environment variables that begin with `prefix`; {} without permission. */
+export function processVariables(pid: number, prefix: string): Record<string, string> {
+  const pairs = readText(`/proc/${pid}/environ`)
+    .split("\0")
+    .filter((pair) => pair.startsWith(prefix))
+    .map((pair) => [pair.slice(0, pair.indexOf("=")), pair.slice(pair.indexOf("=") + 1)]);
+  return Object.fromEntries(pairs) as Record<string, string>;
+}
+
+/** The file that receives the process's standard error; undefined for a pipe or a terminal. */
+export function outputFile(pid: number): string | undefined {
+  try {
+    const path = readlinkSync(`/proc/${pid}/fd/2`);
+    return path.startsWith("/") && statSync(path).isFile() ? path : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The path of a file as the process sees it. A container has its own root directory. */
+export function pathInside(pid: number, path: string): string {
+  if (!path.startsWith("/")) return `/proc/${pid}/cwd/${path}`;
+  try {
+    const root = readlinkSync(`/proc/${pid}/root`);
+    const isOurs = statSync(`/proc/${pid}/root/`).ino === statSync("/").ino;
+    return root === "/" && isOurs ? path : `/proc/${pid}/root${path}`;
+  } catch {
+    return path;
+  }
+}
+
+export function descriptors(pid: number): { readonly used: number; readonly limit: number } | undefined {
+  const limit = /^Max open files\s+(\d+)/m.exec(readText(`/proc/${pid}/limits`))?.[1];
+  const used = entries(`/proc/${pid}/fd`).length;
+  return limit === undefined || used === 0 ? undefined : { used, limit: Number(limit) };
+}
+
+/** The systemd unit of the process: "etcd.service". */
+export function systemdUnit(pid: number): string | undefined {
+  return /\/([^/\n]+\.service)(\/|$)/m.exec(readText(`/proc/${pid}/cgroup`))?.[1];
+}
+
+function entries(path: string): string[] {
+  try {
+    return readdirSync(path);
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,28 @@
+// Whether the system can move this process's memory to a swap device. Node cannot lock its memory (mlock), but
+// where there is no swap for it, it stays in RAM all the same.
+import { readText } from "../read-text.ts";
+
+/** Returns the reason why memory may be swapped out, or undefined if it stays in RAM. */
+export function swapProblem(read: (path: string) => string = readText): string | undefined {
+  const swaps = read("/proc/swaps");
+  if (swaps === "") return "this system does not say whether it swaps";
+  const devices = swaps
+    .trimEnd()
+    .split("\n")
+    .slice(1)
+    .map((line) => line.split(/\s/, 1)[0]!);
+  if (devices.length === 0 || isSwapForbidden(read)) return undefined;
+  return `${devices.join(", ")} can take the memory of this process`;
+}
+
+/** True if the control group of this process, or one above it, may use no swap. */
+function isSwapForbidden(read: (path: string) => string): boolean {
+  const group = /^0::(\/.*)$/m.exec(read("/proc/self/cgroup"))?.[1];
+  if (group === undefined) return false;
+  const parts = group.split("/").filter((part) => part !== "");
+  for (let depth = parts.length; depth >= 0; depth--) {
+    const folder = ["/sys/fs/cgroup", ...parts.slice(0, depth)].join("/");
+    if (read(`${folder}/memory.swap.max`).trim() === "0") return true;
+  }
+  return false;
+}

@@ -1,0 +1,14 @@
+// Goal: this version of V8 supports all flags that are set. Method: V8 lists its options.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { test } from "node:test";
+import { ENGINE_FLAGS, SERVING_FLAGS } from "./v8-flags.ts";
+
+test("V8 supports every flag that is set", () => {
+  const known = execFileSync(process.execPath, ["--v8-options"], { encoding: "latin1" });
+  for (const flag of [...ENGINE_FLAGS, ...SERVING_FLAGS])
+    assert.match(
+      known,
+      new RegExp(`^\\s+--${flag.replace("--no-", "").replace(/^--/, "").replace(/=.*/, "")} `, "m"),
+    );
+});

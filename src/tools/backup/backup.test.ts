@@ -1,0 +1,187 @@
+// Goal: every point of the window restores to the cluster's data, and a restore is safe. Method: a member in this
+// process, whose own HashKV is the oracle, and a directory on disk.
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { Client, CompactedError, op } from "../../client/index.ts";
+import { shown, take } from "../../client/testing/behaviours.ts";
+import { embed } from "../../server/embed/embed.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { Catalog } from "./catalog.ts";
+import { snapshotCipher } from "./format/envelope.ts";
+import { prune, windowOf } from "./retention.ts";
+import { HOUR, Rig, WORK } from "./testing/rig.ts";
+
+async function change(client: Client, random: SeededRandom): Promise<void> {
+  const key = Uint8Array.of(0xff, random.below(3), random.below(4));
+  const lease = random.once(5) ? (await client.lease.grant(600)).id : 0n;
+  const success = [op.put(key, random.bytes(random.below(6000)), { lease })];
+  if (random.once(3)) success.push(op.delete(Uint8Array.of(0xff, (key[1]! + 1) % 3), { prefix: true }));
+  await client.txn({ success });
+  if (lease !== 0n && random.once(2)) await client.lease.revoke(lease);
+}
+
+test("every point has the cluster's HashKV, also when a clean-up is interrupted at any step", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  const client = cairn.client();
+  const random = new SeededRandom(1);
+  await rig.once(cairn);
+  const points = [];
+  for (let round = 0; round < 4; round++) {
+    await cairn.faults.compact();
+    for (let n = 0; n < 8; n++) {
+      await change(client, random);
+      points.push(await client.maintenance.hashKv(0));
+    }
+    await rig.once(cairn);
+  }
+  for (const each of points)
+    assert.equal(await rig.hashAt(each.hashRevision, each.compactRevision), each.hash);
+  const retention = { windowMillis: 1, hourly: 0, daily: 0, weekly: 0 };
+  for (let allowed = 1, isDone = false; !isDone; allowed++) {
+    let left = allowed;
+    rig.store.fault = () => (left-- > 0 ? undefined : "before");
+    isDone = await prune(await Catalog.load(rig.repository), retention, WORK).then(
+      () => true,
+      () => false,
+    );
+    assert.equal((await rig.command("backup", "verify")).code, 0);
+    for (const each of [points[23]!, points[24]!, points[31]!])
+      assert.equal(await rig.hashAt(each.hashRevision, each.compactRevision), each.hash);
+  }
+  assert.equal(readdirSync(join(rig.store.url, "snapshots")).length, 2);
+  await assert.rejects(rig.point({ revision: points[22]!.hashRevision }), /is not in the backup/);
+});
+
+test("a restore needs --apply and a stopped member, keeps the old data, and the backup goes on", async (context) => {
+  const rig = new Rig(context);
+  const data = join(rig.directory, "data");
+  const start = async () => {
+    const urls = ["listen-client", "advertise-client", "listen-peer"].map(
+      (name) => `--${name}-urls=http://127.0.0.1:0`,
+    );
+    const server = await embed(["--data-dir", data, "--log-outputs", "/dev/null", ...urls]);
+    const endpoints = [`127.0.0.1:${server.clientPorts[0]}`];
+    const client = new Client(endpoints);
+    const stop = () => client.close().then(() => server.close());
+    context.after(stop);
+    return { endpoints, client, stop };
+  };
+  const old = await start();
+  await rig.once(old);
+  const { id } = await old.client.lease.grant(777);
+  const { revision } = await old.client.put("a", "good", { lease: id });
+  await old.client.put("a", "bad");
+  await rig.once(old);
+  const restore = [
+    "restore",
+    "--data-dir",
+    data,
+    "--revision",
+    `${revision}`,
+    "--initial-cluster-token",
+    "another",
+  ];
+  assert.match(
+    (await rig.command(...restore)).text,
+    /1 keys[\s\S]*dry run[\s\S]*--apply --plan b1-r2-n2000000000/,
+  );
+  assert.match((await rig.command(...restore, "--apply")).text, /is in use/);
+  const two = ["--initial-cluster", "default=http://localhost:2380,b=http://localhost:2390"];
+  assert.match((await rig.command(...restore, ...two, "--apply")).text, /give each the --plan/);
+  assert.deepEqual(
+    readdirSync(data).filter((name) => name.startsWith("member")),
+    ["member"],
+  );
+  await old.stop();
+  const { text } = await rig.command(...restore, "--apply");
+  assert.ok(existsSync(`${/old data is now in (.*)\./.exec(text)?.[1]}/cairn`), text);
+  const restored = await start();
+  const listing = await restored.client.list();
+  assert.deepEqual([shown(listing), listing.revision], [["a=good"], 2e9]);
+  assert.equal((await restored.client.lease.timeToLive(id)).grantedTtl, 777);
+  await assert.rejects(take(restored.client.watch("a", { revision: revision + 2 }), 1), CompactedError);
+  await rig.once(restored);
+  await restored.client.put("b", "later");
+  await rig.once(restored);
+  assert.match(
+    (await rig.command("restore", "--data-dir", data)).text,
+    /revision 2000000001.*timeline 2[\s\S]*2 keys[\s\S]*continues at 4000000000/,
+  );
+});
+
+test("an encrypted backup shows no value, and a wrong or missing key fails at the start", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  await cairn.client().put("a", "a secret");
+  const [right, wrong, short] = ["1".repeat(64), "2".repeat(64), "password"].map((key) => {
+    writeFileSync(join(rig.directory, key), `${key}\n`);
+    return `--encryption-key-file=${join(rig.directory, key)}`;
+  }) as [string, string, string];
+  const run = ["backup", "run", "--endpoints", cairn.endpoint, "--flush-interval", "10ms"];
+  assert.equal((await rig.command(...run, "--once", right)).code, 0);
+  for (const { name } of await rig.store.list())
+    assert.doesNotMatch(readFileSync(join(rig.store.url, name), "latin1"), /a secret|revision/);
+  assert.match((await rig.command(...run, wrong)).text, /the key does not open/);
+  assert.match((await rig.command(...run, short)).text, /is not a key/);
+  assert.match((await rig.command(...run)).text, /is encrypted/);
+  const file = join(rig.directory, "out.db");
+  assert.equal((await rig.command("restore", "--snapshot-out", file, right)).code, 0);
+  assert.ok(readFileSync(file).includes("a secret"));
+});
+
+test("a snapshot decrypts however it is cut", () => {
+  const cipher = snapshotCipher("name", Buffer.alloc(32, 1));
+  const plain = Buffer.alloc(70, "abc");
+  const encrypted = cipher(plain, 0);
+  for (let at = 0; at < 70; at++) assert.deepEqual(cipher(encrypted.subarray(at), at), plain.subarray(at));
+});
+
+test("a time gives the last revision before it, unless the clock went back over it", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  const writeAt = async (hours: number): Promise<void> => {
+    await cairn.client().put("a", "");
+    await rig.once(cairn, { wallTime: () => hours * HOUR });
+  };
+  for (const hours of [10, 12, 14]) await writeAt(hours);
+  assert.equal((await rig.point({ time: 13 * HOUR })).revision, 3);
+  assert.equal((await rig.point({ time: 13 * HOUR, base: 1 })).revision, 3, "found in the log");
+  await assert.rejects(rig.point({ time: 9 * HOUR }), /the backup begins at/);
+  assert.match((await rig.command("restore", "--time", "2999-01-01T00:00:00Z")).text, /in the future/);
+  await writeAt(11);
+  await assert.rejects(rig.point({ time: 13 * HOUR }), /clock went back/);
+  assert.equal((await rig.point()).revision, 5);
+});
+
+test("the grid keeps the last base of each day and week, and a jump of the clock does not shorten the window", () => {
+  const monday = Date.parse("2026-01-05T00:30:00Z");
+  const bases = Array.from({ length: 35 * 24 }, (_, n) => ({
+    number: n + 1,
+    time: monday + n * HOUR,
+    elapsedMillis: HOUR,
+  }));
+  const retention = { windowMillis: 24 * HOUR, hourly: 24, daily: 7, weekly: 4 };
+  const days = [14, 21, 28, 29, 30, 31, 32, 33];
+  assert.deepEqual(windowOf(bases, retention, 0), { from: 34 * 24, kept: days.map((day) => day * 24) });
+  bases.at(-1)!.time += 100_000 * HOUR;
+  assert.equal(windowOf(bases, retention, 0).from, 34 * 24);
+  assert.equal(windowOf(bases, retention, 830).from, 830, "a deleted log does not come back");
+});
+
+test("an accident is found by its keys, and a restore does not silently split a cluster", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster(3);
+  await rig.once(cairn);
+  for (const key of ["a/1", "b/1"]) await cairn.client().put(key, "");
+  await cairn.client().delete("", { prefix: true });
+  await rig.once(cairn);
+  const changes = await rig.command("backup", "changes", "--deletions", "--prefix", "a/");
+  assert.match(changes.text, /^\S+Z timeline 1 revision 4 delete "a\/1"\n$/);
+  mkdirSync(join(rig.directory, "member"));
+  const { text } = await rig.command("restore", "--data-dir", rig.directory, "--apply");
+  assert.match(text, /Error: the backup has other members.*\n {2}--initial-cluster \S+,\S+,\S+ --name/);
+  assert.deepEqual(readdirSync(join(rig.directory, "member")), []);
+});

@@ -1,0 +1,30 @@
+// The errors of backup and restore that are not faults of the program. Each message ends with the next step.
+import { errors } from "../../base/errors.ts";
+import { RpcError } from "../../client/errors.ts";
+import { StoreError } from "./store/store.ts";
+
+export class BackupError extends Error {
+  override readonly name: string = "BackupError";
+}
+
+/** An object of the store is changed, missing, or does not belong where it is. */
+export class DamageError extends BackupError {}
+
+/** The cluster's history does not continue the timeline's. */
+export class TimelineEnded extends BackupError {}
+
+export function isExpected(error: unknown): error is Error {
+  return error instanceof BackupError || error instanceof StoreError || error instanceof RpcError;
+}
+
+export function isStoreError(error: unknown, kind: StoreError["kind"]): boolean {
+  return error instanceof StoreError && error.kind === kind;
+}
+
+export function withAdvice(error: Error): string {
+  const isDenied =
+    error instanceof RpcError && (error.is(errors.permissionDenied) || error.is(errors.userEmpty));
+  return isDenied
+    ? `${error.message}: a backup needs a --user or a certificate with the role root`
+    : error.message;
+}

@@ -1,0 +1,225 @@
+// Goal: damage is found, failures of store and cluster lose nothing and raise an alarm that clears, and no backup is
+// mixed with another history. Method: a member in this process, and a directory whose calls and files are tampered with.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { join } from "node:path";
+import { test } from "node:test";
+import { MetricsRegistry } from "../../node/metrics/registry.ts";
+import type { Cairn } from "../../testkit/index.ts";
+import { Catalog } from "./catalog.ts";
+import { seal, unseal } from "./format/envelope.ts";
+import { pieceName } from "./format/records.ts";
+import { prune } from "./retention.ts";
+import { Rig, WORK } from "./testing/rig.ts";
+
+/** Bases at the revisions 2, 3 and 4, and pieces for 3 and 4. */
+async function threeRounds(rig: Rig): Promise<Cairn> {
+  const cairn = await rig.cluster();
+  for (const value of ["1", "2", "3"]) {
+    await cairn.client().put("a", value);
+    await rig.once(cairn);
+  }
+  return cairn;
+}
+
+const flipped = (bytes: Buffer, at: number): Buffer =>
+  Buffer.from(bytes.map((byte, n) => (n === at ? byte ^ 1 : byte)));
+
+test("each flipped byte of an object is damage, and not a wrong key", () => {
+  for (const key of [undefined, Buffer.alloc(32)]) {
+    const object = seal("a", Buffer.from("content"), key);
+    for (let at = 0; at < object.length; at++)
+      assert.throws(() => unseal("a", flipped(object, at), key), /checksum/);
+    assert.throws(() => unseal("b", object, key), /checksum/);
+  }
+});
+
+test("verify names each object that is changed, cut, missing or of another backup", async (context) => {
+  const [rig, other] = [new Rig(context), new Rig(context)];
+  await Promise.all([threeRounds(rig), threeRounds(other)]);
+  for (const { name } of await rig.store.list()) {
+    const path = join(rig.store.url, name);
+    const bytes = readFileSync(path);
+    const changes = [flipped(bytes, bytes.length >> 1), bytes.subarray(0, -1), Buffer.of()].map(
+      (each) => () => writeFileSync(path, each),
+    );
+    if (!name.startsWith("proofs")) changes.push(() => rmSync(path));
+    if (name.startsWith("log"))
+      changes.push(() => writeFileSync(path, readFileSync(join(other.store.url, name))));
+    for (const change of changes) {
+      change();
+      const { code, text } = await rig.command("backup", "verify");
+      assert.ok(code === 1 && text.includes(name), `${name}: ${text}`);
+    }
+    writeFileSync(path, bytes);
+  }
+  assert.equal((await rig.command("backup", "verify")).code, 0);
+});
+
+test("damage stops a restore and a clean-up, and the points around it still restore", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await threeRounds(rig);
+  writeFileSync(join(rig.store.url, (await rig.point()).base.snapshot), "");
+  const restore = ["restore", "--data-dir", join(rig.directory, "data")];
+  assert.match((await rig.command(...restore, "--apply")).text, /Nothing was changed. Try an older --base/);
+  await assert.rejects(
+    prune(await Catalog.load(rig.repository), { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 }, WORK),
+    /has 0 bytes/,
+  );
+  assert.match((await rig.command(...restore, "--base", "2")).text, /revision 4.*\nFrom +base 2 and 1 rev/);
+  writeFileSync(join(rig.store.url, pieceName(1, 4)), "");
+  assert.match((await rig.command(...restore, "--base", "2")).text, /Try --revision 3/);
+  assert.equal((await rig.command(...restore, "--revision", "3")).code, 0);
+  await rig.once(cairn);
+  await rig.line(/timeline 2 begins.*checksum/);
+});
+
+test("what arrived while the store failed is stored later, even if the cluster is gone by then", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  const backup = rig.start(cairn);
+  const metrics = new MetricsRegistry();
+  backup.health.register(metrics);
+  await rig.line(/test restore passed/);
+  rig.store.fault = () => "after";
+  await cairn.client().put("a", "the answer to this piece is lost");
+  await rig.line(/ALARM store/);
+  await rig.line(/alarm ended: store/);
+  rig.store.fault = () => "before";
+  await cairn.client().put("a", new Uint8Array(1_500_000));
+  const { hash } = await cairn.client().maintenance.hashKv(0);
+  await rig.line(/ALARM store/);
+  assert.match(metrics.text(), /alarm\{part="store"\} 1[\s\S]*recovery_point_revision 2\n/);
+  await cairn.members[0]!.kill();
+  await rig.line(/ALARM cluster/);
+  rig.store.fault = () => undefined;
+  await rig.line(/alarm ended: store/);
+  assert.equal(await rig.hashAt(3, 0), hash);
+  await cairn.members[0]!.start();
+  await rig.line(/alarm ended: cluster/);
+  rig.store.fault = () => "before";
+  await cairn.client().put("a", "");
+  await rig.line(/ALARM store/);
+  await assert.rejects(backup.stop(), /revisions 4 to 4 not stored/);
+});
+
+test("a round in which any write fails is a failure, and the next one continues", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  await rig.once(cairn);
+  for (const kind of ["log", "snapshots", "bases", "proofs"]) {
+    await cairn.client().put("a", kind);
+    rig.store.fault = (name) => (name.startsWith(kind) ? "before" : undefined);
+    await assert.rejects(rig.once(cairn), /injected/);
+    assert.equal((await rig.command("backup", "verify")).code, 0);
+  }
+  rig.store.fault = () => undefined;
+  await rig.once(cairn);
+  assert.match((await rig.command("backup", "status")).text, /every revision from 1 at .* to 5 at/);
+});
+
+test("a failed test restore raises an alarm, which a new timeline clears", async (context) => {
+  const rig = new Rig(context);
+  const backup = rig.start(await rig.cluster(), { proveMillis: 1 });
+  await rig.line(/test restore passed/);
+  rmSync(join(rig.store.url, "snapshots"), { recursive: true });
+  for (const line of [/ALARM test_restore: .* is missing/, /timeline 2 begins/, /alarm ended: test_restore/])
+    await rig.line(line);
+  await backup.stop();
+});
+
+test("another history under the same cluster id never continues the timeline", async (context) => {
+  const rig = new Rig(context);
+  const withValues = async (...values: string[]): Promise<Cairn> => {
+    const cairn = await rig.cluster();
+    for (const value of values) await cairn.client().put("a", value);
+    return cairn;
+  };
+  await threeRounds(rig);
+  await rig.once(await withValues("1"));
+  await rig.line(/timeline 2 begins.*fell from 4 to 2/);
+  await assert.rejects(rig.point({ revision: 2 }), /timelines 1 and 2 .* --timeline/);
+  const ahead = await withValues("x", "y", "z");
+  await rig.once(ahead);
+  await rig.line(/timeline 3 begins.*revision 2 of the cluster differs/);
+  await ahead.client().put("a", "missed");
+  await ahead.faults.compact();
+  await rig.once(ahead);
+  await rig.line(/timeline 4 begins.*compacted up to 5/);
+  // The last revision is equal, and only the hash shows that the history before it is not.
+  await assert.rejects(rig.once(await withValues("x", "y", "z", "missed")), /give HashKV/);
+});
+
+test("the backup of another cluster, and a directory with other files, are left alone", async (context) => {
+  const rig = new Rig(context);
+  await rig.once(await rig.cluster());
+  const before = await rig.store.list();
+  const other = await rig.cluster(3);
+  await assert.rejects(rig.start(other).done, /holds the backup of cluster .* --adopt/);
+  assert.deepEqual(await rig.store.list(), before);
+  await rig.once(other, { adopt: true });
+  const used = new Rig(context);
+  mkdirSync(used.store.url);
+  writeFileSync(join(used.store.url, "notes"), "");
+  await assert.rejects(used.start(other).done, /holds other files, such as notes/);
+});
+
+test("a change of users starts a base", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  await rig.once(cairn);
+  await cairn.client().auth.roleAdd("new");
+  const backup = rig.start(cairn);
+  await rig.line(/base 2 stored/);
+  await backup.stop();
+});
+
+test("a second restore raises the revision again, also if the store has no note of the first", async (context) => {
+  const rig = new Rig(context);
+  await rig.once(await rig.cluster());
+  const restore = ["restore", "--data-dir", join(rig.directory, "data")];
+  const apply = [...restore, "--apply", "--plan", "b1-r1-n2000000000"];
+  assert.equal((await rig.command(...apply)).code, 0);
+  rmSync(join(rig.store.url, "restores"), { recursive: true });
+  assert.match((await rig.command(...apply)).text, /already restored since this plan/);
+  assert.match((await rig.command(...restore)).text, /continues at 4000000000/);
+});
+
+test("a sweep that is denied fails the clean-up, but old bases still go", async (context) => {
+  const rig = new Rig(context);
+  await threeRounds(rig);
+  rig.store.sweep = () => Promise.reject(new Error("denied"));
+  const retention = { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 };
+  await assert.rejects(prune(await Catalog.load(rig.repository), retention, WORK), /denied/);
+  assert.equal((await Catalog.load(rig.repository)).records.bases.length, 1);
+});
+
+test("a silent member is left when the others answer, without waiting for a timeout", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster(3);
+  const leader = await cairn.leader();
+  const [first, second] = cairn.members.filter((member) => member !== leader);
+  const sockets: Socket[] = [];
+  const link = createServer((near) => {
+    const far = connect(Number(first!.endpoint.split(":").at(-1)), "127.0.0.1");
+    sockets.push(...[near, far].map((socket) => socket.on("error", () => {})));
+    near.pipe(far).pipe(near);
+  }).listen(0, "127.0.0.1");
+  await once(link, "listening");
+  context.after(() => {
+    link.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  await second!.stop();
+  const backup = rig.start({
+    endpoints: [`127.0.0.1:${(link.address() as AddressInfo).port}`, second!.endpoint],
+  });
+  await rig.line(/test restore passed/);
+  for (const socket of sockets) socket.unpipe();
+  await second!.start();
+  await rig.line(/ALARM cluster: .* is silent/);
+  await rig.line(/alarm ended: cluster/);
+  await backup.stop();
+});

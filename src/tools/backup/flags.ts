@@ -1,0 +1,87 @@
+// The flags that the commands of backup and restore share, and the repository that they name.
+import { readFileSync } from "node:fs";
+import { ExitError, type Invocation } from "../../cli/command.ts";
+import { Exit } from "../../cli/connection/environment.ts";
+import type { FlagSpec } from "../../cli/flag.ts";
+import type { FlagSet } from "../../cli/flag-set.ts";
+import { type Run, string } from "../../cli/specs.ts";
+import { fileCall } from "../datafile/exit.ts";
+import { BackupError, isExpected, withAdvice } from "./errors.ts";
+import { progressLines, type Work } from "./progress.ts";
+import { Repository } from "./repository.ts";
+import type { Retention } from "./retention.ts";
+import { openStore } from "./store/open.ts";
+
+export type Task = Invocation & {
+  readonly repository: Repository;
+  readonly work: Work;
+  print(line: string): void;
+};
+
+export function count(name: string, usage: string, value = 0): FlagSpec {
+  return { name, kind: "uint", usage, value: BigInt(value) };
+}
+
+export function duration(name: string, usage: string, seconds: number): FlagSpec {
+  return { name, kind: "duration", usage, value: BigInt(seconds) * 1_000_000_000n };
+}
+
+export const STORE_FLAGS: readonly FlagSpec[] = [
+  string("store", "a directory, or s3://BUCKET/PREFIX"),
+  string("encryption-key-file", "a file with 64 hexadecimal digits: openssl rand -hex 32"),
+  string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
+  string("s3-region", "the bucket's region (default: from AWS's settings)"),
+  string("s3-cacert", "the certificate authority of the S3 server"),
+];
+
+export const RETENTION_FLAGS: readonly FlagSpec[] = [
+  duration("window", "how far back every revision can be restored", 24 * 3600),
+  count("keep-hourly", "hours of which the last base is kept", 24),
+  count("keep-daily", "days of which the last base is kept", 7),
+  count("keep-weekly", "weeks of which the last base is kept", 4),
+];
+
+export function retentionOf(flags: FlagSet): Retention {
+  if (flags.durationMillis("window") < 0) throw new BackupError("--window must not be negative");
+  return {
+    windowMillis: flags.durationMillis("window"),
+    hourly: flags.number("keep-hourly"),
+    daily: flags.number("keep-daily"),
+    weekly: flags.number("keep-weekly"),
+  };
+}
+
+function keyIn(path: string): Uint8Array {
+  const text = fileCall("open", path, () => readFileSync(path, "latin1")).trim();
+  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, "hex");
+  throw new BackupError(`${path} is not a key of 64 hexadecimal digits; openssl rand -hex 32 makes one`);
+}
+
+/** Opens the repository for a command, and turns its errors into exit code 1. */
+export function withRepository(run: (task: Task) => Promise<void>): Run {
+  return async (invocation) => {
+    const { flags, output } = invocation;
+    const work = {
+      signal: new AbortController().signal,
+      progress: progressLines((line) => output.err(`${line}\n`)),
+    };
+    const print = (line: string): void => output.out(`${line}\n`);
+    try {
+      // An empty path, as from an unset variable, must not mean "without encryption".
+      const key = flags.changed("encryption-key-file")
+        ? keyIn(flags.string("encryption-key-file"))
+        : undefined;
+      const s3 = {
+        endpoint: flags.string("s3-endpoint"),
+        region: flags.string("s3-region"),
+        caFile: flags.string("s3-cacert"),
+      };
+      const store = await openStore(flags.string("store"), s3);
+      await run({ ...invocation, repository: new Repository(store, key), work, print }).finally(() =>
+        store.close(),
+      );
+    } catch (error) {
+      throw isExpected(error) ? new ExitError(Exit.Error, withAdvice(error)) : error;
+    }
+  };
+}

@@ -1,0 +1,72 @@
+// A piece of the log: whole revisions without a gap, as the rows that etcd's database has for them. It is one line of
+// JSON and the rows, compressed. A row is the lengths of key (1 byte) and value (4), then both.
+import { promisify } from "node:util";
+import { deflateRaw, inflateRaw } from "node:zlib";
+import type { ByteSource } from "../../../storage/bbolt/reader.ts";
+import type { Row } from "../../../storage/bbolt/rows.ts";
+import { decodeRevision, encodeRevision } from "../../../storage/etcdfile/key-row.ts";
+import { createKeyValue, type Event, EventType, encodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+
+export type Piece = {
+  readonly first: number;
+  readonly last: number;
+  /** The SHA-256 of the piece before, or the origin of the timeline. */
+  readonly previous: string;
+  /** When revisions arrived. Each time holds from its revision until the next one's. */
+  readonly times: readonly (readonly [revision: number, time: number])[];
+  /** The time to live of each lease in the rows, in seconds, by decimal id; 0 if it could not be learnt. */
+  readonly leases: Readonly<Record<string, number>>;
+  readonly rows: Uint8Array;
+};
+
+const LENGTHS_BYTES = 5;
+
+export function encodePiece({ rows, ...head }: Piece): Promise<Buffer> {
+  return promisify(deflateRaw)(Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), rows]), { level: 1 });
+}
+
+/** The envelope has checked the bytes. */
+export async function decodePiece(content: Uint8Array): Promise<Piece> {
+  const bytes = await promisify(inflateRaw)(content);
+  const end = bytes.indexOf("\n");
+  return { ...JSON.parse(bytes.toString("utf8", 0, end)), rows: bytes.subarray(end + 1) };
+}
+
+/** When a revision of the piece arrived. */
+export function timeOf({ times }: Piece, revision: number): number {
+  return times.findLast(([from]) => from <= revision)![1];
+}
+
+/** A watch of all keys reports the events of a revision in the order of their sub revisions. */
+export function rowOfEvent({ type, kv }: Event, sub: number): Row {
+  const isTombstone = type === EventType.DELETE;
+  const value = encodeKeyValue(isTombstone ? { ...createKeyValue(), key: kv!.key } : kv!);
+  return { key: encodeRevision(kv!.modRevision, sub, isTombstone), value };
+}
+
+export function encodeRows(rows: readonly Row[]): Buffer {
+  const bytes = Buffer.allocUnsafe(
+    rows.reduce((sum, row) => sum + LENGTHS_BYTES + row.key.length + row.value.length, 0),
+  );
+  let at = 0;
+  for (const { key, value } of rows) {
+    at = bytes.writeUInt32BE(value.length, bytes.writeUInt8(key.length, at));
+    bytes.set(key, at);
+    bytes.set(value, at + key.length);
+    at += key.length + value.length;
+  }
+  return bytes;
+}
+
+/** The rows of the revisions `first` to `last`. */
+export function* decodeRows(source: ByteSource, first: number, last: number): Generator<Row> {
+  for (let at = 0; at < source.size; ) {
+    const lengths = Buffer.from(source.read(at, LENGTHS_BYTES));
+    const bytes = source.read(at + LENGTHS_BYTES, lengths[0]! + lengths.readUInt32BE(1));
+    at += LENGTHS_BYTES + bytes.length;
+    const key = bytes.subarray(0, lengths[0]);
+    const { main } = decodeRevision(key);
+    if (main > last) return;
+    if (main >= first) yield { key, value: bytes.subarray(key.length) };
+  }
+}

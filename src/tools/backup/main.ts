@@ -1,0 +1,93 @@
+// `cairn backup` and `cairn restore`: the command tree, and the commands that only need the store. A command that has
+// found a problem must never exit with 0.
+
+import { args, type CommandSpec } from "../../cli/command.ts";
+import { Exit, fail } from "../../cli/connection/environment.ts";
+import { runCommands } from "../../cli/run-commands.ts";
+import { bool, string } from "../../cli/specs.ts";
+import { usageText } from "../../cli/usage.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { Catalog } from "./catalog.ts";
+import { changeLines } from "./changes.ts";
+import { BackupError } from "./errors.ts";
+import { RETENTION_FLAGS, retentionOf, STORE_FLAGS, withRepository } from "./flags.ts";
+import { RESTORE } from "./restore/command.ts";
+import { prune } from "./retention.ts";
+import { statusOf, statusText } from "./status.ts";
+import { RUN } from "./take/command.ts";
+import { verify } from "./verify.ts";
+
+const STATUS: CommandSpec = {
+  use: "status --store STORE",
+  short: "Shows what can be restored, and when that was last proven",
+  args: args.none,
+  flags: [bool("json", "print JSON")],
+  run: withRepository(async ({ repository, flags, print }) => {
+    const status = await statusOf(await Catalog.existing(repository));
+    print(flags.bool("json") ? JSON.stringify(status) : statusText(status));
+    if (status.problems.length > 0)
+      throw new BackupError(
+        `${status.problems.join("; ")}. See the output of cairn backup run, and run cairn backup verify`,
+      );
+  }),
+};
+
+const CHANGES: CommandSpec = {
+  use: "changes --store STORE",
+  short: "Lists when keys were written and deleted, to find the revision before an accident",
+  args: args.none,
+  flags: [string("prefix", "only keys with this prefix"), bool("deletions", "only deletions")],
+  run: withRepository(async ({ repository, flags, work, print }) => {
+    const filter = { prefix: Buffer.from(flags.string("prefix")), deletionsOnly: flags.bool("deletions") };
+    for await (const line of changeLines(await Catalog.existing(repository), filter, work)) print(line);
+  }),
+};
+
+const VERIFY: CommandSpec = {
+  use: "verify --store STORE",
+  short: "Reads every byte of a backup, and checks that nothing is changed or missing",
+  args: args.none,
+  run: withRepository(async ({ repository, work, print }) => {
+    const { catalog, problems } = await verify(repository, work);
+    for (const problem of problems) print(problem);
+    if (problems.length > 0)
+      throw new BackupError(
+        "the backup is not whole. Points that need none of these objects still restore. Check the store's disk, and take a new base: cairn backup run --once",
+      );
+    const pieces = [...catalog.pieces.values()].flat().length;
+    print(
+      `The backup is whole: ${catalog.records.bases.length} bases and ${pieces} pieces of the log are unchanged, and none is missing.`,
+    );
+  }),
+};
+
+const PRUNE: CommandSpec = {
+  use: "prune --store STORE",
+  short: "Deletes what is too old; a running backup does this by itself",
+  args: args.none,
+  flags: RETENTION_FLAGS,
+  run: withRepository(async ({ repository, flags, work, print }) => {
+    print(`${await prune(await Catalog.existing(repository), retentionOf(flags), work)} objects deleted`);
+  }),
+};
+
+export const ROOT: CommandSpec = {
+  use: "cairn",
+  commands: [
+    {
+      use: "backup <subcommand>",
+      short: "Continuous backup of Cairn or etcd to a directory or to S3. cairn restore restores it",
+      args: args.none,
+      persistentFlags: STORE_FLAGS,
+      commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE],
+      // Help with exit code 0 would look like a backup to a script that forgot the subcommand.
+      run: ({ command }) => fail(Exit.BadArgs, `a subcommand is needed\n${usageText(command)}`),
+    },
+    RESTORE,
+  ],
+};
+
+export function main(words: readonly string[]): Promise<number> {
+  reportUnexpected(`cairn ${words[0]}`);
+  return runCommands(ROOT, words);
+}

@@ -1,0 +1,170 @@
+// Builds etcd's database file for one revision from a base and the log behind it. The same input must give the same
+// file, because each member of a cluster is restored on its own.
+import { createHash } from "node:crypto";
+import { EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
+import type { Pace, Steps } from "../../../base/pace.ts";
+import type { ClusterMember } from "../../../core/cluster/membership.ts";
+import { BoltFile, type ByteSource, bucketName } from "../../../storage/bbolt/reader.ts";
+import { type BucketSource, cursorOfRows, type Row } from "../../../storage/bbolt/rows.ts";
+import { BoltWriter } from "../../../storage/bbolt/writer.ts";
+import { BucketName, readTables } from "../../../storage/etcdfile/backend.ts";
+import { backendBuckets } from "../../../storage/etcdfile/backend-writer.ts";
+import { decodeRevision, encodeRevision, KeyValueFields } from "../../../storage/etcdfile/key-row.ts";
+import type { Lease } from "../../../wire/generated/leasepb.ts";
+import { hashKvSteps } from "../../datafile/hash-kv.ts";
+import type { Catalog } from "../catalog.ts";
+import { decodeRows, timeOf } from "../format/piece.ts";
+import type { Base, Stored } from "../format/records.ts";
+import { paced, type Work } from "../progress.ts";
+import { ScratchFile } from "../scratch-file.ts";
+
+export type Point = { readonly base: Stored<Base>; readonly revision: number };
+
+export type Shape = {
+  /** The history before this revision is left out. 0 keeps all that the base and the log have. */
+  readonly compactRevision: number;
+  /** The database continues at this revision, which is marked as compacted. */
+  readonly newRevision?: number;
+};
+
+export type Rebuilt = {
+  /** A snapshot file, with its checksum at the end. */
+  readonly snapshot: ByteSource;
+  /** Read back from the file: what a member returns for the point's revision, or for the new one. */
+  readonly hashKv: number;
+  /** The number of keys at the compact revision. */
+  readonly keys: number;
+  /** When the backup received the point's revision. */
+  readonly time: number;
+  /** The cluster's members when the base was taken. */
+  readonly members: readonly ClusterMember[];
+};
+
+/** For a lease that ended before the backup could ask for its time to live. */
+const UNKNOWN_TTL_SECONDS = 60;
+
+/** The result is valid while `use` runs. */
+export function rebuild<T>(
+  catalog: Catalog,
+  target: Point & Shape,
+  work: Work,
+  use: (rebuilt: Rebuilt) => T | Promise<T>,
+): Promise<T> {
+  return ScratchFile.with(async (out) => {
+    const facts = await ScratchFile.with((base) =>
+      ScratchFile.with((log) => merge(catalog, target, { base, log, out }, work)),
+    );
+    const snapshot = out.content();
+    const { hash } = await paced(work, (pace) => hashKvSteps(new BoltFile(snapshot), 0, pace));
+    return await use({ ...facts, snapshot, hashKv: hash });
+  });
+}
+
+export function* keyRows(file: BoltFile): Generator<Row> {
+  const bucket = file.buckets().find((each) => bucketName(each) === BucketName.Key);
+  const cursor = bucket === undefined ? undefined : file.rows(bucket);
+  while (cursor?.next() === true) yield { key: cursor.key(), value: cursor.value() };
+}
+
+async function merge(
+  catalog: Catalog,
+  target: Point & Shape,
+  files: Record<"base" | "log" | "out", ScratchFile>,
+  work: Work,
+): Promise<Pick<Rebuilt, "keys" | "time" | "members">> {
+  const { base, revision, newRevision } = target;
+  await catalog.repository.readSnapshot(base, (bytes) => files.base.append(bytes), work);
+  const file = new BoltFile(files.base.content());
+  const tables = readTables(file);
+  const leases = new Map(tables.leases.map((lease) => [lease.id, lease]));
+  const time = await copyLog(catalog, target, { file: files.log, leases }, work);
+  function* all(): Generator<Row> {
+    // An empty row marks the raised revision of an earlier restore.
+    for (const row of keyRows(file)) if (newRevision === undefined || row.value.length > 0) yield row;
+    yield* decodeRows(files.log.content(), base.revision + 1, revision);
+  }
+  const compacted = Math.max(
+    target.compactRevision,
+    tables.scheduledCompactRevision ?? 0,
+    tables.finishedCompactRevision ?? 0,
+  );
+  const live = await paced(work, (pace) => liveRows(all(), compacted, pace));
+  function* kept(): Generator<Row> {
+    let position = 0;
+    for (const row of all())
+      if (live.has(position++) || (newRevision === undefined && decodeRevision(row.key).main >= compacted))
+        yield row;
+    // As etcdutl's --bump-revision writes it.
+    if (newRevision !== undefined) yield { key: encodeRevision(newRevision, 0), value: EMPTY };
+  }
+  const mark = newRevision ?? (compacted > 0 ? compacted : undefined);
+  // Alarms name members of the old cluster, and would stop the writes of the new one.
+  const changes = {
+    leases: [...leases.values()],
+    alarms: [],
+    scheduledCompactRevision: mark,
+    finishedCompactRevision: mark,
+  };
+  const buckets = backendBuckets({ ...tables, ...changes }, () => cursorOfRows(kept()));
+  await paced(work, (pace) => writeSnapshot(buckets, files.out, work, pace));
+  return { keys: live.size, time, members: tables.members };
+}
+
+/** Adds the log's leases. One that had already ended has no keys, and expires again. Returns the point's time. */
+async function copyLog(
+  catalog: Catalog,
+  { base, revision }: Point,
+  { file, leases }: { file: ScratchFile; leases: Map<bigint, Lease> },
+  work: Work,
+): Promise<number> {
+  let { time } = base;
+  for await (const piece of catalog.log(base.timeline, base.revision, revision)) {
+    work.signal.throwIfAborted();
+    work.progress("reading the log", piece.last - base.revision, revision - base.revision);
+    file.append(piece.rows);
+    time = timeOf(piece, revision);
+    for (const [text, ttl] of Object.entries(piece.leases)) {
+      const id = BigInt(text);
+      if (ttl > 0 || !leases.has(id))
+        leases.set(id, { id, ttl: ttl || UNKNOWN_TTL_SECONDS, remainingTtl: 0 });
+    }
+  }
+  return time;
+}
+
+/** The positions of the rows that hold the keys at `revision`. */
+function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<Set<number>> {
+  const newest = new Map<string, number>();
+  const fields = new KeyValueFields();
+  let position = 0;
+  for (const { key, value } of rows) {
+    const { main, tombstone } = decodeRevision(key);
+    if (main > revision) break;
+    fields.read(value, 0, value.length);
+    if (tombstone) newest.delete(latin1FromBytes(fields.key));
+    else newest.set(latin1FromBytes(fields.key), position);
+    position++;
+    if (--pace.left <= 0) yield;
+  }
+  return new Set(newest.values());
+}
+
+function* writeSnapshot(
+  buckets: readonly BucketSource[],
+  out: ScratchFile,
+  work: Work,
+  pace: Pace,
+): Steps<void> {
+  const writer = new BoltWriter(buckets, { chunkBytes: 1 << 20 });
+  while (!writer.plan(pace.left)) yield;
+  const hash = createHash("sha256");
+  let size = 0;
+  for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
+    hash.update(chunk);
+    out.append(chunk);
+    size += chunk.length;
+    work.progress("writing the database", size, writer.fileBytes);
+    yield;
+  }
+  out.append(hash.digest());
+}

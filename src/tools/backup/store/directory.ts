@@ -1,0 +1,147 @@
+// A store in a directory. An object is written under a temporary name, flushed, and then linked to its name, which
+// fails if that exists.
+import { randomBytes } from "node:crypto";
+import { createReadStream } from "node:fs";
+import * as fs from "node:fs/promises";
+import { dirname, join, resolve } from "node:path";
+import { errorText } from "../../../base/error-text.ts";
+import { errnoText } from "../../../base/go/errno.ts";
+import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
+
+const CHUNK_BYTES = 1 << 20;
+const UNFINISHED = ".unfinished";
+const FULL = "free space there, or run cairn backup prune with a shorter --window";
+const ADVICE: Readonly<Record<string, string>> = {
+  ENOSPC: FULL,
+  EDQUOT: FULL,
+  EROFS: "mount it writable, or choose another --store",
+  EACCES: "give this user access, or choose another --store",
+  EPERM: "the store must be writable, on a file system with hard links",
+  ENOTDIR: "--store must be a directory",
+};
+
+const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? "";
+
+/** For what another process may delete meanwhile. */
+function unlessMissing(error: unknown): undefined {
+  if (codeOf(error) !== "ENOENT") throw error;
+}
+
+export class DirectoryStore implements Store {
+  readonly url: string;
+
+  constructor(path: string) {
+    this.url = resolve(path);
+  }
+
+  create(name: string, body: Body, signal?: AbortSignal): Promise<void> {
+    const temporary = join(this.url, UNFINISHED, randomBytes(8).toString("hex"));
+    return createFile(join(this.url, name), temporary, body, signal);
+  }
+
+  async *read(name: string): AsyncGenerator<Uint8Array> {
+    const path = join(this.url, name);
+    try {
+      yield* createReadStream(path, { highWaterMark: 1 << 18 });
+    } catch (error) {
+      throw codeOf(error) === "ENOENT"
+        ? new StoreError("missing", `${path} is missing`)
+        : failure("read", path, error);
+    }
+  }
+
+  async list(): Promise<StoredObject[]> {
+    const found: StoredObject[] = [];
+    await this.#walk("", found).catch((error: unknown) => {
+      throw failure("list", this.url, error);
+    });
+    return found;
+  }
+
+  async delete(name: string): Promise<void> {
+    const path = join(this.url, name);
+    await fs.rm(path, { force: true }).catch((error: unknown) => {
+      throw failure("delete", path, error);
+    });
+    // Fails unless this was the last object in it.
+    if (name.includes("/")) await fs.rmdir(dirname(path)).catch(() => {});
+  }
+
+  async sweep(): Promise<void> {
+    const directory = join(this.url, UNFINISHED);
+    try {
+      for (const name of (await fs.readdir(directory).catch(unlessMissing)) ?? []) {
+        const stats = await fs.stat(join(directory, name)).catch(unlessMissing);
+        if (stats !== undefined && Date.now() - stats.mtimeMs > UNFINISHED_MILLIS_MAX)
+          await fs.rm(join(directory, name), { force: true });
+      }
+    } catch (error) {
+      throw failure("clean", directory, error);
+    }
+  }
+
+  close(): void {
+    // No file stays open between calls.
+  }
+
+  async #walk(prefix: string, found: StoredObject[]): Promise<void> {
+    for (const entry of (await fs.readdir(join(this.url, prefix)).catch(unlessMissing)) ?? []) {
+      if (entry.startsWith(".") || entry === "lost+found") continue;
+      const name = prefix + entry;
+      const stats = await fs.lstat(join(this.url, name)).catch(unlessMissing);
+      if (stats?.isDirectory() === true) await this.#walk(`${name}/`, found);
+      else if (stats !== undefined) found.push({ name, size: stats.size });
+    }
+  }
+}
+
+/** `temporary` must be on the same file system. Rejects like Store.create. */
+export async function createFile(
+  path: string,
+  temporary: string,
+  body: Body,
+  signal?: AbortSignal,
+): Promise<void> {
+  try {
+    await makeDirectory(dirname(temporary));
+    await makeDirectory(dirname(path));
+    const file = await fs.open(temporary, "wx", 0o600);
+    try {
+      await fs.writeFile(file, chunksOf(body), { signal });
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    // Also if it exists: the attempt that made it may have failed to flush.
+    await fs.link(temporary, path).finally(() => flush(dirname(path)));
+  } catch (error) {
+    const isTaken = codeOf(error) === "EEXIST" && (error as NodeJS.ErrnoException).syscall === "link";
+    throw isTaken ? new StoreError("exists", `${path} exists`) : failure("write", path, error);
+  } finally {
+    await fs.unlink(temporary).catch(() => {});
+  }
+}
+
+function failure(action: string, path: string, error: unknown): StoreError {
+  const advice = ADVICE[codeOf(error)] ?? "check the disk and its mount";
+  return new StoreError(
+    "failed",
+    `cannot ${action} ${path}: ${errnoText(error) ?? errorText(error)}; ${advice}`,
+  );
+}
+
+async function makeDirectory(path: string): Promise<void> {
+  const first = await fs.mkdir(path, { recursive: true, mode: 0o700 });
+  if (first === undefined) return;
+  for (let made = path; made.length >= first.length; made = dirname(made)) await flush(dirname(made));
+}
+
+async function flush(directory: string): Promise<void> {
+  const handle = await fs.open(directory, "r");
+  await handle.sync().finally(() => handle.close());
+}
+
+function* chunksOf(body: Body): Generator<Uint8Array> {
+  for (let at = 0; at < body.size; at += CHUNK_BYTES)
+    yield body.read(at, Math.min(CHUNK_BYTES, body.size - at));
+}

@@ -1,0 +1,90 @@
+// AWS's client for the bucket of an s3:// address, set up so that compatible servers accept its requests.
+// Credentials come from where the `aws` command finds them, never from the address.
+import { readFileSync } from "node:fs";
+import type { S3, S3ClientConfig } from "@aws-sdk/client-s3";
+import { errorText } from "../../../base/error-text.ts";
+import { httpsAgent } from "../../../client/transport/https-agent.ts";
+import { installCommand, loadAwsPackage } from "../../../node/aws-package.ts";
+import { Attempts } from "./s3-attempts.ts";
+import { StoreError } from "./store.ts";
+
+/** Each is "" when it is not set; AWS's variables and profile apply then. */
+export type S3Options = { readonly endpoint: string; readonly region: string; readonly caFile: string };
+
+export type Bucket = {
+  readonly client: S3;
+  readonly attempts: Attempts;
+  readonly name: string;
+  /** Empty, or ends with a slash. */
+  readonly prefix: string;
+};
+
+/** An object, in the words of AWS's client. */
+export type Place = { readonly Bucket: string; readonly Key: string };
+
+const PACKAGE = "@aws-sdk/client-s3";
+/** Compatible servers expect this region unless they were given one, and AWS redirects from it. */
+const DEFAULT_REGION = "us-east-1";
+
+export function urlOf(place: Place): string {
+  return `s3://${place.Bucket}/${place.Key}`;
+}
+
+/** Sends no request to the server. Rejects with a StoreError. */
+export async function openBucket(url: string, options: S3Options): Promise<Bucket> {
+  const address = parseAddress(url);
+  const config = configOf(options);
+  const sdk = await loadAwsPackage<{ readonly S3: typeof S3 }>(PACKAGE);
+  if (sdk === undefined) {
+    const command = installCommand([PACKAGE], "backup …");
+    throw new StoreError("failed", `${url} needs the package ${PACKAGE}. Install it: ${command}`);
+  }
+  const region = options.region || (await new sdk.S3(config).config.region().catch(() => DEFAULT_REGION));
+  return { ...address, client: new sdk.S3({ ...config, region }), attempts: new Attempts() };
+}
+
+function parseAddress(url: string): Pick<Bucket, "name" | "prefix"> {
+  const found = /^s3:\/\/([\w.-]+)(\/[^?#]*)?$/.exec(url);
+  const folders = (found?.[2] ?? "").split("/").filter((folder) => folder !== "");
+  if (found === null || folders.some((folder) => /^\.\.?$/.test(folder))) {
+    // The address is not repeated: it may contain a secret.
+    throw new StoreError(
+      "failed",
+      "--store must have the form s3://BUCKET/PREFIX. Give the server with --s3-endpoint, and credentials " +
+        "in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+    );
+  }
+  return { name: found[1]!, prefix: folders.map((folder) => `${folder}/`).join("") };
+}
+
+function configOf(options: S3Options): S3ClientConfig {
+  const { env } = process;
+  const endpoint = options.endpoint || env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"] || "";
+  if (endpoint !== "" && !(/^https?:\/\/[^@]+$/.test(endpoint) && URL.canParse(endpoint)))
+    throw new StoreError(
+      "failed",
+      "--s3-endpoint must have the form https://HOST[:PORT] or http://HOST[:PORT]",
+    );
+  return {
+    ...(endpoint === "" ? { followRegionRedirects: true } : { endpoint, forcePathStyle: true }),
+    maxAttempts: 1,
+    // Many servers refuse the CRC headers. Every body carries Content-MD5 instead.
+    requestChecksumCalculation: "WHEN_REQUIRED",
+    responseChecksumValidation: "WHEN_REQUIRED",
+    expectContinueHeader: false,
+    requestHandler: {
+      httpsAgent: httpsAgent(trustOf(options.caFile || env["AWS_CA_BUNDLE"] || ""), { keepAlive: true }),
+    },
+  };
+}
+
+function trustOf(caFile: string): { readonly ca?: string } {
+  if (caFile === "") return {};
+  try {
+    const text = readFileSync(caFile, "utf8");
+    if (!text.includes("CERTIFICATE-----")) throw new Error("it contains no certificate in PEM form");
+    return { ca: text };
+  } catch (error) {
+    throw new StoreError("failed", `cannot use ${caFile}: ${errorText(error)}. Check --s3-cacert.`);
+  }
+}

@@ -1,0 +1,132 @@
+// A running backup: one timeline after the other. It must never add one cluster's data to another's backup. What is
+// wrong at the start ends it; later failures raise an alarm and are tried again.
+import { randomBytes } from "node:crypto";
+import { pause } from "../../../client/background.ts";
+import { systemClock } from "../../../client/clock.ts";
+import { Catalog } from "../catalog.ts";
+import { BackupError, DamageError, isExpected, TimelineEnded } from "../errors.ts";
+import { progressLines } from "../progress.ts";
+import type { Repository } from "../repository.ts";
+import { Health } from "./health.ts";
+import { LeaseTimes } from "./lease-times.ts";
+import { LogWriter } from "./log-writer.ts";
+import type { BackupSettings } from "./settings.ts";
+import { Shipper, together } from "./shipper.ts";
+import type { Head, Source } from "./source.ts";
+import { Upkeep } from "./upkeep.ts";
+
+export class Backup {
+  readonly health: Health;
+  readonly #repository: Repository;
+  readonly #source: Source;
+  readonly #settings: BackupSettings;
+  /** Undefined until the start has succeeded. */
+  #upkeep: Upkeep | undefined;
+  #ended: { readonly timeline: number; readonly reason: string } | undefined;
+
+  constructor(repository: Repository, source: Source, settings: BackupSettings) {
+    this.#repository = repository;
+    this.#source = source;
+    this.#settings = settings;
+    this.health = new Health(settings);
+  }
+
+  /** Runs until `stop` is aborted, or for one round with `once`. Rejects if anything that arrived is not stored. */
+  async run(stop: AbortSignal): Promise<void> {
+    const { once, flushMillis } = this.#settings;
+    while (!stop.aborted) {
+      let log: LogWriter | undefined;
+      try {
+        log = await this.#open(stop);
+        await this.#follow(log, stop);
+        if (once && !stop.aborted) return;
+      } catch (error) {
+        if (!stop.aborted) this.#failed(error);
+      }
+      if (stop.aborted && log !== undefined && log.stored < log.received)
+        throw new BackupError(
+          `stopped with revisions ${log.stored + 1} to ${log.received} not stored: check the store, and start again`,
+        );
+      await pause(systemClock, flushMillis, stop);
+    }
+    if (once) throw new BackupError("interrupted before the backup was complete: run it again");
+  }
+
+  #failed(error: unknown): void {
+    if (!isExpected(error) || this.#upkeep === undefined) throw error;
+    if (error instanceof TimelineEnded && !(this.#settings.once && this.#ended !== undefined)) {
+      this.#ended = { timeline: this.health.timeline, reason: error.message };
+      this.health.hasBase = false;
+    } else this.health.failed("timeline", error);
+  }
+
+  async #open(signal: AbortSignal): Promise<LogWriter> {
+    const catalog = await Catalog.load(this.#repository);
+    await this.#source.choose(signal);
+    const head = await this.#source.head(signal);
+    this.#checkOwner(catalog, head);
+    const log = await this.#logFor(catalog, head);
+    this.health.timeline = log.timeline.number;
+    this.health.hasBase = catalog.basesOf(log.timeline.number).length > 0;
+    this.health.passed("timeline");
+    this.#upkeep ??= new Upkeep(catalog, this.#source, this.health, this.#settings);
+    return log;
+  }
+
+  #checkOwner({ isBackup, sizes, records }: Catalog, { clusterId }: Head): void {
+    const { url } = this.#repository.store;
+    const [other] = sizes.keys();
+    if (!isBackup && other !== undefined)
+      throw new BackupError(
+        `${url} holds other files, such as ${other}: choose an empty directory or prefix`,
+      );
+    if (!isBackup || (this.#settings.adopt && this.#upkeep === undefined)) return;
+    const owner = records.timelines.at(-1);
+    if ([owner, ...records.restores].some((each) => each?.clusterId === clusterId)) return;
+    throw new BackupError(
+      `${url} holds the backup of cluster ${owner?.clusterId ?? "(unknown)"}, but the endpoints belong to ${clusterId}. Choose another --store; or, if this cluster replaces that one, start once with --adopt`,
+    );
+  }
+
+  async #logFor(catalog: Catalog, head: Head): Promise<LogWriter> {
+    const { print } = this.#settings;
+    const leases = new LeaseTimes(this.#source);
+    const number = catalog.nextNumber("timelines");
+    const last = catalog.records.timelines.find((each) => each.number === number - 1);
+    let reason: string;
+    if (last === undefined)
+      reason = number === 1 ? "the first backup" : "the record of the last timeline is lost";
+    else if (last.clusterId !== head.clusterId) reason = `the cluster's id is now ${head.clusterId}`;
+    else if (last.number === this.#ended?.timeline) reason = this.#ended.reason;
+    else {
+      try {
+        const log = await new LogWriter(this.#repository, last, leases).resume(catalog);
+        print(`timeline ${last.number} continues after revision ${log.stored}`);
+        return log;
+      } catch (error) {
+        if (!(error instanceof DamageError)) throw error;
+        reason = error.message;
+      }
+    }
+    const origin = randomBytes(32).toString("hex");
+    const timeline = await this.#repository.writeRecord("timelines", {
+      ...head,
+      origin,
+      reason,
+      number,
+      time: this.health.wallTime(),
+    });
+    print(`timeline ${number} begins at revision ${head.revision}: ${reason}`);
+    return new LogWriter(this.#repository, timeline, leases);
+  }
+
+  #follow(log: LogWriter, stop: AbortSignal): Promise<void> {
+    const shipper = new Shipper(this.#source, log, this.health, this.#settings.flushMillis);
+    const progress = progressLines(this.#settings.print);
+    return together(stop, [
+      (signal) => shipper.receive(signal),
+      (signal) => shipper.store(signal, stop),
+      (signal) => this.#upkeep!.run({ signal, progress, shipper, timeline: log.timeline.number }),
+    ]);
+  }
+}

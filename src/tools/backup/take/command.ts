@@ -1,0 +1,105 @@
+// `cairn backup run`: its flags, signals and metrics endpoint.
+import { once } from "node:events";
+import { createServer, type Server } from "node:http";
+import { errorText } from "../../../base/error-text.ts";
+import { splitHostPort } from "../../../base/host-port.ts";
+import { args, type CommandSpec } from "../../../cli/command.ts";
+import { openContext } from "../../../cli/connection/context.ts";
+import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
+import { bool, string } from "../../../cli/specs.ts";
+import { commandContainment, containServer } from "../../../node/containment.ts";
+import { sendError, sendNotFound, sendText } from "../../../node/http-reply.ts";
+import { MetricsRegistry } from "../../../node/metrics/registry.ts";
+import { BackupError } from "../errors.ts";
+import { count, duration, RETENTION_FLAGS, retentionOf, type Task, withRepository } from "../flags.ts";
+import { timeText } from "../format/records.ts";
+import { Backup } from "./backup.ts";
+import type { Health } from "./health.ts";
+import type { BackupSettings } from "./settings.ts";
+import { Source } from "./source.ts";
+
+export const RUN: CommandSpec = {
+  use: "run --store STORE --endpoints URLS",
+  short: "Backs up a cluster of Cairn or etcd continuously",
+  long: `
+Stores a snapshot (a base) at intervals and every change behind it, until it is stopped. It reads
+from a follower among the endpoints, and continues where the store ends. At intervals it restores
+the backup into a temporary file (in TMPDIR) and compares its HashKV with the cluster's; only then
+does it delete what is too old. The connection flags and ETCDCTL_ variables are etcdctl's.`,
+  example: "  cairn backup run --store /backup --endpoints 127.0.0.1:2379 --listen-metrics 127.0.0.1:2382",
+  args: args.none,
+  flags: [
+    ...GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: ["write-out", "hex", "debug"].includes(flag.name) })),
+    ...RETENTION_FLAGS,
+    duration("flush-interval", "how often new changes are stored", 2),
+    duration("base-interval", "how often a base is taken", 3600),
+    duration("prove-interval", "how often a test restore and a clean-up run", 3600),
+    count("snapshot-rate", "MiB per second at which snapshots are read; 0 for no limit", 50),
+    bool("prune", "delete what is too old; false for stores that forbid deletion", true),
+    bool("adopt", "continue the backup of a cluster with another id, on a new timeline"),
+    bool("once", "take one base, prove it, clean up and exit; 0 only if all of it worked"),
+    string("listen-metrics", "HOST:PORT for /metrics and /health"),
+  ],
+  run: withRepository(run),
+};
+
+function settingsOf({ flags, print }: Task): BackupSettings {
+  const interval = (name: string): number => {
+    if (flags.durationMillis(name) > 0) return flags.durationMillis(name);
+    throw new BackupError(`--${name} must be more than 0`);
+  };
+  return {
+    print: (line) => print(`${timeText(Date.now())} ${line}`),
+    wallTime: Date.now,
+    flushMillis: interval("flush-interval"),
+    baseMillis: interval("base-interval"),
+    proveMillis: interval("prove-interval"),
+    bytesPerSecond: flags.number("snapshot-rate") * 2 ** 20,
+    retention: flags.bool("prune") ? retentionOf(flags) : undefined,
+    adopt: flags.bool("adopt"),
+    once: flags.bool("once"),
+  };
+}
+
+async function run(task: Task): Promise<void> {
+  const settings = settingsOf(task);
+  const { options, timeoutMillis } = await openContext(
+    task,
+    GLOBAL_FLAGS.map(({ name }) => task.flags.lookup(name)!),
+  );
+  const source = new Source({ ...options, timeoutMillis });
+  const backup = new Backup(task.repository, source, settings);
+  const address = task.flags.string("listen-metrics");
+  const server = address === "" ? undefined : await serveMetrics(address, backup.health);
+  const stop = new AbortController();
+  const abort = (): void => stop.abort();
+  process.once("SIGINT", abort).once("SIGTERM", abort);
+  try {
+    settings.print(`backing up ${options.endpoints.join(", ")} to ${task.repository.store.url}`);
+    await backup.run(stop.signal);
+    settings.print(settings.once ? "done" : "stopped; everything that had arrived is stored");
+  } finally {
+    process.off("SIGINT", abort).off("SIGTERM", abort);
+    source.close();
+    server?.close().closeAllConnections();
+  }
+}
+
+async function serveMetrics(text: string, health: Health): Promise<Server> {
+  const address = splitHostPort(text);
+  if (address.problem !== undefined)
+    throw new BackupError(`--listen-metrics is HOST:PORT: ${address.problem}`);
+  const metrics = new MetricsRegistry();
+  health.register(metrics);
+  const server = createServer(({ url }, response) => {
+    if (url === "/metrics") sendText(response, metrics.text());
+    else if (url !== "/health") sendNotFound(response);
+    else if (health.problems.length === 0) sendText(response, "ok\n");
+    else sendError(response, 503, health.problems.join("\n"));
+  });
+  containServer(server, commandContainment("metrics", metrics));
+  await once(server.listen(address.port, address.host || undefined), "listening").catch((error: unknown) => {
+    throw new BackupError(`${errorText(error)}: choose another --listen-metrics`);
+  });
+  return server;
+}

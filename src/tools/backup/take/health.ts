@@ -1,0 +1,111 @@
+// What a running backup knows about itself: its alarms, its log lines and its metrics. It must never report a recovery
+// point that cannot be restored, and every alarm must be able to clear.
+import { goDuration } from "../../../base/go/duration.ts";
+import { systemClock } from "../../../client/clock.ts";
+import type { Metrics } from "../../../ports/metrics.ts";
+import { withAdvice } from "../errors.ts";
+
+const PARTS = ["cluster", "store", "timeline", "base", "test_restore", "clean_up"] as const;
+export type Part = (typeof PARTS)[number];
+
+const REPEAT_MILLIS = 60_000;
+const CLOCK_JUMP_MILLIS = 5000;
+/** Beyond the flush interval, a recovery point of this age makes the backup unhealthy. */
+const LAG_MILLIS_MAX = 60_000;
+
+export type HealthOptions = {
+  readonly print: (line: string) => void;
+  readonly flushMillis: number;
+  /** Every failure ends the run. */
+  readonly once: boolean;
+  /** Milliseconds since 1970. */
+  readonly wallTime: () => number;
+};
+
+export class Health {
+  timeline = 0;
+  /** Without a base, the timeline's log restores nothing. */
+  hasBase = false;
+  baseTime = 0;
+  provenTime = 0;
+  readonly #options: HealthOptions;
+  readonly #alarms = new Map<Part, { text: string; printedAt: number }>();
+  #revision = 0;
+  #safeAt = Number.NEGATIVE_INFINITY;
+  #clockOffset: number;
+
+  constructor(options: HealthOptions) {
+    this.#options = options;
+    this.#clockOffset = options.wallTime() - systemClock.now();
+  }
+
+  /** Empty if the backup is healthy. */
+  get problems(): string[] {
+    const alarms = [...this.#alarms].map(([part, { text }]) => `${part}: ${text}`);
+    if (!this.hasBase) return [...alarms, "the timeline has no base yet"];
+    const isBehind = this.#lagMillis > this.#options.flushMillis + LAG_MILLIS_MAX;
+    return isBehind ? [...alarms, "the backup has not caught up with the cluster"] : alarms;
+  }
+
+  wallTime(): number {
+    const time = this.#options.wallTime();
+    const jump = time - systemClock.now() - this.#clockOffset;
+    this.#clockOffset += jump;
+    if (Math.abs(jump) > CLOCK_JUMP_MILLIS)
+      this.#options.print(
+        `the clock jumped by ${goDuration(Math.round(jump))}. Nothing is lost; restore points near it by --revision`,
+      );
+    return time;
+  }
+
+  failed(part: Part, error: Error): void {
+    if (this.#options.once) throw error;
+    const text = withAdvice(error);
+    const now = systemClock.now();
+    const printedAt = this.#alarms.get(part)?.printedAt ?? Number.NEGATIVE_INFINITY;
+    const isDue = now - printedAt >= REPEAT_MILLIS;
+    this.#alarms.set(part, { text, printedAt: isDue ? now : printedAt });
+    if (isDue) this.#options.print(`ALARM ${part}: ${text} (the backup keeps trying)`);
+  }
+
+  fails(part: Part): boolean {
+    return this.#alarms.has(part);
+  }
+
+  passed(part: Part): void {
+    if (this.#alarms.delete(part)) this.#options.print(`alarm ended: ${part}`);
+  }
+
+  /** `safeAt`: on the monotonic clock. */
+  shipped(revision: number, safeAt: number): void {
+    if (!this.hasBase) return;
+    this.#revision = revision;
+    this.#safeAt = Math.max(this.#safeAt, safeAt);
+  }
+
+  register(metrics: Metrics): void {
+    const gauge = (name: string, help: string, read: () => number, labels = {}): void =>
+      metrics.observed("gauge", `cairn_backup_${name}`, help, read, labels);
+    gauge(
+      "recovery_point_age_seconds",
+      "Writes older than this can be restored.",
+      () => this.#lagMillis / 1000,
+    );
+    gauge("recovery_point_revision", "The newest revision that can be restored.", () => this.#revision);
+    gauge("last_base_timestamp_seconds", "When the newest base was taken.", () => this.baseTime / 1000);
+    gauge(
+      "last_proven_restore_timestamp_seconds",
+      "When a test restore last had the cluster's HashKV.",
+      () => this.provenTime / 1000,
+    );
+    gauge("timeline", "The number of the current timeline.", () => this.timeline);
+    for (const part of PARTS)
+      gauge("alarm", "1 while this part of the backup fails.", () => Number(this.#alarms.has(part)), {
+        part,
+      });
+  }
+
+  get #lagMillis(): number {
+    return systemClock.now() - this.#safeAt;
+  }
+}

@@ -1,0 +1,53 @@
+// The times to live of leases, which a watch does not report. Asking for them must not hold up the log for long.
+import { RpcError } from "../../../client/errors.ts";
+import type { Source } from "./source.ts";
+
+const KNOWN_MAX = 100_000;
+const PARALLEL_MAX = 64;
+const LOOKUP_MILLIS = 1000;
+
+export class LeaseTimes {
+  readonly #source: Source;
+  /** Seconds by id; 0 for a lease that has ended. */
+  readonly #known = new Map<bigint, number>();
+  readonly #asking = new Map<bigint, Promise<void>>();
+
+  constructor(source: Source) {
+    this.#source = source;
+  }
+
+  /** Asks early, because the lease or the cluster may be gone when the piece is written. */
+  expect(id: bigint): void {
+    if (this.#asking.size < PARALLEL_MAX) void this.#ask(id);
+  }
+
+  /** In the form of a piece. Stops asking when a member gives no answer. */
+  async of(ids: readonly bigint[]): Promise<Record<string, number>> {
+    const times: Record<string, number> = {};
+    let isAnswering = true;
+    for (let at = 0; at < ids.length; at += PARALLEL_MAX) {
+      const some = ids.slice(at, at + PARALLEL_MAX);
+      if (isAnswering) await Promise.all(some.map((id) => this.#ask(id)));
+      isAnswering &&= some.every((id) => this.#known.has(id));
+      for (const id of some) times[`${id}`] = this.#known.get(id) ?? 0;
+    }
+    if (this.#known.size > KNOWN_MAX) this.#known.clear();
+    return times;
+  }
+
+  #ask(id: bigint): Promise<void> | undefined {
+    if (!this.#known.has(id) && !this.#asking.has(id)) this.#asking.set(id, this.#lookUp(id));
+    return this.#asking.get(id);
+  }
+
+  async #lookUp(id: bigint): Promise<void> {
+    try {
+      const { grantedTtl } = await this.#source.member.lease.timeToLive(id, { timeoutMillis: LOOKUP_MILLIS });
+      this.#known.set(id, Math.max(0, grantedTtl));
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+    } finally {
+      this.#asking.delete(id);
+    }
+  }
+}

@@ -1,0 +1,115 @@
+// Collects the revisions of one timeline and writes them as pieces. A piece whose write has failed is repeated
+// unchanged, because the store may have it after all.
+import { bytesSource } from "../../../storage/bbolt/reader.ts";
+import type { Event } from "../../../wire/generated/mvccpb.ts";
+import type { Catalog } from "../catalog.ts";
+import { DamageError, TimelineEnded } from "../errors.ts";
+import { sha256 } from "../format/envelope.ts";
+import { decodeRows, encodeRows, type Piece, rowOfEvent } from "../format/piece.ts";
+import { pieceName, type Stored, type Timeline } from "../format/records.ts";
+import type { Repository } from "../repository.ts";
+import type { LeaseTimes } from "./lease-times.ts";
+
+const PIECE_BYTES = 8 << 20;
+/** While the store is slow or away. Beyond this, the cluster's history is the buffer. */
+const WAITING_BYTES_MAX = 128 << 20;
+/** Approximate memory of a waiting revision beside its rows. */
+const REVISION_BYTES = 256;
+
+type Waiting = { readonly rows: Buffer; readonly time: number; readonly leases: readonly bigint[] };
+
+export class LogWriter {
+  readonly timeline: Stored<Timeline>;
+  /** The last revision that has arrived. */
+  received: number;
+  /** The last revision that is in the store. */
+  stored: number;
+  readonly #repository: Repository;
+  readonly #leases: LeaseTimes;
+  readonly #waiting: Waiting[] = [];
+  #waitingBytes = 0;
+  #previous: string;
+  /** The rows of `received`, or their hash. Undefined at the start of a timeline. */
+  #lastRows: Buffer | string | undefined;
+  #unwritten: Piece | undefined;
+
+  constructor(repository: Repository, timeline: Stored<Timeline>, leases: LeaseTimes) {
+    this.#repository = repository;
+    this.#leases = leases;
+    this.timeline = timeline;
+    this.received = this.stored = timeline.revision;
+    this.#previous = timeline.origin;
+  }
+
+  /** Continues where the store's log ends. Rejects with a DamageError if that end is damaged or lost. */
+  async resume(catalog: Catalog): Promise<this> {
+    const { number } = this.timeline;
+    const piece = await catalog.lastPiece(number);
+    if (piece === undefined) this.#lastRows = catalog.basesOf(number).at(-1)?.lastRowsSha256;
+    else {
+      this.received = this.stored = piece.last;
+      this.#previous = piece.sha256;
+      this.#lastRows = encodeRows([...decodeRows(bytesSource(piece.rows), piece.last, piece.last)]);
+    }
+    if (this.stored < catalog.witnessed(number))
+      throw new DamageError(`${pieceName(number, this.stored + 1)} is missing`);
+    return this;
+  }
+
+  get isFull(): boolean {
+    return this.#waitingBytes >= WAITING_BYTES_MAX;
+  }
+
+  /**
+   * Takes the events of the next revision, or those of the last one again: each watch begins there, to show that the
+   * cluster still has the same history. Throws TimelineEnded if it has not.
+   */
+  add(events: readonly Event[], time: number): void {
+    const revision = events[0]!.kv!.modRevision;
+    const rows = encodeRows(events.map(rowOfEvent));
+    if (revision === this.received) {
+      const known = this.#lastRows ?? rows;
+      if (typeof known === "string" ? known !== sha256(rows) : !known.equals(rows))
+        throw new TimelineEnded(
+          `revision ${revision} of the cluster differs from the backup's: it was restored`,
+        );
+    } else if (revision === this.received + 1) {
+      const leases = events.map(({ kv }) => kv!.lease).filter((id) => id !== 0n);
+      for (const id of leases) this.#leases.expect(id);
+      this.#waiting.push({ rows, time, leases });
+      this.#waitingBytes += rows.length + REVISION_BYTES;
+    } else throw new TimelineEnded(`the cluster's revision went from ${this.received} to ${revision}`);
+    this.received = revision;
+    this.#lastRows = rows;
+  }
+
+  /** Writes what has arrived so far. One call at a time. */
+  async flush(): Promise<void> {
+    for (const end = this.received; this.stored < end; ) {
+      this.#unwritten ??= await this.#nextPiece();
+      this.#previous = await this.#repository.writePiece(this.timeline.number, this.#unwritten);
+      this.stored = this.#unwritten.last;
+      this.#unwritten = undefined;
+    }
+  }
+
+  async #nextPiece(): Promise<Piece> {
+    let count = 0;
+    let bytes = 0;
+    while (count < this.#waiting.length && bytes < PIECE_BYTES)
+      bytes += this.#waiting[count++]!.rows.length + REVISION_BYTES;
+    const taken = this.#waiting.splice(0, count);
+    this.#waitingBytes -= bytes;
+    const first = this.stored + 1;
+    return {
+      first,
+      last: this.stored + count,
+      previous: this.#previous,
+      times: taken.flatMap(({ time }, at) =>
+        time === taken[at - 1]?.time ? [] : [[first + at, time] as const],
+      ),
+      leases: await this.#leases.of([...new Set(taken.flatMap(({ leases }) => leases))]),
+      rows: Buffer.concat(taken.map(({ rows }) => rows)),
+    };
+  }
+}

@@ -1,0 +1,170 @@
+// Ships the log of one timeline: watches all keys, writes pieces at intervals, and knows the recovery point. What has
+// arrived must reach the store even if the cluster is gone, because that is when it is needed.
+import { Code } from "../../../base/errors.ts";
+import { Condition, pause, whenAborted } from "../../../client/background.ts";
+import { systemClock } from "../../../client/clock.ts";
+import { RpcError } from "../../../client/errors.ts";
+import type { Event } from "../../../wire/generated/mvccpb.ts";
+import { TimelineEnded } from "../errors.ts";
+import { StoreError } from "../store/store.ts";
+import type { Health } from "./health.ts";
+import type { LogWriter } from "./log-writer.ts";
+import type { Source } from "./source.ts";
+
+/** The cluster's revision at a moment of the monotonic clock. */
+type Mark = { readonly at: number; readonly revision: number };
+
+const MARKS_MAX = 1000;
+const RETRY_MILLIS = 250;
+
+export class Shipper {
+  readonly #source: Source;
+  readonly #log: LogWriter;
+  readonly #health: Health;
+  readonly #flushMillis: number;
+  readonly #state = new Condition();
+  /** Those whose revisions are not stored yet. */
+  readonly #marks: Mark[] = [];
+  /** Everything that was acknowledged before this moment is stored. */
+  #safeAt = Number.NEGATIVE_INFINITY;
+
+  constructor(source: Source, log: LogWriter, health: Health, flushMillis: number) {
+    this.#source = source;
+    this.#log = log;
+    this.#health = health;
+    this.#flushMillis = flushMillis;
+  }
+
+  /** Resolves when the store has everything that the cluster acknowledged before the call. */
+  async caughtUp(signal: AbortSignal): Promise<void> {
+    const now = systemClock.now();
+    await this.#until(() => this.#safeAt >= now, signal);
+  }
+
+  /** Runs until the signal is aborted, through any loss of members. Rejects with TimelineEnded. */
+  async receive(signal: AbortSignal): Promise<void> {
+    for (let isFirst = true; !signal.aborted; isFirst = false) {
+      try {
+        await this.#until(() => !this.#log.isFull, signal);
+        if (!isFirst) await this.#source.choose(signal);
+        await this.#mark(signal);
+        await together(signal, [(own) => this.#watch(own), (own) => this.#poll(own)]);
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!(error instanceof RpcError)) throw error;
+        this.#health.failed("cluster", error);
+        await pause(systemClock, RETRY_MILLIS, signal);
+      }
+    }
+  }
+
+  /** Runs until `signal` is aborted and all is stored. After `stop` it tries only once more. */
+  async store(signal: AbortSignal, stop: AbortSignal): Promise<void> {
+    let began = systemClock.now();
+    for (let hasFailed = false; !signal.aborted || this.#log.stored < this.#log.received; ) {
+      await pause(systemClock, began + this.#flushMillis - systemClock.now(), hasFailed ? stop : signal);
+      began = systemClock.now();
+      try {
+        await this.#log.flush();
+        this.#health.passed("store");
+        hasFailed = false;
+      } catch (error) {
+        if (!(error instanceof StoreError) || stop.aborted) throw error;
+        this.#health.failed("store", error);
+        hasFailed = true;
+      }
+      this.#advance();
+    }
+  }
+
+  async #until(holds: () => boolean, signal: AbortSignal): Promise<void> {
+    const unsubscribe = whenAborted(signal, () => this.#state.changed());
+    await this.#state.until(() => holds() || signal.aborted);
+    unsubscribe();
+    signal.throwIfAborted();
+  }
+
+  /** Returns when the buffer is full. */
+  async #watch(signal: AbortSignal): Promise<void> {
+    const log = this.#log;
+    const options = {
+      prefix: true,
+      revision: log.received,
+      fragment: true,
+      requireLeader: true,
+      isResumedByOwner: true,
+    };
+    const responses = this.#source.member.watch("", options);
+    whenAborted(signal, () => responses.cancel());
+    for await (const { compactRevision, created, events } of responses) {
+      if (signal.aborted) return;
+      if (compactRevision !== 0)
+        throw new TimelineEnded(
+          `the cluster is compacted up to ${compactRevision} and the log ends at ${log.received}: it was restored, or the backup was away for too long`,
+        );
+      if (created) this.#health.passed("cluster");
+      const time = this.#health.wallTime();
+      for (const ofRevision of byRevision(events)) log.add(ofRevision, time);
+      if (log.isFull) return;
+    }
+    throw responses.error ?? new RpcError(Code.Unavailable, "the member ended the watch");
+  }
+
+  /** Also finds a member that is frozen, whose watch would only be silent. */
+  async #poll(signal: AbortSignal): Promise<void> {
+    const ask = async (own: AbortSignal): Promise<void> => {
+      const mark = await this.#mark(own);
+      if (this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+    };
+    for (;;) {
+      await pause(systemClock, this.#flushMillis / 2, signal);
+      await together(signal, [ask, (own) => this.#source.watchSilence(own)]);
+      this.#advance();
+    }
+  }
+
+  async #mark(signal: AbortSignal): Promise<Mark> {
+    const { received, timeline } = this.#log;
+    const at = systemClock.now();
+    const { clusterId, revision } = await this.#source.head(signal);
+    if (clusterId !== timeline.clusterId) throw new TimelineEnded(`the cluster's id is now ${clusterId}`);
+    if (revision < received)
+      throw new TimelineEnded(
+        `the cluster's revision fell from ${received} to ${revision}: it was restored or replaced`,
+      );
+    return { at, revision };
+  }
+
+  #advance(): void {
+    const { stored } = this.#log;
+    while (this.#marks[0] !== undefined && this.#marks[0].revision <= stored)
+      this.#safeAt = this.#marks.shift()!.at;
+    this.#health.shipped(stored, this.#safeAt);
+    this.#state.changed();
+  }
+}
+
+/** Runs the tasks until the first one ends, then stops the others and waits for them. Has the first one's outcome. */
+export async function together(
+  signal: AbortSignal,
+  tasks: readonly ((signal: AbortSignal) => Promise<void>)[],
+): Promise<void> {
+  const stop = new AbortController();
+  const unsubscribe = whenAborted(signal, (reason) => stop.abort(reason));
+  const running = tasks.map((task) => task(stop.signal));
+  try {
+    await Promise.race(running);
+  } finally {
+    unsubscribe();
+    stop.abort();
+    await Promise.allSettled(running);
+  }
+}
+
+function* byRevision(events: readonly Event[]): Generator<Event[]> {
+  for (let start = 0, end = 1; start < events.length; end++) {
+    if (events[end]?.kv?.modRevision === events[start]!.kv!.modRevision) continue;
+    yield events.slice(start, end);
+    start = end;
+  }
+}

@@ -1,0 +1,69 @@
+// Downloads a member's snapshot at a limited rate, and reads what the record of its base needs.
+import { createHash } from "node:crypto";
+import { FormatError } from "../../../base/format-error.ts";
+import type { Pace, Steps } from "../../../base/pace.ts";
+import { pause } from "../../../client/background.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { checkedSnapshot } from "../../../client/snapshot.ts";
+import { BoltFile } from "../../../storage/bbolt/reader.ts";
+import type { Row } from "../../../storage/bbolt/rows.ts";
+import { readTables } from "../../../storage/etcdfile/backend.ts";
+import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
+import { BackupError } from "../errors.ts";
+import { sha256 } from "../format/envelope.ts";
+import { encodeRows } from "../format/piece.ts";
+import type { Base } from "../format/records.ts";
+import { paced, type Work } from "../progress.ts";
+import { keyRows } from "../restore/rebuild.ts";
+import type { ScratchFile } from "../scratch-file.ts";
+
+type LastRevision = Pick<Base, "revision" | "lastRowsSha256">;
+
+/** `bytesPerSecond`: 0 for no limit. */
+export async function downloadSnapshot(
+  member: ServiceClient,
+  file: ScratchFile,
+  bytesPerSecond: number,
+  work: Work,
+): Promise<LastRevision & Pick<Base, "size" | "sha256">> {
+  const { signal } = work;
+  const { dbSize } = await member.maintenance.status({ signal });
+  const began = member.clock.now();
+  const hash = createHash("sha256");
+  let size = 0;
+  for await (const bytes of checkedSnapshot(member.maintenance.snapshot({ signal }))) {
+    hash.update(bytes);
+    file.append(bytes);
+    size += bytes.length;
+    work.progress("taking a snapshot", size, dbSize);
+    const early = bytesPerSecond > 0 ? began + (size * 1000) / bytesPerSecond - member.clock.now() : 0;
+    if (early > 1) await pause(member.clock, early, signal);
+  }
+  try {
+    const last = await paced(work, (pace) => lastRevision(new BoltFile(file.content()), pace));
+    return { ...last, size, sha256: hash.digest("hex") };
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    throw new BackupError(
+      `the database of ${member.endpoints[0]} is corrupt at offset ${error.offset}: ${error.message}; run cairn doctor`,
+    );
+  }
+}
+
+function* lastRevision(file: BoltFile, pace: Pace): Steps<LastRevision> {
+  let revision = 1;
+  let rows: Row[] = [];
+  for (const row of keyRows(file)) {
+    const { main } = decodeRevision(row.key);
+    if (main !== revision) rows = [];
+    revision = main;
+    rows.push(row);
+    if (--pace.left <= 0) yield;
+  }
+  // A compaction may have removed the last revision, if that only deleted.
+  const { scheduledCompactRevision = 0, finishedCompactRevision = 0 } = readTables(file);
+  return {
+    revision: Math.max(revision, scheduledCompactRevision, finishedCompactRevision),
+    lastRowsSha256: sha256(encodeRows(rows)),
+  };
+}

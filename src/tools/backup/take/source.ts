@@ -1,0 +1,90 @@
+// The cluster that is backed up. One member serves the backup at a time: a follower, if the endpoints have one.
+import { Code } from "../../../base/errors.ts";
+import { pause } from "../../../client/background.ts";
+import { RpcError } from "../../../client/errors.ts";
+import { ZERO_BYTE } from "../../../client/keys.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { ClientOptions } from "../../../client/transport/rpc.ts";
+import { hexId } from "../../../core/cluster/ids.ts";
+
+export type Head = { readonly clusterId: string; readonly revision: number };
+
+/** How long the choice waits for a follower once the leader has answered. */
+const FOLLOWER_MILLIS = 300;
+/** A member that is silent for this long is compared with the others, and then has as long again to answer. */
+const SILENT_MILLIS = 400;
+
+export class Source {
+  readonly #members: readonly ServiceClient[];
+  #member: ServiceClient;
+
+  constructor(options: ClientOptions) {
+    const plain = { plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
+    this.#members = options.endpoints.map(
+      (each) => new ServiceClient({ ...options, ...plain, endpoints: [each] }),
+    );
+    this.#member = this.#members[0]!;
+  }
+
+  get member(): ServiceClient {
+    return this.#member;
+  }
+
+  /** Chooses a member that is part of a quorum. Rejects with the first endpoint's error if there is none. */
+  async choose(signal: AbortSignal): Promise<void> {
+    const candidates = this.#members.map(async (member) => {
+      await headOf(member, signal);
+      const { header, leader } = await member.maintenance.status({ signal });
+      if (leader === header!.memberId && this.#members.length > 1)
+        await pause(member.clock, FOLLOWER_MILLIS, signal);
+      return member;
+    });
+    this.#member = await Promise.any(candidates).catch(({ errors }: AggregateError) =>
+      Promise.reject(errors[0]),
+    );
+  }
+
+  /** A linearizable read: the member then has everything that was acknowledged before. */
+  head(signal: AbortSignal): Promise<Head> {
+    return headOf(this.#member, signal);
+  }
+
+  /**
+   * Runs beside a call to the member, until the signal is aborted. Rejects if another member answers well before:
+   * the cluster then takes writes that the backup does not see. A cluster that is slow as a whole is waited for.
+   */
+  async watchSilence(signal: AbortSignal): Promise<void> {
+    const { clock, endpoints } = this.#member;
+    const others = this.#members.filter((member) => member !== this.#member);
+    for (let hasAnswer = false; ; ) {
+      await pause(clock, SILENT_MILLIS, signal);
+      signal.throwIfAborted();
+      if (hasAnswer)
+        throw new RpcError(Code.Unavailable, `${endpoints[0]} is silent while other members answer`);
+      hasAnswer = await Promise.any(others.map((member) => headOf(member, signal))).then(
+        () => true,
+        () => false,
+      );
+    }
+  }
+
+  /** Changes with every change of users and roles. etcd 3.4 cannot tell. */
+  async authState(signal: AbortSignal): Promise<string> {
+    try {
+      const { enabled, authRevision } = await this.#member.auth.status({ signal });
+      return `${enabled} ${authRevision}`;
+    } catch (error) {
+      if (error instanceof RpcError && error.code === Code.Unimplemented) return "";
+      throw error;
+    }
+  }
+
+  close(): void {
+    for (const member of this.#members) member.close();
+  }
+}
+
+async function headOf(member: ServiceClient, signal: AbortSignal): Promise<Head> {
+  const { header } = await member.kv.get(ZERO_BYTE, { countOnly: true, requireLeader: true, signal });
+  return { clusterId: hexId(header!.clusterId), revision: header!.revision };
+}

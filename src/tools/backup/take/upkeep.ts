@@ -1,0 +1,175 @@
+// What a backup does beside shipping its log, one after the other: bases, test restores and clean-ups. Nothing is
+// deleted unless a test restore has just succeeded. The schedule follows the monotonic clock.
+import { humanBytes } from "../../../base/go/human-bytes.ts";
+import { pause } from "../../../client/background.ts";
+import { systemClock } from "../../../client/clock.ts";
+import { Catalog } from "../catalog.ts";
+import { DamageError, isExpected, TimelineEnded } from "../errors.ts";
+import type { Proof } from "../format/records.ts";
+import type { Work } from "../progress.ts";
+import type { Repository } from "../repository.ts";
+import { rebuild } from "../restore/rebuild.ts";
+import { prune } from "../retention.ts";
+import { ScratchFile } from "../scratch-file.ts";
+import type { Health, Part } from "./health.ts";
+import type { BackupSettings } from "./settings.ts";
+import type { Shipper } from "./shipper.ts";
+import { downloadSnapshot } from "./snapshot.ts";
+import type { Source } from "./source.ts";
+
+/** Between looks at users and roles, each of which is a write in etcd. */
+const AUTH_MILLIS = 30_000;
+const RETRY_MILLIS_MIN = 1000;
+const RETRY_MILLIS_MAX = 600_000;
+/** A member needs minutes to hash the largest databases. */
+const HASH_MILLIS = 600_000;
+
+type Run = Work & { readonly timeline: number; readonly shipper: Shipper };
+
+export class Upkeep {
+  readonly #repository: Repository;
+  readonly #source: Source;
+  readonly #health: Health;
+  readonly #settings: BackupSettings;
+  #baseAt: number;
+  #proofAt: number;
+  #authAt = Number.NEGATIVE_INFINITY;
+  /** That of the newest base. */
+  #authState: string | undefined;
+  #failures = 0;
+
+  constructor(catalog: Catalog, source: Source, health: Health, settings: BackupSettings) {
+    this.#repository = catalog.repository;
+    this.#source = source;
+    this.#health = health;
+    this.#settings = settings;
+    const { bases, proofs } = catalog.records;
+    health.baseTime = bases.at(-1)?.time ?? 0;
+    health.provenTime = proofs.findLast(({ failure }) => failure === "")?.time ?? 0;
+    // Only the wall clock tells how long the backup was stopped. It is believed for one interval at most.
+    const since = (time: number, interval: number): number =>
+      systemClock.now() - Math.min(Math.max(0, health.wallTime() - time), interval);
+    this.#baseAt = since(health.baseTime, settings.baseMillis);
+    this.#proofAt = since(proofs.at(-1)?.failure === "" ? health.provenTime : 0, settings.proveMillis);
+    this.#authState = bases.at(-1)?.authState;
+  }
+
+  /** Runs until the signal is aborted, or for one round with `once`. Rejects with TimelineEnded if a test restore fails. */
+  async run(run: Run): Promise<void> {
+    const { once, proveMillis, baseMillis } = this.#settings;
+    while (!run.signal.aborted) {
+      await run.shipper.caughtUp(run.signal);
+      let isWell = await this.#attempt("base", run, () => this.#takeBaseIfDue(run));
+      if (this.#health.hasBase && (once || systemClock.now() - this.#proofAt >= proveMillis)) {
+        if (await this.#attempt("test_restore", run, () => this.#prove(run)))
+          await this.#attempt("clean_up", run, () => this.#prune(run));
+        else isWell = false;
+      }
+      if (once) return;
+      // Each attempt costs the member a whole snapshot or hash.
+      const millis = Math.min(RETRY_MILLIS_MIN * 2 ** this.#failures, RETRY_MILLIS_MAX, baseMillis);
+      this.#failures = isWell ? 0 : this.#failures + 1;
+      if (!isWell) await pause(systemClock, millis, run.signal);
+    }
+  }
+
+  async #attempt(part: Part, { signal }: Run, step: () => Promise<void>): Promise<boolean> {
+    try {
+      await step();
+      this.#health.passed(part);
+      return true;
+    } catch (error) {
+      if (!isExpected(error) || signal.aborted) throw error;
+      this.#health.failed(part, error);
+      if (part === "test_restore" && error instanceof DamageError)
+        throw new TimelineEnded(`a test restore failed: ${error.message}`);
+      return false;
+    }
+  }
+
+  async #takeBaseIfDue(run: Run): Promise<void> {
+    const { once, baseMillis } = this.#settings;
+    const now = systemClock.now();
+    const isDue = once || !this.#health.hasBase || now - this.#baseAt >= baseMillis;
+    if (!isDue && now - this.#authAt < AUTH_MILLIS) return;
+    const authState = await this.#source.authState(run.signal);
+    if (isDue || authState !== this.#authState)
+      await ScratchFile.with((file) => this.#takeBase(run, file, authState));
+    this.#authAt = now;
+  }
+
+  async #takeBase(run: Run, file: ScratchFile, authState: string): Promise<void> {
+    const { member } = this.#source;
+    const began = systemClock.now();
+    const facts = await downloadSnapshot(member, file, this.#settings.bytesPerSecond, run);
+    const time = this.#health.wallTime();
+    // Shows that the snapshot belongs to this timeline, and leaves no gap between the log and the base.
+    await run.shipper.caughtUp(run.signal);
+    const number = (await Catalog.load(this.#repository)).nextNumber("bases");
+    const snapshot = await this.#repository.writeSnapshot(number, file.content(), run);
+    const elapsedMillis = Math.floor(began - this.#baseAt);
+    await this.#repository.writeRecord("bases", {
+      ...facts,
+      number,
+      time,
+      timeline: run.timeline,
+      snapshot,
+      authState,
+      elapsedMillis,
+    });
+    // A new timeline is proven at once, unless a failed test restore began it: that could repeat without end.
+    if (!this.#health.hasBase && !this.#health.fails("test_restore"))
+      this.#proofAt = Number.NEGATIVE_INFINITY;
+    this.#baseAt = began;
+    this.#authState = authState;
+    this.#health.hasBase = true;
+    this.#health.baseTime = time;
+    this.#settings.print(
+      `base ${number} stored: revision ${facts.revision}, ${humanBytes(facts.size)}, from ${member.endpoints[0]}`,
+    );
+  }
+
+  /** Restores the cluster's revision from the newest base, and from that of the last test through all pieces since. */
+  async #prove(run: Run): Promise<void> {
+    const { signal, timeline } = run;
+    const began = systemClock.now();
+    const live = await this.#source.member.maintenance.hashKv(0, { signal, timeoutMillis: HASH_MILLIS });
+    const revision = live.hashRevision || live.header!.revision;
+    await run.shipper.caughtUp(signal);
+    const catalog = await Catalog.load(this.#repository);
+    const bases = catalog
+      .basesOf(timeline)
+      .filter((base) => catalog.hasLog(base) && base.revision <= revision);
+    const tested = bases.filter(
+      (base) => base === bases.at(-1) || base.number === catalog.records.proofs.at(-1)?.base,
+    );
+    let failure = tested.length === 0 ? `the bases of timeline ${timeline} are gone` : "";
+    try {
+      for (const base of tested) {
+        const target = { base, revision, compactRevision: live.compactRevision };
+        const hash = await rebuild(catalog, target, run, ({ hashKv }) => hashKv);
+        if (hash !== live.hash)
+          throw new DamageError(
+            `base ${base.number} and its log give HashKV ${hash} at revision ${revision}, the member has ${live.hash}; compare the members with cairn doctor`,
+          );
+      }
+    } catch (error) {
+      if (!(error instanceof DamageError)) throw error;
+      failure = error.message;
+    }
+    const proof: Proof = { timeline, revision, base: tested.at(-1)?.number ?? 0, hashKv: live.hash, failure };
+    const time = this.#health.wallTime();
+    await this.#repository.writeRecord("proofs", { ...proof, number: catalog.nextNumber("proofs"), time });
+    this.#proofAt = began;
+    if (failure !== "") throw new DamageError(failure);
+    this.#health.provenTime = time;
+    this.#settings.print(`test restore passed: revision ${revision} has the cluster's HashKV ${live.hash}`);
+  }
+
+  async #prune(run: Run): Promise<void> {
+    const { retention, print } = this.#settings;
+    if (retention === undefined) return;
+    const deleted = await prune(await Catalog.load(this.#repository), retention, run);
+    if (deleted > 0) print(`cleaned up: ${deleted} objects deleted`);
+  }
+}

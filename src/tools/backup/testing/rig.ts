@@ -1,0 +1,130 @@
+// A member in this process, a directory store whose calls can be made to fail, and backups between the two.
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { commandTree, execute } from "../../../cli/execute.ts";
+import { Condition } from "../../../client/background.ts";
+import { type Cairn, startCairn } from "../../../testkit/index.ts";
+import { Catalog } from "../catalog.ts";
+import { ROOT } from "../main.ts";
+import type { Work } from "../progress.ts";
+import { Repository } from "../repository.ts";
+import { findPoint, type Wish } from "../restore/point.ts";
+import { type Point, rebuild } from "../restore/rebuild.ts";
+import { DirectoryStore } from "../store/directory.ts";
+import { type Body, StoreError } from "../store/store.ts";
+import { Backup } from "../take/backup.ts";
+import type { BackupSettings } from "../take/settings.ts";
+import { Source } from "../take/source.ts";
+
+export const WORK: Work = { signal: new AbortController().signal, progress: () => {} };
+export const HOUR = 3_600_000;
+
+export class FaultyStore extends DirectoryStore {
+  /** Whether a change fails "before" or "after" it has happened. */
+  fault: (name: string) => "before" | "after" | undefined = () => undefined;
+
+  override create(name: string, body: Body): Promise<void> {
+    return this.#change(name, () => super.create(name, body));
+  }
+
+  override delete(name: string): Promise<void> {
+    return this.#change(name, () => super.delete(name));
+  }
+
+  async #change(name: string, change: () => Promise<void>): Promise<void> {
+    const fault = this.fault(name);
+    if (fault !== "before") await change();
+    if (fault !== undefined) throw new StoreError("failed", `injected for ${name}`);
+  }
+}
+
+export class Rig {
+  readonly directory = mkdtempSync(join(tmpdir(), "cairn-backup-"));
+  readonly store = new FaultyStore(join(this.directory, "store"));
+  repository = new Repository(this.store, undefined);
+  readonly #context: TestContext;
+  readonly #lines: string[] = [];
+  readonly #printed = new Condition();
+
+  constructor(context: TestContext) {
+    this.#context = context;
+  }
+
+  async cluster(members: 1 | 3 = 1): Promise<Cairn> {
+    const cairn = await startCairn({ members });
+    this.#context.after(() => cairn.close());
+    return cairn;
+  }
+
+  start({ endpoints }: Pick<Cairn, "endpoints">, settings: Partial<BackupSettings> = {}) {
+    const source = new Source({ endpoints });
+    const print = (line: string): void => {
+      this.#lines.push(line);
+      this.#printed.changed();
+    };
+    const usual = {
+      flushMillis: 10,
+      baseMillis: HOUR,
+      proveMillis: HOUR,
+      bytesPerSecond: 0,
+      retention: undefined,
+    };
+    const backup = new Backup(this.repository, source, {
+      ...usual,
+      print,
+      wallTime: Date.now,
+      adopt: false,
+      once: false,
+      ...settings,
+    });
+    const abort = new AbortController();
+    const done = backup.run(abort.signal).finally(() => source.close());
+    this.#context.after(() => abort.abort());
+    const stop = (): Promise<void> => {
+      abort.abort();
+      return done;
+    };
+    return { health: backup.health, done, stop };
+  }
+
+  once(cairn: Pick<Cairn, "endpoints">, settings: Partial<BackupSettings> = {}): Promise<void> {
+    return this.start(cairn, { ...settings, once: true }).done;
+  }
+
+  /** Waits for a line of a backup, and forgets all up to it. */
+  async line(pattern: RegExp): Promise<void> {
+    const at = (): number => this.#lines.findIndex((line) => pattern.test(line));
+    await this.#printed.until(() => at() >= 0);
+    this.#lines.splice(0, at() + 1);
+  }
+
+  async point(wish: Partial<Wish> = {}): Promise<Point> {
+    return findPoint(await Catalog.load(this.repository), {
+      timeline: 0,
+      base: 0,
+      revision: 0,
+      time: 0,
+      ...wish,
+    });
+  }
+
+  async hashAt(revision: number, compactRevision: number): Promise<number> {
+    const target = { ...(await this.point({ revision })), compactRevision };
+    return rebuild(await Catalog.load(this.repository), target, WORK, ({ hashKv }) => hashKv);
+  }
+
+  /** Runs a command line with this store. */
+  async command(...words: string[]): Promise<{ code: number; text: string }> {
+    let text = "";
+    const out = (part: string | Uint8Array): void => {
+      text += part;
+    };
+    const { code } = await execute(commandTree(ROOT), [...words, "--store", this.store.url], {
+      out,
+      err: out,
+    });
+    return { code, text };
+  }
+}

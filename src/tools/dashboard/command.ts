@@ -1,0 +1,102 @@
+// Runs `cairn dashboard` until it is interrupted. Whenever the page can do more than its visitor could without it,
+// the printed link carries a token.
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { createServer, type Server } from "node:http";
+import { createServer as createSecureServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { errorText } from "../../base/error-text.ts";
+import { joinHostPort } from "../../base/host-port.ts";
+import { ExitError, type Invocation } from "../../cli/command.ts";
+import { credentialsOf } from "../../cli/connection/context.ts";
+import { readKeyPair } from "../../cli/connection/tls-files.ts";
+import { commandContainment, containServer } from "../../node/containment.ts";
+import { askedTarget } from "../doctor/command.ts";
+import { type Asked, type Found, findTarget } from "../doctor/target.ts";
+import { Dashboard } from "./dashboard.ts";
+import { remoteSource } from "./source.ts";
+
+type Flags = Invocation["flags"];
+
+export async function runDashboard({ flags, output }: Invocation): Promise<void> {
+  const clusters = [...(await clustersOf(flags))];
+  const sources = clusters.map(([name, found]) => remoteSource(name, found));
+  const isSecure = flags.string("listen-cert") + flags.string("listen-key") !== "";
+  const server = await listen(flags, isSecure);
+  const { address, port } = server.address() as AddressInfo;
+  const isLoopback = address === "::1" || address.startsWith("127.");
+  const lendsRights = clusters.some(
+    ([, { files, auth, target }]) =>
+      files.cert !== "" ||
+      auth.username !== undefined ||
+      target.endpoints.some((url) => url.startsWith("unix")),
+  );
+  const token = isLoopback && !lendsRights ? "" : randomBytes(24).toString("base64url");
+  const writable = flags.bool("allow-writes");
+  const dashboard = new Dashboard({ sources, writable, token, hosts: flags.strings("host-whitelist") });
+  server.on("request", (request, response) => dashboard.handle(request, response));
+  const interrupted = Promise.race([once(process, "SIGINT"), once(process, "SIGTERM")]);
+  if (!isLoopback && !isSecure)
+    output.err(
+      "Warning: values and passwords cross the network in the clear. Give --listen-cert and --listen-key.\n",
+    );
+  const host = joinHostPort(address.replace(/^(0\.0\.0\.0|::)$/, "localhost"), `${port}`);
+  const link = `${isSecure ? "https" : "http"}://${host}/${token === "" ? "" : `#token=${token}`}`;
+  const names = sources.map(({ name }) => name).join(", ");
+  output.out(
+    `Dashboard of ${names} (${writable ? "writes allowed" : "read-only"}). Ctrl-C ends it.\n\n  ${link}\n\n`,
+  );
+  await interrupted;
+  server.close().closeAllConnections();
+  await dashboard.close();
+}
+
+async function listen(flags: Flags, isSecure: boolean): Promise<Server> {
+  const [, host, port] = /^(?:http:\/\/)?\[?([^/\]]*)\]?:(\d+)$/.exec(flags.string("listen")) ?? [];
+  if (port === undefined) throw new ExitError(2, "--listen is HOST:PORT, such as 127.0.0.1:2390");
+  try {
+    const server = isSecure
+      ? createSecureServer(readKeyPair(flags.string("listen-cert"), flags.string("listen-key")))
+      : createServer();
+    containServer(server, commandContainment("dashboard"));
+    await once(server.listen(Number(port), host || "127.0.0.1"), "listening");
+    return server;
+  } catch (error) {
+    throw new ExitError(
+      1,
+      `${errorText(error)}: check --listen${isSecure ? ", --listen-cert and --listen-key" : ""}`,
+    );
+  }
+}
+
+async function clustersOf(flags: Flags): Promise<Map<string, Found>> {
+  const shared = await askedTarget(flags);
+  const named = flags.strings("cluster");
+  const clusters = new Map<string, Found>();
+  if (named.length === 0 || flags.changed("endpoints")) {
+    const found = findTarget(shared);
+    clusters.set(found.target.endpoints[0]!.replace(/^https?:\/\//, ""), found);
+  }
+  for (const text of named) {
+    const [, name, rest] = /^([^=,]+)=(.+)$/.exec(text) ?? [];
+    if (name === undefined) throw new ExitError(2, "--cluster is NAME=URL, such as test=127.0.0.1:2379");
+    if (clusters.has(name)) throw new ExitError(2, `two clusters are named ${name}: rename one`);
+    clusters.set(name, findTarget(await namedCluster(name, rest!.split(","), shared)));
+  }
+  return clusters;
+}
+
+async function namedCluster(name: string, parts: readonly string[], shared: Asked): Promise<Asked> {
+  const files = { ...shared.files };
+  const endpoints: string[] = [];
+  let { auth } = shared;
+  for (const part of parts.filter(Boolean)) {
+    const [, option, value = ""] = /^([^=]*)=(.*)$/.exec(part) ?? [];
+    if (option === undefined) endpoints.push(part);
+    else if (option === "cacert" || option === "cert" || option === "key") files[option] = value;
+    else if (option === "user") auth = await credentialsOf(value, "", `Password for ${name}: `);
+    else throw new ExitError(2, `--cluster ${name} has no option "${option}": use cacert, cert, key or user`);
+  }
+  if (endpoints.length === 0) throw new ExitError(2, `--cluster ${name} needs a URL`);
+  return { ...shared, endpoints, files, auth, foundBy: "--cluster", metricsUrls: [] };
+}

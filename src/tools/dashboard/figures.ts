@@ -1,0 +1,103 @@
+// Turns the members' status and metrics into the figures of the overview. Where a member's status needs a user, its
+// metrics say the same.
+import { gauge, quantile, rate } from "../doctor/facts/metrics-view.ts";
+import type { MemberView } from "../doctor/observation.ts";
+import type { Figure, MemberRow, Point, Sample } from "./page/api.ts";
+
+type Figures = readonly (Figure | undefined)[];
+
+function combined(figures: Figures, combine: (a: number, b: number) => number): Figure {
+  const known = figures.filter((figure) => typeof figure === "number");
+  return known.length === 0 ? null : known.reduce(combine);
+}
+const highest = (figures: Figures): Figure => combined(figures, (a, b) => Math.max(a, b));
+const sum = (figures: Figures): Figure => combined(figures, (a, b) => a + b);
+
+export function sampleOf(clusterId: string, views: readonly MemberView[]): Sample {
+  const all = (name: string): Figures => views.map(({ metrics }) => gauge(metrics, name));
+  const leaders = views.filter((view) => roleOf(view) === "leader");
+  const committed = highest(
+    leaders.map(
+      ({ status, metrics }) => status?.raftIndex ?? gauge(metrics, "etcd_server_proposals_committed_total"),
+    ),
+  );
+  const members = views.map((view) => rowOf(view, committed));
+  const nameOf = (id: string): string => members.find((member) => member.id === id)?.name ?? id;
+  const alarms = views.flatMap(({ alarms = [] }) =>
+    alarms.map(({ alarm, memberId }) => `${alarm} on ${nameOf(memberId)}`),
+  );
+  return {
+    clusterId,
+    spanSeconds: Math.round(highest(views.map(({ metrics }) => metrics?.seconds)) ?? 0),
+    members,
+    alarms: views.some(({ status }) => status !== undefined) ? [...new Set(alarms)] : null,
+    totals: {
+      keys: highest(all("etcd_debugging_mvcc_keys_total")),
+      revision: highest([
+        ...views.map(({ status }) => status?.revision),
+        ...all("etcd_debugging_mvcc_current_revision"),
+      ]),
+      bytes: highest(members.map(({ bytes }) => bytes)),
+      quota: highest(all("etcd_server_quota_backend_bytes")),
+      watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
+    },
+  };
+}
+
+/** Every member applies every write, but a read is served by one. */
+export function pointOf(at: number, views: readonly MemberView[], { members, totals }: Sample): Point {
+  return {
+    at,
+    writes: highest(
+      views.map(({ metrics }) =>
+        sum([rate(metrics, "etcd_mvcc_put_total"), rate(metrics, "etcd_mvcc_delete_total")]),
+      ),
+    ),
+    reads: sum(views.map(({ metrics }) => rate(metrics, "etcd_mvcc_range_total"))),
+    request: highest(members.map(({ stages }) => stages.request)),
+    flush: highest(members.map(({ stages }) => stages.flush)),
+    bytes: totals.bytes,
+  };
+}
+
+function roleOf({ id, reachable, status, metrics }: MemberView): MemberRow["role"] {
+  if (!reachable) return "unreachable";
+  if (status === undefined && metrics === undefined) return "unknown";
+  const is = (name: string): boolean => gauge(metrics, `etcd_server_${name}`) === 1;
+  if (status === undefined ? !is("has_leader") : status.leader === "0") return "no leader";
+  if (status === undefined ? is("is_leader") : status.leader === id) return "leader";
+  return (status?.isLearner ?? is("is_learner")) ? "learner" : "follower";
+}
+
+function rowOf(view: MemberView, committed: Figure): MemberRow {
+  const { id, name, endpoint, status, metrics, error = "" } = view;
+  const applied = status?.raftAppliedIndex ?? gauge(metrics, "etcd_server_proposals_applied_total");
+  const slowest = (histogram: string): Figure => {
+    const found = quantile(metrics, histogram, 0.99, {}, 1);
+    return found?.since === "readings" ? found.value * 1000 : null;
+  };
+  // Members probe each other only twice a minute, which is too rare for the span.
+  const trip = quantile(metrics, "etcd_network_peer_round_trip_time_seconds", 0.5, {}, Infinity);
+  return {
+    id,
+    name: name || id,
+    endpoint,
+    role: roleOf(view),
+    note: error,
+    version:
+      status?.version ??
+      Object.keys(metrics?.last ?? {})
+        .find((series) => series.startsWith("etcd_server_version{"))
+        ?.split('"')[1] ??
+      "",
+    lag: committed === null || applied === undefined ? null : Math.max(0, committed - applied),
+    bytes: status?.dbSize ?? gauge(metrics, "etcd_mvcc_db_total_size_in_bytes") ?? null,
+    stages: {
+      request: slowest("etcd_server_request_duration_seconds"),
+      flush: slowest("etcd_disk_wal_fsync_duration_seconds"),
+      peers: trip === undefined ? null : trip.value * 1000,
+      apply: slowest("etcd_server_apply_duration_seconds"),
+      read: slowest("etcd_server_range_duration_seconds"),
+    },
+  };
+}

@@ -1,0 +1,50 @@
+// The entry of `cairn dashboard`: its flags. The server is loaded on demand, so that help appears at once.
+
+import { args, type CommandSpec } from "../../cli/command.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
+import { bool, lazily, string } from "../../cli/specs.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { CONNECTION_FLAGS } from "../doctor/main.ts";
+
+const DASHBOARD: CommandSpec = {
+  use: "dashboard",
+  short: "Serves a web page for clusters of etcd or Cairn",
+  long: `
+Serves a web page with the health, members, keys, leases and roles of clusters of etcd or Cairn.
+It only reads, unless --allow-writes is given. Without flags it finds the cluster as cairn doctor
+does: ETCDCTL_* variables, the files of kubeadm, k3s or RKE2, then 127.0.0.1:2379.`,
+  example: `  cairn dashboard
+  cairn dashboard --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
+  cairn dashboard --cluster test=127.0.0.1:2379 --cluster prod=https://10.0.0.1:2379,cacert=ca.crt`,
+  args: args.none,
+  flags: [
+    ...CONNECTION_FLAGS,
+    {
+      name: "cluster",
+      kind: "stringArray",
+      usage: "NAME=URL[,URL...][,cacert=FILE][,cert=FILE][,key=FILE][,user=NAME]; once per cluster",
+    },
+    string("listen", "address of the page", "127.0.0.1:2390"),
+    string("listen-cert", "certificate with which the page is served over https"),
+    string("listen-key", "key of --listen-cert"),
+    {
+      name: "host-whitelist",
+      kind: "stringSlice",
+      usage: "host names under which the page may be opened without https",
+    },
+    bool("allow-writes", "let the page edit, restore and delete keys"),
+  ],
+  run: lazily(
+    () => import("./command.ts"),
+    ({ runDashboard }) => runDashboard,
+  ),
+};
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn dashboard");
+  const { code } = await execute(commandTree({ use: "cairn", commands: [DASHBOARD] }, {}), words, {
+    out: (text) => void process.stdout.write(text),
+    err: (text) => void process.stderr.write(text),
+  });
+  return code;
+}

@@ -1,0 +1,96 @@
+// `etcdutl hashkv`: computes etcd's HashKV of a database file, the same number that a running member returns.
+// Unlike etcdutl it opens the file read-only, so that a snapshot's checksum stays valid.
+import { statSync } from "node:fs";
+import { latin1FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { crc32c } from "../../base/crc32c.ts";
+import { errors } from "../../base/errors.ts";
+import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
+import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { BoltFile } from "../../storage/bbolt/reader.ts";
+import { BucketName, readTables } from "../../storage/etcdfile/backend.ts";
+import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
+import { openDatabase, withDatabase } from "./database.ts";
+import { ExitCode, fileCall } from "./exit.ts";
+import { type HashKv, printerOf } from "./printer.ts";
+
+/** etcd's compact revision of a store that was never compacted. */
+const NEVER_COMPACTED = -1;
+const FIRST_REVISION = 1;
+/** Marks a key whose newest row is not kept. */
+const NOT_KEPT = -1;
+
+/** Returns the revisions that a store has after it is restored from this file. */
+function* revisionsOf(file: BoltFile, pace: Pace): Steps<{ current: number; compacted: number }> {
+  const tables = readTables(file);
+  const keys = new KeyCursor(file);
+  let current = FIRST_REVISION;
+  while (keys.next()) {
+    current = keys.revision.main;
+    if (--pace.left <= 0) yield;
+  }
+  // A restored store first finishes an interrupted compaction.
+  const compacted = Math.max(
+    tables.finishedCompactRevision ?? NEVER_COMPACTED,
+    tables.scheduledCompactRevision ?? NEVER_COMPACTED,
+  );
+  return { current: Math.max(current, compacted), compacted };
+}
+
+/**
+ * Returns the positions of the rows that a compaction at `revision` keeps: the newest row of each key, unless
+ * it is a tombstone. A key deleted at `revision` itself keeps no row, even if the same transaction wrote it
+ * again, because etcd looks at the generation that ended.
+ */
+function* keptRows(file: BoltFile, revision: number, pace: Pace): Steps<Set<number>> {
+  const newest = new Map<string, number>();
+  const ended = new Set<string>();
+  const keys = new KeyCursor(file);
+  for (let position = 0; keys.next() && keys.revision.main <= revision; position++) {
+    if (--pace.left <= 0) yield;
+    const { main, tombstone } = keys.revision;
+    const name = latin1FromBytes(keys.fields.key);
+    if (tombstone && main === revision) ended.add(name);
+    newest.set(name, tombstone ? NOT_KEPT : position);
+  }
+  for (const name of ended) newest.delete(name);
+  const kept = new Set(newest.values());
+  kept.delete(NOT_KEPT);
+  return kept;
+}
+
+/** Computes the hash at `revision`; 0 for the current one. */
+export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Steps<HashKv> {
+  const { current, compacted } = yield* revisionsOf(file, pace);
+  if (revision > 0 && revision < compacted)
+    throw new ExitError(ExitCode.Error, mvccText(errors.compacted.message));
+  if (revision > 0 && revision > current)
+    throw new ExitError(ExitCode.Error, mvccText(errors.futureRevision.message));
+  const at = revision === 0 ? current : revision;
+  const kept = compacted > 0 ? yield* keptRows(file, at, pace) : new Set<number>();
+  let hash = crc32c(utf8ToBytes(BucketName.Key));
+  const keys = new KeyCursor(file);
+  for (let position = 0; keys.next(); position++) {
+    if (--pace.left <= 0) yield;
+    const { main, tombstone } = keys.revision;
+    if (main > at) break;
+    if (main <= compacted && kept.size > 0 && !kept.has(position)) continue;
+    if (main === compacted && tombstone) continue;
+    hash = keys.checksum(hash);
+  }
+  return { hash, hashRevision: at, compactRevision: compacted };
+}
+
+/** Removes the prefix that only the server's error texts have. */
+function mvccText(text: string): string {
+  return text.replace(/^etcdserver: /, "");
+}
+
+export async function hashKv({ args, flags, output }: Invocation): Promise<void> {
+  const path = args[0]!;
+  const printer = printerOf(flags.string("write-out"), output);
+  fileCall("stat", path, () => statSync(path));
+  const database = await openDatabase(path, "exclusive", flags.durationMillis("timeout"), ExitCode.Panic);
+  printer.hashKv(
+    await withDatabase(database, ({ file }) => finish(hashKvSteps(file, flags.number("rev"), UNPACED))),
+  );
+}

@@ -1,0 +1,135 @@
+// Advice for faults of a managed control plane, which only AWS can repair: wait and retry, open a support
+// case with the evidence, or save data before the cluster is created again. The doctor writes the support
+// case and its command, but never submits it.
+
+import { globalRegion } from "../collect/eks/aws-services.ts";
+import { percentText } from "../evidence.ts";
+import { kubectl } from "../facts/api-view.ts";
+import { eksAnswers, failedShare, isUnreachable, tierLimits } from "../facts/eks-facts.ts";
+import type { Evidence, Occurrence, Severity, Step } from "../finding.ts";
+import type { Observation } from "../observation.ts";
+
+const SEVERITY_CODES = ["low", "normal", "high", "urgent", "critical"] as const;
+const CONSOLE = "https://console.aws.amazon.com/support/home#/case/create";
+
+export function waitStep(what: string): Step {
+  return { text: `wait 15 minutes and retry with back-off: ${what}` };
+}
+
+export type Case = {
+  readonly summary: string;
+  readonly severity: Severity;
+  readonly evidence: readonly Evidence[];
+};
+
+/**
+ * On EKS, only AWS reaches the control plane's machines. Replaces steps that need one by waiting and a support
+ * case.
+ */
+export function withoutControlPlane(seen: Observation, occurrence: Occurrence): Occurrence {
+  const own = occurrence.fix.filter(({ onControlPlane }) => onControlPlane !== true);
+  if (seen.target.kind !== "eks" || own.length === occurrence.fix.length) return occurrence;
+  const wait = waitStep("AWS replaces broken parts of the control plane by itself");
+  return { ...occurrence, fix: [...own, wait, ...supportSteps(seen, occurrence)] };
+}
+
+/** The last steps of a fault that only AWS can repair. */
+export function supportSteps(seen: Observation, problem: Case): Step[] {
+  const text = caseText(seen, problem);
+  const command = caseCommand(seen, problem, text);
+  return [
+    command === undefined
+      ? { text: `open a support case at ${CONSOLE} with this text`, command: `echo ${quoted(text)}` }
+      : { text: "open a support case with this evidence", command },
+    {
+      text: "add the Audit-Id of a request that failed to the case",
+      command: kubectl(seen, "get --raw /readyz -v=8 2>&1 | grep -i audit-id"),
+    },
+  ];
+}
+
+/** Steps for a lost cluster: what to save while its API still answers. */
+export function recreateSteps(seen: Observation): Step[] {
+  const { name = "cluster" } = seen.eks ?? {};
+  return [
+    {
+      text: "save all manifests now, while the API still answers; the files hold Secrets, so keep them safe",
+      command: `for r in $(${kubectl(seen, "api-resources --verbs=list -o name")} | grep -v ^events); do ${kubectl(seen, 'get "$r" -A -o yaml')} > "${name}-$r.yaml"; done`,
+    },
+    {
+      text: "list the volumes, and take a snapshot of each with `aws ec2 create-snapshot --volume-id ID`",
+      command: kubectl(
+        seen,
+        "get pv -o custom-columns=NAME:.metadata.name,CLAIM:.spec.claimRef.name,VOLUME:.spec.csi.volumeHandle",
+      ),
+    },
+    {
+      text: "create a new cluster, apply the manifests and restore the volumes; keep the old one until all runs",
+    },
+  ];
+}
+
+function caseText(seen: Observation, { summary, evidence }: Case): string {
+  const { DescribeCluster: cluster = {} } = eksAnswers(seen);
+  const { name = "", region = "" } = seen.eks ?? {};
+  const facts = evidence.map(({ what, value, threshold, span }) => {
+    const expected = threshold === undefined ? "" : `, expected ${threshold}`;
+    return `- ${what}: ${value}${expected} (${span})`;
+  });
+  return [
+    `Cluster: ${cluster.arn ?? (name || (seen.kubernetes?.server ?? "?"))}`,
+    `Region: ${region}`,
+    `Kubernetes ${cluster.version ?? "?"}, platform version ${cluster.platformVersion ?? "?"}, status ${cluster.status ?? "?"}, tier ${tierLimits(seen).tier}`,
+    `Seen at: ${seen.takenAt} (UTC)`,
+    "",
+    `Problem: ${summary}`,
+    ...facts,
+    "",
+    "Ruled out:",
+    ...ruledOut(seen).map((fact) => `- ${fact}`),
+  ].join("\n");
+}
+
+/** The healthy parts, which a support engineer would ask for first. */
+function ruledOut(seen: Observation): string[] {
+  const { DescribeCluster: cluster, DescribeUpdate: updates, DescribeEvents: events } = eksAnswers(seen);
+  const failed = failedShare(seen, 15);
+  const facts = [
+    cluster !== undefined && (cluster.health?.issues ?? []).length === 0 && "EKS lists no health issue",
+    updates?.every(({ status }) => status !== "InProgress") === true && "no update is running",
+    events?.length === 0 && "AWS Health has no open event for EKS in this region",
+    failed !== undefined && failed < 0.001 && `${percentText(failed)} of the API requests failed with 5xx`,
+    seen.kubernetes !== undefined && !isUnreachable(seen) && "the API endpoint accepts connections",
+  ].filter((fact) => typeof fact === "string");
+  return facts.length === 0 ? ["nothing yet: other data was not available"] : facts;
+}
+
+/** Undefined if the account's support plan has no API, or the permission is missing. */
+function caseCommand(seen: Observation, { summary, severity }: Case, text: string): string | undefined {
+  const { DescribeSeverityLevels: levels = [], DescribeServices: services = [] } = eksAnswers(seen);
+  const allowed = SEVERITY_CODES.filter((code) => levels.some((level) => level.code === code));
+  const service = services[0];
+  const category =
+    service?.categories?.find(({ code = "" }) => /other|general/.test(code)) ?? service?.categories?.[0];
+  if (allowed.length === 0 || service?.code === undefined || category?.code === undefined) return undefined;
+  const wanted = SEVERITY_CODES.indexOf(severity === "critical" ? "urgent" : "normal");
+  const code = allowed.filter((one) => SEVERITY_CODES.indexOf(one) <= wanted).at(-1) ?? allowed[0]!;
+  const subject = `EKS ${seen.eks?.name ?? ""}: ${summary}`.slice(0, 200);
+  const flags = {
+    subject: quoted(subject),
+    "service-code": service.code,
+    "category-code": category.code,
+    "severity-code": code,
+    "issue-type": "technical",
+    language: "en",
+    "communication-body": quoted(text),
+  };
+  const words = Object.entries(flags).map(([name, value]) => `--${name} ${value}`);
+  return `aws support create-case --region ${globalRegion(seen.eks?.region ?? "")} ${words.join(" ")}`;
+}
+
+/** Quotes a text for bash and zsh, on one line, because reports indent commands. */
+function quoted(text: string): string {
+  const inside = text.replaceAll("\\", "\\\\").replaceAll("'", "\\'").replaceAll("\n", "\\n");
+  return `$'${inside}'`;
+}

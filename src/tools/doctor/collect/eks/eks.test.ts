@@ -1,0 +1,316 @@
+// Goal: AWS's responses lead to the expected findings, and refused calls are reported with advice. Method:
+// AWS's own clients call a test server that uses their wire format.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnose } from "../../diagnose.ts";
+import type { EksAnswers, EksLogs } from "../../facts/eks-facts.ts";
+import { HEALTH_CODES } from "../../facts/eks-health-codes.ts";
+import { allFindings } from "../../findings/all.ts";
+import { lookAtEks } from "../../look-eks.ts";
+import type { Observation } from "../../observation.ts";
+import { terminalReport } from "../../report/terminal.ts";
+import { healthyAnswers, series } from "../../testing/observe-eks.ts";
+import { eksInKubeconfig } from "./kubeconfig-cluster.ts";
+import { type Fault, serveAws } from "./testing/aws-server.ts";
+
+/** Loading AWS's clients alone takes many seconds on a busy machine. */
+const DEADLINE_MILLIS = 300_000;
+const KEYS = { AWS_ACCESS_KEY_ID: "planted-id", AWS_SECRET_ACCESS_KEY: "planted-secret" };
+// The settings of the machine that runs the tests must not matter.
+for (const name of Object.keys(process.env)) if (name.startsWith("AWS_")) delete process.env[name];
+Object.assign(process.env, KEYS, {
+  AWS_EC2_METADATA_DISABLED: "true",
+  AWS_CONFIG_FILE: "/nonexistent",
+  AWS_SHARED_CREDENTIALS_FILE: "/nonexistent",
+});
+
+type Look = { readonly seen: Observation; readonly calls: readonly string[] };
+
+async function look(
+  changes: EksAnswers = {},
+  faults: Readonly<Record<string, Fault>> = {},
+  timeoutMillis = DEADLINE_MILLIS,
+  logs = false,
+): Promise<Look> {
+  const { endpoint, calls, close } = await serveAws({ ...healthyAnswers(Date.now()), ...changes }, faults);
+  try {
+    const asked = { name: "shop", region: "eu-central-1", profile: "", endpoint, logs };
+    return { seen: await lookAtEks(asked, timeoutMillis), calls };
+  } finally {
+    close();
+  }
+}
+
+async function found(seen: Observation): Promise<string[]> {
+  const { problems } = diagnose(seen, await allFindings());
+  const flat = (all: typeof problems): typeof problems => all.flatMap((one) => [one, ...flat(one.follows)]);
+  return flat(problems)
+    .filter(({ occurrence }) => occurrence.severity !== "info")
+    .map(({ finding, occurrence }) => `${finding.id} ${occurrence.subject ?? ""}`.trim());
+}
+
+test("a healthy cluster: every answer arrives, nothing is found, nothing is written", async () => {
+  const now = Date.now();
+  const answers = healthyAnswers(now);
+  const { seen, calls } = await look(answers);
+  assert.deepEqual(seen.gaps, []);
+  const got = seen.eks!.answers as EksAnswers;
+  assert.deepEqual(got.DescribeUpdate, answers.DescribeUpdate);
+  assert.deepEqual(got.GetMetricData, answers.GetMetricData);
+  assert.deepEqual(Object.keys(got).sort(), Object.keys(answers).sort());
+  assert.deepEqual(await found(seen), []);
+  for (const call of calls) assert.match(call, /^(Describe|List|Get)[A-Z]|^readyz$/);
+  assert.doesNotMatch(JSON.stringify(seen), /planted/);
+});
+
+test("every health code, an unknown one, and none at all", async () => {
+  const codes = [...Object.keys(HEALTH_CODES), "BrandNewCode"];
+  assert.equal(codes.length, 20);
+  const cluster = healthyAnswers(Date.now()).DescribeCluster!;
+  const issues = codes.map((code) => ({ code, message: `about ${code}`, resourceIds: ["r-1"] }));
+  const { seen } = await look({ DescribeCluster: { ...cluster, health: { issues } } });
+  assert.deepEqual((await found(seen)).sort(), codes.map((code) => `eks.health ${code}`).sort());
+  const { seen: other } = await look({ DescribeCluster: { ...cluster, health: null } });
+  assert.deepEqual(await found(other), []);
+});
+
+test("updates, insights and a gap in CloudWatch", async () => {
+  const now = Date.now();
+  const createdAt = new Date(Math.floor(now / 1000) * 1000 - 86_400_000).toISOString();
+  const errors = [{ errorCode: "PodEvictionFailure", errorMessage: "a budget", resourceIds: [] }];
+  const insight = { id: "i9", name: "Deprecated APIs", category: "UPGRADE_READINESS" };
+  const { seen } = await look({
+    DescribeUpdate: [{ id: "u9", type: "AddonUpdate", status: "Failed", createdAt, errors }],
+    ListInsights: [{ ...insight, insightStatus: { status: "ERROR", reason: "old APIs are used" } }],
+    DescribeInsight: [{ ...insight, recommendation: "use v1" }],
+    GetMetricData: { apiserver_request_total: [[Math.floor(now / 60_000) * 60 - 3600, 5]] },
+  });
+  assert.deepEqual((await found(seen)).sort(), [
+    "eks.insight Deprecated APIs",
+    "eks.metric-gap",
+    "eks.update-failed AddonUpdate",
+  ]);
+});
+
+test("limits, support dates, authorities, metrics and events lead to their findings", async () => {
+  const now = Date.now();
+  const { DescribeCluster, DescribeClusterVersions, GetMetricData } = healthyAnswers(now);
+  const soon = new Date(Math.floor(now / 1000) * 1000 + 10 * 86_400_000).toISOString();
+  const { seen } = await look({
+    DescribeCluster: { ...DescribeCluster, platformVersion: "eks.1" },
+    DescribeClusterVersions: [{ ...DescribeClusterVersions![0], endOfStandardSupportDate: soon }],
+    DescribeCertificateAuthority: [{ id: "ca1", signingStatus: "IN_USE", validity: { notAfter: soon } }],
+    DescribeEvents: [{ arn: "a", eventTypeCode: "AWS_EKS_DOWN", eventTypeCategory: "issue" }],
+    GetMetricData: {
+      ...GetMetricData,
+      etcd_mvcc_db_total_size_in_use_in_bytes: series(now, 14 * 1024 ** 3),
+      apiserver_flowcontrol_current_executing_seats: series(now, 1900),
+      apiserver_request_total_429: series(now, 9),
+      apiserver_request_total_5XX: series(now, 600),
+      apiserver_request_duration_seconds_PUT_P99: series(now, 5),
+      apiserver_admission_webhook_admission_duration_seconds: series(now, 7),
+      scheduler_schedule_attempts_ERROR: series(now, 3),
+    },
+  });
+  assert.deepEqual((await found(seen)).sort(), [
+    "eks.aws-event AWS_EKS_DOWN",
+    "eks.certificate-authority ca1",
+    "eks.db-size",
+    "eks.errors",
+    "eks.latency",
+    "eks.platform-behind",
+    "eks.scheduler",
+    "eks.seats",
+    "eks.support-ends",
+    "eks.throttled",
+    "eks.webhook-slow",
+  ]);
+});
+
+const LOGS: EksLogs = {
+  minutes: 15,
+  clients: [{ client: "scanner/v1 (list)", requests: 900, seconds: 4000.5 }],
+  refused: [{ client: "scanner/v1 (pods)", code: 429, requests: 80 }],
+  storage: [{ text: "etcdserver request timed out", times: 40 }],
+};
+const WRITTEN = { clusterLogging: [{ types: ["api", "audit"], enabled: true }] };
+
+test("--logs finds heavy clients and errors of etcd, and costs nothing where no logs are written", async () => {
+  const { DescribeCluster } = healthyAnswers(Date.now());
+  const on = { DescribeCluster: { ...DescribeCluster, logging: WRITTEN }, GetQueryResults: LOGS };
+  const { seen } = await look(on, {}, DEADLINE_MILLIS, true);
+  assert.deepEqual(seen.gaps, []);
+  assert.deepEqual((seen.eks!.answers as EksAnswers).GetQueryResults, LOGS);
+  assert.deepEqual(await found(seen), ["eks.log-storage"]);
+  const { problems } = diagnose(seen, await allFindings());
+  assert.match(JSON.stringify(problems), /scanner\/v1 \(list\) takes most of the API server's time/);
+
+  const off = await look(
+    { ...on, DescribeCluster: { ...DescribeCluster, logging: {} } },
+    {},
+    DEADLINE_MILLIS,
+    true,
+  );
+  assert.match(off.seen.gaps[0]!.advice, /update-cluster-config .*"audit"/);
+  assert.equal(off.calls.includes("StartQuery"), false);
+  const { calls } = await look(on);
+  assert.equal(calls.includes("StartQuery"), false);
+});
+
+const ENDINGS: readonly (readonly [string, EksAnswers, readonly RegExp[]])[] = [
+  [
+    "an update runs and is felt: wait and retry",
+    {
+      DescribeUpdate: [{ id: "u9", type: "VersionUpdate", status: "InProgress" }],
+      GetMetricData: failing(),
+    },
+    [/^AWS is working on an update .*Now: wait 15 minutes and retry with back-off/],
+  ],
+  [
+    "a fault inside AWS: the case with its evidence and the ready command",
+    withIssue("InternalFailure"),
+    [/Now: open a support case/, /aws support create-case --region us-east-1 .*about InternalFailure/],
+  ],
+  [
+    "the owner's fault: the command that fixes it",
+    withIssue("KmsKeyDisabled"),
+    [/Now: enable the key now/, /aws kms enable-key --region eu-central-1 --key-id r-1/],
+  ],
+  [
+    "a lost cluster: what to save before it is created again",
+    withIssue("VpcNotFound"),
+    [/Save all manifests now/, /get "\$r" -A -o yaml/, /take a snapshot of each/, /Create a new cluster/],
+  ],
+];
+
+function failing(): NonNullable<EksAnswers["GetMetricData"]> {
+  const now = Date.now();
+  return { ...healthyAnswers(now).GetMetricData, apiserver_request_total_5XX: series(now, 600) };
+}
+
+function withIssue(code: string): EksAnswers {
+  const { DescribeCluster } = healthyAnswers(Date.now());
+  const issues = [{ code, message: `about ${code}`, resourceIds: ["r-1"] }];
+  return { DescribeCluster: { ...DescribeCluster, health: { issues } } };
+}
+
+for (const [ending, answers, expected] of ENDINGS)
+  test(`the report ends with advice; ${ending}`, async () => {
+    const { seen } = await look(answers);
+    const report = terminalReport(diagnose(seen, await allFindings()), {
+      ...{ width: 10_000, colours: false, all: false },
+    });
+    for (const text of expected) assert.match(report, text);
+  });
+
+const DENIED = { code: 403, type: "AccessDeniedException", message: "User is not authorized" };
+
+for (const [operation, action] of Object.entries({
+  DescribeCluster: "eks:DescribeCluster",
+  ListUpdates: "eks:ListUpdates",
+  DescribeUpdate: "eks:DescribeUpdate",
+  ListInsights: "eks:ListInsights",
+  DescribeClusterVersions: "eks:DescribeClusterVersions",
+  ListCertificateAuthorities: "eks:ListCertificateAuthorities",
+  ListMetrics: "cloudwatch:ListMetrics",
+  GetMetricData: "cloudwatch:GetMetricData",
+  DescribeEvents: "health:DescribeEvents",
+  DescribeSeverityLevels: "support:DescribeSeverityLevels",
+  DescribeServices: "support:DescribeServices",
+  DescribeCertificateAuthority: "eks:DescribeCertificateAuthority",
+  StartQuery: "logs:StartQuery",
+  GetQueryResults: "logs:GetQueryResults",
+}))
+  test(`without the permission for ${action} the rest is seen`, async () => {
+    const { DescribeCluster } = healthyAnswers(Date.now());
+    const answers = { DescribeCluster: { ...DescribeCluster, logging: WRITTEN } };
+    const { seen } = await look(answers, { [operation]: DENIED }, DEADLINE_MILLIS, action.startsWith("logs"));
+    assert.equal(seen.gaps.length, 1, JSON.stringify(seen.gaps));
+    assert.match(seen.gaps[0]!.advice, new RegExp(`allow the action ${action} `));
+    assert.ok(Object.keys(seen.eks!.answers).length >= 8);
+    assert.deepEqual(await found(seen), []);
+  });
+
+test("a support plan without an API: the case is opened in the console", async () => {
+  const plan = { code: 400, type: "SubscriptionRequiredException" };
+  const cluster = healthyAnswers(Date.now()).DescribeCluster!;
+  const { seen } = await look(
+    { DescribeCluster: { ...cluster, status: "FAILED" } },
+    { DescribeSeverityLevels: plan, DescribeEvents: plan },
+  );
+  assert.match(seen.gaps.map(({ advice }) => advice).join("\n"), /health\/status[\s\S]*support\/home/);
+  const { verdict } = diagnose(seen, await allFindings());
+  assert.match(verdict, /open a support case at https:/);
+});
+
+test("throttling is tried again, and then named, by every service", async () => {
+  const { seen, calls } = await look(
+    {},
+    {
+      ListInsights: { code: 429, type: "TooManyRequestsException" },
+      GetMetricData: { code: 400, type: "Throttling", message: "Rate exceeded" },
+      DescribeEvents: { code: 400, type: "ThrottlingException" },
+      DescribeSeverityLevels: { code: 400, type: "ThrottlingException" },
+    },
+  );
+  assert.equal(calls.filter((call) => call === "ListInsights").length, 3);
+  assert.equal(seen.gaps.length, 4);
+  for (const { advice } of seen.gaps) assert.match(advice, /again in a minute/);
+});
+
+test("a call that hangs ends with the deadline", async () => {
+  const { seen } = await look({}, { ListUpdates: "hang" }, 3000);
+  assert.ok(seen.gaps.length > 0);
+  for (const { why, advice } of seen.gaps) {
+    assert.match(why, /no answer in time/);
+    assert.match(advice, /--timeout/);
+  }
+});
+
+test("API servers that differ", async () => {
+  let calls = 0;
+  const faults = {
+    get readyz(): Fault {
+      const isBad = calls++ % 2 === 1;
+      return { code: isBad ? 500 : 200, type: isBad ? "[-]etcd failed" : "ok" };
+    },
+  };
+  const { seen } = await look({}, faults);
+  assert.ok((await found(seen)).includes("eks.replicas-differ"), (await found(seen)).join());
+});
+
+test("no cluster of this name, no network, no credentials: one gap each", async () => {
+  const absent = await look({}, { DescribeCluster: { code: 404, type: "ResourceNotFoundException" } });
+  const asked = { name: "shop", region: "eu-central-1", profile: "" };
+  const offline = await lookAtEks({ ...asked, endpoint: "http://127.0.0.1:1" }, DEADLINE_MILLIS);
+  for (const name of Object.keys(KEYS)) delete process.env[name];
+  const stranger = await look();
+  Object.assign(process.env, KEYS);
+  const advice = [absent.seen, offline, stranger.seen].map(({ eks, gaps }) => {
+    assert.equal(eks, undefined);
+    assert.equal(gaps.length, 1);
+    return gaps[0]!.advice;
+  });
+  assert.match(advice[0]!, /aws eks list-clusters --region eu-central-1/);
+  assert.match(advice[1]!, /check DNS/);
+  assert.match(advice[2]!, /aws sts get-caller-identity/);
+});
+
+test("an EKS cluster in a kubeconfig", () => {
+  const server = "https://0123ABCD.gr7.eu-west-3.eks.amazonaws.com";
+  const exec = (command: string, args: string, env = {}) => ({ command, args: args.split(" "), env });
+  const token = exec("aws", "--region us-east-2 eks get-token --cluster-name shop --profile ops");
+  assert.deepEqual(eksInKubeconfig({ server, exec: token }), {
+    name: "shop",
+    region: "us-east-2",
+    profile: "ops",
+  });
+  const old = exec("/usr/bin/aws-iam-authenticator", "token -i shop", { AWS_PROFILE: "ops" });
+  assert.deepEqual(eksInKubeconfig({ server, exec: old }), {
+    name: "shop",
+    region: "eu-west-3",
+    profile: "ops",
+  });
+  assert.equal(eksInKubeconfig({ server, exec: exec("gke-gcloud-auth-plugin", "") }), undefined);
+  assert.equal(eksInKubeconfig({ server }), undefined);
+});

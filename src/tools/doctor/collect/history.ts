@@ -1,0 +1,103 @@
+// Reads the history of the members' metrics from Prometheus, through its HTTP API. It covers hours, whereas
+// the doctor itself only observes for seconds.
+
+import { httpGet } from "../../../client/transport/http-get.ts";
+import { hostOf } from "../addresses.ts";
+import type { Gap, HistoryView, MemberView } from "../observation.ts";
+import type { Deadline } from "./deadline.ts";
+
+const SPAN_SECONDS = 6 * 3600;
+const STEP_SECONDS = 120;
+const CALL_MILLIS = 8000;
+/** The metrics whose history findings use. */
+export const HISTORY_METRICS: readonly string[] = [
+  "etcd_mvcc_db_total_size_in_bytes",
+  "etcd_debugging_mvcc_current_revision",
+  "etcd_server_leader_changes_seen_total",
+];
+
+type Row = {
+  readonly metric: Readonly<Record<string, string>>;
+  readonly values: readonly (readonly [number, string])[];
+};
+
+export async function readHistory(
+  url: string,
+  deadline: Deadline,
+): Promise<{ readonly history?: HistoryView; readonly gaps: readonly Gap[] }> {
+  const base = url.replace(/\/$/, "");
+  const end = Math.floor(Date.now() / 1000);
+  const gaps: Gap[] = [];
+  const series: Record<string, (readonly [number, number])[]> = {};
+  await Promise.all(
+    HISTORY_METRICS.map(async (name) => {
+      const span = { start: String(end - SPAN_SECONDS), end: String(end), step: String(STEP_SECONDS) };
+      const words = new URLSearchParams({ query: name, ...span });
+      const answer = await httpGet(`${base}/api/v1/query_range?${words}`, deadline.left(CALL_MILLIS));
+      const rows = answer.ok && answer.code === 200 ? rowsIn(answer.body) : undefined;
+      if (rows === undefined) {
+        const why = !answer.ok
+          ? answer.error
+          : answer.code === 200
+            ? "the answer is not one of Prometheus"
+            : `HTTP ${answer.code}`;
+        gaps.push({ what: `history of ${name}`, why, advice: "give --prometheus as http://HOST:9090" });
+        return;
+      }
+      for (const { metric, values } of rows)
+        series[name + labelsOf(metric)] = values.map(([at, value]) => [at, Number(value)] as const);
+    }),
+  );
+  if (gaps.length === HISTORY_METRICS.length)
+    return { gaps: [{ ...gaps[0]!, what: `history at ${withoutUser(url)}` }] };
+  if (Object.keys(series).length === 0) {
+    const why = "it knows no metrics of etcd";
+    return { gaps: [{ what: `history at ${withoutUser(url)}`, why, advice: "let it scrape the members" }] };
+  }
+  return { history: { url: withoutUser(url), series }, gaps };
+}
+
+/**
+ * Removes the series of other clusters, because one Prometheus often scrapes several. The label `instance` must
+ * have the address of a member.
+ */
+export function historyOf(
+  history: HistoryView | undefined,
+  members: readonly MemberView[],
+): { readonly history?: HistoryView; readonly gaps: readonly Gap[] } {
+  if (history === undefined) return { gaps: [] };
+  const urls = members.flatMap(({ endpoint, id, memberList = [] }) => [
+    endpoint,
+    ...memberList.filter((one) => one.id === id).flatMap(({ clientUrls }) => clientUrls),
+  ]);
+  const hosts = new Set(urls.map(hostOf));
+  const own = Object.entries(history.series).filter(([series]) => {
+    const instance = /[{,]instance="([^"]*)"/.exec(series)?.[1];
+    return instance !== undefined && hosts.has(hostOf(instance));
+  });
+  if (own.length > 0) return { history: { ...history, series: Object.fromEntries(own) }, gaps: [] };
+  const why = "none of its series has the address of a member in the label instance";
+  return {
+    gaps: [{ what: `history at ${history.url}`, why, advice: "let it scrape the members by address" }],
+  };
+}
+
+function rowsIn(body: string): readonly Row[] | undefined {
+  try {
+    const { data } = JSON.parse(body) as { readonly data?: { readonly result?: readonly Row[] } };
+    return Array.isArray(data?.result) ? data.result : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function labelsOf(metric: Row["metric"]): string {
+  const labels = Object.entries(metric)
+    .filter(([name]) => name !== "__name__")
+    .map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  return labels.length === 0 ? "" : `{${labels.join(",")}}`;
+}
+
+function withoutUser(url: string): string {
+  return url.replace(/\/\/[^/@]+@/, "//");
+}

@@ -1,0 +1,109 @@
+// Runs the credential plugin of a kubeconfig (`aws eks get-token`, `gke-gcloud-auth-plugin`), without a
+// terminal and with a timeout that also covers its child processes. The credentials are only kept in memory.
+import { spawn } from "node:child_process";
+import { errorText } from "../../../../base/error-text.ts";
+import type { Gap } from "../../observation.ts";
+import type { ExecPlugin, KubeTls } from "./kubeconfig.ts";
+
+export type Credentials = { readonly token?: string; readonly tls?: Pick<KubeTls, "cert" | "key"> };
+
+const OUTPUT_BYTES_MAX = 1 << 20;
+
+type Ended = { readonly code: number | null; readonly out: string; readonly err: string };
+
+export async function runExecPlugin(
+  plugin: ExecPlugin,
+  timeoutMillis: number,
+): Promise<{ readonly credentials: Credentials } | { readonly problem: Gap }> {
+  const line = [plugin.command, ...plugin.args].join(" ");
+  const fail = (why: string, advice = `run it by hand: ${line}`): { readonly problem: Gap } => ({
+    problem: { what: "the Kubernetes API server", why, advice },
+  });
+  if (plugin.isInteractive)
+    return fail(`${plugin.command} wants to ask questions`, "use a kubeconfig with a token or certificate");
+  try {
+    const { code, out, err } = await run(plugin, timeoutMillis);
+    if (code !== 0) return fail(`${plugin.command} ended with code ${code}: ${lastLine(err)}`);
+    const credentials = credentialsIn(out);
+    return credentials === undefined ? fail(`${plugin.command} gave no credentials`) : { credentials };
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
+    if (!isMissing) return fail(errorText(error));
+    return fail(`${plugin.command} is not installed`, plugin.installHint || `install ${plugin.command}`);
+  }
+}
+
+function run(plugin: ExecPlugin, timeoutMillis: number): Promise<Ended> {
+  const { apiVersion, cluster, command, args, env } = plugin;
+  const spec = { interactive: false, ...(cluster === undefined ? {} : { cluster: clusterInfo(cluster) }) };
+  const info = JSON.stringify({ apiVersion, kind: "ExecCredential", spec });
+  return new Promise((resolve, reject) => {
+    // Runs in its own process group, so that its children can be killed with it.
+    const child = spawn(command, args, {
+      env: { ...process.env, ...env, KUBERNETES_EXEC_INFO: info },
+      stdio: ["ignore", "pipe", "pipe"],
+      detached: true,
+    });
+    const texts = { out: "", err: "" };
+    const stop = (error: Error): void => {
+      reject(error);
+      child.stdout.destroy();
+      child.stderr.destroy();
+      try {
+        if (child.pid !== undefined) process.kill(-child.pid, "SIGKILL");
+      } catch {
+        // The process group has already ended.
+      }
+    };
+    const timer = setTimeout(
+      () => stop(new Error(`${command} gave no credentials within ${Math.round(timeoutMillis)} ms`)),
+      timeoutMillis,
+    );
+    for (const [name, stream] of [["out", child.stdout] as const, ["err", child.stderr] as const])
+      stream.setEncoding("utf8").on("data", (chunk: string) => {
+        texts[name] += chunk;
+        if (texts[name].length > OUTPUT_BYTES_MAX) stop(new Error(`${command} printed too much`));
+      });
+    child.once("error", (error) => {
+      clearTimeout(timer);
+      reject(error);
+    });
+    child.once("close", (code) => {
+      clearTimeout(timer);
+      resolve({ code, ...texts });
+    });
+  });
+}
+
+function clusterInfo(cluster: Readonly<Record<string, unknown>>): Record<string, unknown> {
+  return {
+    server: cluster["server"],
+    "certificate-authority-data": cluster["certificate-authority-data"],
+    "tls-server-name": cluster["tls-server-name"],
+    "insecure-skip-tls-verify": cluster["insecure-skip-tls-verify"],
+  };
+}
+
+function credentialsIn(output: string): Credentials | undefined {
+  let status: Readonly<Record<string, unknown>>;
+  try {
+    status = JSON.parse(output).status ?? {}; // also throws for "null"
+  } catch {
+    return undefined;
+  }
+  const { token, clientCertificateData: cert, clientKeyData: key } = status;
+  const hasPair = typeof cert === "string" && typeof key === "string" && cert !== "";
+  // Other characters cannot be sent in a header.
+  const hasToken = typeof token === "string" && /^[\x21-\x7e]+$/.test(token);
+  if (!hasToken && !hasPair) return undefined;
+  return {
+    ...(hasToken ? { token } : {}),
+    ...(hasPair ? { tls: { cert: Buffer.from(cert), key: Buffer.from(key) } } : {}),
+  };
+}
+
+/** The last line, without anything that could be a secret. */
+function lastLine(text: string): string {
+  const line = text.trim().split("\n").at(-1) ?? "";
+  return line.replace(/[\w+/=.~-]{32,}/g, "…").slice(0, 300);
+}

@@ -1,0 +1,289 @@
+// Reads kubeconfig files like kubectl: several files are merged, the first entry with a name counts, and
+// paths are relative to their file. Returns the API server and the credentials. Starts no plugin and opens no
+// connection.
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { delimiter, dirname, join, resolve } from "node:path";
+import type * as Yaml from "yaml";
+import { errorText } from "../../../../base/error-text.ts";
+import type { Gap } from "../../observation.ts";
+import { asFields, asList, type Fields, textOf } from "./fields.ts";
+
+export type KubeSource = {
+  readonly paths: readonly string[];
+  /** "--kubeconfig", "KUBECONFIG", or the file's path. */
+  readonly foundBy: string;
+  /** "" = the current context. */
+  readonly context: string;
+  /** The value for kubectl's --kubeconfig; "" if kubectl finds the file by itself. */
+  readonly kubectlFlag: string;
+};
+
+export type KubeAccess = {
+  readonly server: string;
+  readonly context: string;
+  readonly contexts: readonly string[];
+  /** `kubectl --context=…`: the start of commands that reach this API server. */
+  readonly kubectl: string;
+  readonly tls: KubeTls;
+  readonly token?: string;
+  readonly exec?: ExecPlugin;
+  readonly hasProxy: boolean;
+};
+
+export type KubeTls = {
+  readonly ca?: Buffer;
+  readonly cert?: Buffer;
+  readonly key?: Buffer;
+  readonly serverName?: string;
+  readonly insecureSkipVerify: boolean;
+};
+
+export type ExecPlugin = {
+  readonly apiVersion: string;
+  readonly command: string;
+  readonly args: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  readonly installHint: string;
+  readonly isInteractive: boolean;
+  /** Information about the cluster for the plugin, if the kubeconfig asks for it. */
+  readonly cluster?: Readonly<Record<string, unknown>>;
+};
+
+/** An entry, and the directory to which its paths are relative. */
+type Entry = { readonly fields: Fields; readonly folder: string };
+type Merged = {
+  readonly clusters: Map<string, Entry>;
+  readonly users: Map<string, Entry>;
+  readonly contexts: Map<string, Entry>;
+  current: string;
+};
+
+/** The administrator's kubeconfig on control-plane nodes of kubeadm, k3s and RKE2. */
+export const ADMIN_KUBECONFIGS = [
+  "/etc/kubernetes/admin.conf",
+  "/etc/rancher/k3s/k3s.yaml",
+  "/etc/rancher/rke2/rke2.yaml",
+] as const;
+
+/**
+ * The kubeconfig that kubectl would use, otherwise the administrator's on a control-plane node. Undefined if
+ * there is neither and no context was requested.
+ */
+export function findKubeconfig(
+  asked: { readonly kubeconfig: string; readonly context: string },
+  environment: Readonly<Record<string, string | undefined>> = process.env,
+): KubeSource | undefined {
+  const { kubeconfig, context } = asked;
+  if (kubeconfig !== "")
+    return { paths: [kubeconfig], foundBy: "--kubeconfig", context, kubectlFlag: resolve(kubeconfig) };
+  const listed = (environment["KUBECONFIG"] ?? "").split(delimiter).filter((path) => path !== "");
+  if (listed.length > 0) return { paths: listed, foundBy: "KUBECONFIG", context, kubectlFlag: "" };
+  const own = join(environment["HOME"] ?? "/", ".kube", "config");
+  const admin = ADMIN_KUBECONFIGS.find((path) => existsSync(path));
+  if (!existsSync(own) && admin !== undefined)
+    return { paths: [admin], foundBy: admin, context, kubectlFlag: admin };
+  // If a context was requested, the missing file must be reported as an error.
+  if (!existsSync(own) && context === "") return undefined;
+  return { paths: [own], foundBy: own, context, kubectlFlag: "" };
+}
+
+export type KubeconfigRead =
+  | { readonly access: KubeAccess; readonly notes: readonly Gap[] }
+  | { readonly problem: Gap };
+
+export function readKubeconfig(source: KubeSource): KubeconfigRead {
+  try {
+    const merged = mergeFiles(source);
+    return accessOf(merged, source);
+  } catch (error) {
+    if (error instanceof KubeconfigError) return { problem: gap(error.message, error.advice) };
+    return { problem: gap(errorText(error), "check the file, or name another one with --kubeconfig") };
+  }
+}
+
+/** The contexts that name a cluster. */
+export function readContexts(source: KubeSource): KubeAccess[] {
+  try {
+    const merged = mergeFiles(source);
+    return [...merged.contexts.keys()].flatMap((context) => {
+      const read = attempt(() => accessOf(merged, { ...source, context }));
+      return read !== undefined && "access" in read ? [read.access] : [];
+    });
+  } catch {
+    return []; // Reading the chosen context reports the reason.
+  }
+}
+
+function attempt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+class KubeconfigError extends Error {
+  readonly advice: string;
+  constructor(message: string, advice: string) {
+    super(message);
+    this.advice = advice;
+  }
+}
+
+function gap(why: string, advice: string): Gap {
+  return { what: "the Kubernetes API server", why, advice };
+}
+
+function mergeFiles({ paths, foundBy }: KubeSource): Merged {
+  // Loaded on demand, because diagnosing only etcd needs no YAML. Uses require, because the package cannot be
+  // bundled as a module.
+  const { parse } = createRequire(import.meta.url)("yaml") as typeof Yaml;
+  const merged: Merged = { clusters: new Map(), users: new Map(), contexts: new Map(), current: "" };
+  // kubectl skips files of KUBECONFIG that do not exist, but not the one of --kubeconfig.
+  const present = paths.filter((path) => existsSync(path));
+  if (present.length === 0)
+    throw new KubeconfigError(
+      `${paths.join(", ")} does not exist`,
+      foundBy === paths[0] ? "name one with --kubeconfig" : `check ${foundBy}`,
+    );
+  for (const path of present) {
+    const folder = dirname(resolve(path));
+    const content = asFields(parseFile(path, parse));
+    merged.current ||= textOf(content, "current-context");
+    addEntries(merged.clusters, content["clusters"], "cluster", folder);
+    addEntries(merged.users, content["users"], "user", folder);
+    addEntries(merged.contexts, content["contexts"], "context", folder);
+  }
+  return merged;
+}
+
+function parseFile(path: string, parse: (text: string) => unknown): unknown {
+  const content = readFileSync(path, "utf8");
+  try {
+    return parse(content);
+  } catch (error) {
+    // Keep only the first line of the message: the next ones quote the file, which may hold a token.
+    const why = errorText(error).split("\n")[0]!;
+    throw new KubeconfigError(`${path} is not valid YAML: ${why}`, "fix the file: kubectl refuses it, too");
+  }
+}
+
+function addEntries(into: Map<string, Entry>, list: unknown, field: string, folder: string): void {
+  for (const item of asList(list)) {
+    const name = textOf(asFields(item), "name");
+    if (!into.has(name)) into.set(name, { fields: asFields(asFields(item)[field]), folder });
+  }
+}
+
+function accessOf(merged: Merged, source: KubeSource): KubeconfigRead {
+  const contexts = [...merged.contexts.keys()];
+  const context = source.context || merged.current || (contexts.length === 1 ? contexts[0]! : "");
+  const listed = contexts.slice(0, 20).join(", ");
+  if (context === "")
+    throw new KubeconfigError(
+      `the kubeconfig has no current context (${source.foundBy})`,
+      listed === "" ? "name another file with --kubeconfig" : `choose one with --context: ${listed}`,
+    );
+  const chosen = merged.contexts.get(context)?.fields;
+  if (chosen === undefined)
+    throw new KubeconfigError(
+      `the kubeconfig has no context "${context}"`,
+      `choose one with --context: ${listed}`,
+    );
+  const cluster = merged.clusters.get(textOf(chosen, "cluster"));
+  const server = cluster === undefined ? "" : textOf(cluster.fields, "server");
+  if (cluster === undefined || !/^https?:\/\/./.test(server) || !URL.canParse(server))
+    throw new KubeconfigError(
+      `context "${context}" names no cluster with a valid server`,
+      "look at `kubectl config view`, or choose another one with --context",
+    );
+  const user = merged.users.get(textOf(chosen, "user")) ?? { fields: {}, folder: cluster.folder };
+  const access: KubeAccess = {
+    server: server.replace(/\/+$/, ""),
+    context,
+    contexts,
+    kubectl: kubectlOf(source, context),
+    tls: tlsOf(cluster, user),
+    ...tokenOf(user),
+    ...execOf(user, cluster),
+    hasProxy: textOf(cluster.fields, "proxy-url") !== "",
+  };
+  return { access, notes: notesOf(access, source) };
+}
+
+function kubectlOf({ kubectlFlag }: KubeSource, context: string): string {
+  const file = kubectlFlag === "" ? "" : ` --kubeconfig=${quoted(kubectlFlag)}`;
+  return `kubectl${file} --context=${quoted(context)}`;
+}
+
+function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+}
+
+function notesOf({ context, contexts, hasProxy }: KubeAccess, { context: asked }: KubeSource): Gap[] {
+  const notes: Gap[] = [];
+  if (contexts.length > 1 && asked === "")
+    notes.push({
+      what: `other contexts of the kubeconfig (${contexts.length - 1})`,
+      why: `only the current one was looked at, "${context}"`,
+      advice: "choose another one with --context NAME",
+    });
+  if (hasProxy)
+    notes.push({
+      what: "the proxy of the kubeconfig",
+      why: "the doctor connects directly, without proxy-url",
+      advice: "if the API server is not reached, run the doctor where no proxy is needed",
+    });
+  return notes;
+}
+
+function tlsOf(cluster: Entry, user: Entry): KubeTls {
+  const ca = material(cluster, "certificate-authority");
+  const cert = material(user, "client-certificate");
+  const key = material(user, "client-key");
+  const serverName = textOf(cluster.fields, "tls-server-name");
+  return {
+    ...(ca === undefined ? {} : { ca }),
+    ...(cert === undefined || key === undefined ? {} : { cert, key }),
+    ...(serverName === "" ? {} : { serverName }),
+    insecureSkipVerify: cluster.fields["insecure-skip-tls-verify"] === true,
+  };
+}
+
+/** `NAME-data` in base64 wins over the file `NAME`. */
+function material({ fields, folder }: Entry, name: string): Buffer | undefined {
+  const data = textOf(fields, `${name}-data`);
+  if (data !== "") return Buffer.from(data, "base64");
+  const path = textOf(fields, name);
+  if (path === "") return undefined;
+  return readFileSync(resolve(folder, path));
+}
+
+function tokenOf({ fields, folder }: Entry): { readonly token?: string } {
+  const path = textOf(fields, "tokenFile");
+  // The file takes precedence, because it is renewed.
+  const token = path === "" ? textOf(fields, "token") : readFileSync(resolve(folder, path), "utf8");
+  return token.trim() === "" ? {} : { token: token.trim() };
+}
+
+function execOf({ fields, folder }: Entry, cluster: Entry): { readonly exec?: ExecPlugin } {
+  const exec = asFields(fields["exec"]);
+  const command = textOf(exec, "command");
+  if (command === "") return {};
+  const env = asList(exec["env"]).map((one) => [
+    textOf(asFields(one), "name"),
+    textOf(asFields(one), "value"),
+  ]);
+  return {
+    exec: {
+      apiVersion: textOf(exec, "apiVersion") || "client.authentication.k8s.io/v1",
+      command: command.includes("/") ? resolve(folder, command) : command,
+      args: asList(exec["args"]).map(String),
+      env: Object.fromEntries(env) as Record<string, string>,
+      installHint: textOf(exec, "installHint"),
+      isInteractive: textOf(exec, "interactiveMode") === "Always",
+      ...(exec["provideClusterInfo"] === true ? { cluster: cluster.fields } : {}),
+    },
+  };
+}

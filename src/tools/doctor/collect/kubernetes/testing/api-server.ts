@@ -1,0 +1,31 @@
+// An HTTPS server in the place of a Kubernetes API server, for tests. Its directory holds the certificate that
+// a kubeconfig there names as `certificate-authority: cert.pem`.
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import type { RequestListener } from "node:http";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { selfSignedCertificate } from "../../../../../node/tls/self-signed.ts";
+import { silentLogger } from "../../../../../ports/logger.ts";
+
+export type ApiServer = { readonly port: number; readonly directory: string; close(): void };
+
+export async function serveApi(answer: RequestListener): Promise<ApiServer> {
+  const directory = mkdtempSync(join(tmpdir(), "api-server-"));
+  const { certFile, keyFile } = await selfSignedCertificate({
+    directory,
+    hosts: ["127.0.0.1:0"],
+    validityYears: 1,
+    clientUsage: false,
+    logger: silentLogger,
+  });
+  const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) }, answer);
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const close = (): void => {
+    server.closeAllConnections();
+    server.close();
+    rmSync(directory, { recursive: true, force: true });
+  };
+  return { port: (server.address() as AddressInfo).port, directory, close };
+}

@@ -1,0 +1,184 @@
+// Reads one member's state over gRPC. Only makes calls that neither change anything nor need consensus. So
+// the alarms are taken from the status, because an alarm request goes through etcd's log.
+import { setTimeout as pause } from "node:timers/promises";
+import { hexId } from "../../../cli/format.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { CallOptions } from "../../../client/transport/rpc.ts";
+import type { Member, StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
+import { DOCTOR_KEY } from "../facts/log-view.ts";
+import type { Gap, ListedMember, MemberView, StatusView } from "../observation.ts";
+import type { Connection } from "./connection.ts";
+import type { Deadline } from "./deadline.ts";
+import { known } from "./known.ts";
+import { gapOf, isRefusal, whyText } from "./why.ts";
+
+export const CALL_MILLIS = 3000;
+/** No key has this name. Reading it still needs the leader. */
+const ABSENT_KEY = `\0${DOCTOR_KEY}`;
+
+/** The member's identity, which is known before the slower calls are made. */
+export type Identity = Pick<
+  MemberView,
+  "id" | "name" | "reachable" | "error" | "status" | "memberList" | "alarms"
+>;
+
+/** Reads during one look, and the pause between them. */
+const READS_MAX = 10;
+const READS_APART_MILLIS = 300;
+
+type Reads = Pick<MemberView, "readMillis" | "localReadMillis" | "readError" | "wantsUser">;
+
+export class MemberCalls {
+  readonly #endpoint: string;
+  readonly #deadline: Deadline;
+  readonly #gaps: Gap[];
+  readonly #open: ServiceClient;
+  /**
+   * A client with credentials. Only used if the member requires authentication, because a login needs a
+   * leader.
+   */
+  readonly #user: ServiceClient | undefined;
+
+  /** Refused calls are added to `gaps`. */
+  constructor(endpoint: string, { tls, auth }: Connection, deadline: Deadline, gaps: Gap[]) {
+    this.#endpoint = endpoint;
+    this.#deadline = deadline;
+    this.#gaps = gaps;
+    const options = { endpoints: [endpoint], ...(tls === undefined ? {} : { tls }) };
+    this.#open = new ServiceClient(options);
+    const hasUser = auth.username !== undefined || auth.token !== undefined;
+    this.#user = hasUser
+      ? new ServiceClient({ ...options, ...auth, dialTimeoutMillis: deadline.left(CALL_MILLIS) })
+      : undefined;
+  }
+
+  close(): void {
+    this.#open.close();
+    this.#user?.close();
+  }
+
+  async identity(): Promise<Identity> {
+    const started = performance.now();
+    const [status, list] = await Promise.allSettled([
+      this.#ask((client, options) => client.maintenance.status(options)),
+      this.#ask((client, options) => client.cluster.memberList({ ...options, serializable: true })),
+    ]);
+    const millis = Math.round(performance.now() - started);
+    const header = status.status === "fulfilled" ? status.value.header : undefined;
+    const memberId = header?.memberId ?? (list.status === "fulfilled" ? list.value.header?.memberId : 0n);
+    const id = hexId(memberId ?? 0n);
+    const isSilent = status.status === "rejected" && list.status === "rejected" && !isRefusal(status.reason);
+    if (isSilent) return { id: "", name: "", reachable: false, error: whyText(status.reason) };
+    if (status.status === "rejected") this.#gaps.push(gapOf(`status of ${this.#endpoint}`, status.reason));
+    if (list.status === "rejected") this.#gaps.push(gapOf(`member list of ${this.#endpoint}`, list.reason));
+    const memberList = list.status === "fulfilled" ? list.value.members.map(listed) : undefined;
+    return {
+      id: id === "0" ? "" : id,
+      name: memberList?.find((member) => member.id === id)?.name ?? "",
+      reachable: true,
+      ...(status.status === "fulfilled"
+        ? { status: statusView(status.value, millis), alarms: alarmsIn(status.value.errors) }
+        : {}),
+      ...(memberList === undefined ? {} : { memberList }),
+    };
+  }
+
+  /**
+   * Reads a missing key, which changes nothing, until `until` resolves: in turn with the leader's confirmation and
+   * without it. The fastest reads show distance, because a busy processor delays only some.
+   */
+  async timedReads(until: Promise<unknown> | undefined): Promise<Reads> {
+    let isOver = until === undefined;
+    void until?.then(() => {
+      isOver = true;
+    });
+    let read: number | undefined;
+    let local: number | undefined;
+    let wantsUser = false;
+    for (let count = 0; count === 0 || (!isOver && count < READS_MAX); count++) {
+      if (count > 0) await pause(READS_APART_MILLIS);
+      const one = await this.#timedRead(false);
+      if ("readError" in one) return read === undefined ? one : known<Reads>({ ...one, wantsUser });
+      ({ wantsUser } = one);
+      read = Math.min(read ?? one.millis, one.millis);
+      const other = await this.#timedRead(true);
+      if (!("readError" in other)) local = Math.min(local ?? other.millis, other.millis);
+    }
+    return known<Reads>({ readMillis: read, localReadMillis: local, wantsUser });
+  }
+
+  async #timedRead(
+    serializable: boolean,
+  ): Promise<{ readonly readError: string } | { readonly millis: number; readonly wantsUser: boolean }> {
+    const started = performance.now();
+    const millis = (): number => Math.round(performance.now() - started);
+    try {
+      await this.#open.kv.get(ABSENT_KEY, { ...this.#limit(), serializable });
+      return { millis: millis(), wantsUser: false };
+    } catch (error) {
+      // A member asks the leader before it refuses a read, so the time counts.
+      if (isRefusal(error)) return { millis: millis(), wantsUser: true };
+      return { readError: whyText(error) };
+    }
+  }
+
+  async hash(revision: number): Promise<MemberView["hash"]> {
+    try {
+      const { hash, compactRevision } = await this.#ask((client, options) =>
+        client.maintenance.hashKv(revision, options),
+      );
+      return { revision, hash, compactRevision };
+    } catch (error) {
+      this.#gaps.push(gapOf(`hash of ${this.#endpoint}`, error));
+      return undefined;
+    }
+  }
+
+  async #ask<T>(call: (client: ServiceClient, options: CallOptions) => Promise<T>): Promise<T> {
+    try {
+      return await call(this.#open, this.#limit());
+    } catch (error) {
+      if (this.#user === undefined || !isRefusal(error)) throw error;
+      return await call(this.#user, this.#limit());
+    }
+  }
+
+  #limit(): CallOptions {
+    return { timeoutMillis: this.#deadline.left(CALL_MILLIS) };
+  }
+}
+
+export function statusView(status: StatusResponse, millis: number): StatusView {
+  const { header, downgradeInfo } = status;
+  return {
+    version: status.version,
+    clusterId: hexId(header?.clusterId ?? 0n),
+    dbSize: status.dbSize,
+    dbSizeInUse: status.dbSizeInUse,
+    dbSizeQuota: status.dbSizeQuota,
+    leader: hexId(status.leader),
+    raftTerm: status.raftTerm,
+    raftIndex: status.raftIndex,
+    raftAppliedIndex: status.raftAppliedIndex,
+    revision: header?.revision ?? 0,
+    isLearner: status.isLearner,
+    errors: status.errors,
+    storageVersion: status.storageVersion,
+    ...(downgradeInfo?.enabled === true ? { downgradeTarget: downgradeInfo.targetVersion } : {}),
+    millis,
+  };
+}
+
+/** Finds `memberID:10501334649042878790 alarm:NOSPACE` among the errors of a status. */
+export function alarmsIn(errors: readonly string[]): NonNullable<MemberView["alarms"]> {
+  return errors.flatMap((text) => {
+    const match = /(?:memberID:(\d+)\s+)?alarm:(NOSPACE|CORRUPT)/.exec(text);
+    if (match === null) return [];
+    return [{ memberId: hexId(BigInt(match[1] ?? 0)), alarm: match[2] as "NOSPACE" | "CORRUPT" }];
+  });
+}
+
+export function listed(member: Member): ListedMember {
+  const { id, name, peerUrls, clientUrls, isLearner } = member;
+  return { id: hexId(id), name, peerUrls, clientUrls, isLearner };
+}

@@ -1,0 +1,139 @@
+// Reads one member's state over HTTP: health pages, two readings of /metrics, and its clock.
+import { setTimeout as pause } from "node:timers/promises";
+import { type HttpAnswer, httpGet } from "../../../client/transport/http-get.ts";
+import { parseMetrics } from "../facts/metrics-view.ts";
+import type { Gap, MemberView, MetricsView } from "../observation.ts";
+import { ClockBounds } from "./clock-bounds.ts";
+import type { Connection } from "./connection.ts";
+import type { Deadline } from "./deadline.ts";
+import { CALL_MILLIS } from "./member-calls.ts";
+
+/**
+ * Rates need two readings of a counter. With a shorter interval, single events would look like a high rate.
+ */
+const READINGS_APART_MILLIS = 5000;
+/** The part of --timeout that is reserved for the second reading and the hashes. */
+const RESERVE_MILLIS = 1500;
+const KEPT_METRICS = /^(etcd_|cairn_|process_|os_fd_|grpc_server_|go_goroutines|nodejs_)/;
+const HEALTH_PATHS = ["/health", "/livez", "/readyz?verbose"] as const;
+const METRICS_ADVICE = "give --cert and --key, or the member's --listen-metrics-urls as --metrics-urls";
+
+export type Pages = Pick<MemberView, "http" | "metrics" | "clock">;
+
+export class MemberPages {
+  readonly #endpoint: string;
+  readonly #connection: Connection;
+  readonly #deadline: Deadline;
+  readonly #gaps: Gap[];
+  readonly #clock = new ClockBounds();
+
+  /** Refused requests are added to `gaps`. */
+  constructor(endpoint: string, connection: Connection, deadline: Deadline, gaps: Gap[]) {
+    this.#endpoint = endpoint;
+    this.#connection = connection;
+    this.#deadline = deadline;
+    this.#gaps = gaps;
+  }
+
+  /**
+   * `id` resolves to the member's id. It identifies the member's page if a metrics URL could belong to
+   * several members.
+   */
+  async read(id: Promise<string>): Promise<Pages> {
+    const found = await this.#firstMetrics(id);
+    const began = performance.now();
+    const http = await this.#health(found.base);
+    if (found.body === undefined) {
+      this.#gaps.push({ what: `metrics of ${this.#endpoint}`, why: found.why, advice: METRICS_ADVICE });
+      return { http, ...this.#clock.view() };
+    }
+    const end = began + Math.min(READINGS_APART_MILLIS, this.#deadline.left() - RESERVE_MILLIS);
+    await this.#narrowClock(found.base, end);
+    await pause(Math.max(0, end - performance.now()));
+    const seconds = (performance.now() - began) / 1000;
+    const first = keptSeries(found.body);
+    const again = await this.#get(`${found.base}/metrics`);
+    const why = problemOf(again);
+    if (why !== undefined)
+      this.#gaps.push({
+        what: `second reading of the metrics of ${this.#endpoint}`,
+        why,
+        advice: "run the doctor again: rates need two readings",
+      });
+    const metrics: MetricsView =
+      why === undefined && again.ok
+        ? { first, last: keptSeries(again.body), seconds }
+        : { first, last: first, seconds: 0 };
+    return { http, metrics, ...this.#clock.view() };
+  }
+
+  async #get(url: string): Promise<HttpAnswer> {
+    const answer = await httpGet(url, this.#deadline.left(CALL_MILLIS), this.#connection.tls);
+    if (answer.ok) this.#clock.add(answer);
+    return answer;
+  }
+
+  /**
+   * Uses the client URL. If it requires a certificate that the doctor does not have, one of --metrics-urls is
+   * used.
+   */
+  async #firstMetrics(
+    id: Promise<string>,
+  ): Promise<{ readonly base: string; readonly body?: string; readonly why: string }> {
+    const { tls, metricsUrls } = this.#connection;
+    const own = baseOf(this.#endpoint, tls !== undefined);
+    const answer = await this.#get(`${own}/metrics`);
+    const why = problemOf(answer) ?? "";
+    if (why === "" && answer.ok) return { base: own, body: answer.body, why };
+    for (const url of metricsUrls) {
+      const base = url.replace(/\/(metrics)?$/, "");
+      const other = await this.#get(`${base}/metrics`);
+      if (!other.ok || other.code !== 200) continue;
+      const shownId = /^etcd_server_id\{server_id="([0-9a-f]+)"\} 1$/m.exec(other.body)?.[1];
+      if (shownId === (await id) || (shownId === undefined && sameHost(base, own)))
+        return { base, body: other.body, why };
+    }
+    return { base: own, why };
+  }
+
+  async #health(base: string): Promise<NonNullable<MemberView["http"]>> {
+    const answers = await Promise.all(HEALTH_PATHS.map((path) => this.#get(base + path)));
+    return Object.fromEntries(
+      answers.flatMap((answer, at) => {
+        // etcd has no /livez before 3.5.11.
+        if (!answer.ok || answer.code === 404) return [];
+        const { code, body, millis } = answer;
+        return [[HEALTH_PATHS[at]!, { code, body: body.slice(0, 4096), millis }]];
+      }),
+    );
+  }
+
+  /** Narrows the bounds of the member's clock in the time between the readings. */
+  async #narrowClock(base: string, end: number): Promise<void> {
+    for (;;) {
+      const wait = this.#clock.pauseUntilTurn(Date.now());
+      if (performance.now() + wait > end - 200) return;
+      await pause(wait);
+      const answer = await this.#get(`${base}/version`);
+      if (!answer.ok) return;
+    }
+  }
+}
+
+function problemOf(answer: HttpAnswer): string | undefined {
+  if (!answer.ok) return answer.error;
+  return answer.code === 200 ? undefined : `HTTP ${answer.code}`;
+}
+
+export function baseOf(endpoint: string, isSecure: boolean): string {
+  if (/^https?:\/\//.test(endpoint)) return endpoint.replace(/\/$/, "");
+  return `${isSecure ? "https" : "http"}://${endpoint}`;
+}
+
+function sameHost(a: string, b: string): boolean {
+  return new URL(a).hostname === new URL(b).hostname;
+}
+
+export function keptSeries(text: string): Record<string, number> {
+  return parseMetrics(text, (name) => KEPT_METRICS.test(name));
+}

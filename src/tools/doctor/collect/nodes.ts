@@ -1,0 +1,260 @@
+// Collects data about the machine on which the doctor runs, if it runs members of the cluster: their disk,
+// log, certificates and limits. `begin` and `end` mark the interval over which shares of time are measured.
+import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from "node:fs";
+import { hostname } from "node:os";
+import { isAbsolute, join } from "node:path";
+import { stuckConnections } from "../../../node/host/connections.ts";
+import {
+  type ControlGroup,
+  controlGroup,
+  type ProcessorTime,
+  pressure,
+  processorTime,
+} from "../../../node/host/load.ts";
+import { deviceOf, mountOf } from "../../../node/host/mounts.ts";
+import { descriptors, pathInside } from "../../../node/host/processes.ts";
+import { withoutScheme } from "../addresses.ts";
+import { logView } from "../facts/log-view.ts";
+import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
+import { certificateView } from "./certificate.ts";
+import type { Deadline } from "./deadline.ts";
+import { known } from "./known.ts";
+import { type Flags, type LocalMember, type LogSource, localMembers } from "./local-members.ts";
+import { logLines } from "./member-log.ts";
+import { findSnapshots } from "./snapshots.ts";
+import { staticPodFacts } from "./static-pods.ts";
+import { gapOf } from "./why.ts";
+
+export type NodeOptions = {
+  /** The directory in which the machine's file system is mounted, if it is not this one. */
+  readonly root?: string;
+  /** Observes the member of this directory, even if it is not running. */
+  readonly dataDirectory: string;
+  readonly logFile: string;
+  readonly backupDirectories: readonly string[];
+};
+
+export type NodesSeen = { readonly nodes: readonly NodeView[]; readonly gaps: readonly Gap[] };
+
+type Candidate = LocalMember & { readonly group: ControlGroup | undefined };
+
+const LOG_MILLIS = 3000;
+/** Directories of other programs that often write much. */
+const BUSY_DIRECTORIES = ["/var/lib/containerd", "/var/lib/docker", "/var/lib/kubelet", "/var/log"];
+const CERTIFICATE_FLAGS = [
+  "cert-file",
+  "peer-cert-file",
+  "trusted-ca-file",
+  "peer-trusted-ca-file",
+  "client-cert-file",
+];
+
+export class Nodes {
+  readonly #options: NodeOptions;
+  readonly #began = performance.now();
+  readonly #processor: ProcessorTime | undefined = processorTime();
+  readonly #candidates: Promise<readonly Candidate[]>;
+
+  constructor(options: NodeOptions) {
+    this.#options = options;
+    this.#candidates = this.#find();
+  }
+
+  async #find(): Promise<readonly Candidate[]> {
+    const { dataDirectory } = this.#options;
+    const found = await localMembers(this.#options.root ?? "");
+    const named = found.filter(({ flags }) => flags["data-dir"] === dataDirectory);
+    const chosen =
+      dataDirectory === "" ? found : named.length > 0 ? named : [{ flags: { "data-dir": dataDirectory } }];
+    return chosen.map((member) => ({
+      ...member,
+      group: member.pid === undefined ? undefined : controlGroup(member.pid),
+    }));
+  }
+
+  /** Returns the members that belong to the cluster of `members`. */
+  async end(members: readonly MemberView[], deadline: Deadline): Promise<NodesSeen> {
+    const gaps: Gap[] = [];
+    const isNamed = this.#options.dataDirectory !== "";
+    const own = (await this.#candidates).filter(({ flags }) => isNamed || belongs(flags, members));
+    const nodes = await Promise.all(own.map((member) => this.#look(member, members, deadline, gaps)));
+    return { nodes, gaps };
+  }
+
+  async #look(
+    { flags, pid, group, log }: Candidate,
+    members: readonly MemberView[],
+    deadline: Deadline,
+    gaps: Gap[],
+  ): Promise<NodeView> {
+    const name = flags["name"] ?? "default";
+    const dataDirectory = flags["data-dir"] ?? `${name}.etcd`;
+    const { root = "", logFile, backupDirectories } = this.#options;
+    // A container's files, and relative paths, are seen through the process.
+    const inside = (path: string): string =>
+      pid === undefined || (isAbsolute(path) && existsSync(root + path))
+        ? root + path
+        : pathInside(pid, path);
+    const walDirectory = flags["wal-dir"] ?? "";
+    const directory = inside(dataDirectory);
+    const attempt = <T>(what: string, read: () => T): T | undefined => {
+      try {
+        return read();
+      } catch (error) {
+        gaps.push({ ...gapOf(`${what} of ${name}`, error), advice: NODE_ADVICE });
+        return undefined;
+      }
+    };
+    const source: LogSource | undefined = logFile === "" ? log : { kind: "file", path: logFile };
+    const readLog = (one: LogSource): Promise<string[]> => logLines(one, root, deadline.left(LOG_MILLIS));
+    return known<NodeView>({
+      hostname: hostname(),
+      memberName: name,
+      dataDirectory,
+      flags,
+      isRunning: pid !== undefined,
+      hasData: hasData(directory),
+      filesystem: attempt("file system", () => filesystemView(directory, root)),
+      files: attempt("data directory", () => filesView(directory, walDirectory && inside(walDirectory))),
+      ...this.#load(pid, group),
+      pressure: pressure(),
+      certificates: certificates(flags, inside, gaps),
+      clockOffsetMillis: clockOffset(members, name),
+      ...(log?.kind === "static-pod" ? staticPodFacts(root) : {}),
+      stuckConnections: stuckConnections(clientPorts(members)),
+      descriptors: pid === undefined ? undefined : descriptors(pid),
+      log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
+      snapshots: findSnapshots(backupDirectories, directory, root),
+      snapshotPlaces: { paths: backupDirectories, isNamed: backupDirectories.length > 0 },
+    });
+  }
+
+  /** Shares of the time since the constructor was called. */
+  #load(pid: number | undefined, before: ControlGroup | undefined): Pick<NodeView, "cgroup" | "cpuSteal"> {
+    const processor = processorTime();
+    const ticks = (processor?.all ?? 0) - (this.#processor?.all ?? 0);
+    const stolen = (processor?.stolen ?? 0) - (this.#processor?.stolen ?? 0);
+    const group = pid === undefined ? undefined : controlGroup(pid);
+    const micros = (performance.now() - this.#began) * 1000;
+    return {
+      ...(ticks > 0 ? { cpuSteal: stolen / ticks } : {}),
+      ...(group === undefined || before === undefined
+        ? {}
+        : {
+            cgroup: {
+              memoryBytes: group.memoryBytes,
+              memoryMax: group.memoryMax,
+              oomKills: group.oomKills,
+              cpuThrottled: Math.min(1, (group.throttledMicros - before.throttledMicros) / micros),
+            },
+          }),
+    };
+  }
+}
+
+const NODE_ADVICE = "run the doctor as root, or as the member's user";
+
+/** True if one of the member's URLs is an endpoint or in the member list. */
+function belongs(flags: Flags, members: readonly MemberView[]): boolean {
+  const urls = ["advertise-client-urls", "listen-client-urls", "initial-advertise-peer-urls"]
+    .flatMap((name) => (flags[name] ?? "").split(","))
+    .filter((url) => url !== "")
+    .map(bare);
+  const listed = members.flatMap(({ endpoint, memberList = [] }) => [
+    endpoint,
+    ...memberList.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]),
+  ]);
+  if (urls.length === 0) return listed.some((url) => bare(url) === "127.0.0.1:2379");
+  return listed.some((url) => urls.includes(bare(url)));
+}
+
+function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
+  const urls = members.flatMap(({ endpoint, memberList = [] }) => [
+    endpoint,
+    ...memberList.flatMap(({ clientUrls }) => clientUrls),
+  ]);
+  return new Set(urls.map((url) => Number(/:(\d+)\/?$/.exec(url)?.[1] ?? 0)));
+}
+
+function bare(url: string): string {
+  return withoutScheme(url).replace(/^localhost:/, "127.0.0.1:");
+}
+
+function hasData(directory: string): boolean | undefined {
+  try {
+    return readdirSync(directory).length > 0;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ENOENT" ? false : undefined;
+  }
+}
+
+function filesystemView(directory: string, root: string): FilesystemView {
+  const { bsize, blocks, bavail, files, ffree } = statfsSync(directory);
+  const mount = mountOf(directory);
+  const device = deviceOf(directory);
+  return {
+    mountPoint: mount?.mountPoint ?? directory,
+    type: mount?.type ?? "unknown",
+    bytes: blocks * bsize,
+    bytesFree: bavail * bsize,
+    inodes: files,
+    inodesFree: ffree,
+    readOnly: mount?.readOnly ?? false,
+    sharedWith: BUSY_DIRECTORIES.filter((path) => device !== undefined && deviceOf(root + path) === device),
+  };
+}
+
+/** etcd's directories, or Cairn's log, which is both write-ahead log and database. */
+function filesView(directory: string, walDirectory: string): NodeView["files"] {
+  const wal = filesIn(walDirectory === "" ? join(directory, "member", "wal") : walDirectory);
+  const snap = filesIn(join(directory, "member", "snap"));
+  const sum = (sizes: readonly number[]): number => sizes.reduce((all, size) => all + size, 0);
+  if (!existsSync(directory)) throw new Error(`${directory} does not exist`);
+  return { walFiles: wal.length, walBytes: sum(wal), snapBytes: sum(snap) };
+}
+
+function filesIn(directory: string): number[] {
+  if (!existsSync(directory)) return [];
+  return readdirSync(directory).flatMap((name) => {
+    const stat = statSync(join(directory, name), { throwIfNoEntry: false });
+    return stat?.isFile() === true ? [stat.size] : [];
+  });
+}
+
+function certificates(flags: Flags, inside: (path: string) => string, gaps: Gap[]): CertificateView[] {
+  const paths = new Set(CERTIFICATE_FLAGS.flatMap((name) => flags[name] ?? []).filter((path) => path !== ""));
+  return [...paths].flatMap((path) => {
+    try {
+      const file = inside(path);
+      const modified = statSync(file).mtime.toISOString();
+      return [{ ...certificateView(readFileSync(file), path), modified }];
+    } catch (error) {
+      gaps.push({ ...gapOf(`certificate ${path}`, error), advice: NODE_ADVICE });
+      return [];
+    }
+  });
+}
+
+/** The median of the offsets to the other members' clocks, so that a single wrong clock does not matter. */
+function clockOffset(members: readonly MemberView[], name: string): number | undefined {
+  const others = members
+    .flatMap((member) =>
+      member.name === name || member.clock === undefined ? [] : [-member.clock.aheadMillis],
+    )
+    .sort((a, b) => a - b);
+  return others[Math.floor(others.length / 2)];
+}
+
+async function logOf(
+  lines: Promise<string[]>,
+  name: string,
+  isRunning: boolean,
+  gaps: Gap[],
+): Promise<NodeView["log"]> {
+  try {
+    return logView(await lines, Date.now(), isRunning);
+  } catch (error) {
+    gaps.push({ ...gapOf(`log of ${name}`, error), advice: "name its file with --log-file, or run as root" });
+    return undefined;
+  }
+}

@@ -1,0 +1,165 @@
+// The commands of `cairn doctor`: collect or read an observation, diagnose it, print the report. They only
+// read, except that `collect` writes its file.
+import { ExitError, type Invocation } from "../../cli/command.ts";
+import { credentialsOf } from "../../cli/connection/context.ts";
+import { readArchive, writeArchive } from "./archive.ts";
+import { type Diagnosis, diagnose, hasLooked } from "./diagnose.ts";
+import { DoctorExit } from "./exit.ts";
+import { explainText, listText } from "./explain.ts";
+import { allFindings } from "./findings/all.ts";
+import { eksTarget } from "./kubernetes-target.ts";
+import { type LookOptions, look } from "./look.ts";
+import type { Observation } from "./observation.ts";
+import { jsonReport } from "./report/json.ts";
+import { markdownReport } from "./report/markdown.ts";
+import { terminalReport } from "./report/terminal.ts";
+import { withoutSecrets } from "./secrets.ts";
+import { type Asked, findTarget } from "./target.ts";
+import { changesText } from "./watch.ts";
+
+type Flags = Invocation["flags"];
+
+const FORMATS = ["text", "json", "markdown"] as const;
+type Format = (typeof FORMATS)[number];
+/** The time for one look with --logs, because a search takes a while. */
+const LOGS_MILLIS = 60_000;
+const LOGS_PRICE =
+  "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
+const COLUMNS = { usual: 100, most: 120 } as const;
+
+export async function runDoctor({ flags, output }: Invocation): Promise<void> {
+  const findings = await allFindings();
+  const explained = flags.string("explain");
+  if (explained !== "") {
+    output.out(explainText(explained, findings, width()));
+    return;
+  }
+  const format = formatOf(flags);
+  const show = (diagnosis: Diagnosis, seen: Observation): void =>
+    output.out(reportText(diagnosis, seen, format, flags.bool("all")));
+  const from = flags.string("from");
+  if (from === "" && flags.bool("watch")) return await watch(flags, show, (text) => output.out(text));
+  const seen = from === "" ? await collectObservation(flags) : readArchive(from);
+  const diagnosis = diagnose(seen, findings);
+  show(diagnosis, seen);
+  const code = exitCode(diagnosis, seen);
+  if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
+}
+
+export async function runList({ output }: Invocation): Promise<void> {
+  output.out(listText(await allFindings()));
+}
+
+export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
+  const path = args[0]!;
+  const seen = await collectObservation(flags);
+  const bytes = writeArchive(path, seen);
+  const reached = seen.members.filter(({ reachable }) => reachable).length;
+  const server = seen.kubernetes === undefined ? "" : `, ${seen.kubernetes.server}`;
+  const members = `${reached} of ${seen.members.length} members${server}`;
+  output.out(`${path}: ${members}, ${Math.ceil(bytes / 1024)} KiB\n`);
+  for (const { what, why } of seen.gaps) output.out(`  not in it: ${what}: ${why}\n`);
+  output.out(`Diagnose it anywhere: cairn doctor --from ${path}\n`);
+}
+
+/** Runs until the process is ended. A failed observation is reported like any other change. */
+async function watch(
+  flags: Flags,
+  show: (diagnosis: Diagnosis, seen: Observation) => void,
+  print: (text: string) => void,
+): Promise<never> {
+  const lookAgain = await collectorOf(flags);
+  const findings = await allFindings();
+  let before: Diagnosis | undefined;
+  for (;;) {
+    const seen = await lookAgain();
+    const diagnosis = diagnose(seen, findings);
+    if (before === undefined) show(diagnosis, seen);
+    else print(changesText(before, diagnosis, seen.takenAt));
+    before = diagnosis;
+    await new Promise((resolve) => setTimeout(resolve, flags.durationMillis("interval")));
+  }
+}
+
+async function collectObservation(flags: Flags): Promise<Observation> {
+  return await (await collectorOf(flags))();
+}
+
+/** Determines the target only once, because this may ask for a password. */
+async function collectorOf(flags: Flags): Promise<() => Promise<Observation>> {
+  const name = flags.string("eks");
+  const options = optionsOf(flags);
+  if (options.aws.logs) process.stderr.write(LOGS_PRICE);
+  if (name === "") {
+    const target = findTarget(await askedTarget(flags), options.node.root);
+    return () => look(target, options);
+  }
+  const { lookAtEks } = await import("./look-eks.ts");
+  const cluster = { name, ...options.aws };
+  const found = eksTarget(cluster, options.kubernetes);
+  return async () => withoutSecrets(await lookAtEks(cluster, options.timeoutMillis, found));
+}
+
+function optionsOf(flags: Flags): LookOptions {
+  const logs = flags.bool("logs");
+  if (logs && flags.bool("watch"))
+    throw new ExitError(DoctorExit.CouldNotLook, "--logs costs money with each look: use it without --watch");
+  const root = flags.string("root").replace(/\/+$/, "");
+  return {
+    timeoutMillis: logs && !flags.changed("timeout") ? LOGS_MILLIS : flags.durationMillis("timeout"),
+    node: {
+      root,
+      dataDirectory: flags.string("data-dir"),
+      logFile: flags.string("log-file"),
+      backupDirectories: flags.strings("backup-dir"),
+    },
+    prometheus: flags.string("prometheus"),
+    keys: flags.bool("keys"),
+    kubernetes: {
+      kubeconfig: flags.string("kubeconfig") || (process.env["CAIRN_LAB_KUBECONFIG"] ?? ""),
+      context: flags.string("context"),
+      root,
+    },
+    aws: { region: flags.string("region"), profile: flags.string("profile"), logs },
+  };
+}
+
+export async function askedTarget(flags: Flags): Promise<Asked> {
+  const variable = (name: string): string =>
+    process.env[`ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}`] ?? "";
+  const text = (name: string): string => (flags.changed(name) ? flags.string(name) : variable(name));
+  const isNamed = flags.changed("endpoints");
+  const endpoints = isNamed ? flags.strings("endpoints") : variable("endpoints").split(",");
+  const isInsecure =
+    flags.bool("insecure-skip-tls-verify") || variable("insecure-skip-tls-verify") === "true";
+  return {
+    endpoints: endpoints.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== ""),
+    foundBy: isNamed ? "--endpoints" : "ETCDCTL_ENDPOINTS",
+    files: { cacert: text("cacert"), cert: text("cert"), key: text("key") },
+    insecureSkipVerify: isInsecure,
+    auth: await credentialsOf(text("user"), text("password"), "Password: "),
+    metricsUrls: flags.strings("metrics-urls"),
+  };
+}
+
+function formatOf(flags: Flags): Format {
+  const format = flags.string("output") as Format;
+  if (FORMATS.includes(format)) return format;
+  throw new ExitError(DoctorExit.CouldNotLook, `--output is one of ${FORMATS.join(", ")}`);
+}
+
+function reportText(diagnosis: Diagnosis, seen: Observation, format: Format, all: boolean): string {
+  if (format === "json") return jsonReport(diagnosis, seen);
+  if (format === "markdown") return markdownReport(diagnosis, seen);
+  const colours = process.stdout.isTTY === true && (process.env["NO_COLOR"] ?? "") === "";
+  return terminalReport(diagnosis, { width: width(), colours, all });
+}
+
+function width(): number {
+  return Math.min(process.stdout.columns ?? COLUMNS.usual, COLUMNS.most);
+}
+
+function exitCode(diagnosis: Diagnosis, seen: Observation): number {
+  if (diagnosis.problems.some(({ occurrence }) => occurrence.severity !== "info")) return DoctorExit.Findings;
+  return hasLooked(seen) ? DoctorExit.Healthy : DoctorExit.CouldNotLook;
+}

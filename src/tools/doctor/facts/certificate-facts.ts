@@ -1,0 +1,53 @@
+// Functions for findings about certificates: owner, remaining days, and the names for which a certificate is
+// valid.
+import { isIP } from "node:net";
+import { joinHostPort } from "../../../base/host-port.ts";
+import { hostOf, portOf } from "../addresses.ts";
+import type { CertificateView, MemberView, Observation } from "../observation.ts";
+
+const DAY_MILLIS = 86_400_000;
+
+/** If the member could not be asked for its name, the name in its certificate is used. */
+export function ownerOf({ name, endpoint, certificate }: MemberView): string {
+  if (name !== "") return name;
+  return /CN ?= ?([^,/]+)/.exec(certificate?.subject ?? "")?.[1] ?? endpoint;
+}
+
+export function isAuthority({ isAuthority, subject, issuer }: CertificateView): boolean {
+  return isAuthority ?? subject === issuer;
+}
+
+/** Negative once it has expired. */
+export function daysLeft({ takenAt }: Observation, { notAfter }: CertificateView): number {
+  return (Date.parse(notAfter) - Date.parse(takenAt)) / DAY_MILLIS;
+}
+
+export function lifetimeDays({ notBefore, notAfter }: CertificateView): number {
+  return (Date.parse(notAfter) - Date.parse(notBefore)) / DAY_MILLIS;
+}
+
+export function daysText(days: number): string {
+  const whole = Math.floor(Math.abs(days));
+  const text = whole >= 2 ? `${whole} days` : `${Math.floor(Math.abs(days) * 24)} hours`;
+  return days < 0 ? `expired ${text} ago` : `${text} left`;
+}
+
+/** A name that begins with `*.` matches one label. */
+export function isValidFor({ names }: CertificateView, host: string): boolean {
+  return names.some((name) => {
+    if (isIP(name) === 6) return hostOf(`http://[${name}]`) === host;
+    if (name.startsWith("*.")) return host.replace(/^[^.]+/, "*").toLowerCase() === name.toLowerCase();
+    return name.toLowerCase() === host.toLowerCase();
+  });
+}
+
+/** The command that shows a certificate. `from` is a file, or the endpoint that serves it. */
+export function showCertificate(from: string): string {
+  const show = "openssl x509 -noout -subject -issuer -dates -ext subjectAltName";
+  return from.startsWith("/") ? `${show} -in ${from}` : `${served(from)} | ${show}`;
+}
+
+function served(endpoint: string): string {
+  const address = joinHostPort(hostOf(endpoint), portOf(endpoint));
+  return `openssl s_client -connect ${address} </dev/null 2>/dev/null`;
+}

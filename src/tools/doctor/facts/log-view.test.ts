@@ -1,0 +1,54 @@
+// Goal: the known texts of a log are counted without revealing keys, servers are distinguished from other
+// programs, and printed commands also work if ETCDCTL_* variables are set. Method: small inputs.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { flagsIn, serverWords } from "../collect/local-members.ts";
+import { healthy } from "../testing/observe.ts";
+import { etcdctl } from "./cluster-facts.ts";
+import { logView } from "./log-view.ts";
+
+const NOW = Date.parse("2026-12-20T12:00:00Z");
+const at = (time: string, message: string): string =>
+  `{"level":"warn","ts":"2026-12-20T${time}Z","msg":"${message}"}`;
+
+test("noise of a start and what was fixed by it do not count", () => {
+  const fixed = at("11:55:00", "write wal: no space left on device");
+  const start = at("11:56:00", "starting etcd server");
+  const noise = at("11:56:10", "prober detected unhealthy status");
+  const ready = at("11:56:20", "ready to serve client requests");
+  const stall = at("11:59:00", "slow fdatasync");
+  assert.deepEqual(logView([fixed, start, noise, ready, stall], NOW, true)?.counts, { "fsync-slow": 1 });
+  assert.deepEqual(logView([fixed, start], NOW, false)?.counts, { "disk-full": 1 });
+});
+
+test("a damaged log is recognised in the words of etcd and of Cairn", () => {
+  const path = '"/d/member/cairn/0000000001.segment is corrupt at offset 1061: the record here is bad"';
+  const cairn = `{"level":"fatal","ts":"2026-12-20T11:59:00Z","msg":"failed to open the data directory","error":${path}}`;
+  for (const line of [cairn, at("11:59:00", "failed to read WAL, cannot be repaired")])
+    assert.equal(logView([line], NOW, false)?.counts["wal-broken"], 1);
+});
+
+test("samples hold no keys", () => {
+  const line = `${at("11:59:00", "apply request took too long").slice(0, -1)},"request":"key:\\"/secrets/a\\"","response":"size:70000"}`;
+  const view = logView([line], NOW, true);
+  assert.equal(view?.counts["apply-slow"], 1);
+  assert.doesNotMatch(view.samples["apply-slow"]!, /secrets/);
+});
+
+test("servers among processes", () => {
+  const flags = ["--name", "a", "--client-cert-auth", "--data-dir=/d"];
+  for (const words of [["/bin/etcd"], ["node", "/x/bin/etcd"], ["/bin/cairn", "serve"]])
+    assert.deepEqual(serverWords([...words, ...flags]), flags);
+  assert.deepEqual(serverWords([`/bin/etcd ${flags.join(" ")}`]), flags);
+  assert.equal(serverWords(["/bin/cairn", "doctor"]), undefined);
+  assert.equal(serverWords(["vi", "etcd"]), undefined);
+  assert.deepEqual(flagsIn(flags), { name: "a", "client-cert-auth": "true", "data-dir": "/d" });
+});
+
+test("a printed command sets a variable where etcdctl would refuse the flag", () => {
+  const { target, ...rest } = healthy();
+  const variables = { ETCDCTL_ENDPOINTS: target.endpoints.join(","), ETCDCTL_CACERT: "other.crt" };
+  const seen = { ...rest, target: { ...target, variables } };
+  const flags = "--cert=client.crt --key=client.key";
+  assert.equal(etcdctl(seen, "get a"), `ETCDCTL_CACERT=ca.crt etcdctl ${flags} get a`);
+});

@@ -1,0 +1,142 @@
+// Computes gauges, rates and quantiles from two readings of /metrics. A missing series gives undefined, never
+// 0.
+import type { MetricsView } from "../observation.ts";
+
+/** `name{a="b"}` → value; comments and timestamps are dropped. */
+export function parseMetrics(
+  text: string,
+  keep: (name: string) => boolean = () => true,
+): Record<string, number> {
+  const series: Record<string, number> = {};
+  for (const line of text.split("\n")) {
+    const match = /^([a-zA-Z_:][\w:]*)(\{.*\})? ([^ ]+)/.exec(line);
+    if (match === null || !keep(match[1]!)) continue;
+    const value = match[3] === "+Inf" ? Number.POSITIVE_INFINITY : Number(match[3]);
+    if (!Number.isNaN(value)) series[match[1]! + (match[2] ?? "")] = value;
+  }
+  return series;
+}
+
+/** Labels that a series must have, with their values. */
+export type Labels = Readonly<Record<string, string>>;
+
+type Series = Readonly<Record<string, number>>;
+type Row = { readonly series: string; readonly value: number };
+
+/**
+ * The rows of each reading by metric name. Findings ask thousands of times for a few of a thousand series. A reading
+ * never changes, so its index stays valid.
+ */
+const indexes = new WeakMap<Series, ReadonlyMap<string, readonly Row[]>>();
+
+function rowsOf(reading: Series, name: string, labels: Labels): readonly Row[] {
+  let index = indexes.get(reading);
+  if (index === undefined) {
+    const rows = new Map<string, Row[]>();
+    for (const [series, value] of Object.entries(reading)) {
+      const brace = series.indexOf("{");
+      const key = brace < 0 ? series : series.slice(0, brace);
+      const same = rows.get(key);
+      if (same === undefined) rows.set(key, [{ series, value }]);
+      else same.push({ series, value });
+    }
+    index = rows;
+    indexes.set(reading, index);
+  }
+  const wanted = Object.entries(labels).map(([label, value]) => `${label}="${value}"`);
+  return (index.get(name) ?? []).filter(({ series }) => wanted.every((text) => series.includes(text)));
+}
+
+/** The sum of all matching series at the second reading. */
+export function gauge(
+  metrics: MetricsView | undefined,
+  name: string,
+  labels: Labels = {},
+): number | undefined {
+  return metrics === undefined ? undefined : sum(metrics.last, name, labels);
+}
+
+/** The same at the first reading. */
+export function gaugeBefore(metrics: MetricsView, name: string, labels: Labels = {}): number | undefined {
+  return sum(metrics.first, name, labels);
+}
+
+/**
+ * The growth of the matching counters between the readings. A counter that fell was reset, so its growth is
+ * its new value.
+ */
+export function increase(
+  metrics: MetricsView | undefined,
+  name: string,
+  labels: Labels = {},
+): number | undefined {
+  if (metrics === undefined || metrics.seconds <= 0) return undefined;
+  const last = sum(metrics.last, name, labels);
+  if (last === undefined) return undefined;
+  const first = sum(metrics.first, name, labels) ?? 0;
+  return last < first ? last : last - first;
+}
+
+/** Per second. */
+export function rate(
+  metrics: MetricsView | undefined,
+  name: string,
+  labels: Labels = {},
+): number | undefined {
+  const grown = increase(metrics, name, labels);
+  return grown === undefined ? undefined : grown / metrics!.seconds;
+}
+
+/**
+ * A quantile (0 to 1) of a histogram between the readings, interpolated within its bucket as in Prometheus.
+ * With fewer than `countMin` values between the readings, those since the start of the process are used.
+ * Undefined if there are none.
+ */
+export function quantile(
+  metrics: MetricsView | undefined,
+  name: string,
+  share: number,
+  labels: Labels = {},
+  countMin = 20,
+): { readonly value: number; readonly count: number; readonly since: "readings" | "start" } | undefined {
+  if (metrics === undefined) return undefined;
+  const last = buckets(metrics.last, name, labels);
+  const first = buckets(metrics.first, name, labels);
+  const grown = last.map(([le, count], at) => [le, count - (first[at]?.[1] ?? 0)] as const);
+  const recent = grown.at(-1)?.[1] ?? 0;
+  const isRecent = recent >= countMin && grown.every(([, count]) => count >= 0);
+  const chosen = isRecent ? grown : last;
+  const count = chosen.at(-1)?.[1] ?? 0;
+  if (count === 0) return undefined;
+  return { value: interpolate(chosen, share * count), count, since: isRecent ? "readings" : "start" };
+}
+
+function sum(reading: Series, name: string, labels: Labels): number | undefined {
+  const rows = rowsOf(reading, name, labels);
+  return rows.length === 0 ? undefined : rows.reduce((total, { value }) => total + value, 0);
+}
+
+/** Cumulative counts by upper bound, ascending, summed over the series that match. */
+function buckets(reading: Series, name: string, labels: Labels): (readonly [number, number])[] {
+  const counts = new Map<number, number>();
+  for (const { series, value } of rowsOf(reading, `${name}_bucket`, labels)) {
+    const text = /le="([^"]+)"/.exec(series)?.[1];
+    const bound = text === "+Inf" ? Number.POSITIVE_INFINITY : Number(text);
+    counts.set(bound, (counts.get(bound) ?? 0) + value);
+  }
+  return [...counts].sort(([a], [b]) => a - b);
+}
+
+function interpolate(cumulative: readonly (readonly [number, number])[], rank: number): number {
+  let lower = 0;
+  let before = 0;
+  for (const [bound, count] of cumulative) {
+    if (count >= rank) {
+      if (bound === Number.POSITIVE_INFINITY) return lower;
+      return lower + ((bound - lower) * (rank - before)) / Math.max(1, count - before);
+    }
+    lower = bound;
+    before = count;
+  }
+  return lower;
+}

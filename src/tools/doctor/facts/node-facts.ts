@@ -1,0 +1,16 @@
+// The machines of members that the doctor has looked at: usually one, in a lab all.
+import type { NodeView, Observation } from "../observation.ts";
+
+export function nodesOf({ node, otherNodes = [] }: Observation): readonly NodeView[] {
+  return node === undefined ? [] : [node, ...otherNodes];
+}
+
+/** The machine of the member with this name. */
+export function nodeOf(seen: Observation, name: string): NodeView | undefined {
+  return nodesOf(seen).find(({ memberName }) => memberName === name);
+}
+
+/** True if the member's machine was looked at, and its data are gone. */
+export function hasLostData(seen: Observation, name: string): boolean {
+  return nodeOf(seen, name)?.hasData === false;
+}

@@ -1,0 +1,190 @@
+// The connections between reachable members, according to their metrics: which are down, from which side, and
+// their latency.
+
+import type { Step } from "../finding.ts";
+import type { MemberView, MetricsView, Observation } from "../observation.ts";
+import { cluster, nameOf } from "./cluster-facts.ts";
+import { gauge, gaugeBefore, increase, rate } from "./metrics-view.ts";
+import { slowTimes } from "./slow-times.ts";
+
+/** The state of the connection to `to`, as reported by `from`. */
+export type LinkSide = "up" | "down" | "unknown";
+
+export type Link = {
+  readonly a: MemberView;
+  readonly b: MemberView;
+  readonly fromA: LinkSide;
+  readonly fromB: LinkSide;
+};
+
+/** All pairs of members that answer calls or serve metrics. Other findings report members that are down. */
+export function links({ members }: Observation): Link[] {
+  const up = members
+    .map(identified)
+    .filter(({ reachable, metrics, id }) => (reachable || metrics !== undefined) && id !== "");
+  return up.flatMap((a, at) =>
+    up.slice(at + 1).map((b) => ({ a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) })),
+  );
+}
+
+/**
+ * From this number of interruptions between the readings, a connection counts as down, even if it is up at
+ * times.
+ */
+const BREAKS_MIN = 3;
+
+/** An overloaded member may serve metrics but not answer calls. Its id is also in the metrics. */
+function identified(member: MemberView): MemberView {
+  if (member.id !== "") return member;
+  const series = Object.keys(member.metrics?.last ?? {}).find((name) => name.startsWith("etcd_server_id{"));
+  return { ...member, id: /server_id="([^"]+)"/.exec(series ?? "")?.[1] ?? "" };
+}
+
+/**
+ * "down" if the connection was down at both readings or interrupted repeatedly. If it changed once in
+ * between, the state is unknown and the other side decides.
+ */
+function side(metrics: MetricsView | undefined, to: string): LinkSide {
+  if (metrics === undefined) return "unknown";
+  const peer = { Remote: to };
+  const last = gauge(metrics, "etcd_network_active_peers", peer);
+  const first = gaugeBefore(metrics, "etcd_network_active_peers", peer);
+  if (last === undefined) return "unknown";
+  const breaks = increase(metrics, "etcd_network_disconnected_peers_total", peer) ?? 0;
+  if ((last === 0 && (first ?? 0) === 0) || breaks >= BREAKS_MIN) return "down";
+  return last === 1 && first === 1 ? "up" : "unknown";
+}
+
+/** One side reports the connection as down, and the other does not report it as up. */
+export function isBroken({ fromA, fromB }: Link): boolean {
+  return fromA !== "up" && fromB !== "up" && (fromA === "down" || fromB === "down");
+}
+
+export function pairName({ a, b }: Pick<Link, "a" | "b">): string {
+  return `${nameOf(a)} and ${nameOf(b)}`;
+}
+
+/**
+ * Groups of members that reach each other, directly or through others. More than one group means a network
+ * partition.
+ */
+export function groups(seen: Observation): (readonly MemberView[])[] {
+  const all = links(seen);
+  const left = new Set(all.flatMap(({ a, b }) => [a, b]));
+  const found: MemberView[][] = [];
+  for (const start of left) {
+    const group = [start];
+    left.delete(start);
+    for (const member of group)
+      for (const link of all) {
+        const other = link.a === member ? link.b : link.b === member ? link.a : undefined;
+        if (other === undefined || !left.has(other) || isBroken(link)) continue;
+        left.delete(other);
+        group.push(other);
+      }
+    found.push(group);
+  }
+  return found;
+}
+
+export type RoundTrip = {
+  readonly meanSeconds: number;
+  /** A lower bound of all round trips. A busy processor delays some messages, whereas distance delays all. */
+  readonly fastestSeconds: number;
+  readonly count: number;
+};
+
+/** Whether writes wait for this link: it connects the leader with another voter. */
+export function carriesWrites(seen: Observation, { a, b }: Link): boolean {
+  const { leader, learners } = cluster(seen);
+  const hasVote = (member: MemberView): boolean => !learners.some(({ id }) => id === member.id);
+  return leader === undefined || ((a === leader || b === leader) && hasVote(a) && hasVote(b));
+}
+
+/** Round trips of a link: measured by the members, or estimated from the doctor's reads. */
+export function roundTrip(seen: Observation, link: Link): RoundTrip | undefined {
+  const trip = probed(link);
+  if (trip === undefined) return estimated(seen, link);
+  // A read through a follower includes a round trip to the leader. If it was faster, the members measured how long
+  // they waited for a processor.
+  const { leader } = cluster(seen);
+  const follower = link.a === leader ? link.b : link.b === leader ? link.a : undefined;
+  const most = (follower?.readMillis ?? Number.POSITIVE_INFINITY) / 1000;
+  return trip.fastestSeconds <= most ? trip : estimated(seen, link);
+}
+
+/**
+ * A read through the leader waits for the nearest follower, and one through a follower for the leader as well.
+ * etcd measures round trips only every 30 seconds, so this is often all that a short look has. Undefined if
+ * anything else may delay the reads.
+ */
+function estimated(seen: Observation, { a, b }: Link): RoundTrip | undefined {
+  const { leader } = cluster(seen);
+  const follower = a === leader ? b : b === leader ? a : undefined;
+  const [near, far] = [leader, follower].map((member) => waitOf(member));
+  if (near === undefined || far === undefined || isHeldUp(leader!)) return undefined;
+  // No follower is closer than the nearest, and a member of Cairn asks the leader and the others at the same time.
+  const seconds = Math.max(near, far - near) / 1000;
+  return { meanSeconds: seconds, fastestSeconds: seconds, count: 1 };
+}
+
+/** How much longer a read takes if the member has to ask others. */
+function waitOf(member: MemberView | undefined): number | undefined {
+  const { readMillis, localReadMillis } = member ?? {};
+  return readMillis === undefined || localReadMillis === undefined
+    ? undefined
+    : Math.max(0, readMillis - localReadMillis);
+}
+
+const FLUSH_SECONDS_MAX = 0.01;
+/** Share of the time in which a flush was under way. */
+const FLUSHING_MAX = 0.3;
+const PENDING_MAX = 20;
+
+/** A slow disk, a queue of writes and a lack of processor time delay reads through the leader, too. */
+function isHeldUp({ metrics }: MemberView): boolean {
+  const flushes = "etcd_disk_wal_fsync_duration_seconds";
+  return (
+    (slowTimes(metrics, flushes)?.median ?? 0) > FLUSH_SECONDS_MAX ||
+    (rate(metrics, `${flushes}_sum`) ?? 0) > FLUSHING_MAX ||
+    (gauge(metrics, "etcd_server_proposals_pending") ?? 0) > PENDING_MAX ||
+    (increase(metrics, "etcd_server_heartbeat_send_failures_total") ?? 0) > 0
+  );
+}
+
+/** Round trips between the readings, from both sides. */
+function probed({ a, b }: Link): RoundTrip | undefined {
+  const both = [trips(a.metrics, b.id), trips(b.metrics, a.id)].flatMap((one) => one ?? []);
+  const count = both.reduce((sum, one) => sum + one.count, 0);
+  if (count < 2) return undefined;
+  return {
+    meanSeconds: both.reduce((sum, one) => sum + one.meanSeconds * one.count, 0) / count,
+    fastestSeconds: Math.min(...both.map(({ fastestSeconds }) => fastestSeconds)),
+    count,
+  };
+}
+
+function trips(metrics: MetricsView | undefined, to: string): RoundTrip | undefined {
+  if (metrics === undefined) return undefined;
+  const name = "etcd_network_peer_round_trip_time_seconds";
+  const grown = (series: string): number => (metrics.last[series] ?? 0) - (metrics.first[series] ?? 0);
+  const count = grown(`${name}_count{To="${to}"}`);
+  if (count <= 0) return undefined;
+  const bounds = Object.keys(metrics.last)
+    .filter((series) => series.startsWith(`${name}_bucket{To="${to}"`))
+    .map((series) => ({ bound: Number(/le="([^"]+)"/.exec(series)?.[1]), grown: grown(series) }))
+    .sort((x, y) => (x.bound || Number.MAX_VALUE) - (y.bound || Number.MAX_VALUE));
+  const fastest = bounds.findIndex((bucket) => bucket.grown > 0);
+  return {
+    meanSeconds: grown(`${name}_sum{To="${to}"}`) / count,
+    fastestSeconds: bounds[fastest - 1]?.bound ?? 0,
+    count,
+  };
+}
+
+/** The step that tests whether `from` reaches the peer port of `to`. */
+export function reachStep(from: MemberView, to: MemberView): Step {
+  const url = from.memberList?.find(({ id }) => id === to.id)?.peerUrls[0];
+  const text = `test the way from ${nameOf(from)} to ${nameOf(to)}: an answer or a certificate error means that it is open.`;
+  return { text, ...(url === undefined ? {} : { command: `curl -skm 3 ${url}/version` }), on: nameOf(from) };
+}

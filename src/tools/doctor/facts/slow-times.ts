@@ -1,0 +1,62 @@
+// Judges a latency histogram such that a single slow operation does not count: by p99 if there are many
+// values, otherwise by p90. Values from before the first reading are marked as such.
+import type { Severity } from "../finding.ts";
+import { grade } from "../judge.ts";
+import type { MetricsView } from "../observation.ts";
+import { type Labels, quantile } from "./metrics-view.ts";
+
+const COUNT_MIN = 10;
+const MANY = 100;
+
+export type Slow = {
+  readonly seconds: number;
+  readonly what: "p99" | "p90";
+  readonly median: number;
+  /** A tenth of the operations were faster. A busy processor delays many operations, a slow disk all. */
+  readonly fastest: number;
+  readonly count: number;
+  /**
+   * True if the values are from between the readings, false if they include all since the process started.
+   */
+  readonly isNow: boolean;
+  readonly span: string;
+};
+
+export function slowTimes(
+  metrics: MetricsView | undefined,
+  name: string,
+  labels: Labels = {},
+): Slow | undefined {
+  const p99 = quantile(metrics, name, 0.99, labels, COUNT_MIN);
+  if (p99 === undefined) return undefined;
+  const { count, since } = p99;
+  const isNow = since === "readings";
+  const value = count >= MANY ? p99 : quantile(metrics, name, 0.9, labels, COUNT_MIN)!;
+  const over = isNow ? `over ${Math.round(metrics!.seconds)} s` : "since the member started";
+  return {
+    seconds: value.value,
+    what: count >= MANY ? "p99" : "p90",
+    median: quantile(metrics, name, 0.5, labels, COUNT_MIN)!.value,
+    fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
+    count,
+    isNow,
+    span: `${count} of them ${over}`,
+  };
+}
+
+/** From here on, even rare slow operations matter. */
+const TAIL_MILLIS = { warning: 500, critical: 1000 };
+
+/**
+ * `limits` are in milliseconds. The last two only apply if even the fastest operations are slow, because on a
+ * busy machine most are. Values from before the first reading lead to an info at most, because the fault may
+ * be over.
+ */
+export function slowSeverity(
+  { seconds, fastest, isNow }: Slow,
+  limits: Readonly<Record<Severity, number>>,
+): Severity | undefined {
+  const isAlwaysSlow = fastest * 1000 > limits.info;
+  const severity = grade(seconds * 1000, isAlwaysSlow ? limits : { info: limits.info, ...TAIL_MILLIS });
+  return severity === undefined || isNow ? severity : "info";
+}

@@ -1,0 +1,109 @@
+// Functions for findings about the database's size: use of the quota, length of the history, and the commands
+// that free space, for etcd and for Cairn.
+
+import type { Step } from "../finding.ts";
+import { isCairn } from "../judge.ts";
+import type { MemberView, Observation } from "../observation.ts";
+import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
+import { gauge } from "./metrics-view.ts";
+
+const FULL_SHARE = 0.9;
+/**
+ * etcd raises the alarm for a write that does not fit. Writes are limited to 1.5 MiB, unless
+ * --max-request-bytes is larger.
+ */
+const LARGEST_WRITE = 2 * 1024 ** 2;
+/** Compacting more revisions in one step may need more memory than the machine has. */
+export const COMPACT_AT_ONCE_MAX = 10_000_000;
+const COMPACT_STEP = 1_000_000;
+
+export type Space = { readonly used: number; readonly quota: number; readonly share: number };
+
+export function isFull({ used, quota, share }: Space): boolean {
+  return share >= FULL_SHARE || quota - used < LARGEST_WRITE;
+}
+
+/** etcd before 3.6 reports its quota only in the metrics. */
+export function quotaOf({ status, metrics }: MemberView): number | undefined {
+  const quota = status?.dbSizeQuota || gauge(metrics, "etcd_server_quota_backend_bytes");
+  return quota === undefined || quota <= 0 ? undefined : quota;
+}
+
+export function spaceOf(member: MemberView): Space | undefined {
+  const used = member.status?.dbSize ?? gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes");
+  const quota = quotaOf(member);
+  return used === undefined || quota === undefined ? undefined : { used, quota, share: used / quota };
+}
+
+/** The member with the highest use of its quota. */
+export function fullest({ members }: Observation): (Space & { readonly member: MemberView }) | undefined {
+  return members
+    .flatMap((member) => {
+      const space = spaceOf(member);
+      return space === undefined ? [] : [{ ...space, member }];
+    })
+    .sort((a, b) => b.share - a.share)[0];
+}
+
+export type History = { readonly revision: number; readonly compacted: number; readonly kept: number };
+
+/** Revisions that no compaction has removed yet. */
+export function historyOf({ members }: Observation): History | undefined {
+  const revisions = members.flatMap(({ status, metrics }) => {
+    const revision = status?.revision ?? gauge(metrics, "etcd_debugging_mvcc_current_revision");
+    return revision === undefined ? [] : [revision];
+  });
+  const compactions = members.flatMap(({ hash, metrics }) => {
+    const compacted = hash?.compactRevision ?? gauge(metrics, "etcd_debugging_mvcc_compact_revision");
+    return compacted === undefined ? [] : [Math.max(0, compacted)];
+  });
+  if (revisions.length === 0 || compactions.length === 0) return undefined;
+  const revision = Math.max(...revisions);
+  const compacted = Math.max(...compactions);
+  return { revision, compacted, kept: Math.max(0, revision - compacted) };
+}
+
+export function isAllCairn({ members }: Observation): boolean {
+  const up = members.filter(({ reachable }) => reachable);
+  return up.length > 0 && up.every(isCairn);
+}
+
+/** Steps that remove old revisions. Empty if there are none. */
+export function compactSteps(seen: Observation): Step[] {
+  const history = historyOf(seen);
+  const revision =
+    history?.revision ?? Math.max(0, ...seen.members.map(({ status }) => status?.revision ?? 0));
+  if (revision < 2 || history?.kept === 0) return [];
+  // Without --physical, etcd responds before the space is free, and the following defragmentation gains
+  // little.
+  const compact = (at: string): string =>
+    etcdctl(seen, `--command-timeout=10m compact ${isAllCairn(seen) ? "" : "--physical "}${at}`);
+  if (history === undefined || history.kept <= COMPACT_AT_ONCE_MAX)
+    return [{ text: "remove old revisions.", command: compact(String(revision)) }];
+  const from = history.compacted + COMPACT_STEP;
+  return [
+    {
+      text: "remove old revisions a million at a time, so that the members' memory stays flat.",
+      command: `for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${revision}; do ${compact("$r")}; done`,
+    },
+  ];
+}
+
+/**
+ * Steps that return free pages to the file system, one member at a time and the leader last. Cairn does not
+ * need them.
+ */
+export function defragSteps(seen: Observation, which: (member: MemberView) => boolean = () => true): Step[] {
+  const { leader } = cluster(seen);
+  const members = seen.members.filter((member) => member.reachable && !isCairn(member) && which(member));
+  const ordered = [...members].sort((a, b) => Number(a === leader) - Number(b === leader));
+  return ordered.map((member) => ({
+    text: `shrink the database file of ${nameOf(member)}; it does not answer meanwhile${member === leader ? " (the leader, so last)" : ""}.`,
+    command: etcdctl(seen, "--command-timeout=10m defrag", member),
+    destructive: true,
+  }));
+}
+
+export const FIND_WRITER: Step = {
+  text: "find what filled it, or it fills again: `cairn doctor --keys --all` shows which keys are written most (db.who). Delete what nobody needs, or raise --quota-backend-bytes on all members (8 GiB at most).",
+};

@@ -1,0 +1,36 @@
+// backup.none: no snapshot of the cluster was found.
+
+import { evidence } from "../../evidence.ts";
+import { isBackupPlace, NO_SNAPSHOTS_SEEN, saveStep, snapshotsIn } from "../../facts/backup-facts.ts";
+import type { Finding } from "../../finding.ts";
+
+export const backupNone: Finding = {
+  id: "backup.none",
+  title: "There is no backup",
+  symptom: "Nothing, until the majority of the members has lost its data.",
+  cause: "No snapshots are saved, or they are kept elsewhere.",
+  effect: "When the majority's data is lost, everything is lost.",
+  check: (seen) => {
+    const snapshots = snapshotsIn(seen);
+    if (snapshots === undefined) return NO_SNAPSHOTS_SEEN;
+    if (snapshots.length > 0) return { occurrences: [] };
+    const isNamed = isBackupPlace(seen);
+    const paths = seen.node?.snapshotPlaces?.paths ?? [];
+    const where = paths.length === 0 ? "the usual places on this machine" : paths.join(", ");
+    return {
+      occurrences: [
+        {
+          severity: isNamed ? "critical" : "info",
+          summary: `no snapshot was found in ${where}`,
+          evidence: [evidence("snapshots", "0", "one a day")],
+          against: isNamed ? [] : ["backups may lie elsewhere: name their directory with --backup-dir"],
+          fix: [
+            saveStep(seen),
+            { text: "let a timer do this every day, and copy the files to another machine." },
+          ],
+          verify: "cairn doctor --all   # without backup.none",
+        },
+      ],
+    };
+  },
+};

@@ -1,0 +1,60 @@
+// disk.fsync-slow: flushes of a member's log take long, and every write waits for one.
+
+import { showMetric } from "../../advice/member-commands.ts";
+import { evidence, secondsText } from "../../evidence.ts";
+import { nameOf } from "../../facts/cluster-facts.ts";
+import { slowSeverity, slowTimes } from "../../facts/slow-times.ts";
+import type { Finding } from "../../finding.ts";
+import { eachMember } from "../../judge.ts";
+import type { MemberView, Observation } from "../../observation.ts";
+
+const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
+export const FSYNC_LIMITS = { info: 10, warning: 50, critical: 100 };
+
+export const diskFsyncSlow: Finding = {
+  id: "disk.fsync-slow",
+  title: "The disk is slow",
+  symptom: "Writes are slow, kubectl hangs now and then, and the leader changes without a reason.",
+  cause: "The disk under etcd is slow, throttled, or shared with something busy.",
+  effect: "Every write waits for the disk. From about a second on, leaders are voted out.",
+  check: (seen) =>
+    eachMember(seen, (member) => {
+      const slow = slowTimes(member.metrics, FSYNC);
+      if (slow === undefined) return `no ${FSYNC} of ${nameOf(member)}`;
+      const severity = slowSeverity(slow, FSYNC_LIMITS);
+      if (severity === undefined) return undefined;
+      const name = nameOf(member);
+      return {
+        severity,
+        subject: name,
+        summary: `the disk of ${name} takes ${secondsText(slow.seconds)} to store a write`,
+        evidence: [
+          evidence(`time to flush the log (${slow.what})`, secondsText(slow.seconds), "< 10 ms", slow.span),
+        ],
+        against: against(seen, member),
+        fix: [
+          { text: "see what else uses the disk, and stop or move it.", command: "iostat -x 1 5", on: name },
+          {
+            text: "give etcd a disk of its own: a local SSD, or a cloud volume with more IOPS.",
+          },
+          {
+            text: "until then, longer timeouts keep the leader: --heartbeat-interval=500 --election-timeout=5000, the same on all members.",
+          },
+        ],
+        verify: showMetric(seen, member, FSYNC),
+      };
+    }),
+};
+
+/** If all members are slow at the same time, the cause is not one member's disk. */
+function against({ members, node }: Observation, member: MemberView): string[] {
+  const others = members.filter((one) => one !== member && one.reachable);
+  const slowOthers = others.filter((one) => (slowTimes(one.metrics, FSYNC)?.seconds ?? 0) > 0.01);
+  const isHere = node?.memberName === nameOf(member);
+  return [
+    ...(others.length > 0 && slowOthers.length === others.length
+      ? ["all members are slow at once: look at what their disks share, or at the processor"]
+      : []),
+    ...(isHere && (node?.pressure?.io ?? 100) < 5 ? ["tasks on this machine hardly wait for the disk"] : []),
+  ];
+}

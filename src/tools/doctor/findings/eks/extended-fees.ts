@@ -1,0 +1,36 @@
+// eks.extended-fees: the cluster runs a version in extended support, which costs several times as much.
+
+import { evidence } from "../../evidence.ts";
+import { awsEks, eksAnswers, judgeEks } from "../../facts/eks-facts.ts";
+import type { Finding } from "../../finding.ts";
+import { nextVersion } from "./support-ends.ts";
+
+export const eksExtendedFees: Finding = {
+  id: "eks.extended-fees",
+  title: "The cluster costs extra for extended support",
+  symptom: "The bill shows extended support for EKS.",
+  cause: "This version of Kubernetes has left standard support.",
+  effect: "Every hour of the cluster costs several times the usual price.",
+  check: (seen) =>
+    judgeEks(seen, "DescribeClusterVersions", (versions) => {
+      const { version } = eksAnswers(seen).DescribeCluster ?? {};
+      const found = versions.find(({ clusterVersion }) => clusterVersion === version);
+      if (found?.versionStatus === undefined) return "no support status of this version";
+      if (found.versionStatus !== "EXTENDED_SUPPORT") return [];
+      return [
+        {
+          severity: "info",
+          summary: `Kubernetes ${version} is in extended support, which costs extra`,
+          evidence: [evidence("support", "extended", "standard")],
+          against: [],
+          fix: [
+            {
+              text: "upgrade by one minor version at a time",
+              command: awsEks(seen, `update-cluster-version --kubernetes-version ${nextVersion(version)}`),
+            },
+          ],
+          verify: `aws eks describe-cluster-versions --region ${seen.eks?.region}`,
+        },
+      ];
+    }),
+};

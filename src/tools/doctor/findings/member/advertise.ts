@@ -1,0 +1,74 @@
+// member.advertise: a member advertises an address that clients cannot reach, or that refers to the client's
+// own machine.
+import { withoutScheme } from "../../addresses.ts";
+import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import type { Finding } from "../../finding.ts";
+import type { Observation } from "../../observation.ts";
+
+const UNUSABLE = /^[a-z]+:\/\/(0\.0\.0\.0|\[::\])(:|\/|$)/;
+const LOCAL = /^[a-z]+:\/\/(127\.[\d.]+|localhost|\[::1\])(:|\/|$)/;
+
+export const memberAdvertise: Finding = {
+  id: "member.advertise",
+  title: "A member advertises an address that clients cannot use",
+  symptom: "Clients fail after they switched to another member.",
+  cause: "--advertise-client-urls was copied from --listen-client-urls, or from an example.",
+  effect: "Clients that ask the cluster for its members connect to nothing, or to themselves.",
+  check: (seen) => {
+    const { voters, learners } = cluster(seen);
+    const listed = [...voters, ...learners].filter(({ clientUrls }) => clientUrls.length > 0);
+    if (listed.length === 0) return { occurrences: [], blind: ["no member returned the member list"] };
+    // If all members run on one machine, as in a test, 127.0.0.1 is correct.
+    const isOneMachine = listed.every(({ peerUrls }) => peerUrls.every((url) => LOCAL.test(url)));
+    const wrong = listed.filter(({ id, clientUrls, peerUrls }) =>
+      clientUrls.every(
+        (url) =>
+          UNUSABLE.test(url) ||
+          // Members answer each other there, not clients.
+          peerUrls.includes(url) ||
+          (!isOneMachine && listed.length > 1 && LOCAL.test(url)) ||
+          answeringThere(seen, url, id) !== undefined,
+      ),
+    );
+    return {
+      occurrences: wrong.map(({ name, id, clientUrls, peerUrls }) => ({
+        severity: "warning",
+        subject: name === "" ? id : name,
+        summary: `${name} advertises ${clientUrls.map((url) => described(seen, url, id)).join(", ")}`,
+        evidence: [
+          {
+            what: "advertised client URLs",
+            value: clientUrls.join(", "),
+            threshold: "an address that other machines reach",
+            span: "now",
+          },
+        ],
+        against: ["clients with a fixed list of endpoints, such as kube-apiserver, never ask for it"],
+        fix: [
+          {
+            text: `set --advertise-client-urls to the address at which clients reach it: the host of its peer URL ${peerUrls.join(", ")} with the port of its own --listen-client-urls. Then restart it.`,
+            on: name,
+          },
+        ],
+        verify: etcdctl(seen, "endpoint health --cluster"),
+      })),
+    };
+  },
+};
+
+function described(seen: Observation, url: string, id: string): string {
+  const other = answeringThere(seen, url, id);
+  return other === undefined ? url : `${url}, where ${other} answers`;
+}
+
+/** The name of another member that answers at this URL. */
+function answeringThere({ members }: Observation, url: string, id: string): string | undefined {
+  const other = members.find(
+    (member) =>
+      member.reachable &&
+      member.id !== "" &&
+      member.id !== id &&
+      withoutScheme(member.endpoint) === withoutScheme(url),
+  );
+  return other?.name || other?.id;
+}

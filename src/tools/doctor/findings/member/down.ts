@@ -1,0 +1,67 @@
+// member.down: a member does not answer, while others do.
+
+import { logStep, restartStep, startStep } from "../../advice/member-commands.ts";
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { gauge } from "../../facts/metrics-view.ts";
+import type { Evidence, Finding, Occurrence } from "../../finding.ts";
+import type { ListedMember, MemberView, Observation } from "../../observation.ts";
+
+export const memberDown: Finding = {
+  id: "member.down",
+  title: "A member does not answer",
+  symptom: "Nothing, or some clients wait until they try another member.",
+  cause: "Its process has ended, its machine is off, or its client port cannot be reached.",
+  effect: "The cluster works on, and bears one failure less.",
+  check: (seen) => {
+    const { voters, learners, up, quorum } = cluster(seen);
+    const listed = [...voters, ...learners].filter(({ name }) => name !== "");
+    if (listed.length === 0) return { occurrences: [], blind: ["no member returned the member list"] };
+    const isLastSpare = voters.length > 1 && up.length <= quorum;
+    const down = listed.filter(({ id }) => !seen.members.some((view) => view.id === id && view.reachable));
+    return { occurrences: down.map((member) => occurrence(seen, member, isLastSpare)) };
+  },
+};
+
+function occurrence(
+  seen: Observation,
+  { id, name, clientUrls, isLearner }: ListedMember,
+  isLastSpare: boolean,
+): Occurrence {
+  const view = seen.members.find((one) => one.id === id);
+  const error = view?.error ?? "no answer";
+  // Metrics without an answer to calls: the member runs, and has too much to do.
+  const isBusy = view?.metrics !== undefined;
+  const connected = peersWith(seen, id, 1);
+  return {
+    severity: isLastSpare && !isLearner && !isBusy ? "critical" : "warning",
+    subject: name,
+    summary: `${name} does not answer${isLastSpare && !isLearner ? ", and no other member may fail now" : ""}`,
+    evidence: [{ what: clientUrls.join(", "), value: error, span: "now" }, ...cutOff(peersWith(seen, id, 0))],
+    against: isBusy
+      ? ["it still serves its metrics: its process runs, and is busy"]
+      : connected.length === 0
+        ? []
+        : [`${connected.map(nameOf).join(" and ")} still exchange messages with it: its process runs`],
+    fix: [
+      // If the connection is refused, no process listens. If there is no response, the process may hang, and
+      // a start would have no effect.
+      /refused|reset/i.test(error)
+        ? startStep(seen, name)
+        : restartStep(seen, name, `restart ${name}: it may run and hang.`),
+      logStep(seen, name, "if it does not stay up, read why."),
+    ],
+    verify: etcdctl(seen, "endpoint status --cluster -w table"),
+  };
+}
+
+/** Members whose connection to this one is up (1) or down (0). */
+function peersWith({ members }: Observation, id: string, active: 0 | 1): readonly MemberView[] {
+  return members.filter(
+    ({ metrics }) => gauge(metrics, "etcd_network_active_peers", { Remote: id }) === active,
+  );
+}
+
+function cutOff(peers: readonly MemberView[]): Evidence[] {
+  if (peers.length === 0) return [];
+  return [{ what: "members that have lost it too", value: peers.map(nameOf).join(", "), span: "now" }];
+}

@@ -1,0 +1,73 @@
+// member.removed-runs: a removed member is still being started.
+
+import { replaceSteps } from "../../advice/replace-member.ts";
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import type { Finding, Occurrence } from "../../finding.ts";
+import { logHit, NO_LOG } from "../../judge.ts";
+import type { Observation } from "../../observation.ts";
+
+export const memberRemovedRuns: Finding = {
+  id: "member.removed-runs",
+  title: "A removed member is still started",
+  symptom: "`rejected stream from remote peer because it was removed`, or a process that ends at each start.",
+  cause: "`member remove` was run, but the process or its unit was not stopped.",
+  effect: "It serves old data to clients that still know it, and disturbs the others with connections.",
+  check: (seen) => {
+    const { voters, learners } = cluster(seen);
+    const ids = new Set([...voters, ...learners].map(({ id }) => id));
+    const clusterIds = new Set(seen.members.flatMap(({ status }) => status?.clusterId ?? []));
+    const running = seen.members.filter(
+      ({ reachable, id }) => reachable && clusterIds.size === 1 && ids.size > 0 && !ids.has(id),
+    );
+    if (running.length > 0)
+      return {
+        occurrences: running.map((view) =>
+          occurrence(seen, nameOf(view), {
+            what: `member ${view.id} in the list of the others`,
+            value: "missing",
+            span: "now",
+          }),
+        ),
+      };
+    const hit = logHit(seen, "member-removed");
+    if (hit === undefined) return { occurrences: [], blind: [NO_LOG] };
+    // This text is in the log of the removed member and in those of its former peers. The member list tells
+    // them apart.
+    const isListed = (name: string): boolean =>
+      [...voters, ...learners].some((member) => member.name === name);
+    const isOtherHere = seen.otherNodes?.some(({ memberName }) => !isListed(memberName)) ?? false;
+    // The removed member's own machine is looked at as well, and its finding has the commands.
+    if (hit.count === 0 || (isListed(hit.name) && isOtherHere)) return { occurrences: [] };
+    return { occurrences: [occurrence(seen, isListed(hit.name) ? undefined : hit.name, hit.evidence)] };
+  },
+};
+
+function occurrence(
+  seen: Observation,
+  name: string | undefined,
+  evidence: Occurrence["evidence"][number],
+): Occurrence {
+  const who = name ?? "a member";
+  return {
+    severity: "warning",
+    ...(name === undefined ? {} : { subject: name }),
+    summary: `${who} was removed from the cluster and still runs`,
+    evidence: [evidence],
+    against: ["for some seconds after `member remove` this is normal"],
+    fix:
+      name === undefined
+        ? [{ text: "the log line names the removed member: stop its process and disable its unit." }]
+        : [
+            {
+              text: `if ${name} was removed on purpose, stop it for good and delete its data directory. Otherwise give it a new place in the cluster:`,
+            },
+            ...replaceSteps(seen, name, undefined, peerUrlsOf(seen, name)),
+          ],
+    verify: etcdctl(seen, "member list -w table"),
+  };
+}
+
+function peerUrlsOf({ node }: Observation, name: string): readonly string[] {
+  const urls = node?.memberName === name ? (node.flags["initial-advertise-peer-urls"] ?? "") : "";
+  return urls.split(",").filter((url) => url !== "");
+}

@@ -1,0 +1,44 @@
+// member.unstarted: a member was added but has never joined.
+import { changeMembers, cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import type { Finding } from "../../finding.ts";
+
+export const memberUnstarted: Finding = {
+  id: "member.unstarted",
+  title: "A member was added and never started",
+  symptom: "`etcdctl member list` shows a member without a name, as `unstarted`.",
+  cause: "`member add` was run, and the new member did not start or has wrong flags.",
+  effect: "It counts for the quorum without helping, so the cluster bears fewer failures.",
+  check: (seen) => {
+    const { voters, learners, quorum, up } = cluster(seen);
+    const listed = [...voters, ...learners];
+    if (listed.length === 0) return { occurrences: [], blind: ["no member returned the member list"] };
+    const unstarted = listed.filter(({ name }) => name === "");
+    return {
+      occurrences: unstarted.map(({ id, peerUrls, isLearner }) => ({
+        severity: "warning",
+        subject: id,
+        summary: `member ${id} at ${peerUrls.join(", ")} was added and has not started`,
+        evidence: [
+          { what: "name in the member list", value: "none", span: "now" },
+          ...(isLearner
+            ? []
+            : [
+                {
+                  what: "members needed for a quorum",
+                  value: `${quorum} of ${voters.length}; ${up.length} answer`,
+                  span: "now",
+                },
+              ]),
+        ],
+        against: ["it is normal for a minute after `member add`"],
+        fix: [
+          {
+            text: "if it is not to start within minutes, remove it; add it again when its machine is ready.",
+            command: changeMembers(seen, `member remove ${id}`),
+          },
+        ],
+        verify: etcdctl(seen, "member list -w table"),
+      })),
+    };
+  },
+};

@@ -1,0 +1,38 @@
+// member.wiped: a member was restarted with an empty or outdated data directory.
+
+import { replaceSteps } from "../../advice/replace-member.ts";
+import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import type { Finding } from "../../finding.ts";
+import { inLog } from "../../judge.ts";
+
+export const memberWiped: Finding = {
+  id: "member.wiped",
+  title: "A member has lost its data directory",
+  symptom:
+    "The member ends at each start: `tocommit(N) is out of range`, or `has already been bootstrapped`.",
+  cause: "Its data directory was deleted or replaced by an older copy, and it was started under its old ID.",
+  effect: "It cannot run. It must not be forced to: it has forgotten what it promised to the others.",
+  check: (seen) =>
+    inLog(seen, "member-wiped", ({ name, evidence }) => {
+      const view = seen.members.find((member) => member.name === name);
+      // The member runs, so these log lines are old.
+      if (view?.reachable === true) return undefined;
+      const { voters, learners } = cluster(seen);
+      const listed = [...voters, ...learners].find((member) => member.name === name);
+      return {
+        severity: "critical",
+        subject: name,
+        summary: `${name} was started without the data that the cluster knows it to have`,
+        evidence: [evidence],
+        against: [],
+        fix: [
+          {
+            text: "if the old directory still exists, put it back and start the member; that is all.",
+            on: name,
+          },
+          ...replaceSteps(seen, name, listed),
+        ],
+        verify: etcdctl(seen, "endpoint status --cluster -w table"),
+      };
+    }),
+};

@@ -1,0 +1,104 @@
+// quorum.lost: less than a majority of the voters answer, or those that answer know no leader.
+
+import { logStep, startStep } from "../../advice/member-commands.ts";
+import { restoreSteps } from "../../advice/restore-steps.ts";
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { gauge } from "../../facts/metrics-view.ts";
+import { hasLostData } from "../../facts/node-facts.ts";
+import type { Finding, Step, Verdict } from "../../finding.ts";
+import type { Observation } from "../../observation.ts";
+
+export const quorumLost: Finding = {
+  id: "quorum.lost",
+  title: "The cluster has lost its quorum",
+  symptom:
+    "Writes and linearizable reads hang; `etcdserver: no leader`; kubectl says that the etcd cluster is unavailable.",
+  cause: "A majority of the members is down, or cut off from the others.",
+  effect: "Nothing can be written, and the API server can serve nothing but what it has in its cache.",
+  check: (seen) => {
+    const { voters, up, quorum, leaderless } = cluster(seen);
+    if (voters.length === 0) return nobodyAnswers(seen);
+    // An election takes a second or two. The metrics are read some seconds after the status and may already
+    // show a leader.
+    const isElected = up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
+    const hasLeader = !leaderless || isElected;
+    if (up.length >= quorum && hasLeader) return { occurrences: [] };
+    const down = voters.filter(({ id }) => !up.some((member) => member.id === id));
+    const lost = down.filter(({ name }) => hasLostData(seen, name));
+    const needsBackup = voters.length - lost.length < quorum;
+    return {
+      occurrences: [
+        {
+          severity: "critical",
+          summary: needsBackup
+            ? `${lost.map(({ name }) => name).join(", ")} have lost their data, and the other members are no majority`
+            : up.length < quorum
+              ? `only ${up.length} of ${voters.length} members answer, and ${quorum} are needed`
+              : `${up.length} of ${voters.length} members answer, but none has a leader`,
+          evidence: [
+            {
+              what: "members that answer",
+              value: String(up.length),
+              threshold: `at least ${quorum}`,
+              span: "now",
+            },
+            ...lost.map(({ name }) => ({
+              what: `data directory of ${name}`,
+              value: "missing or empty",
+              span: "now",
+            })),
+            { what: "members with a leader", value: hasLeader ? String(up.length) : "0", span: "now" },
+          ],
+          against: hasLeader
+            ? [
+                "a member that answers has a leader: the others may run, and only this machine cannot reach them",
+              ]
+            : [],
+          fix: needsBackup
+            ? restoreSteps(seen)
+            : [
+                ...down.filter((one) => !lost.includes(one)).flatMap(({ name }) => startSteps(seen, name)),
+                ...(up.length < quorum
+                  ? []
+                  : [
+                      {
+                        text: "check that every member reaches the peer port of every other (usually 2380).",
+                      },
+                      ...up.map((member) => logStep(seen, nameOf(member))),
+                    ]),
+              ],
+          verify: etcdctl(seen, "endpoint health --cluster"),
+        },
+      ],
+    };
+  },
+};
+
+function startSteps(seen: Observation, name: string): Step[] {
+  return [
+    startStep(seen, name, `start member ${name}.`),
+    logStep(seen, name, "if it does not stay up, read why."),
+  ];
+}
+
+/**
+ * If all of several endpoints refuse connections, the members are down. A single endpoint may just be wrong.
+ */
+function nobodyAnswers(seen: Observation): Verdict {
+  const { members } = seen;
+  const refused = members.filter(({ error = "" }) => /ECONNREFUSED|connection refused/i.test(error));
+  if (members.length < 2 || refused.length < members.length)
+    return { occurrences: [], blind: ["no member returned the member list"] };
+  return {
+    occurrences: [
+      {
+        severity: "critical",
+        summary: `none of the ${members.length} members answers`,
+        evidence: members.map(({ endpoint, error = "" }) => ({ what: endpoint, value: error, span: "now" })),
+        against: ["the endpoints may be wrong: nothing confirms that members run there"],
+        fix: members.flatMap((member) => startSteps(seen, nameOf(member))),
+        verify: etcdctl(seen, "endpoint health"),
+      },
+    ],
+  };
+}

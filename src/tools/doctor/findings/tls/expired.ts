@@ -1,0 +1,124 @@
+// tls.expired: certificates of members or clients have expired or will expire soon.
+
+import { supervise } from "../../advice/member-commands.ts";
+import { evidence } from "../../evidence.ts";
+import {
+  daysLeft,
+  daysText,
+  isAuthority,
+  lifetimeDays,
+  ownerOf,
+  showCertificate,
+} from "../../facts/certificate-facts.ts";
+import { nodesOf } from "../../facts/node-facts.ts";
+import type { Finding, Severity, Step } from "../../finding.ts";
+import { grade } from "../../judge.ts";
+import type { CertificateView, Observation } from "../../observation.ts";
+
+const DAYS_LEFT = { info: 30, warning: 14, critical: 3 };
+/** Certificates with a shorter lifetime are renewed automatically, shortly before they expire. */
+const USUAL_LIFETIME_DAYS = 90;
+
+type Owned = { readonly owner: string; readonly certificate: CertificateView };
+
+export const tlsExpired: Finding = {
+  id: "tls.expired",
+  title: "Certificates have expired, or will soon",
+  symptom: "All members are gone from one minute to the next: `certificate has expired`.",
+  cause: "The certificates were not renewed. Those of kubeadm are valid for a year.",
+  effect: "New connections fail: between members, and from the API server to etcd.",
+  check: (seen) => {
+    const all = certificatesIn(seen);
+    if (all.length === 0) {
+      const isPlain = seen.members.some(({ reachable }) => reachable);
+      return isPlain ? { occurrences: [] } : { occurrences: [], blind: ["no member showed a certificate"] };
+    }
+    const bad = all
+      .map((one) => ({ ...one, severity: severityFor(seen, one.certificate) }))
+      .filter((one): one is Owned & { severity: Severity } => one.severity !== undefined);
+    if (bad.length === 0) return { occurrences: [] };
+    const worst = bad.reduce((first, one) =>
+      daysLeft(seen, one.certificate) < daysLeft(seen, first.certificate) ? one : first,
+    );
+    const owners = [...new Set(bad.map(({ owner }) => owner))];
+    const left = daysLeft(seen, worst.certificate);
+    return {
+      occurrences: [
+        {
+          severity: worst.severity,
+          ...(owners.length === 1 ? { subject: owners[0]! } : {}),
+          summary:
+            left < 0
+              ? `certificates have expired: ${owners.join(", ")}`
+              : `certificates expire in ${daysText(left).replace(" left", "")}: ${owners.join(", ")}`,
+          evidence: bad.map(({ owner, certificate }) =>
+            evidence(
+              `certificate of ${owner} (${certificate.from})`,
+              daysText(daysLeft(seen, certificate)),
+              "at least 30 days left",
+            ),
+          ),
+          against: [],
+          fix: renewal(seen, owners),
+          verify: showCertificate(worst.certificate.from),
+        },
+      ],
+    };
+  },
+};
+
+function severityFor(seen: Observation, certificate: CertificateView): Severity | undefined {
+  const scale = Math.min(1, lifetimeDays(certificate) / USUAL_LIFETIME_DAYS);
+  const { info, warning, critical } = DAYS_LEFT;
+  return grade(daysLeft(seen, certificate), {
+    info: info * scale,
+    warning: warning * scale,
+    critical: critical * scale,
+  });
+}
+
+/**
+ * Lists each certificate once, even if it is both in a file and served by a port. Authorities belong to
+ * tls.ca-expiring.
+ */
+function certificatesIn(seen: Observation): Owned[] {
+  const { members, clientCertificate } = seen;
+  const served = members.flatMap((member) =>
+    member.certificate === undefined ? [] : [{ owner: ownerOf(member), certificate: member.certificate }],
+  );
+  const files = nodesOf(seen).flatMap(({ memberName, certificates }) =>
+    certificates.map((certificate) => ({ owner: memberName, certificate })),
+  );
+  const client = clientCertificate === undefined ? [] : [{ owner: "client", certificate: clientCertificate }];
+  const distinct = new Map<string, Owned>();
+  for (const one of [...served, ...files, ...client]) {
+    const { subject, notBefore, notAfter } = one.certificate;
+    const key = `${subject} ${notBefore} ${notAfter}`;
+    if (!isAuthority(one.certificate) && !distinct.has(key)) distinct.set(key, one);
+  }
+  return [...distinct.values()].sort((a, b) => a.owner.localeCompare(b.owner));
+}
+
+function renewal(seen: Observation, owners: readonly string[]): Step[] {
+  const names = owners.filter((name) => name !== "client");
+  if (seen.target.supervisor.kind !== "static-pod")
+    return [
+      {
+        text: "issue new certificates by the same authority, and rename them over the old files. Members use them for the next connection; no restart is needed.",
+      },
+    ];
+  const [first = "etcd"] = names;
+  return [
+    {
+      text: "renew the certificates, on every control plane machine.",
+      command: "kubeadm certs renew all",
+      ...(names.length === 0 ? {} : { on: first }),
+    },
+    {
+      text: "restart etcd, and the API server, controller manager and scheduler in the same way, one machine after the other.",
+      command: supervise(seen, "restart", first),
+      on: first,
+      destructive: true,
+    },
+  ];
+}

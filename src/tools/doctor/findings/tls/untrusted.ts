@@ -1,0 +1,70 @@
+// tls.untrusted: a member's certificate is signed by an authority that the other members do not trust.
+
+import { evidence } from "../../evidence.ts";
+import { isAuthority, ownerOf, showCertificate } from "../../facts/certificate-facts.ts";
+import { nameOf } from "../../facts/cluster-facts.ts";
+import { nodeOf } from "../../facts/node-facts.ts";
+import type { Finding } from "../../finding.ts";
+import type { CertificateView, MemberView, Observation } from "../../observation.ts";
+
+const UNKNOWN = /unknown authority|unknown certificate authority|unable to verify|self.signed/;
+
+export const tlsUntrusted: Finding = {
+  id: "tls.untrusted",
+  title: "A certificate comes from another authority",
+  symptom: "`x509: certificate signed by unknown authority`.",
+  cause: "The member has a certificate of another authority, or --cacert names the wrong file.",
+  effect: "Clients that trust the usual authority cannot connect to the member, and its peers refuse it.",
+  check: (seen) => {
+    if (seen.members.length === 0) return { occurrences: [], blind: ["no member was looked at"] };
+    const trusted = seen.members.find(({ reachable, certificate }) => reachable && certificate !== undefined);
+    const expected = trusted?.certificate?.issuer;
+    const refused = seen.members.filter(
+      (member) =>
+        UNKNOWN.test(member.error ?? "") || (!member.reachable && isForeign(fileOf(seen, member), expected)),
+    );
+    return {
+      occurrences: refused.map((member) => {
+        const name = ownerOf(member);
+        const issuer = (member.certificate ?? fileOf(seen, member)?.own)?.issuer ?? "unknown";
+        return {
+          severity: "critical" as const,
+          subject: name,
+          summary: `the certificate of ${name} was signed by an authority that is not trusted: ${issuer}`,
+          evidence: [
+            evidence(`issuer of ${name}'s certificate`, issuer, expected ?? "the authority in --cacert"),
+          ],
+          against:
+            expected === undefined
+              ? ["no member is trusted: the file that --cacert names may be the wrong one"]
+              : [],
+          fix: [
+            {
+              text: `issue the certificate of ${name} by ${expected === undefined ? "the authority that all trust" : `the others' authority (${expected})`}, and rename it over the old file. No restart is needed.`,
+              on: name,
+            },
+          ],
+          verify: showCertificate(member.endpoint),
+        };
+      }),
+    };
+  },
+};
+
+type Files = { readonly own: CertificateView; readonly authorities: readonly CertificateView[] };
+
+/**
+ * The certificate and the authorities in the files of a member on this machine. A member that its peers refuse may
+ * not serve clients yet, so that only the files show the reason.
+ */
+function fileOf(seen: Observation, member: MemberView): Files | undefined {
+  const files = nodeOf(seen, nameOf(member))?.certificates ?? [];
+  const own = files.find((one) => !isAuthority(one));
+  return own === undefined ? undefined : { own, authorities: files.filter(isAuthority) };
+}
+
+/** `expected`: the authority of the members that are trusted. It may itself be signed by one in the files. */
+function isForeign(files: Files | undefined, expected: string | undefined): boolean {
+  if (files === undefined || expected === undefined || files.own.issuer === expected) return false;
+  return !files.authorities.some(({ subject }) => subject === files.own.issuer);
+}

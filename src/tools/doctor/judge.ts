@@ -1,0 +1,83 @@
+// The shapes that the checks of many findings share: a judgement of each member that answers, a search in a
+// member's log, and a severity by thresholds.
+import { nameOf } from "./facts/cluster-facts.ts";
+import { type Evidence, type Occurrence, SEVERITIES, type Severity, type Verdict } from "./finding.ts";
+import type { MemberView, Observation } from "./observation.ts";
+
+/** An occurrence, undefined for a healthy member, or a text that names what is missing: "no metrics of b". */
+export type Judgement = Occurrence | undefined | string;
+
+/** Judges every member that answers. Members that are down are reported by other findings. */
+export function eachMember(seen: Observation, judge: (member: MemberView) => Judgement): Verdict {
+  const judged = seen.members.filter(({ reachable }) => reachable).map(judge);
+  if (judged.length === 0) return { occurrences: [], blind: ["no member answers"] };
+  const occurrences = judged.filter((one): one is Occurrence => one !== undefined && typeof one !== "string");
+  const blind = judged.filter((one) => typeof one === "string");
+  return blind.length > 0 ? { occurrences, blind } : { occurrences };
+}
+
+export type LogHit = {
+  /** The member that wrote the log. */
+  readonly name: string;
+  readonly count: number;
+  readonly evidence: Evidence;
+};
+
+/** Looks for a pattern of log-patterns.ts in the log of the member on this machine. */
+export function inLog(
+  seen: Observation,
+  pattern: string,
+  judge: (hit: LogHit) => Occurrence | undefined,
+): Verdict {
+  const hit = logHit(seen, pattern);
+  if (hit === undefined) return { occurrences: [], blind: [NO_LOG] };
+  const occurrence = hit.count === 0 ? undefined : judge(hit);
+  return { occurrences: occurrence === undefined ? [] : [occurrence] };
+}
+
+export const NO_LOG = "no member's log: run the doctor on a member's machine";
+
+/** Undefined if there is no log. A count of 0 means that the log does not contain the text. */
+export function logHit({ node }: Observation, pattern: string): LogHit | undefined {
+  if (node?.log === undefined) return undefined;
+  const count = node.log.counts[pattern] ?? 0;
+  const sample = node.log.samples[pattern];
+  const value = sample === undefined ? `${count} times` : `${count} times, last: ${sample.slice(0, 200)}`;
+  const evidence = { what: `log of ${node.memberName}`, value, span: `last ${node.log.lines} lines` };
+  return { name: node.memberName, count, evidence };
+}
+
+/**
+ * The worst severity whose limit the value has reached. Limits rise, or fall as for free space:
+ * `{ warning: 0.2, critical: 0.05 }`.
+ */
+export function grade(
+  value: number,
+  limits: Readonly<Partial<Record<Severity, number>>>,
+): Severity | undefined {
+  const worstFirst = SEVERITIES.filter((each) => limits[each] !== undefined);
+  const isFalling = limits[worstFirst[0]!]! < limits[worstFirst.at(-1)!]!;
+  return worstFirst.find((each) => (isFalling ? value <= limits[each]! : value >= limits[each]!));
+}
+
+/**
+ * True for members of Cairn, which have no database file to defragment and keep running when their disk is
+ * full.
+ */
+export function isCairn({ metrics, http }: MemberView): boolean {
+  return (
+    Object.keys(metrics?.last ?? {}).some((series) => series.startsWith("cairn_")) ||
+    (http?.["/readyz?verbose"]?.body.includes("device_room") ?? false)
+  );
+}
+
+/** The member on this machine, as seen through the cluster. */
+export function memberHere(seen: Observation): MemberView | undefined {
+  return seen.members.find((member) => nameOf(member) === seen.node?.memberName);
+}
+
+/** Seconds since the member's process started. */
+export function uptimeSeconds({ takenAt }: Observation, { metrics }: MemberView): number | undefined {
+  const started = metrics?.last["process_start_time_seconds"];
+  return started === undefined ? undefined : Date.parse(takenAt) / 1000 - started;
+}

@@ -1,0 +1,118 @@
+// Goal: the doctor changes nothing, stores no secrets, ends within its deadline, and gives the same diagnosis
+// from an archive as from the cluster. Method: a real member that contains secrets, and open ports
+// that are no member.
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { embed } from "../../server/embed/embed.ts";
+import { readArchive, writeArchive } from "./archive.ts";
+import { diagnose } from "./diagnose.ts";
+import { allFindings } from "./findings/all.ts";
+import { look } from "./look.ts";
+import type { Observation } from "./observation.ts";
+import { type Found, findTarget } from "./target.ts";
+
+const PLANTED = ["planted-key", "planted-value", "planted-password", "PRIVATE KEY"];
+const OPTIONS = {
+  timeoutMillis: 4000,
+  node: { root: "", dataDirectory: "", logFile: "", backupDirectories: [] },
+  prometheus: "",
+  keys: false,
+  kubernetes: { kubeconfig: "", context: "" },
+  aws: { region: "", profile: "", logs: false },
+};
+
+function target(endpoint: string, auth: Found["auth"] = {}): Found {
+  return findTarget({
+    endpoints: [endpoint],
+    foundBy: "--endpoints",
+    files: { cacert: "", cert: "", key: "" },
+    insecureSkipVerify: false,
+    auth,
+    metricsUrls: [],
+  });
+}
+
+async function withDirectory(run: (directory: string) => Promise<void>): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), "cairn-doctor-"));
+  try {
+    await run(directory);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+test("nothing is written, and no secret is kept", () =>
+  withDirectory(async (directory) => {
+    const url = "http://127.0.0.1:0";
+    const server = await embed([
+      ...["--data-dir", join(directory, "data"), "--log-outputs", "/dev/null", "--listen-peer-urls", url],
+      ...["--listen-client-urls", url, "--advertise-client-urls", url],
+    ]);
+    const endpoint = `127.0.0.1:${server.clientPorts[0]}`;
+    const client = new ServiceClient({ endpoints: [endpoint] });
+    const state = async (): Promise<unknown> => {
+      const { header, hash } = await client.maintenance.hashKv(0);
+      return [header?.revision, hash];
+    };
+    let seen: Observation;
+    try {
+      await client.kv.put("planted-key", "planted-value");
+      const before = await state();
+      seen = await look(target(endpoint, { username: "reader", password: "planted-password" }), OPTIONS);
+      assert.deepEqual(await state(), before);
+    } finally {
+      client.close();
+      await server.close();
+    }
+
+    const [member] = seen.members;
+    assert.equal(member?.reachable, true);
+    assert.ok(member.status !== undefined && member.readMillis !== undefined);
+    assert.ok(member.metrics !== undefined && member.metrics.seconds > 0);
+
+    const path = join(directory, "seen.json.gz");
+    writeArchive(path, seen);
+    const text = gunzipSync(readFileSync(path)).toString();
+    for (const secret of PLANTED) assert.equal(text.includes(secret), false, secret);
+    const findings = await allFindings();
+    assert.deepEqual(diagnose(readArchive(path), findings), diagnose(seen, findings));
+    assert.throws(() => writeArchive(path, seen), /exists already/);
+  }));
+
+/** Ports that are open but no healthy member: what they do with a connection. */
+const STRANGE: Readonly<Record<string, (socket: Socket) => void>> = {
+  "never answers": () => undefined,
+  "speaks another protocol": (socket) => void socket.write("SSH-2.0-OpenSSH_9.9\r\n"),
+  "closes the connection": (socket) => void socket.once("data", () => socket.end()),
+  "resets the connection": (socket) => void socket.once("data", () => socket.resetAndDestroy()),
+  "answers half": (socket) =>
+    void socket.once("data", () =>
+      socket.write("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\netcd_server_"),
+    ),
+};
+
+for (const [what, handle] of Object.entries(STRANGE))
+  test(`a port that ${what} is a member that is down, with advice`, async () => {
+    const sockets: Socket[] = [];
+    const server = createServer((socket) => {
+      sockets.push(socket.on("error", () => {}));
+      handle(socket);
+    });
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    const { port } = server.address() as AddressInfo;
+    const seen = await look(target(`127.0.0.1:${port}`), { ...OPTIONS, timeoutMillis: 1000 });
+    assert.equal(seen.members[0]?.reachable, false);
+    assert.notEqual(seen.members[0].error ?? "", "");
+    assert.deepEqual(
+      seen.gaps.map(({ advice }) => advice === ""),
+      [false],
+    );
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });

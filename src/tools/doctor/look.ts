@@ -1,0 +1,131 @@
+// Collects one observation: runs all collectors in parallel within one deadline.
+import { errorText } from "../../base/error-text.ts";
+import { ExitError } from "../../cli/command.ts";
+import { readAuthorities, readKeyPair } from "../../cli/connection/tls-files.ts";
+import { certificateView } from "./collect/certificate.ts";
+import type { Connection } from "./collect/connection.ts";
+import { Deadline } from "./collect/deadline.ts";
+import { historyOf, readHistory } from "./collect/history.ts";
+import { withKeys } from "./collect/key-sizes.ts";
+import { known } from "./collect/known.ts";
+import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
+import type { KubernetesSeen } from "./collect/kubernetes/kubernetes.ts";
+import { collectMembers, type MembersSeen } from "./collect/members.ts";
+import { type NodeOptions, Nodes } from "./collect/nodes.ts";
+import { DoctorExit } from "./exit.ts";
+import { allFindings } from "./findings/all.ts";
+import { type KubernetesAsked, type Scope, scopeOf } from "./kubernetes-target.ts";
+import { type CertificateView, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
+import { withoutSecrets } from "./secrets.ts";
+import type { Found } from "./target.ts";
+
+export type LookOptions = {
+  readonly timeoutMillis: number;
+  readonly node: NodeOptions;
+  /** The URL of a Prometheus server with the members' metrics; "" = none. */
+  readonly prometheus: string;
+  /** Count keys by prefix even if the database has no problem. */
+  readonly keys: boolean;
+  readonly kubernetes: KubernetesAsked;
+  /** For clusters of EKS. "" = as the kubeconfig says. */
+  readonly aws: { readonly region: string; readonly profile: string; readonly logs: boolean };
+};
+
+export async function look(found: Found, options: LookOptions): Promise<Observation> {
+  return withoutSecrets(await observe(found, options));
+}
+
+async function observe(found: Found, options: LookOptions): Promise<Observation> {
+  const deadline = new Deadline(options.timeoutMillis);
+  const scope = await scopeOf(found, options.kubernetes);
+  if (scope.eks !== undefined) return await lookAtAws(scope, options, deadline);
+  const machine = new Nodes(options.node);
+  const connection = scope.etcd ? connectionOf(found) : undefined;
+  const [{ members, gaps }, api, past] = await Promise.all([
+    connection === undefined ? NO_MEMBERS : collectMembers(connection, deadline),
+    scope.kubernetes === undefined ? NO_KUBERNETES : lookAtKubernetes(scope.kubernetes, deadline),
+    options.prometheus === "" ? { gaps: [] } : readHistory(options.prometheus, deadline),
+  ]);
+  const own = historyOf("history" in past ? past.history : undefined, members);
+  const local = await machine.end(members, deadline);
+  const [node, ...otherNodes] = local.nodes;
+  const seen = known<Observation>({
+    format: OBSERVATION_FORMAT,
+    takenAt: new Date().toISOString(),
+    target: scope.etcd
+      ? { ...found.target, endpoints: reachedEndpoints(found, members) }
+      : kubernetesTarget(found, scope.kubernetes),
+    members,
+    clientCertificate: connection === undefined ? undefined : clientCertificateOf(connection, found),
+    node,
+    otherNodes: otherNodes.length === 0 ? undefined : otherNodes,
+    kubernetes: api.kubernetes,
+    history: own.history,
+    gaps: [...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
+  });
+  if (connection === undefined) return seen;
+  return await withKeys(seen, await allFindings(), connection, deadline, options.keys);
+}
+
+/** The kubeconfig leads to a cluster of EKS. */
+async function lookAtAws(
+  { eks, kubernetes }: Scope,
+  { aws }: LookOptions,
+  deadline: Deadline,
+): Promise<Observation> {
+  const { lookAtEks } = await import("./look-eks.ts");
+  const { name, region, profile } = eks!;
+  const asked = { name, region: aws.region || region, profile: aws.profile || profile, logs: aws.logs };
+  return await lookAtEks(asked, deadline.left(), { foundBy: kubernetes!.foundBy, kubeconfig: kubernetes! });
+}
+
+function clientCertificateOf({ tls }: Connection, { files }: Found): CertificateView | undefined {
+  if (tls?.cert === undefined) return undefined;
+  try {
+    return certificateView(Buffer.from(tls.cert), files.cert);
+  } catch {
+    return undefined; // the connections fail for it, and say so
+  }
+}
+
+const NO_MEMBERS: MembersSeen = { members: [], gaps: [] };
+const NO_KUBERNETES: KubernetesSeen = { gaps: [] };
+
+/** Loaded only where a kubeconfig is used. */
+async function lookAtKubernetes(source: KubeSource, deadline: Deadline): Promise<KubernetesSeen> {
+  const { collectKubernetes } = await import("./collect/kubernetes/kubernetes.ts");
+  return collectKubernetes(source, deadline);
+}
+
+function kubernetesTarget({ target }: Found, source: KubeSource | undefined): Observation["target"] {
+  const foundBy = source?.foundBy ?? "--context";
+  return { ...target, kind: "kubernetes", foundBy, endpoints: [], etcdctlFlags: [] };
+}
+
+/** Printed commands address all members, including those that were only found through others. */
+function reachedEndpoints({ target }: Found, members: Observation["members"]): readonly string[] {
+  const others = members
+    .map(({ endpoint }) => endpoint)
+    .filter((endpoint) => !target.endpoints.includes(endpoint));
+  return [...target.endpoints, ...others];
+}
+
+export function connectionOf({ target, files, insecureSkipVerify, metricsUrls, auth }: Found): Connection {
+  const { cacert, cert, key } = files;
+  const isPlain = cacert + cert === "" && !insecureSkipVerify;
+  try {
+    const tls = isPlain
+      ? undefined
+      : {
+          ...(cert === "" ? {} : readKeyPair(cert, key)),
+          ...(cacert === "" ? {} : { ca: readAuthorities(cacert) }),
+          insecureSkipVerify,
+        };
+    return { endpoints: target.endpoints, tls, auth, metricsUrls };
+  } catch (error) {
+    const advice = /permission denied/.test(errorText(error))
+      ? " (run the doctor as root, or name files that you may read with --cacert, --cert and --key)"
+      : "";
+    throw new ExitError(DoctorExit.CouldNotLook, `${errorText(error)}${advice}`);
+  }
+}

@@ -1,0 +1,167 @@
+// Goal: on the machine of a member, the doctor finds the member and its certificates, also where the machine's
+// files are mounted in another directory, and printed commands have the machine's paths. Method: the files of
+// kubeadm and k3s, and a real member that wants certificates.
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { embed } from "../../server/embed/embed.ts";
+import { makeAuthority, writeCertificates } from "../lab-state/certificates.ts";
+import { logLines } from "./collect/member-log.ts";
+import { look } from "./look.ts";
+import type { Observation } from "./observation.ts";
+import { type Found, findTarget, KUBEADM_MANIFEST } from "./target.ts";
+
+const PKI = "/etc/kubernetes/pki/etcd";
+const K3S = "/var/lib/rancher/k3s/server";
+
+type Machine = {
+  readonly root: string;
+  readonly url: string;
+  readonly write: (path: string, text: string) => void;
+};
+
+/** Starts a member that accepts only certificates of the authority in `folder`. */
+async function withMachine(
+  folder: string,
+  names: readonly string[],
+  body: (machine: Machine) => Promise<void>,
+): Promise<void> {
+  const root = mkdtempSync(join(tmpdir(), "cairn-machine-"));
+  const url = "https://127.0.0.1:0";
+  writeCertificates(join(root, folder), makeAuthority("etcd-ca"), names);
+  const file = (name: string): string => join(root, folder, name);
+  const server = await embed([
+    ...["--data-dir", join(root, "data"), "--log-outputs", "/dev/null"],
+    ...[
+      "--listen-peer-urls",
+      "http://127.0.0.1:0",
+      "--listen-client-urls",
+      url,
+      "--advertise-client-urls",
+      url,
+    ],
+    ...["--cert-file", file(`${names[0]}.crt`), "--key-file", file(`${names[0]}.key`)],
+    ...["--trusted-ca-file", file("ca.crt"), "--client-cert-auth"],
+  ]);
+  const write = (path: string, text: string): void => {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  };
+  // A kubeconfig of this user must not be read.
+  write("/etc/kubernetes/admin.conf", "{}");
+  try {
+    await body({ root, url: `https://127.0.0.1:${server.clientPorts[0]}`, write });
+  } finally {
+    await server.close();
+    rmSync(root, { recursive: true, force: true });
+  }
+}
+
+function find(root: string): Found {
+  const files = { cacert: "", cert: "", key: "" };
+  return findTarget(
+    { endpoints: [], foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] },
+    root,
+  );
+}
+
+/** Looks again if the member did not answer in time, because the machine may be slow. */
+async function lookAt(found: Found, root: string, attempts = 10): Promise<Observation> {
+  const seen = await look(found, {
+    timeoutMillis: 3000,
+    node: { root, dataDirectory: "", logFile: "", backupDirectories: [] },
+    prometheus: "",
+    keys: false,
+    kubernetes: { kubeconfig: "", context: "" },
+    aws: { region: "", profile: "", logs: false },
+  });
+  const [member] = seen.members;
+  const isSlow = member?.metrics === undefined || member.access?.withCertificate === undefined;
+  return isSlow && attempts > 1 ? lookAt(found, root, attempts - 1) : seen;
+}
+
+const manifest = (url: string): string => `
+spec:
+  containers:
+  - command:
+    - etcd
+    - --advertise-client-urls=${url}
+    - --cert-file=${PKI}/server.crt
+    - --trusted-ca-file=${PKI}/ca.crt
+    - --data-dir=/var/lib/etcd
+    - --name=node-a
+    livenessProbe:
+      httpGet:
+        path: /livez
+`;
+
+test("kubeadm's member, its files and its API server's flags are found", () =>
+  withMachine(PKI, ["server", "healthcheck-client"], async ({ root, url, write }) => {
+    write(KUBEADM_MANIFEST, manifest(url));
+    write("/etc/kubernetes/manifests/kube-apiserver.yaml", "    - --etcd-servers=https://127.0.0.1:2379\n");
+    write("/var/log/pods/kube-system_etcd-a_1/etcd/3.log", "2026-12-20T12:00:00Z stderr F slow fdatasync\n");
+    write("/var/lib/etcd/member/wal/0.wal", "12345");
+
+    const found = find(root);
+    assert.deepEqual(
+      [found.by, found.target.foundBy, found.target.endpoints],
+      ["machine", KUBEADM_MANIFEST, [url]],
+    );
+    const client = `${PKI}/healthcheck-client`;
+    assert.deepEqual(found.target.etcdctlFlags, [
+      `--cacert=${PKI}/ca.crt`,
+      `--cert=${client}.crt`,
+      `--key=${client}.key`,
+    ]);
+
+    const { members, node } = await lookAt(found, root);
+    assert.equal(members[0]?.error, undefined);
+    assert.equal(members[0]?.access?.withCertificate, "accepted");
+    assert.deepEqual([node?.memberName, node?.isRunning], ["node-a", false]);
+    assert.deepEqual(
+      node?.certificates.map(({ from }) => from),
+      [`${PKI}/server.crt`, `${PKI}/ca.crt`],
+    );
+    assert.deepEqual(node.apiServerFlags, { "etcd-servers": "https://127.0.0.1:2379" });
+    assert.deepEqual(node.container, { restarts: 3, livenessPath: "/livez" });
+    assert.deepEqual(node.files, { walFiles: 1, walBytes: 5, snapBytes: 0 });
+    assert.equal(node.log?.counts["fsync-slow"], 1);
+  }));
+
+test("the member inside k3s is found", () =>
+  withMachine(`${K3S}/tls/etcd`, ["client"], async ({ root, url, write }) => {
+    write(`${K3S}/tls/etcd/server-ca.crt`, "");
+    const found = find(root);
+    assert.equal(found.target.foundBy, `${K3S}/tls/etcd/server-ca.crt`);
+    assert.equal(found.target.supervisor.restart, "systemctl restart k3s");
+
+    write(
+      `${K3S}/db/etcd/config`,
+      `
+name: node-a
+data-dir: ${K3S}/db/etcd
+advertise-client-urls: ${url}
+client-transport-security: {cert-file: ${K3S}/tls/etcd/client.crt, client-cert-auth: true}
+`,
+    );
+    const files = { ...found.files, cacert: join(root, K3S, "tls/etcd/ca.crt") };
+    const seen = await lookAt({ ...found, files, target: { ...found.target, endpoints: [url] } }, root);
+    assert.equal(seen.members[0]?.error, undefined);
+    assert.equal(seen.node?.memberName, "node-a");
+    assert.equal(seen.node.certificates[0]?.subject, "CN=client");
+  }));
+
+test("a machine without journalctl has no log of a unit, and says so", async () => {
+  const path = process.env["PATH"];
+  process.env["PATH"] = "/nowhere";
+  try {
+    await assert.rejects(
+      logLines({ kind: "unit", name: "etcd.service" }, "", 5000),
+      /journalctl is not installed/,
+    );
+  } finally {
+    process.env["PATH"] = path;
+  }
+});

@@ -1,0 +1,125 @@
+// The entry of `cairn doctor`: its commands and flags. Their code is loaded on demand, so that help appears
+// at once.
+
+import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
+import { bool, lazily, string } from "../../cli/specs.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { DoctorExit } from "./exit.ts";
+
+type Commands = typeof import("./command.ts");
+
+const SECOND = 1_000_000_000n;
+
+const LONG = `
+Looks at an etcd or Cairn cluster for some seconds and says what is wrong, why, and which
+commands fix it. It only reads. Members of etcd 3.5 and later are understood.
+
+Without flags it finds the cluster by itself: ETCDCTL_* variables, then the manifest and the
+certificates of kubeadm, k3s or RKE2 on this machine, then 127.0.0.1:2379. On a machine where a
+member runs, it also looks at the disk, the log, the certificates and the limits there; run it
+as root for that.
+
+The Kubernetes API server is looked at with --kubeconfig or --context, on a control-plane node, and
+where no etcd is found: then the kubeconfig's current context is used. If that is a cluster of
+Amazon EKS, AWS is asked as well, with the credentials of the aws command. docs/eks.md names the
+packages and the permissions that this needs.
+
+Exit code: 0 healthy, 1 something is wrong, 2 nothing could be looked at.`;
+
+const EXAMPLE = `  cairn doctor
+  cairn doctor --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
+  cairn doctor --context prod
+  cairn doctor --eks NAME --region eu-central-1
+  cairn doctor --output markdown > ticket.md
+  cairn doctor collect seen.json.gz && cairn doctor --from seen.json.gz`;
+
+const strings = (name: string, usage: string): NonNullable<CommandSpec["flags"]>[number] => ({
+  name,
+  kind: "stringSlice",
+  usage,
+});
+
+/** How members are reached. */
+export const CONNECTION_FLAGS: NonNullable<CommandSpec["flags"]> = [
+  strings("endpoints", "client URLs of members; the others are found through them"),
+  string("cacert", "authority that signed the servers' certificates"),
+  string("cert", "client certificate"),
+  string("key", "key of the client certificate"),
+  bool("insecure-skip-tls-verify", "do not check the servers' certificates"),
+  string("user", "name, or name:password, where authentication is on"),
+  string("password", "password of --user"),
+  strings("metrics-urls", "the members' --listen-metrics-urls, where the client port wants a certificate"),
+];
+
+/** Flags that select the target. */
+const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
+  ...CONNECTION_FLAGS,
+  string("data-dir", "data directory of a member on this machine, if it is not found"),
+  string("root", "where this machine's file system is mounted, if the doctor runs in a container: /host"),
+  string("log-file", "log of the member on this machine, if it is not found"),
+  strings("backup-dir", "where backups lie on this machine"),
+  string("eks", "name of an EKS cluster, if the kubeconfig does not lead to it"),
+  string("region", "AWS region, if neither kubeconfig nor profile names it"),
+  string("profile", "AWS profile, if the kubeconfig does not name it"),
+  bool("logs", "also search the logs of an EKS control plane, for which AWS charges"),
+  string("kubeconfig", "look at the Kubernetes API server that this file names"),
+  string("context", "context of the kubeconfig, instead of the current one"),
+  string("prometheus", "URL of a Prometheus that scrapes the members: hours instead of seconds"),
+  bool("keys", "count keys and writes by prefix, also when the database is well"),
+  { name: "timeout", kind: "duration", usage: "time for one look; with --logs 1m0s", value: 15n * SECOND },
+];
+
+const command = (
+  pick: (commands: Commands) => (invocation: Invocation) => void | Promise<void>,
+): NonNullable<CommandSpec["run"]> => lazily(() => import("./command.ts"), pick);
+
+const DOCTOR: CommandSpec = {
+  use: "doctor",
+  short: "Says what is wrong with a cluster, and how to fix it",
+  long: LONG,
+  example: EXAMPLE,
+  args: args.none,
+  persistentFlags: TARGET_FLAGS,
+  flags: [
+    string("output", "text, json or markdown", "text"),
+    bool("all", "show notes and undecided checks too"),
+    string("from", "diagnose the file that collect wrote, instead of a cluster"),
+    string("explain", "explain the finding of this id"),
+    bool("watch", "keep looking, and print what changes"),
+    { name: "interval", kind: "duration", usage: "pause between the looks of --watch", value: 10n * SECOND },
+  ],
+  run: command(({ runDoctor }) => runDoctor),
+  commands: [
+    {
+      use: "list",
+      short: "Lists everything that the doctor can find",
+      args: args.none,
+      run: command(({ runList }) => runList),
+    },
+    {
+      use: "collect FILE",
+      short: "Writes everything that it sees to a file, for --from",
+      long: `
+Writes everything that it sees to one file, for "cairn doctor --from FILE" somewhere else. The
+file holds names, addresses, sizes and metrics, but no values, passwords or private keys. Names
+of keys are in it only where keys were counted.`,
+      args: args.exactly(1),
+      run: command(({ runCollect }) => runCollect),
+    },
+  ],
+};
+
+const ROOT: CommandSpec = { use: "cairn", short: "etcd, written anew", commands: [DOCTOR] };
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn doctor");
+  const output = {
+    out: (text: string | Uint8Array) => void process.stdout.write(text),
+    // Omits the empty error of a report that found a fault.
+    err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : text),
+  };
+  const { code, error } = await execute(commandTree(ROOT, {}), words, output);
+  // Code 1 means an unhealthy cluster, so a wrong flag returns a different code.
+  return error === undefined ? code : DoctorExit.CouldNotLook;
+}

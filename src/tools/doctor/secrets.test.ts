@@ -1,0 +1,152 @@
+// Goal: no secret from any source that the doctor reads is in an archive. Method: a real member whose
+// surroundings hold planted secrets: its process's arguments and environment, its log, kubeadm's manifests and
+// kubeconfig, a credential plugin that fails, the doctor's own variables and flags, and keys' values.
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { gunzipSync } from "node:zlib";
+import { ServiceClient } from "../../client/services/service-client.ts";
+import { embed } from "../../server/embed/embed.ts";
+import { issue, makeAuthority } from "../lab-state/certificates.ts";
+import { writeArchive } from "./archive.ts";
+import { look } from "./look.ts";
+import type { Observation } from "./observation.ts";
+import { withoutSecrets } from "./secrets.ts";
+import { findTarget } from "./target.ts";
+
+const PLANTED = /planted-\w+|PRIVATE KEY/g;
+/** What an archive may hold. */
+const KEY = "planted-key";
+
+/** Writes files below `root`, like the file system of a control-plane node. */
+function plant(root: string, files: Readonly<Record<string, string>>): void {
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    writeFileSync(join(root, path), text);
+  }
+}
+
+function nodeFiles(url: string): Record<string, string> {
+  const { key } = issue(makeAuthority("ca"), "client");
+  const user = `exec: {command: sh, args: ["-c", "echo token=planted-plugin >&2; exit 3"]}`;
+  return {
+    "etc/kubernetes/manifests/etcd.yaml": `
+spec:
+  containers:
+  - command:
+    - etcd
+    - --advertise-client-urls=${url}
+    - --data-dir=/var/lib/etcd
+    - --discovery-password=planted-manifest
+    - --discovery=https://name:planted-url@discovery.example
+`,
+    "etc/kubernetes/manifests/kube-apiserver.yaml": `
+    - --etcd-servers=https://name:planted-server@127.0.0.1:2379
+`,
+    "var/log/pods/kube-system_etcd-a_1/etcd/0.log": "",
+    "admin.conf": `
+current-context: a
+contexts: [{name: a, context: {cluster: a, user: a}}]
+clusters: [{name: a, cluster: {server: "https://name:planted-cluster@127.0.0.1:1"}}]
+users: [{name: a, user: {password: planted-user, client-key-data: ${Buffer.from(key).toString("base64")}, ${user}}}]
+`,
+  };
+}
+
+/** A process that looks like the member: its arguments, environment and output are read. */
+async function pretend(directory: string, url: string): Promise<ChildProcess> {
+  const program = join(directory, "etcd");
+  const { key } = issue(makeAuthority("ca"), "server");
+  const messages = [
+    "slow fdatasync, password: planted-log",
+    "read-only file system, Authorization: Bearer planted-bearer",
+    `no space left on device, ${key}`,
+  ];
+  const lines = messages.map((msg) => JSON.stringify({ level: "warn", ts: new Date().toISOString(), msg }));
+  const output = JSON.stringify(lines.join("\n"));
+  writeFileSync(program, `console.error(${output}); console.log("up"); process.stdin.resume();`);
+  const log = openSync(join(directory, "etcd.log"), "w");
+  const flags = [`--advertise-client-urls=${url}`, "--discovery-password", "planted-argument"];
+  const child = spawn(process.execPath, [program, ...flags], {
+    env: { ...process.env, ETCD_DISCOVERY_TOKEN: "planted-variable", ETCD_DATA_DIR: directory },
+    stdio: ["pipe", "pipe", log],
+  });
+  closeSync(log);
+  await once(child.stdout!, "data");
+  return child;
+}
+
+async function observe(directory: string): Promise<Observation> {
+  const url = "http://127.0.0.1:0";
+  const server = await embed([
+    ...["--data-dir", join(directory, "data"), "--log-outputs", "/dev/null", "--listen-peer-urls", url],
+    ...["--listen-client-urls", url, "--advertise-client-urls", url],
+  ]);
+  const endpoint = `127.0.0.1:${server.clientPorts[0]}`;
+  const client = new ServiceClient({ endpoints: [endpoint] });
+  plant(directory, nodeFiles(`http://${endpoint}`));
+  const process = await pretend(directory, `http://${endpoint}`);
+  try {
+    await client.kv.put(KEY, "planted-value");
+    const found = findTarget({
+      endpoints: [endpoint],
+      foundBy: "--endpoints",
+      files: { cacert: "", cert: "", key: "" },
+      insecureSkipVerify: false,
+      auth: { username: "reader", password: "planted-password" },
+      metricsUrls: ["http://name:planted-metrics@127.0.0.1:1"],
+    });
+    return await look(found, {
+      timeoutMillis: 60_000,
+      node: { root: directory, dataDirectory: "", logFile: "", backupDirectories: [] },
+      prometheus: "http://name:planted-prometheus@127.0.0.1:1",
+      keys: true,
+      kubernetes: { kubeconfig: join(directory, "admin.conf"), context: "" },
+      aws: { region: "", profile: "", logs: false },
+    });
+  } finally {
+    process.kill("SIGKILL");
+    client.close();
+    await server.close();
+  }
+}
+
+test("no planted secret is in the archive", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "cairn-secrets-"));
+  try {
+    const seen = await observe(directory);
+    // Everything with a secret was read.
+    assert.equal(seen.node?.flags["discovery-password"], "…");
+    assert.equal(seen.node.flags["discovery-token"], "…");
+    assert.deepEqual(seen.node.log?.counts, { "fsync-slow": 1, "disk-read-only": 1, "disk-full": 1 });
+    const [pod] = seen.otherNodes ?? [];
+    assert.equal(pod?.flags["discovery"], "https://…@discovery.example");
+    assert.equal(pod.apiServerFlags?.["etcd-servers"], "https://…@127.0.0.1:2379");
+    assert.ok(seen.gaps.some(({ why }) => why.includes("ended with code 3")));
+    assert.ok(seen.gaps.some(({ what }) => what.includes("history")));
+    const path = join(directory, "seen.json.gz");
+    writeArchive(path, seen);
+    const text = gunzipSync(readFileSync(path)).toString();
+    assert.deepEqual(
+      [...text.matchAll(PLANTED)].map(String).filter((one) => one !== KEY),
+      [],
+    );
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
+
+test("texts that only speak of tokens and passwords stay as they are", () => {
+  const texts = [
+    "use a kubeconfig with a token or certificate",
+    "invalid auth token",
+    "https://10.0.0.1:2379/a@b",
+  ];
+  assert.deepEqual(withoutSecrets(texts), texts);
+  assert.equal(withoutSecrets('{"password":"abc","x":1}'), '{"password":"…","x":1}');
+  assert.equal(withoutSecrets("GET /?token=abc&x=1"), "GET /?token=…&x=1");
+});

@@ -1,0 +1,287 @@
+// Builds observations for tests: a healthy cluster of three members, and functions that change it. Each returns
+// a new observation:
+//
+//   const seen = withTimes(healthy(), "b", "etcd_disk_wal_fsync_duration_seconds", 0.3);
+//   quorumLost.check(withDown(withDown(healthy(), "a"), "b"));
+//
+// The members are a, b (the leader) and c. Their metrics were recorded from real members under light load
+// (testdata/: series, then the first and second reading of a, b and c).
+import { readFileSync } from "node:fs";
+import { known } from "../collect/known.ts";
+import {
+  type KubernetesView,
+  type MemberView,
+  type MetricsView,
+  type NodeView,
+  OBSERVATION_FORMAT,
+  type Observation,
+  type StatusView,
+} from "../observation.ts";
+import { healthyKubernetes, healthyNode } from "./observe-around.ts";
+
+export type Kind = "etcd" | "cairn";
+/** A member's name, or every member. */
+export type Which = "a" | "b" | "c" | "all";
+
+export const TAKEN_AT = "2026-12-20T12:00:00.000Z";
+export const IDS = { a: "aaaaaaaaaaaaaaa1", b: "bbbbbbbbbbbbbbb2", c: "ccccccccccccccc3" } as const;
+
+/** Open for writing. */
+type Readings = Record<"first" | "last", Record<string, number>>;
+
+const NAMES = ["a", "b", "c"] as const;
+const READINGS_APART = 5;
+const DAYS = 86_400;
+const MEGABYTE = 1_000_000;
+const DATABASE_BYTES = 120 * MEGABYTE;
+const REVISION = 500_000;
+
+const LIST = NAMES.map((name, at) => ({
+  id: IDS[name],
+  name,
+  peerUrls: [`https://10.0.0.${at + 1}:2380`],
+  clientUrls: [`https://10.0.0.${at + 1}:2379`],
+  isLearner: false,
+}));
+
+const made = new Map<Kind, Observation>();
+
+/** Three members that have run for five days. */
+export function healthy(kind: Kind = "etcd"): Observation {
+  const seen = made.get(kind) ?? build(kind);
+  made.set(kind, seen);
+  return seen;
+}
+
+function build(kind: Kind): Observation {
+  const seen: Observation = {
+    format: OBSERVATION_FORMAT,
+    takenAt: TAKEN_AT,
+    target: {
+      kind: "etcd",
+      foundBy: "--endpoints",
+      endpoints: LIST.flatMap(({ clientUrls }) => clientUrls),
+      etcdctlFlags: ["--cacert=ca.crt", "--cert=client.crt", "--key=client.key"],
+      supervisor: {
+        kind: "systemd",
+        start: "systemctl start etcd",
+        stop: "systemctl stop etcd",
+        restart: "systemctl restart etcd",
+        logs: "journalctl -u etcd -n 50 --no-pager",
+      },
+    },
+    members: LIST.map((_, at) => healthyMember(kind, at)),
+    gaps: [],
+  };
+  const ripe = withMetrics(seen, "all", {
+    process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 - 5 * DAYS,
+    etcd_mvcc_db_total_size_in_bytes: DATABASE_BYTES,
+    etcd_mvcc_db_total_size_in_use_in_bytes: 0.9 * DATABASE_BYTES,
+    os_fd_limit: 65_536,
+    process_max_fds: 65_536,
+    // Cairn has no debugging metrics.
+    ...(kind === "cairn"
+      ? { cairn_device_full: 0, cairn_disk_stalled_seconds: 0 }
+      : {
+          etcd_debugging_mvcc_compact_revision: REVISION - 1000,
+          etcd_debugging_mvcc_db_compaction_last: Date.parse(TAKEN_AT) / 1000 - 120,
+        }),
+  });
+  // The recorded round trips include the connection setup, and the recorded commits were made on a busy
+  // processor.
+  const near = withTimes(ripe, "all", "etcd_network_peer_round_trip_time_seconds", 0.001);
+  return withTimes(near, "all", "etcd_disk_backend_commit_duration_seconds", 0.002);
+}
+
+function healthyMember(kind: Kind, at: number): MemberView {
+  const { id, name, clientUrls } = LIST[at]!;
+  const reply = (body: string) => ({ code: 200, body, millis: 2 });
+  return {
+    endpoint: clientUrls[0]!,
+    name,
+    id,
+    reachable: true,
+    status: healthyStatus(),
+    memberList: LIST,
+    alarms: [],
+    hash: { revision: REVISION, hash: 123_456_789, compactRevision: REVISION - 1000 },
+    http: {
+      "/health": reply('{"health":"true","reason":""}'),
+      "/livez": reply("ok\n"),
+      "/readyz?verbose": reply(
+        "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n",
+      ),
+    },
+    metrics: recorded(kind, at),
+    certificate: {
+      subject: `CN=${name}`,
+      issuer: "CN=etcd-ca",
+      notBefore: "2026-10-01T00:00:00.000Z",
+      notAfter: "2027-10-01T00:00:00.000Z",
+      names: [name, "localhost", `10.0.0.${at + 1}`, "127.0.0.1"],
+      from: clientUrls[0]!,
+    },
+    readMillis: 3,
+  };
+}
+
+function healthyStatus(): StatusView {
+  return {
+    version: "3.7.4",
+    clusterId: "cdf818194e3a8c32",
+    dbSize: DATABASE_BYTES,
+    dbSizeInUse: 0.9 * DATABASE_BYTES,
+    dbSizeQuota: 8 * 1024 ** 3,
+    leader: IDS.b,
+    raftTerm: 4,
+    raftIndex: 600_000,
+    raftAppliedIndex: 600_000,
+    revision: REVISION,
+    isLearner: false,
+    errors: [],
+    storageVersion: "3.7.0",
+    millis: 2,
+  };
+}
+
+function recorded(kind: Kind, at: number): MetricsView {
+  const first: Record<string, number> = {};
+  const last: Record<string, number> = {};
+  const path = new URL(`../../../../../src/tools/doctor/testing/testdata/${kind}.txt`, import.meta.url);
+  for (const line of readFileSync(path, "utf8").trimEnd().split("\n")) {
+    const words = line.split(" ");
+    const [before, after] = words.slice(words.length - 6 + 2 * at);
+    const series = words.slice(0, words.length - 6).join(" ");
+    if (before !== "-") first[series] = Number(before);
+    if (after !== "-") last[series] = Number(after);
+  }
+  return { first, last, seconds: READINGS_APART };
+}
+
+/**
+ * Replaces fields of members. `undefined` removes a field: `withMember(seen, "a", { metrics: undefined })`
+ * has no metrics.
+ */
+export function withMember(
+  seen: Observation,
+  which: Which,
+  changes: { readonly [Field in keyof MemberView]?: MemberView[Field] | undefined },
+): Observation {
+  const members = seen.members.map((member) =>
+    which === "all" || member.name === which ? replaced(member, changes) : member,
+  );
+  return { ...seen, members };
+}
+
+export function withStatus(seen: Observation, which: Which, changes: Partial<StatusView>): Observation {
+  return eachMember(seen, which, (member) =>
+    member.status === undefined ? member : { ...member, status: { ...member.status, ...changes } },
+  );
+}
+
+/** Makes the member unreachable. Data about it from other members remain. */
+export function withDown(seen: Observation, which: Which): Observation {
+  return eachMember(seen, which, ({ endpoint, name, id }) => ({
+    endpoint,
+    name,
+    id,
+    reachable: false,
+    error: `connect ECONNREFUSED ${endpoint.replace(/^https?:\/\//, "")}`,
+  }));
+}
+
+/**
+ * Sets series by their full name: a gauge to one value, a counter to `[first, last]`, which lie `seconds`
+ * apart. `undefined` removes every series of that name.
+ */
+export function withMetrics(
+  seen: Observation,
+  which: Which,
+  values: Readonly<Record<string, number | readonly [first: number, last: number] | undefined>>,
+): Observation {
+  return eachMember(seen, which, (member) => {
+    if (member.metrics === undefined) return member;
+    // Takes a tenth of the time of a spread with a thousand series.
+    const { first, last } = structuredClone(member.metrics) as Readings;
+    for (const [series, value] of Object.entries(values)) {
+      if (value === undefined) {
+        for (const readings of [first, last])
+          for (const key of Object.keys(readings))
+            if (key === series || key.startsWith(`${series}{`)) delete readings[key];
+      } else [first[series], last[series]] = typeof value === "number" ? [value, value] : value;
+    }
+    return { ...member, metrics: { ...member.metrics, first, last } };
+  });
+}
+
+/**
+ * Sets the duration of all events that the histogram `name` counted between the readings to `seconds`,
+ * rounded up to a bucket. `count` is the number of events for each set of labels.
+ */
+export function withTimes(
+  seen: Observation,
+  which: Which,
+  name: string,
+  seconds: number,
+  count = 100,
+): Observation {
+  return eachMember(seen, which, (member) => {
+    if (member.metrics === undefined) return member;
+    const { first, last } = structuredClone(member.metrics) as Readings;
+    const buckets = Object.keys(last).filter((series) => series.startsWith(`${name}_bucket{`));
+    for (const series of buckets) {
+      const text = /le="([^"]+)"/.exec(series)![1]!;
+      first[series] = 0;
+      last[series] = text === "+Inf" || Number(text) >= seconds ? count : 0;
+    }
+    for (const series of Object.keys(last)) {
+      const isCount = series === `${name}_count` || series.startsWith(`${name}_count{`);
+      const isSum = series === `${name}_sum` || series.startsWith(`${name}_sum{`);
+      if (isCount || isSum) [first[series], last[series]] = [0, isCount ? count : count * seconds];
+    }
+    return { ...member, metrics: { ...member.metrics, first, last } };
+  });
+}
+
+/** Runs the doctor on the machine of member a, which is healthy apart from `changes`. */
+export function withNode(
+  seen: Observation,
+  changes: { readonly [Field in keyof NodeView]?: NodeView[Field] | undefined } = {},
+): Observation {
+  return { ...seen, node: replaced(seen.node ?? healthyNode(), changes) };
+}
+
+/** Adds texts to the log of the member on this machine, by their ids in log-patterns.ts. */
+export function withLog(
+  seen: Observation,
+  counts: Readonly<Record<string, number>>,
+  samples: Readonly<Record<string, string>> = {},
+): Observation {
+  const log = (seen.node ?? healthyNode()).log!;
+  return withNode(seen, { log: { ...log, counts, samples } });
+}
+
+export function withKubernetes(
+  seen: Observation,
+  changes: { readonly [Field in keyof KubernetesView]?: KubernetesView[Field] | undefined } = {},
+): Observation {
+  return { ...seen, kubernetes: replaced(seen.kubernetes ?? healthyKubernetes(), changes) };
+}
+
+function eachMember(
+  seen: Observation,
+  which: Which,
+  change: (member: MemberView) => MemberView,
+): Observation {
+  const members = seen.members.map((member) =>
+    which === "all" || member.name === which ? change(member) : member,
+  );
+  return { ...seen, members };
+}
+
+function replaced<T extends object>(
+  whole: T,
+  changes: { readonly [Field in keyof T]?: T[Field] | undefined },
+): T {
+  return known<T>({ ...whole, ...changes });
+}

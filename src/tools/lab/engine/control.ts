@@ -1,0 +1,92 @@
+// The protocol between the command line and a lab's supervisor: one JSON line as request and one as response,
+// over a socket in the lab's directory.
+import { connect, createServer, type Server } from "node:net";
+import { errorText } from "../../../base/error-text.ts";
+import { commandContainment } from "../../../node/containment.ts";
+import type { LinkRule } from "./link-rules.ts";
+
+export type MemberVerb = "start" | "stop" | "kill" | "restart";
+
+export type Request =
+  | { readonly op: "status" }
+  | { readonly op: "member"; readonly verb: MemberVerb; readonly name: string }
+  /** A prefix for the member's command from its next start on: `strace …`, `env NODE_OPTIONS=…`. */
+  | { readonly op: "wrap"; readonly name: string; readonly prefix: readonly string[] }
+  /** Replaces all rules of the network. */
+  | { readonly op: "links"; readonly rules: readonly LinkRule[] }
+  /** Starts a helper process that runs until it is stopped or the lab ends. */
+  | { readonly op: "run"; readonly id: string; readonly command: readonly string[] }
+  | { readonly op: "end"; readonly id: string }
+  /**
+   * Stops the member's process for `stopMillis` and lets it run for `runMillis`, alternately. With a
+   * `stopMillis` of 0 it runs on.
+   */
+  | { readonly op: "freeze"; readonly name: string; readonly stopMillis: number; readonly runMillis: number }
+  | { readonly op: "shutdown" };
+
+export type MemberStatus = {
+  readonly name: string;
+  readonly isRunning: boolean;
+  readonly pid: number;
+  readonly endpoint: string;
+  /** True if its command has a prefix, as on a slow disk. */
+  readonly isWrapped: boolean;
+  /** True if its process is stopped and continued periodically. */
+  readonly isStarved: boolean;
+};
+
+export type Answer = {
+  readonly error?: string;
+  readonly members?: readonly MemberStatus[];
+  readonly helpers?: readonly { readonly id: string; readonly pid: number; readonly isRunning: boolean }[];
+  readonly text?: string;
+  /** Number of rules of the network. */
+  readonly brokenLinks?: number;
+};
+
+/** Timeout for a response. Starting a member that waits for others may take this long. */
+const ANSWER_MILLIS = 30_000;
+
+export function serveControl(path: string, handle: (request: Request) => Promise<Answer>): Promise<Server> {
+  const containment = commandContainment("control");
+  const server = createServer((socket) => {
+    containment.accept(socket);
+    let text = "";
+    socket.on("error", () => socket.destroy());
+    socket.on("data", (bytes) => {
+      text += bytes.toString("utf8");
+      if (!text.endsWith("\n")) return;
+      const request = JSON.parse(text) as Request;
+      text = "";
+      void handle(request)
+        .catch((error: unknown): Answer => ({ error: errorText(error) }))
+        .then((answer) => socket.end(`${JSON.stringify(answer)}\n`));
+    });
+  });
+  return new Promise((resolve, reject) => {
+    server.once("error", reject);
+    server.listen(path, () => resolve(server));
+  });
+}
+
+/** Rejects if no supervisor is listening, or with the supervisor's error. */
+export function ask(path: string, request: Request): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(path);
+    let text = "";
+    socket.setTimeout(ANSWER_MILLIS, () =>
+      socket.destroy(new Error("the lab does not answer; end it with: cairn lab stop")),
+    );
+    socket.on("connect", () => socket.write(`${JSON.stringify(request)}\n`));
+    socket.on("data", (bytes) => {
+      text += bytes.toString("utf8");
+    });
+    socket.on("error", reject);
+    socket.on("close", () => {
+      if (text === "") return reject(new Error("the lab ended without an answer"));
+      const answer = JSON.parse(text) as Answer;
+      if (answer.error === undefined) resolve(answer);
+      else reject(new Error(answer.error));
+    });
+  });
+}

@@ -1,0 +1,105 @@
+// Creates disk faults without root privileges: slow flushes (inside Cairn's process, or with strace for
+// etcd), and a small volume that can fill up. The volume is a tmpfs in a user namespace; other processes
+// reach it through the process that holds the namespace.
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { IS_EXECUTABLE } from "../../../node/own-files.ts";
+import { packageRoot } from "../../../node/package-root.ts";
+import { seenBy } from "../../../node/process-mark.ts";
+import { memberPaths } from "../../lab-state/layout.ts";
+import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
+import type { Lab } from "./lab.ts";
+
+const NOWHERE = "/dev/null";
+const MODULE = "dist/bin/slow-disk.js";
+/** etcd preallocates its log in steps of 64 MB. */
+const VOLUME_MEGABYTES = 200;
+
+/** Restarts the member with delayed flushes. */
+async function slowDown(lab: Lab, name: string, delay: DiskDelay): Promise<void> {
+  await lab.ask({ op: "wrap", name, prefix: lab.state.etcd === "" ? importing(delay) : tracing(delay) });
+  await lab.member("restart", name);
+}
+
+/** Slows a member's disk down and writes steadily, so that the delays show. */
+export async function writeToSlowDisk(lab: Lab, name: string, delay: DiskDelay): Promise<void> {
+  await slowDown(lab, name, delay);
+  await lab.work("writes", {
+    ...{ kind: "writes", clients: 4, valueBytes: 100, keys: 100 },
+    ...{ prefix: "/lab/disk/", rate: 40 },
+  });
+}
+
+export async function speedUp(lab: Lab, name: string): Promise<void> {
+  await lab.ask({ op: "wrap", name, prefix: [] });
+  await lab.member("restart", name);
+}
+
+function importing(delay: DiskDelay): string[] {
+  const variable = `${DISK_DELAY_VARIABLE}=${JSON.stringify(delay)}`;
+  // Its launcher loads the module when the variable is set.
+  if (IS_EXECUTABLE) return ["env", variable];
+  const module = pathToFileURL(join(packageRoot(), MODULE)).href;
+  return ["env", `NODE_OPTIONS=--import=${module}`, variable];
+}
+
+function tracing({ millis, every }: DiskDelay): string[] {
+  const when = every === 1 ? "" : `:when=${every}+${every}`;
+  const inject = `inject=fdatasync:delay_enter=${millis * 1000}${when}`;
+  return ["strace", "-f", "-qq", "--seccomp-bpf", "-o", NOWHERE, "-e", "trace=fdatasync", "-e", inject];
+}
+
+export function whyNoSlowDisk(etcd: string): string | undefined {
+  if (etcd === "") return undefined;
+  const works = succeeds("strace", ["-f", "-qq", "-o", NOWHERE, "-e", "trace=fdatasync", "true"]);
+  return works
+    ? undefined
+    : "a slow disk under etcd needs strace and the right to trace processes (kernel.yama.ptrace_scope below 3)";
+}
+
+export function whyNoSmallVolume(): string | undefined {
+  return succeeds("unshare", ["-Urm", "true"])
+    ? undefined
+    : "a full disk needs user namespaces (Linux; user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)";
+}
+
+function succeeds(command: string, words: readonly string[]): boolean {
+  try {
+    execFileSync(command, words, { stdio: "ignore", timeout: 5000 });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Moves a member's data directory to its own volume of 200 MB, restarts the member, and returns the volume's
+ * path.
+ */
+export async function moveToSmallVolume(lab: Lab, name: string): Promise<string> {
+  const { home, data } = memberPaths(lab.directory, name);
+  const inside = join(home, "volume");
+  mkdirSync(inside, { recursive: true });
+  const script = `mount -t tmpfs -o size=${VOLUME_MEGABYTES}m tmpfs '${inside}' && touch '${inside}/ready' && exec sleep 86400`;
+  const { helpers } = await lab.ask({
+    op: "run",
+    id: `volume-${name}`,
+    command: ["unshare", "-Urm", "sh", "-c", script],
+  });
+  const volume = seenBy(helpers![0]!.pid, inside);
+  await lab.until(async () => existsSync(join(volume, "ready")), "small volume");
+  rmSync(join(volume, "ready"));
+  await lab.member("stop", name);
+  cpSync(data, join(volume, "etcd"), { recursive: true });
+  rmSync(data, { recursive: true });
+  symlinkSync(join(volume, "etcd"), data);
+  await lab.member("start", name);
+  return volume;
+}
+
+/** The path of the small volume that holds a member's data. */
+export function volumeOf(lab: Lab, name: string): string {
+  return dirname(readlinkSync(memberPaths(lab.directory, name).data));
+}

@@ -1,0 +1,31 @@
+// Fills a lab's cluster with data before a fault, with several writes at a time.
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+
+const IN_FLIGHT = 16;
+
+export type Fill = {
+  readonly prefix: string;
+  readonly values: number;
+  readonly valueBytes: number;
+  /**
+   * Number of different keys. If it is smaller than `values`, the other values become history, which a
+   * compaction removes. Absent = as many as values.
+   */
+  readonly keys?: number;
+};
+
+/** Resolves when all writes are acknowledged. Rejects with the first error. */
+export async function fill(
+  client: ServiceClient,
+  { prefix, values, valueBytes, keys = values }: Fill,
+): Promise<void> {
+  const value = "x".repeat(valueBytes);
+  let next = 0;
+  const writer = async (): Promise<void> => {
+    while (next < values) await client.kv.put(`${prefix}${next++ % keys}`, value, { timeoutMillis: 20_000 });
+  };
+  // Waits for all of them, also after an error: Node 20 may crash when a connection is closed while large writes
+  // are under way.
+  const writers = await Promise.allSettled(Array.from({ length: IN_FLIGHT }, writer));
+  for (const one of writers) if (one.status === "rejected") throw one.reason;
+}

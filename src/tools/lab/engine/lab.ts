@@ -1,0 +1,259 @@
+// A running lab, for lessons and commands: members, network, helper processes, certificates and clients.
+import { spawn } from "node:child_process";
+import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { errorText } from "../../../base/error-text.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
+import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { ownCommand } from "../../../node/own-files.ts";
+import { isRunning, signalGroup } from "../../../node/process-mark.ts";
+import { lastLines } from "../../lab-state/files.ts";
+import { type LabState, MEMBER_NAMES, memberPaths, paths, readState } from "../../lab-state/layout.ts";
+import { type Flags, flagsText, parseFlags } from "../../lab-state/member-flags.ts";
+import { type Answer, ask, type MemberStatus, type MemberVerb, type Request } from "./control.ts";
+import { createLab, type LabOptions } from "./create-lab.ts";
+import { type Environment, labEnvironment } from "./environment.ts";
+import type { LinkRule } from "./link-rules.ts";
+
+const START_MILLIS = 60_000;
+const POLL_MILLIS = 200;
+/** The system limits the path of a Unix socket: 103 bytes on macOS, 107 on Linux. */
+const SOCKET_PATH_MAX = 100;
+
+export class Lab {
+  readonly directory: string;
+  readonly state: LabState;
+
+  private constructor(directory: string, state: LabState) {
+    this.directory = directory;
+    this.state = state;
+  }
+
+  /** Returns the lab that runs in this directory. */
+  static open(directory: string): Lab {
+    const state = readState(directory);
+    const [supervisor] = state?.processes ?? [];
+    if (state === undefined || supervisor === undefined || !isRunning(supervisor))
+      throw new Error("no lab runs; start one with: cairn lab start NAME (cairn lab list names the lessons)");
+    return new Lab(directory, state);
+  }
+
+  /** Starts three members and waits until they are healthy. */
+  static async start(options: LabOptions): Promise<Lab> {
+    const { directory } = options;
+    const old = readState(directory)?.processes[0];
+    if (old !== undefined && isRunning(old))
+      throw new Error("a lab runs already; end it with: cairn lab stop");
+    await Lab.stop(directory);
+    if (paths(directory).socket.length > SOCKET_PATH_MAX)
+      throw new Error(`the path of ${directory} is too long for a socket; choose a shorter one with --dir`);
+    const lab = new Lab(directory, await createLab(options));
+    supervise(directory, options.owner);
+    try {
+      await lab.until(
+        async () => (await lab.ask({ op: "status" }).catch(() => undefined)) !== undefined,
+        "the lab's supervisor",
+      );
+      await Promise.all(MEMBER_NAMES.map((name) => lab.member("start", name)));
+      await lab.until(() => lab.isHealthy(), "three healthy members");
+      // Recommended for operators as well: a member that loses its directory must not create a new cluster.
+      for (const name of MEMBER_NAMES) lab.changeFlags(name, { "initial-cluster-state": "existing" });
+      return lab;
+    } catch (error) {
+      const log = lastLines(memberPaths(directory, "a").log, 3);
+      await Lab.stop(directory);
+      throw new Error(`${errorText(error)}\nlast lines of a's log:\n${log}`);
+    }
+  }
+
+  /** Ends all processes of the lab, even if its supervisor has crashed, and deletes its directory. */
+  static async stop(directory: string): Promise<boolean> {
+    const state = readState(directory);
+    if (state === undefined) return false;
+    await ask(paths(directory).socket, { op: "shutdown" }).catch(() => undefined);
+    for (const mark of readState(directory)?.processes ?? []) {
+      signalGroup(mark, "SIGCONT");
+      signalGroup(mark, "SIGKILL");
+      while (isRunning(mark)) await pause(POLL_MILLIS);
+    }
+    rmSync(directory, { recursive: true, force: true });
+    return true;
+  }
+
+  async ask(request: Request): Promise<Answer> {
+    return await ask(paths(this.directory).socket, request);
+  }
+
+  async member(verb: MemberVerb, name: string): Promise<string> {
+    return (await this.ask({ op: "member", verb, name })).text ?? "";
+  }
+
+  async members(): Promise<readonly MemberStatus[]> {
+    return (await this.ask({ op: "status" })).members ?? [];
+  }
+
+  async links(rules: readonly LinkRule[]): Promise<void> {
+    await this.ask({ op: "links", rules });
+  }
+
+  /** Starts a helper process of the lab: `cairn lab work …` (see work.ts). */
+  async work(id: string, what: unknown): Promise<void> {
+    const command = [...ownCommand("cairn"), "lab", "work", `--dir=${this.directory}`];
+    await this.ask({ op: "run", id, command: [...command, JSON.stringify(what)] });
+  }
+
+  readFlags(name: string): Flags {
+    return parseFlags(readFileSync(memberPaths(this.directory, name).flags, "utf8"));
+  }
+
+  /** Changes a member's flags from its next start on. `undefined` removes a flag. */
+  changeFlags(name: string, changes: Readonly<Record<string, string | undefined>>): void {
+    const flags = Object.entries({ ...this.readFlags(name), ...changes }).filter(
+      ([, value]) => value !== undefined,
+    );
+    writeFileSync(memberPaths(this.directory, name).flags, flagsText(Object.fromEntries(flags) as Flags));
+  }
+
+  endpoint(name: string): string {
+    const plan = this.state.members.find((member) => member.name === name)!;
+    return `${this.state.tls ? "https" : "http"}://127.0.0.1:${plan.clientProxyPort}`;
+  }
+
+  /** Returns a client of all members, or of the named ones. The caller must close it. */
+  client(...names: readonly string[]): ServiceClient {
+    const endpoints = (names.length === 0 ? MEMBER_NAMES : names).map((name) => this.endpoint(name));
+    const tls = this.tls();
+    return new ServiceClient({ endpoints, timeoutMillis: 3000, ...(tls === undefined ? {} : { tls }) });
+  }
+
+  async with<T>(run: (client: ServiceClient) => Promise<T>, ...names: readonly string[]): Promise<T> {
+    const client = this.client(...names);
+    try {
+      return await run(client);
+    } finally {
+      client.close();
+    }
+  }
+
+  tls(): TlsOptions | undefined {
+    if (!this.state.tls) return undefined;
+    const read = (name: string): string => readFileSync(join(paths(this.directory).pki, name), "utf8");
+    return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key") };
+  }
+
+  /** Compacts the history and defragments all members. */
+  async compactAndDefragment(): Promise<void> {
+    await this.with(async ({ kv }) => {
+      const { header } = await kv.get("/lab");
+      await kv.compact(header!.revision, { physical: true, timeoutMillis: 30_000 });
+    });
+    for (const name of MEMBER_NAMES)
+      await this.with(({ maintenance }) => maintenance.defragment({ timeoutMillis: 30_000 }), name);
+  }
+
+  /** Kills a member and deletes its data directory. */
+  async wipe(name: string): Promise<void> {
+    await this.member("kill", name);
+    rmSync(memberPaths(this.directory, name).data, { recursive: true, force: true });
+  }
+
+  /** Replaces a member by a new one with the same name and an empty directory. */
+  async replaceMember(name: string, isLearner = false): Promise<void> {
+    await this.member("kill", name);
+    const others = MEMBER_NAMES.filter((other) => other !== name);
+    const peerUrls = [this.readFlags(name)["initial-advertise-peer-urls"]!];
+    await this.with(
+      async ({ cluster }) => {
+        const { members } = await cluster.memberList();
+        const old = members.find((member) => member.name === name || member.peerUrls[0] === peerUrls[0]);
+        // etcd refuses this until the members have been connected for some seconds.
+        if (old !== undefined)
+          await this.until(async () => (await cluster.memberRemove(old.id)) !== undefined, "removal");
+        await this.until(
+          async () => (await cluster.memberAdd(peerUrls, { isLearner })) !== undefined,
+          "new member",
+        );
+      },
+      ...others,
+    );
+    rmSync(memberPaths(this.directory, name).data, { recursive: true, force: true });
+    await this.member("start", name);
+  }
+
+  environment(): Environment {
+    return labEnvironment(this.directory, this.state);
+  }
+
+  /** Waits for a condition that the cluster will reach without further action. */
+  async until(reached: () => Promise<boolean>, what: string, millis: number = START_MILLIS): Promise<void> {
+    const end = performance.now() + millis;
+    while (!(await reached().catch(() => false))) {
+      if (performance.now() > end) throw new Error(`no ${what} within ${millis / 1000} s`);
+      await pause(POLL_MILLIS);
+    }
+  }
+
+  /** The name of the leader, according to any member. */
+  async leader(): Promise<string> {
+    for (const name of MEMBER_NAMES) {
+      const found = await this.with(async ({ maintenance, cluster }) => {
+        const [{ leader }, { members }] = await Promise.all([
+          maintenance.status({ timeoutMillis: 1000 }),
+          cluster.memberList({ serializable: true, timeoutMillis: 1000 }),
+        ]);
+        return members.find(({ id }) => id === leader)?.name;
+      }, name).catch(() => undefined); // Another member may know the leader.
+      if (found !== undefined && found !== "") return found;
+    }
+    throw new Error("no member knows a leader");
+  }
+
+  /** The name of a member that is not the leader. */
+  async follower(): Promise<string> {
+    const leader = await this.leader();
+    return MEMBER_NAMES.find((name) => name !== leader)!;
+  }
+
+  /** Gives the leadership to another member, if this one has it. */
+  async makeFollower(name: string): Promise<void> {
+    const moved = async (): Promise<boolean> => {
+      if ((await this.leader()) !== name) return true;
+      await this.with(async ({ cluster, maintenance }) => {
+        const { members } = await cluster.memberList();
+        const other = members.find((member) => member.name !== name && !member.isLearner)!;
+        await maintenance.moveLeader(other.id);
+      }, name);
+      return false;
+    };
+    await this.until(moved, `leader other than ${name}`);
+  }
+
+  /** True if all members answer, agree on the leader and serve a linearizable read. */
+  async isHealthy(): Promise<boolean> {
+    const leaders = await Promise.all(
+      MEMBER_NAMES.map((name) =>
+        this.with(async ({ maintenance, kv }) => {
+          const { leader, errors } = await maintenance.status({ timeoutMillis: 2000 });
+          await kv.get("/lab", { timeoutMillis: 2000 });
+          return errors.length === 0 ? leader : 0n;
+        }, name).catch(() => 0n),
+      ),
+    );
+    return leaders[0] !== 0n && leaders.every((leader) => leader === leaders[0]);
+  }
+}
+
+function supervise(directory: string, owner: number): void {
+  const log = openSync(paths(directory).log, "a");
+  const [command, ...words] = [
+    ...ownCommand("cairn"),
+    "lab",
+    "supervise",
+    `--dir=${directory}`,
+    `--owner=${owner}`,
+  ];
+  const child = spawn(command, words, { detached: true, stdio: ["ignore", log, log] });
+  closeSync(log);
+  child.unref();
+}

@@ -1,0 +1,77 @@
+// Repairs that commands on the members' machines cannot make: fixing the network, replacing a disk, stopping
+// a client. A learner requests them by the cause that they have found (`cairn lab repair network`).
+import { issue, readAuthority, writePair } from "../../lab-state/certificates.ts";
+import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
+import { speedUp } from "./disk-faults.ts";
+import type { Lab } from "./lab.ts";
+
+export type RepairCause = "network" | "clock" | "disk" | "client" | "certificates" | "flags" | "backup";
+
+export type Repair = {
+  readonly cause: RepairCause;
+  /** The result as a statement: "the firewall's rule is corrected". */
+  readonly what: string;
+  readonly do: (lab: Lab) => Promise<void>;
+  /** Checks the state of the lab, because a learner may have made the repair in another way. */
+  readonly isDone: (lab: Lab) => Promise<boolean>;
+};
+
+export function repairNetwork(what = "the network is repaired", cause: Repair["cause"] = "network"): Repair {
+  return {
+    ...{ cause, what },
+    do: (lab) => lab.links([]),
+    isDone: async (lab) => (await lab.ask({ op: "status" })).brokenLinks === 0,
+  };
+}
+
+/** Stops the lab's client with this id. */
+export function stopClient(id: string, what: string): Repair {
+  return {
+    ...{ cause: "client", what },
+    do: async (lab) => void (await lab.ask({ op: "end", id })),
+    isDone: async (lab) => {
+      const { helpers = [] } = await lab.ask({ op: "status" });
+      return !helpers.some((helper) => helper.id === id && helper.isRunning);
+    },
+  };
+}
+
+export function replaceDisk(name: string): Repair {
+  return {
+    ...{ cause: "disk", what: "the member gets a good disk" },
+    do: (lab) => speedUp(lab, name),
+    isDone: async (lab) => !(await lab.members()).some(({ isWrapped }) => isWrapped),
+  };
+}
+
+/** Issues all certificates again, signed by the authority that all members trust. */
+export function renewCertificates(what: string): Repair {
+  const names = [...MEMBER_NAMES, "client"];
+  return {
+    ...{ cause: "certificates", what },
+    do: async (lab) => {
+      const { pki } = paths(lab.directory);
+      const authority = readAuthority(pki);
+      for (const name of names) writePair(pki, name, issue(authority, name));
+    },
+    isDone: (lab) => lab.isHealthy(),
+  };
+}
+
+/** Restores the flags that a member had before the lesson changed them, and restarts it. */
+export function correctFlags(
+  name: string,
+  right: (lab: Lab) => Readonly<Record<string, string | undefined>>,
+): Repair {
+  return {
+    ...{ cause: "flags", what: "the member's flags are corrected" },
+    do: async (lab) => {
+      lab.changeFlags(name, right(lab));
+      await lab.member("restart", name);
+    },
+    isDone: async (lab) => {
+      const flags = lab.readFlags(name);
+      return Object.entries(right(lab)).every(([flag, value]) => flags[flag] === value);
+    },
+  };
+}

@@ -1,0 +1,37 @@
+// The type of a lesson: a fault with its description, the code that causes it, and the check that it is
+// repaired. Each lesson has its own file in lessons/.
+
+import type { Flags } from "../lab-state/member-flags.ts";
+import type { Lab } from "./engine/lab.ts";
+import type { Repair } from "./engine/repairs.ts";
+
+export type Lesson = {
+  /** The argument of `cairn lab start`. */
+  readonly name: string;
+  readonly title: string;
+  /** The symptoms. */
+  readonly see: string;
+  readonly diagnose: readonly string[];
+  readonly fix: readonly string[];
+  readonly verify: string;
+  readonly takeaway: string;
+  /** Findings of `cairn doctor` that identify the cause. */
+  readonly expected: readonly string[];
+  readonly tls?: boolean;
+  /** Flags for every member from the first start on. */
+  readonly flags?: Flags;
+  /** Returns why this machine cannot reproduce the fault, or undefined. Called before the cluster starts. */
+  readonly impossible?: (etcd: string) => string | undefined;
+  readonly inject: (lab: Lab) => Promise<void>;
+  /** An additional condition. The three members must always be healthy. */
+  readonly isHealed?: (lab: Lab) => Promise<boolean>;
+  /**
+   * A repair that commands on the members' machines cannot make, such as fixing a cable, stopping a client or
+   * deleting somebody's files.
+   */
+  readonly byHand?: Repair;
+  /** The complete fix, for `cairn lab solve`. Absent if `byHand` is sufficient. */
+  readonly solve?: (lab: Lab) => Promise<void>;
+  /** The fix restores `lab.backup()`, so only writes from before the backup must exist afterwards. */
+  readonly restoresBackup?: boolean;
+};

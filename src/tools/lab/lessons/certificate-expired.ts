@@ -1,0 +1,28 @@
+// The certificates of all members expired a day ago.
+import { issue, readAuthority, writePair } from "../../lab-state/certificates.ts";
+import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
+import { renewCertificates } from "../engine/repairs.ts";
+import type { Lesson } from "../lesson.ts";
+
+export const certificateExpired: Lesson = {
+  name: "certificate-expired",
+  title: "The members' certificates have expired",
+  see: "Suddenly new connections to all members fail: `certificate has expired`. Old connections keep working.",
+  diagnose: ["cairn doctor", "openssl x509 -noout -enddate -in pki/a.crt   # in the lab's directory"],
+  fix: [
+    "Renew the certificates. With kubeadm: kubeadm certs renew all, then restart the control plane's pods.",
+    "In the lab: cairn lab repair certificates",
+  ],
+  verify: "etcdctl endpoint health --cluster   # three healthy endpoints",
+  takeaway:
+    "kubeadm's certificates live for a year, and all end on the same day. Watch the date, not the error.",
+  expected: ["tls.expired"],
+  tls: true,
+  inject: async (lab) => {
+    const { pki } = paths(lab.directory);
+    const authority = readAuthority(pki);
+    for (const name of MEMBER_NAMES)
+      writePair(pki, name, issue(authority, name, { fromDays: -366, toDays: -1 }));
+  },
+  byHand: renewCertificates("the certificates are renewed"),
+};

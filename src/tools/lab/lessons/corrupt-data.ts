@@ -1,0 +1,68 @@
+// Some bytes of one member's database have changed while it was down, as after a disk error or a careless
+// copy.
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { MEMBER_NAMES, memberPaths } from "../../lab-state/layout.ts";
+import { fill } from "../engine/fill.ts";
+import type { Lab } from "../engine/lab.ts";
+import type { Lesson } from "../lesson.ts";
+
+const PREFIX = "/lab/valuable/";
+const RIGHT = "x".repeat(64);
+const WRONG = "y".repeat(64);
+
+export const corruptData: Lesson = {
+  name: "corrupt-data",
+  title: "One member's data differs from the others'",
+  see: "The same question gets different answers, depending on the member; or one member refuses to serve.",
+  diagnose: [
+    "cairn doctor",
+    "etcdctl endpoint hashkv --cluster -w table   # one hash differs",
+    "etcdctl alarm list",
+  ],
+  fix: [
+    "Two members agree: the third one is wrong. Take its data away and let it copy theirs.",
+    "Cairn: stop b, then cairn heal --data-dir … --endpoints … ; cairn lab member start b",
+    "etcd: member remove, member add, delete the directory, cairn lab member start b",
+  ],
+  verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",
+  takeaway: "Nothing in etcd notices changed bytes by itself unless its corruption checks are on.",
+  expected: ["data.hash-differs", "data.corrupt-alarm", "data.wal-broken"],
+  inject: async (lab) => {
+    await lab.with((client) => fill(client, { prefix: PREFIX, values: 50, valueBytes: RIGHT.length }));
+    await lab.member("stop", "b");
+    damage(memberPaths(lab.directory, "b").data, lab);
+    await lab.member("start", "b").catch(() => undefined);
+  },
+  isHealed: async (lab) => {
+    const hashes = await Promise.all(
+      MEMBER_NAMES.map((name) => lab.with((client) => hashOf(client, lab), name)),
+    );
+    return new Set(hashes).size === 1;
+  },
+  solve: async (lab) => {
+    await lab.replaceMember("b");
+    await lab.with(async ({ maintenance }) => void (await maintenance.alarmDisarm()));
+  },
+};
+
+/** All hashes must be of the same revision, because the check's own writes change them. */
+async function hashOf({ maintenance }: ReturnType<Lab["client"]>, lab: Lab): Promise<number> {
+  const revisions = await Promise.all(
+    MEMBER_NAMES.map((name) =>
+      lab.with(async (one) => (await one.maintenance.status()).header!.revision, name),
+    ),
+  );
+  return (await maintenance.hashKv(Math.min(...revisions))).hash;
+}
+
+/** Both etcd's database and Cairn's log contain values unchanged. etcd's write-ahead log is not modified. */
+function damage(directory: string, { state }: Lab): void {
+  const folder = join(directory, "member", state.etcd === "" ? "cairn" : "snap");
+  for (const name of readdirSync(folder)) {
+    const path = join(folder, name);
+    if (!statSync(path).isFile()) continue;
+    const text = readFileSync(path, "latin1");
+    if (text.includes(RIGHT)) writeFileSync(path, text.replaceAll(RIGHT, WRONG), "latin1");
+  }
+}

@@ -1,0 +1,32 @@
+// A fourth member was added but never started, so the quorum is now three of four.
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import type { Lesson } from "../lesson.ts";
+
+export const memberUnstarted: Lesson = {
+  name: "member-unstarted",
+  title: "A member was added and never started",
+  see: "`member list` has a line without a name. The cluster works, and no longer bears the loss of a member.",
+  diagnose: ["cairn doctor", "etcdctl member list -w table   # one member is `unstarted`"],
+  fix: [
+    "Start it with the flags that `member add` printed, or take it off the list: etcdctl member remove ID",
+  ],
+  verify: "etcdctl member list -w table   # every member is started",
+  takeaway:
+    "Every name on the list counts for the quorum, started or not. Add members as learners: they have no vote until they are promoted.",
+  expected: ["member.unstarted"],
+  inject: (lab) =>
+    lab.with(async ({ cluster }) => {
+      const peerUrls = ["http://127.0.0.1:1"];
+      await lab.until(async () => (await cluster.memberAdd(peerUrls)) !== undefined, "fourth member");
+    }),
+  isHealed: async (lab) => (await lab.with(unstarted)).length === 0,
+  solve: (lab) =>
+    lab.with(async (client) => {
+      for (const id of await unstarted(client)) await client.cluster.memberRemove(id);
+    }),
+};
+
+async function unstarted({ cluster }: ServiceClient): Promise<bigint[]> {
+  const { members } = await cluster.memberList();
+  return members.filter(({ name }) => name === "").map(({ id }) => id);
+}

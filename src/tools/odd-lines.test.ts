@@ -1,0 +1,120 @@
+// Goal: for odd input the `cairn` commands fail with a message that says what to change, and never with a
+// stack trace. Method: each command with missing, odd and too many arguments, odd files and odd endpoints.
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { runLines } from "../cli/testing/run-lines.ts";
+
+const directory = mkdtempSync(join(tmpdir(), "cairn-odd-"));
+const [folder, noise, empty, missing, data] = ["folder", "noise", "empty", "missing", "data"].map((name) =>
+  join(directory, name),
+) as [string, string, string, string, string];
+mkdirSync(folder);
+writeFileSync(empty, "");
+writeFileSync(noise, Buffer.alloc(40_000, 7));
+mkdirSync(join(data, "member/cairn"), { recursive: true });
+writeFileSync(join(data, "member/cairn/MANIFEST"), Buffer.alloc(4000, 7));
+after(() => rmSync(directory, { recursive: true }));
+
+const FILES = [folder, noise, empty, missing, data];
+const NOWHERE = ["--endpoints=127.0.0.1:1", "--command-timeout=20ms", "--dial-timeout=20ms"];
+const LOOK = ["--endpoints=127.0.0.1:1", "--timeout=100ms"];
+
+type Line = readonly string[];
+
+const ENTRY: readonly Line[] = [
+  ["x"],
+  ["show"],
+  ["skip"],
+  ["show", "--nosuch"],
+  ...[...FILES, ""].flatMap((file) => [
+    ["show", "--data-dir", file],
+    ["skip", "--data-dir", file, "--index=1", "--force"],
+    ["show", "--data-dir", folder, "--wal-dir", file],
+  ]),
+  ["show", "--data-dir", data, "--index=x"],
+  ["show", "--data-dir", data, "--index=-1"],
+];
+
+const HEAL: readonly Line[] = [
+  [],
+  ["x"],
+  ["--nosuch"],
+  ...[...FILES, ""].map((file) => ["--data-dir", file, ...NOWHERE]),
+  ...FILES.map((file) => ["--data-dir", file, "--member-id=5", ...NOWHERE]),
+  ...FILES.map((file) => ["--data-dir", data, "--cacert", file, ...NOWHERE]),
+  ...FILES.map((file) => ["--data-dir", data, "--cert", file, "--key", file, ...NOWHERE]),
+  ["--data-dir", data, "--member-id=xyz", ...NOWHERE],
+  ...["%zz", "", "a b", "http://", "[::1"].map((endpoint) => [
+    "--data-dir",
+    data,
+    "--member-id=5",
+    "--command-timeout=20ms",
+    "--dial-timeout=20ms",
+    `--endpoints=${endpoint}`,
+  ]),
+];
+
+const DOCTOR: readonly Line[] = [
+  ["x"],
+  ["--nosuch"],
+  ["--output=xml"],
+  ["--explain=nosuch"],
+  ["collect"],
+  ["list", "x"],
+  ["--timeout=x"],
+  ...FILES.map((file) => ["--from", file]),
+  ...FILES.map((file) => ["--cert", file, "--key", file, ...LOOK]),
+  ...FILES.map((file) => ["--data-dir", file, "--log-file", file, "--backup-dir", file, ...LOOK]),
+  ...FILES.map((file) => ["--kubeconfig", file, "--timeout=100ms"]),
+  ...["%zz", "a b", "http://", "[::1"].map((endpoint) => [`--endpoints=${endpoint}`, "--timeout=100ms"]),
+  ...["%zz", "x:1", "http://%zz"].map((url) => [`--prometheus=${url}`, ...LOOK]),
+  ["collect", folder, ...LOOK],
+  ["collect", join(missing, "x"), ...LOOK],
+];
+
+const LAB: readonly Line[] = [
+  ["x"],
+  ["--nosuch"],
+  ["start"],
+  ["start", "nosuch"],
+  ["list", "x"],
+  ["run"],
+  ["run", "nosuch"],
+  ["repair"],
+  ["repair", "nosuch"],
+  ["member", "x"],
+  ["member", "start"],
+  ...["status", "hint", "check", "solve"].flatMap((name) => FILES.map((file) => [name, "--dir", file])),
+  ...FILES.map((file) => ["member", "logs", "m1", "--dir", file]),
+  ["start", "quorum-lost", "--dir", empty, "--etcd", missing],
+];
+
+const COMMANDS: readonly (readonly [string, string, readonly Line[]])[] = [
+  ["entry", "./repair/entry.js", ENTRY],
+  ["heal", "./repair/heal.js", HEAL],
+  ["doctor", "./doctor/main.js", DOCTOR],
+  ["lab", "./lab/main.js", LAB],
+];
+
+/** A flag, a command, or what kind of file is needed. */
+const NEXT_STEP = /--[a-z]|cairn [a-z]|etcdctl [a-z]|certificate/;
+
+for (const [name, module, lines] of COMMANDS) {
+  test(`cairn ${name} explains odd input`, () => {
+    const program = [new URL(module, import.meta.url).href, "main"] as const;
+    const results = runLines(
+      program,
+      lines.map((words) => [name, ...words]),
+    );
+    for (const { words, code, stdout, stderr } of results) {
+      const [line, text] = [words.join(" "), stdout + stderr];
+      assert.ok(typeof code === "number" && code > 0, `${line}: ${code}\n${text}`);
+      assert.doesNotMatch(text, /\n\s+at .*[:(]|unexpected error/, line);
+      const isNamed = FILES.some((file) => words.includes(file) && text.includes(file));
+      assert.ok(isNamed || NEXT_STEP.test(text), `${line} says no next step:\n${text}`);
+    }
+  });
+}

@@ -1,0 +1,176 @@
+// `cairn entry`: shows entries of a stopped member's log, and skips an entry that the member cannot apply.
+import { errorText } from "../../base/error-text.ts";
+import {
+  args,
+  type Command,
+  type CommandSpec,
+  ExitError,
+  type Invocation,
+  type Output,
+} from "../../cli/command.ts";
+import { commandTree, execute } from "../../cli/execute.ts";
+import { string } from "../../cli/specs.ts";
+import { describeCommitted, problemOf } from "../../member/describe-committed.ts";
+import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/skipped-entries.ts";
+import { nodeClock } from "../../node/clock.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import { nodeDisk } from "../../node/disk.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { silentLogger } from "../../ports/logger.ts";
+import type { Entry } from "../../storage/log/contract.ts";
+import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
+import { LogOpenError } from "../../storage/log/errors.ts";
+import { logDirectory } from "../../storage/log/files/paths.ts";
+import { type Log, openLog } from "../../storage/log/log.ts";
+
+const SHOW_LONG = `
+Shows entries of a member's log: index, term, the request, and whether this version can apply
+it. Values and passwords are omitted. The member must be stopped; nothing is changed.`;
+
+const SKIP_LONG = `
+Skips an entry that a member cannot apply. A member that reaches such an entry stops and
+reports its index. First inspect the entry with "cairn entry show".
+
+The other members may have applied the entry: skip it on every Cairn member that stops at it.
+Do not skip it on a single member that could run another version instead.
+
+A valid entry is only skipped with --force: use it if the member's last log line says so. The
+member still applies the entry if it can. The command writes <data-dir>/cairn-skip.json, which
+is valid only for this entry.`;
+
+const DIRECTORIES = [
+  string("data-dir", "the stopped member's data directory"),
+  string("wal-dir", "the member's --wal-dir, if it has one"),
+];
+const EXAMPLE_FLAGS = "--data-dir /var/lib/etcd --index 4711";
+
+const ROOT: CommandSpec = {
+  use: "cairn",
+  short: "Cairn, a server compatible with etcd",
+  commands: [
+    {
+      use: "entry <subcommand>",
+      short: "Shows entries of a stopped member's log, and skips one that cannot be applied",
+      args: args.none,
+      commands: [
+        {
+          use: "show --data-dir DIR [--index N] [--count N]",
+          short: "Shows entries of a stopped member's log",
+          long: SHOW_LONG,
+          example: `  cairn entry show ${EXAMPLE_FLAGS}`,
+          flags: [
+            ...DIRECTORIES,
+            { name: "index", kind: "uint64", usage: "the first entry to show (default: the newest)" },
+            { name: "count", kind: "uint64", value: 1n, usage: "how many entries to show" },
+          ],
+          run: show,
+        },
+        {
+          use: "skip --data-dir DIR --index N",
+          short: "Skips an entry that the member cannot apply",
+          long: SKIP_LONG,
+          example: `  cairn entry skip ${EXAMPLE_FLAGS}`,
+          flags: [
+            ...DIRECTORIES,
+            { name: "index", kind: "uint64", usage: "the entry's index" },
+            {
+              name: "force",
+              kind: "bool",
+              usage: "also skip a valid entry, if this member cannot apply it to its data",
+            },
+          ],
+          run: skip,
+        },
+      ],
+    },
+  ],
+};
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn entry");
+  return await runEntry(words, {
+    out: (text) => void process.stdout.write(text),
+    err: (text) => void process.stderr.write(text),
+  });
+}
+
+/** Returns the exit code. */
+export async function runEntry(words: readonly string[], output: Output): Promise<number> {
+  const tree: Command = commandTree(ROOT, {});
+  return (await execute(tree, words, output)).code;
+}
+
+async function show({ flags, output }: Invocation): Promise<void> {
+  await withLog(flags.string("data-dir"), flags.string("wal-dir"), async (log) => {
+    const first = flags.number("index") || log.raft.lastIndex();
+    const last = Math.min(first + Math.max(1, flags.number("count")) - 1, log.raft.lastIndex());
+    entryAt(log, first);
+    for (let index = first; index <= last; index++) output.out(`${textOf(entryAt(log, index))}\n`);
+  });
+}
+
+async function skip({ flags, output }: Invocation): Promise<void> {
+  const dataDirectory = flags.string("data-dir");
+  const index = flags.number("index");
+  if (index === 0) throw new ExitError(128, "--index is needed");
+  await withLog(dataDirectory, flags.string("wal-dir"), async (log) => {
+    const entry = entryAt(log, index);
+    output.out(`${textOf(entry)}\n`);
+    const isForced = problemOf(entry) === undefined;
+    if (isForced && !flags.bool("force"))
+      throw new ExitError(1, `entry ${index} can be applied, so it is not skipped. Nothing was changed`);
+    const disk = nodeDisk();
+    const skipped = await readSkipped(disk, dataDirectory);
+    if (!isSkipped(skipped, entry))
+      await writeSkipped(disk, dataDirectory, [...skipped, skippedEntry(entry)]);
+    const effect = isForced
+      ? `The member will skip entry ${index} if it cannot apply it.`
+      : `The member will start without entry ${index}.`;
+    output.out(`${effect}\n`);
+  });
+}
+
+function entryAt(log: Log, index: number): Entry {
+  const entries = log.raft.entries(index as Entry["index"], (index + 1) as Entry["index"], 1);
+  if (typeof entries !== "string") return entries[0]!;
+  const { raft } = log;
+  throw new ExitError(1, `the log holds entries ${raft.firstIndex()} to ${raft.lastIndex()}, not ${index}`);
+}
+
+function textOf(entry: Entry): string {
+  const problem = problemOf(entry);
+  const state = problem === undefined ? "" : `\n  cannot be applied: ${problem}`;
+  return `${describeCommitted(entry)}${state}`;
+}
+
+/** Opens the log for reading and closes it after `work`. Creates nothing if there is no log. */
+async function withLog(
+  dataDirectory: string,
+  walDirectory: string,
+  work: (log: Log) => Promise<void>,
+): Promise<void> {
+  if (dataDirectory === "") throw new ExitError(128, "--data-dir is needed");
+  const directory = logDirectory(dataDirectory, walDirectory);
+  const disk = nodeDisk();
+  if (!(await disk.exists(directory)))
+    throw new ExitError(1, `${directory} does not exist: no Cairn member has run there`);
+  const log = await openLog({
+    directory,
+    disk,
+    clock: nodeClock(),
+    digest: nodeDigest(),
+    logger: silentLogger,
+    expected: undefined,
+    limits: LOG_LIMITS,
+    onFatal: () => {},
+    onSpace: () => {},
+  }).catch((error: unknown) => {
+    if (error instanceof LogOpenError) throw new ExitError(1, errorText(error));
+    throw error;
+  });
+  try {
+    await work(log);
+  } finally {
+    await log.close();
+  }
+}

@@ -1,0 +1,148 @@
+// `cairn heal`: the command line for heal-steps.ts. Endpoints, TLS and authentication take etcdctl's flags
+// and variables.
+
+import { clusterId, memberId } from "../../base/brand.ts";
+import { type CommandSpec, ExitError, type Invocation } from "../../cli/command.ts";
+import { type Context, connect, openContext } from "../../cli/connection/context.ts";
+import { GLOBAL_FLAGS } from "../../cli/connection/global-flags.ts";
+import { runCommands } from "../../cli/run-commands.ts";
+import { string } from "../../cli/specs.ts";
+import { RpcError } from "../../client/errors.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
+import { nodeDisk } from "../../node/disk.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
+import { type HealCluster, HealError, type HealMember, heal } from "./heal-steps.ts";
+
+const LONG = `
+Replaces the data of a corrupt member with the cluster's data: for a member that has a CORRUPT
+alarm, or whose directory is damaged. Stop the member, run this command on its machine, then
+start the member with its usual flags.
+
+The command removes the member through --endpoints, adds it again with the same peer URLs as a
+learner, and renames <data-dir>/member to <data-dir>/member.healed-<old id>; nothing is
+deleted. After its start the member receives its data from the leader, is promoted and compared
+with the others, and clears its CORRUPT alarm.
+
+The command refuses if the other voters have no quorum without this member. If it is
+interrupted, run it again with the same flags.`;
+
+/** etcd refuses membership changes until the members have been connected for some seconds. */
+const UNHEALTHY_LIMIT_MILLIS = 30_000;
+const RETRY_MILLIS = 1000;
+
+const HEAL: CommandSpec = {
+  use: "heal --data-dir DIR --endpoints URLS",
+  short: "Replaces a corrupt member's data with the cluster's data",
+  long: LONG,
+  example: "  cairn heal --data-dir /var/lib/etcd --endpoints https://10.0.0.2:2379,https://10.0.0.3:2379",
+  flags: [
+    string("data-dir", "the stopped member's data directory"),
+    string("wal-dir", "the member's --wal-dir, if it has one"),
+    string("member-id", "the member's id in hexadecimal, if its directory does not contain it"),
+  ],
+  run,
+};
+
+const ROOT: CommandSpec = {
+  use: "cairn",
+  short: "Cairn, a server compatible with etcd",
+  persistentFlags: GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: false })),
+  commands: [HEAL],
+};
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn heal");
+  return await runCommands(ROOT, words);
+}
+
+async function run(invocation: Invocation): Promise<void> {
+  const { flags, output } = invocation;
+  const dataDirectory = flags.string("data-dir");
+  if (dataDirectory === "") throw new ExitError(128, "--data-dir is needed");
+  const id = flags.string("member-id").replace(/^0x/, "");
+  if (id !== "" && !/^[0-9a-fA-F]{1,16}$/.test(id))
+    throw new ExitError(128, "--member-id is a hexadecimal number; etcdctl member list shows it");
+  const context = await openContext(invocation);
+  const client = await connect(context).catch((error: unknown) => {
+    if (!(error instanceof ExitError)) throw error;
+    throw new ExitError(error.code, `${error.message}; check --endpoints and --user`);
+  });
+  const options = {
+    dataDirectory,
+    walDirectory: flags.string("wal-dir"),
+    memberId: id === "" ? undefined : memberId(BigInt(`0x${id}`)),
+  };
+  try {
+    await heal(options, clusterOf(client, context), nodeDisk(), (line) => output.out(`${line}\n`));
+  } catch (error) {
+    if (!(error instanceof HealError) && !(error instanceof RpcError)) throw error;
+    const again = error instanceof RpcError ? "; run cairn heal again with the same flags" : "";
+    throw new ExitError(1, `${error.message}${again}`);
+  } finally {
+    client.close();
+  }
+}
+
+function clusterOf(client: ServiceClient, context: Context): HealCluster {
+  const { timeoutMillis } = context;
+  return {
+    members: async () => {
+      const { header, members } = await client.cluster.memberList({ timeoutMillis });
+      return { clusterId: clusterId(header!.clusterId), members: members.map(memberOf) };
+    },
+    corrupt: async () => {
+      const { alarms } = await client.maintenance.alarmList({ timeoutMillis });
+      return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map(({ memberId: named }) => named);
+    },
+    isHealthy: (member) => isHealthy(context, member),
+    remove: async (id) =>
+      void (await retryWhileUnhealthy(() => client.cluster.memberRemove(id, { timeoutMillis }))),
+    addLearner: async (peerUrls) => {
+      const added = await retryWhileUnhealthy(() =>
+        client.cluster.memberAdd(peerUrls, { isLearner: true, timeoutMillis }),
+      );
+      return memberId(added.member!.id);
+    },
+  };
+}
+
+function memberOf(member: {
+  readonly id: bigint;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+}): HealMember {
+  const { name, peerUrls, clientUrls, isLearner } = member;
+  return { id: memberId(member.id), name, peerUrls, clientUrls, isLearner };
+}
+
+async function isHealthy(context: Context, { clientUrls }: HealMember): Promise<boolean> {
+  for (const url of clientUrls) {
+    const client = await connect(context, url);
+    try {
+      const { leader } = await client.maintenance.status({ timeoutMillis: context.timeoutMillis });
+      if (leader !== 0n) return true;
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+    } finally {
+      client.close();
+    }
+  }
+  return false;
+}
+
+async function retryWhileUnhealthy<T>(change: () => Promise<T>): Promise<T> {
+  const end = Date.now() + UNHEALTHY_LIMIT_MILLIS;
+  for (;;) {
+    try {
+      return await change();
+    } catch (error) {
+      const isTemporary =
+        error instanceof RpcError && /unhealthy cluster|not enough started members/.test(error.message);
+      if (!isTemporary || Date.now() > end) throw error;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MILLIS));
+    }
+  }
+}
