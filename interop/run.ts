@@ -46,6 +46,7 @@ import { packageCases } from "./cases/package.ts";
 import { peerCases } from "./cases/peer.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
+import { raftTraceCases } from "./cases/raft-traces.ts";
 import { wayBackCases } from "./cases/rollback.ts";
 import { snapshotCases } from "./cases/snapshot.ts";
 import type { Case, Settings } from "./lib/case.ts";
@@ -99,6 +100,7 @@ const all: readonly Case[] = [
   ...doctorCases,
   ...doctorMembersCases,
   ...acceptedCases,
+  ...raftTraceCases,
   ...peerCases,
   ...bodyCases,
   ...apiserverCases,
