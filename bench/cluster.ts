@@ -2,7 +2,6 @@
 // accepts no writes after its leader is killed. Both sides run the same steps with the real etcdctl.
 import { setTimeout as delay } from "node:timers/promises";
 import type { Cluster, ClusterMember } from "../interop/lib/cluster.ts";
-import { until } from "../interop/lib/cluster-case.ts";
 import { ClusterLoad } from "../interop/lib/cluster-load.ts";
 import { tail } from "../interop/lib/command.ts";
 import { callOn } from "../interop/lib/load/closed-loop.ts";
@@ -11,6 +10,7 @@ import { keyOf, paths, put } from "../interop/lib/load/requests.ts";
 import { freePort } from "../interop/lib/ports.ts";
 import { memoryMb } from "../interop/lib/process-usage.ts";
 import type { Server } from "../interop/lib/server.ts";
+import { until } from "../interop/lib/until.ts";
 import { fill, type Measures, type Session } from "./session.ts";
 
 const CATCH_UP_LIMIT_MS = 180_000;
@@ -40,7 +40,7 @@ export async function catchUp(session: Session): Promise<Measures> {
       server.more = ["--listen-metrics-urls", metricsUrl];
       const began = performance.now();
       server.spawn();
-      const wait = (what: string, there: () => Promise<boolean>): Promise<void> =>
+      const wait = (what: string, there: () => Promise<boolean>): Promise<boolean> =>
         until(
           async () => {
             if (!server.running) throw new Error(`the wiped member has ended:\n${tail(server.log())}`);

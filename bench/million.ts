@@ -5,6 +5,7 @@ import { Connection } from "../interop/lib/load/connection.ts";
 import { fieldOf } from "../interop/lib/load/protobuf.ts";
 import { compact, keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
 import { memoryMb } from "../interop/lib/process-usage.ts";
+import { until } from "../interop/lib/until.ts";
 import { fill, type Measures, type Session } from "./session.ts";
 
 const value256 = Buffer.alloc(256, "w");
@@ -98,15 +99,8 @@ async function restartSeconds({ server, target }: Session): Promise<number> {
   await server.stop();
   const began = performance.now();
   server.spawn();
-  while (performance.now() - began < restartLimitMs) {
-    try {
-      const reply = await callOnce(target, paths.range, range(keyOf(1)));
-      if (fieldOf(reply, 2) === undefined) throw new Error("the key is gone after a restart");
-      return (performance.now() - began) / 1000;
-    } catch (error) {
-      if (error instanceof Error && error.message.startsWith("the key")) throw error;
-      await sleep(5);
-    }
-  }
-  throw new Error(`no key could be read within ${restartLimitMs} ms of a restart`);
+  const read = () => callOnce(target, paths.range, range(keyOf(1))).catch(() => undefined);
+  const reply = await until(read, "a read after a restart", restartLimitMs, 5);
+  if (fieldOf(reply, 2) === undefined) throw new Error("the key is gone after a restart");
+  return (performance.now() - began) / 1000;
 }

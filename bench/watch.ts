@@ -7,6 +7,7 @@ import { Histogram } from "../interop/lib/load/histogram.ts";
 import { countField } from "../interop/lib/load/protobuf.ts";
 import { keyOf, paths, put, watchCreate } from "../interop/lib/load/requests.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process-usage.ts";
+import { until } from "../interop/lib/until.ts";
 import type { Measures, Session } from "./session.ts";
 
 const connectionsOfWatchers = 20;
@@ -53,7 +54,12 @@ export async function fanOut(session: Session): Promise<Measures> {
       });
       for (let i = 0; i < watchers / connectionsOfWatchers; i++) send(watchCreate(keyOf(1)));
     }
-    await until(() => state.created === watchers || state.failure !== "", 20_000, "watchers to be created");
+    await until(
+      () => state.created === watchers || state.failure !== "",
+      "the creation of watchers",
+      20_000,
+      5,
+    );
     state.writing = true;
     putMore();
     await sleep(session.quick ? 500 : 1_500);
@@ -87,7 +93,7 @@ export async function watchLatency(session: Session): Promise<Measures> {
       },
     });
     send(watchCreate(keyOf(1)));
-    await until(() => state.created || state.failure !== "", 10_000, "the watcher to be created");
+    await until(() => state.created || state.failure !== "", "the creation of the watcher", 10_000, 5);
     const request = put(keyOf(1), Buffer.alloc(256, "v"));
     const warm = session.quick ? 100 : 1_000;
     const rounds = warm + (session.quick ? 500 : 4_000);
@@ -110,13 +116,5 @@ export async function watchLatency(session: Session): Promise<Measures> {
   } finally {
     watching.close();
     writing.close();
-  }
-}
-
-async function until(done: () => boolean, limitMs: number, what: string): Promise<void> {
-  const end = performance.now() + limitMs;
-  while (!done()) {
-    if (performance.now() > end) throw new Error(`waited ${limitMs} ms for ${what}`);
-    await sleep(5);
   }
 }

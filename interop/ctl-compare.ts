@@ -3,99 +3,61 @@
 //   node dist/interop/ctl-compare.js [WORD...]
 // `offline`, `online`, `secure` and `clustered` select the lists to run; other words select the commands to
 // report. `served` runs the online list with the real etcdctl against a real etcd and against Cairn.
-import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync, rmSync } from "node:fs";
-import { connect } from "node:net";
-import { join } from "node:path";
+import { spawn } from "node:child_process";
+import { rmSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { clustered, offline, online, type Step, secure } from "./ctl-compare-steps.ts";
-import { type Certificates, makeCertificates } from "./lib/certificates.ts";
+import { makeCertificates } from "./lib/certificates.ts";
+import type { Cluster, ClusterOptions } from "./lib/cluster.ts";
+import { times, withCluster } from "./lib/cluster-case.ts";
 import { ownProgram } from "./lib/own-programs.ts";
-import { binDir, makeRunDir, removeRunDirs } from "./lib/paths.ts";
-import { type PeerName, peer } from "./peers.ts";
+import { makeRunDir, removeRunDirs } from "./lib/paths.ts";
+import { realEtcd, type ServerCommand, subject } from "./lib/server.ts";
+import { until } from "./lib/until.ts";
+import { peer } from "./peers.ts";
 
 const PARTS = ["offline", "online", "secure", "clustered", "served"];
-const CLIENT = "127.0.0.1:24210";
-const MEMBERS = ["127.0.0.1:24220", "127.0.0.1:24222", "127.0.0.1:24224"];
-const PEER_URL = "http://127.0.0.1:24211";
+// Fixed ports, because member ids are computed from the URLs.
+const SINGLE_PORT = 24210;
+const CLUSTER_PORT = 24220;
+const CLIENT = `127.0.0.1:${SINGLE_PORT}`;
 
 type Result = { readonly code: number; readonly out: string; readonly err: string };
 
-async function program(name: PeerName): Promise<string> {
-  const built = join(binDir, name);
-  return existsSync(built) ? built : await peer(name);
+/** Some commands print the versions, which a member learns some time after its first answer. */
+async function knowsVersions({ members }: Cluster): Promise<void> {
+  for (const { server } of members)
+    await until(
+      async () => /"etcdcluster":"3\.[1-9].*"storage":"3\./.test(await server.httpText("/version")),
+      "the versions",
+    );
 }
 
-async function startEtcd(tls?: Certificates, server?: string): Promise<ChildProcess> {
-  const scheme = tls === undefined ? "http" : "https";
-  const flags = {
-    "data-dir": join(makeRunDir("ctl-compare"), "data"),
-    "listen-client-urls": `${scheme}://${CLIENT}`,
-    "advertise-client-urls": `${scheme}://${CLIENT}`,
-    "listen-peer-urls": PEER_URL,
-    "initial-advertise-peer-urls": PEER_URL,
-    "initial-cluster": `default=${PEER_URL}`,
-    "bcrypt-cost": "4",
-    "log-level": "error",
-    ...(tls === undefined
-      ? {}
-      : {
-          "cert-file": tls.serverCert,
-          "key-file": tls.serverKey,
-          "trusted-ca-file": tls.ca,
-          "client-cert-auth": "true",
-        }),
-  };
-  const argv = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-  const child = spawn(server ?? (await program("etcd")), argv, { stdio: "ignore" });
-  for (let i = 0; i < 200; i++) {
-    if (await listens()) break;
-    await wait(50);
+function withMember<T>(
+  server: ServerCommand,
+  body: () => Promise<T>,
+  options: ClusterOptions = {},
+): Promise<T> {
+  const all = { firstPort: SINGLE_PORT, extra: ["--bcrypt-cost=4"], ...options };
+  return withCluster([server], (cluster) => knowsVersions(cluster).then(body), all);
+}
+
+async function runOnline(ctl: readonly string[], server: ServerCommand): Promise<Result[]> {
+  try {
+    return await withMember(server, () => runAll(ctl, online));
+  } finally {
+    rmSync("/tmp/wire-compare.db", { force: true });
   }
-  // The cluster version is set some time after the first answer, and some commands print it.
-  await wait(5000);
-  return child;
 }
 
-/** Starts three real members, always with the same URLs, because ids are computed from them. */
-async function startThree(): Promise<ChildProcess[]> {
-  const dir = makeRunDir("ctl-compare");
-  const cluster = MEMBERS.map((client, i) => `m${i}=http://${peerOf(client)}`).join(",");
-  const etcd = await program("etcd");
-  const children = MEMBERS.map((client, i) => {
-    const [url, peerUrl] = [`http://${client}`, `http://${peerOf(client)}`];
-    const argv = ["--name", `m${i}`, "--data-dir", join(dir, `m${i}`), "--log-level", "error"];
-    argv.push("--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peerUrl);
-    argv.push("--initial-advertise-peer-urls", peerUrl, "--initial-cluster", cluster);
-    return spawn(etcd, argv, { stdio: "ignore" });
-  });
-  for (const client of MEMBERS) for (let i = 0; i < 200 && !(await listens(client)); i++) await wait(50);
-  // A cluster accepts new members only after its members have been connected for five seconds.
-  await wait(7000);
-  return children;
-}
-
-function peerOf(client: string): string {
-  const [host, port] = client.split(":") as [string, string];
-  return `${host}:${Number(port) + 1}`;
-}
-
-function listens(client = CLIENT): Promise<boolean> {
-  const [host, port] = client.split(":") as [string, string];
-  return new Promise((resolve) => {
-    const socket = connect(Number(port), host);
-    socket.once("connect", () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once("error", () => resolve(false));
-  });
-}
-
-async function stopEtcd(child: ChildProcess): Promise<void> {
-  const ended = new Promise((resolve) => child.once("exit", resolve));
-  child.kill("SIGKILL");
-  await ended;
+function runClustered(ctl: readonly string[], server: ServerCommand): Promise<Result[]> {
+  const body = async (cluster: Cluster) => {
+    // A cluster accepts new members only after its members have been connected for five seconds.
+    await wait(7000);
+    await knowsVersions(cluster);
+    return runAll(ctl, clustered, { members: cluster.endpoints });
+  };
+  return withCluster(times(3, server), body, { firstPort: CLUSTER_PORT });
 }
 
 function runStep(ctl: readonly string[], step: Step, captured: Map<string, string>): Promise<Result> {
@@ -230,7 +192,7 @@ function differences(step: Step, real: Result, ours: Result): string[] {
 }
 
 async function main(words: readonly string[]): Promise<void> {
-  const real = [await program("etcdctl")];
+  const real = [await peer("etcdctl")];
   const ours = [ownProgram("etcdctl")];
   const parts = words.filter((word) => PARTS.includes(word));
   const wanted = (part: string): boolean => parts.length === 0 || parts.includes(part);
@@ -253,54 +215,18 @@ async function main(words: readonly string[]): Promise<void> {
     });
   };
   if (wanted("offline")) report(offline, await runAll(real, offline), await runAll(ours, offline));
-  if (wanted("online")) {
-    const results: Result[][] = [];
-    for (const ctl of [real, ours]) {
-      const etcd = await startEtcd();
-      try {
-        results.push(await runAll(ctl, online));
-      } finally {
-        await stopEtcd(etcd);
-        rmSync("/tmp/wire-compare.db", { force: true });
-      }
-    }
-    report(online, results[0]!, results[1]!);
-  }
-  if (parts.includes("served")) {
-    const results: Result[][] = [];
-    for (const server of [await program("etcd"), ownProgram("etcd")]) {
-      const started = await startEtcd(undefined, server);
-      try {
-        results.push(await runAll(real, online));
-      } finally {
-        await stopEtcd(started);
-        rmSync("/tmp/wire-compare.db", { force: true });
-      }
-    }
-    report(online, results[0]!, results[1]!);
-  }
+  const etcd = await realEtcd();
+  if (wanted("online")) report(online, await runOnline(real, etcd), await runOnline(ours, etcd));
+  if (parts.includes("served"))
+    report(online, await runOnline(real, etcd), await runOnline(real, await subject()));
   if (wanted("secure")) {
     const tls = await makeCertificates(makeRunDir("ctl-compare-tls"));
     const names = { ca: tls.ca, cert: tls.clientCert, key: tls.clientKey, client: CLIENT };
-    const etcd = await startEtcd(tls);
-    try {
+    const compare = async () =>
       report(secure, await runAll(real, secure, names), await runAll(ours, secure, names));
-    } finally {
-      await stopEtcd(etcd);
-    }
+    await withMember(etcd, compare, { tls });
   }
-  if (wanted("clustered")) {
-    const results: Result[][] = [];
-    for (const ctl of [real, ours]) {
-      const members = await startThree();
-      try {
-        results.push(await runAll(ctl, clustered, { members: MEMBERS.join(",") }));
-      } finally {
-        for (const member of members) await stopEtcd(member);
-      }
-    }
-    report(clustered, results[0]!, results[1]!);
-  }
+  if (wanted("clustered")) report(clustered, await runClustered(real, etcd), await runClustered(ours, etcd));
   removeRunDirs();
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed > 0 || passed === 0 ? 1 : 0;

@@ -6,10 +6,11 @@ import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { Kubernetes } from "../lib/kubernetes.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import type { Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 const configMaps = "/api/v1/namespaces/default/configmaps";
 

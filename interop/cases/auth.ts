@@ -16,12 +16,13 @@ import {
 import { type AuthRequest, authRequests, EMPTY_LEASE, USED_LEASE } from "../lib/auth-requests.ts";
 import { type Case, check, equal, withBoth } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { until, withCluster } from "../lib/cluster-case.ts";
+import { withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { RawClient } from "../lib/raw-client.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const [READ, WRITE, READWRITE] = [0, 1, 2];

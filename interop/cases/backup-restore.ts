@@ -9,14 +9,15 @@ import { alsoOnEtcd, type BackupProcess, memberFlags, PROMPT, withBackup } from 
 import { withBackupLoad } from "../lib/backup-load.ts";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { runCommand } from "../lib/command.ts";
 import { Kubernetes } from "../lib/kubernetes.ts";
 import { random } from "../lib/random.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 type Values = Record<string, string>;
-type Informer = { readonly revisions: number[]; holds(values: Values): Promise<void> };
+type Informer = { readonly revisions: number[]; holds(values: Values): Promise<unknown> };
 
 const MAPS = "/api/v1/namespaces/default/configmaps";
 
@@ -32,7 +33,7 @@ async function startInformer(kubernetes: Kubernetes, dir: string): Promise<Infor
     cached = values;
   };
   void runCommand([await peer("informer"), kubeconfig], { onLine, timeoutMs: 600_000 });
-  const holds = (values: Values): Promise<void> =>
+  const holds = (values: Values): Promise<unknown> =>
     until(async () => isDeepStrictEqual(cached, values), "", 120_000).catch(() =>
       equal(cached, values, "the informer's cache"),
     );

@@ -21,11 +21,12 @@ import { type BackupLoad, withBackupLoad } from "../lib/backup-load.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { freePort } from "../lib/ports.ts";
 import { random } from "../lib/random.ts";
 import type { Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { withVolume } from "../lib/volume.ts";
 
 type Scene = {

@@ -15,6 +15,7 @@ import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const url = (port: number): string => `http://127.0.0.1:${port}`;
@@ -32,14 +33,6 @@ function flags(name: string, port: number, cluster: string, state: "new" | "exis
 }
 
 /** Waits for a condition that other processes bring about. */
-async function until(what: string, ready: () => Promise<boolean>, logs: () => string): Promise<void> {
-  const end = Date.now() + 20_000;
-  while (!(await ready())) {
-    if (Date.now() > end) throw new Error(`${what} did not happen\n${logs()}`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-}
-
 async function sameHash(etcd: Server, ours: CairnMember): Promise<boolean> {
   return JSON.stringify(await hashKv(etcd)) === JSON.stringify(ours.hash());
 }
@@ -85,7 +78,7 @@ async function bothWays(first: ServerCommand, third: ServerCommand): Promise<voi
       members: [{ id: localId, name: "ours", peerUrls: [url(ourPort)], clientUrls: [], isLearner: false }],
     });
     const joined = ours;
-    await until("our catching up", () => sameHash(real, joined), logs);
+    await until(() => sameHash(real, joined), { what: "our catching up", logs });
     check(
       joined.lines.some((line) => line.includes("applied snapshot")),
       "our member received a snapshot",
@@ -93,17 +86,20 @@ async function bothWays(first: ServerCommand, third: ServerCommand): Promise<voi
     equal(joined.member.replica.membership.members().length, 2, "members known to us");
     equal(joined.member.replica.lessor.size, 1, "leases known to us");
     await mustRun([...etcdctl, "put", "behind", "the snapshot"]);
-    await until("our following", () => sameHash(real, joined), logs);
+    await until(() => sameHash(real, joined), { what: "our following", logs });
     await mustRun([...etcdctl, "move-leader", localId.toString(16)]);
-    await until("our leading", async () => joined.member.replica.engine.isLeader, logs);
+    await until(async () => joined.member.replica.engine.isLeader, { what: "our leading", logs });
     for (let n = 0; n < 20; n++) await mustRun([...etcdctl, "put", `while-we-lead/${n}`, `${n}`]);
     await joined.member.housekeeping.reclaimNow();
     last = await startThird(third, dir, etcdctl, thirdPort);
     const started = last;
     match(started.log(), /applied snapshot/, "the third member received a snapshot");
-    await until("its catching up", () => sameHash(started, joined), logs);
+    await until(() => sameHash(started, joined), { what: "its catching up", logs });
     await mustRun([...etcdctl, "put", "all", "three"]);
-    await until("all three", async () => (await sameHash(started, joined)) && sameHash(real, joined), logs);
+    await until(async () => (await sameHash(started, joined)) && sameHash(real, joined), {
+      what: "all three",
+      logs,
+    });
     await checkBody(joined, join(dir, "body.db"));
   } finally {
     await last?.stop();
@@ -188,7 +184,7 @@ async function restoredThree(etcdutl: string): Promise<void> {
     const [etcd, logs] = [real, () => ours.flatMap(({ lines }) => lines.slice(-20)).join("\n")];
     equal((await hashKv(etcd)).hash, before, "the hash of what was saved");
     await mustRun([await peer("etcdctl"), ...etcd.clientFlags, "put", "new", "cluster"]);
-    for (const each of ours) await until("equal hashes", () => sameHash(etcd, each), logs);
+    for (const each of ours) await until(() => sameHash(etcd, each), { what: "equal hashes", logs });
     equal(ours[0]!.member.replica.membership.members().length, 3, "members of the new cluster");
   } finally {
     await real?.stop();

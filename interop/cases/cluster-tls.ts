@@ -7,12 +7,13 @@ import { join } from "node:path";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import { type Certificates, makeCertificates, replaceFile, replaceFiles } from "../lib/certificates.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
-import { compareHashes, times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
+import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import type { ClusterLoad } from "../lib/cluster-load.ts";
 import { mustRun } from "../lib/command.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const clients = ["--clients", "4", "--think", "5ms"];

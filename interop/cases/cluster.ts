@@ -4,9 +4,10 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { compareHashes, times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
+import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { random } from "../lib/random.ts";
 import { realEtcd, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 async function survivesEach(cluster: Cluster): Promise<void> {
   await underLoad(cluster, [], async (load) => {

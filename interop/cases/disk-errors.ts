@@ -7,7 +7,6 @@ import { errorText } from "../../src/base/error-text.ts";
 import { countOperations, type DiskErrorPlan, tryDiskError } from "../../src/sim/disk-errors.ts";
 import { Campaign, simulation } from "../lib/campaign.ts";
 import { type Case, type Settings, withServer } from "../lib/case.ts";
-import { until } from "../lib/cluster-case.ts";
 import { type DiskFault, FAULT_MARK, FAULT_VARIABLE, NEXT_FAULT_SIGNAL } from "../lib/disk-faults.ts";
 import { Ledger, load, prefix, readAll, verify } from "../lib/ledger.ts";
 import { callOnce } from "../lib/load/closed-loop.ts";
@@ -15,6 +14,7 @@ import type { Target } from "../lib/load/connection.ts";
 import { compact, paths, put } from "../lib/load/requests.ts";
 import { random } from "../lib/random.ts";
 import type { Server, ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 const DEFRAGMENT = "/etcdserverpb.Maintenance/Defragment";
 /** Frequent checkpoints, so that images, runs and manifests are written all the time. */

@@ -4,10 +4,11 @@ import { join } from "node:path";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import type { Cluster, ClusterOptions } from "../lib/cluster.ts";
-import { times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
+import { times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { doctor, type Finding } from "../lib/doctor.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 const LIMIT_MILLIS = 300_000;
 /** A few calls per second and client, as from a small Kubernetes cluster. */

@@ -3,11 +3,12 @@
 import { join } from "node:path";
 import { type Case, check, equal, match, withServer } from "../lib/case.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { type CommandResult, mustRun, runCommand } from "../lib/command.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import type { ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 interface Session {

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
-import { compareHashes, times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
+import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import type { ClusterLoad } from "../lib/cluster-load.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
 import { Network } from "../lib/network.ts";
+import { until } from "../lib/until.ts";
 import { withVolume } from "../lib/volume.ts";
 
 const electionMillis = 1000;

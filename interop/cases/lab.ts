@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { hostProcesses } from "../../src/node/host/processes.ts";
 import { type Case, check, match, type Settings } from "../lib/case.ts";
 import { endWithRun } from "../lib/children.ts";
-import { until } from "../lib/cluster-case.ts";
 import { runCommand } from "../lib/command.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const LIMIT_MILLIS = 300_000;

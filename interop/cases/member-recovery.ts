@@ -8,10 +8,11 @@ import { nodeDigest } from "../../src/node/digest.ts";
 import { FRAME_BYTES, placeSeed } from "../../src/storage/log/files/format.ts";
 import { type Case, check, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { realEtcd } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 async function fill(cluster: Cluster, keys: number): Promise<void> {
   for (let n = 0; n < keys; n++) await cluster.etcdctl(["put", `key${n}`, `value ${n}`]);

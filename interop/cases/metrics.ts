@@ -2,10 +2,10 @@
 // with the same name, type and labels, except those of the Go runtime. Additional metrics must be named
 // cairn_*.
 import { type Case, check, equal, withBoth, withServer } from "../lib/case.ts";
-import { until } from "../lib/cluster-case.ts";
 import { type CommandResult, runCommand } from "../lib/command.ts";
 import { fillMixed } from "../lib/fill.ts";
 import { realEtcd, type Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const compared = /^(etcd|grpc|os|process|promhttp)_/;

@@ -16,6 +16,7 @@ import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { newCluster, RaftMember } from "../lib/raft-member.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 interface Pair {
@@ -26,13 +27,8 @@ interface Pair {
 }
 
 /** Waits for a condition that the other process brings about. */
-async function until(what: string, ours: RaftMember, ready: () => boolean): Promise<void> {
-  const end = Date.now() + 20_000;
-  while (!ready()) {
-    if (Date.now() > end)
-      throw new Error(`${what} did not happen; our log:\n${ours.lines.slice(-25).join("\n")}`);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+function lastLines(ours: RaftMember): string {
+  return ours.lines.slice(-25).join("\n");
 }
 
 function flags(name: string, peerUrl: string, cluster: string, state: "new" | "existing"): string[] {
@@ -89,12 +85,12 @@ async function leadsAfterMove(pair: Pair): Promise<void> {
   const { ours, etcdctl } = pair;
   if (ours.leads) return;
   await mustRun([...etcdctl, "move-leader", ours.localId.toString(16)]);
-  await until("the move of leadership to us", ours, () => ours.leads);
+  await until(() => ours.leads, { what: "the move of leadership to us", logs: () => lastLines(ours) });
 }
 
 async function transferTo(ours: RaftMember, to: MemberId): Promise<void> {
   ours.transferLeadership(to);
-  await until("the move of leadership back", ours, () => ours.leader === to);
+  await until(() => ours.leader === to, { what: "the move of leadership back", logs: () => lastLines(ours) });
 }
 
 /** Writes through the real member; both members must commit the entry, whichever leads. */
@@ -103,7 +99,7 @@ async function writes(pair: Pair, key: string): Promise<void> {
   const value = `${key}-${"x".repeat(2000)}`;
   await mustRun([...etcdctl, "put", key, value]);
   const seen = (): boolean => ours.committed.some((data) => Buffer.from(data).includes(value));
-  await until(`the commit of ${key} on our side`, ours, seen);
+  await until(seen, { what: `the commit of ${key} on our side`, logs: () => lastLines(ours) });
   equal((await mustRun([...etcdctl, "get", key, "--print-value-only"])).trim(), value, `the value of ${key}`);
 }
 
@@ -115,7 +111,10 @@ async function replicate(pair: Pair): Promise<void> {
   const before = ours.committed.length;
   const load = ["put", ...etcd.clientFlags, "--total=3000", "--clients=50", "--conns=5", "--val-size=200"];
   await mustRun([await peer("benchmark"), ...load]);
-  await until("3,000 entries of the load", ours, () => ours.committed.length >= before + 3000);
+  await until(() => ours.committed.length >= before + 3000, {
+    what: "3,000 entries of the load",
+    logs: () => lastLines(ours),
+  });
   await transferTo(ours, memberId(BigInt(`0x${await realId(pair)}`)));
   await writes(pair, "while-it-leads");
   const lost = ours.lines.filter((line) => /dropped|lost TCP/.test(line));
@@ -336,7 +335,10 @@ async function snapshots(command: ServerCommand): Promise<void> {
     await mustRun([await peer("benchmark"), ...load]);
     ours = await joinRunning(second, first);
     const joined = ours;
-    await until("the snapshot to us", joined, () => joined.database.length > 0 && joined.applied > 1000);
+    await until(() => joined.database.length > 0 && joined.applied > 1000, {
+      what: "the snapshot to us",
+      logs: () => lastLines(joined),
+    });
     writeFileSync(join(dir, "received.db"), joined.database);
     const status = JSON.parse(
       await mustRun([await peer("etcdutl"), "snapshot", "status", join(dir, "received.db"), "-w", "json"]),

@@ -3,11 +3,12 @@
 // etcd fails the first case: it refuses these writes, too.
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { times, until, withCluster } from "../lib/cluster-case.ts";
+import { times, withCluster } from "../lib/cluster-case.ts";
 import { runCommand } from "../lib/command.ts";
 import { Kubernetes } from "../lib/kubernetes.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, type Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const QUOTA_BYTES = 24 * 1024 ** 2;

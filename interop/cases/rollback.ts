@@ -4,11 +4,12 @@ import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
-import { compareHashes, times, underLoad, until, withCluster } from "../lib/cluster-case.ts";
+import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
 import { fillMixed, hashKv } from "../lib/fill.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 async function clusterVersions(cluster: Cluster): Promise<string[]> {

@@ -3,8 +3,8 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "../../src/client/client.ts";
 import { op } from "../../src/client/services/kv.ts";
-import { until } from "./cluster-case.ts";
 import { random } from "./random.ts";
+import { until } from "./until.ts";
 
 export interface Point {
   readonly revision: number;

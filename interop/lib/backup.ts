@@ -12,11 +12,11 @@ import type { Point } from "./backup-load.ts";
 import { type Case, check, equal, match } from "./case.ts";
 import { endWithRun } from "./children.ts";
 import type { Cluster } from "./cluster.ts";
-import { until } from "./cluster-case.ts";
 import { type CommandOptions, type CommandResult, mustRun, runCommand, tail } from "./command.ts";
 import { ownProgram } from "./own-programs.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import { realEtcd, type Server } from "./server.ts";
+import { until } from "./until.ts";
 
 const WAIT_MILLIS = 90_000;
 /** Bases, test restores and clean-ups follow each other without a pause, so that faults hit them. */

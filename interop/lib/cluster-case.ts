@@ -1,21 +1,21 @@
-// Helpers for cluster cases: a temporary cluster, a load beside it, and waiting with a timeout.
-import { setTimeout as delay } from "node:timers/promises";
+// Helpers for cluster cases: a temporary cluster and a load beside it.
 import { errorText } from "../../src/base/error-text.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { ClusterLoad } from "./cluster-load.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import type { ServerCommand } from "./server.ts";
+import { until } from "./until.ts";
 
 /** Runs `body` with a new cluster, then stops it and deletes its data. */
-export async function withCluster(
+export async function withCluster<T>(
   commands: readonly ServerCommand[],
-  body: (cluster: Cluster) => Promise<void>,
+  body: (cluster: Cluster) => Promise<T>,
   options: ClusterOptions = {},
-): Promise<void> {
+): Promise<T> {
   const dir = makeRunDir("cluster");
   const cluster = await Cluster.start(dir, commands, options);
   try {
-    await body(cluster);
+    return await body(cluster);
   } catch (error) {
     throw new Error(`${errorText(error)}\n${cluster.logs()}`);
   } finally {
@@ -54,17 +54,4 @@ export async function compareHashes(cluster: Cluster, load: ClusterLoad): Promis
   await load.pause();
   await cluster.equalHashes();
   await load.resume();
-}
-
-export async function until(
-  condition: () => Promise<boolean>,
-  what: string,
-  limitMs = 30_000,
-  everyMs = 20,
-): Promise<void> {
-  const end = Date.now() + limitMs;
-  while (!(await condition())) {
-    if (Date.now() > end) throw new Error(`${what}: not within ${limitMs} ms`);
-    await delay(everyMs);
-  }
 }

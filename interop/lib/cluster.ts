@@ -3,7 +3,6 @@
 // the cluster.
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
 import { peer } from "../peers.ts";
 import type { Certificates } from "./certificates.ts";
@@ -11,6 +10,7 @@ import { type CommandResult, mustRun, runCommand } from "./command.ts";
 import type { Network } from "./network.ts";
 import { freePort } from "./ports.ts";
 import { type Discovery, Server, type ServerCommand, type ServerOptions } from "./server.ts";
+import { until } from "./until.ts";
 
 export interface ClusterMember {
   readonly name: string;
@@ -39,6 +39,8 @@ export interface ClusterOptions {
   readonly peerTls?: (name: string) => Certificates | "auto";
   /** Discovery through a registry; by default every member gets the list of members. */
   readonly discovery?: Discovery;
+  /** Consecutive ports (client, peer, client, ...) instead of free ones. Equal ports give equal member ids. */
+  readonly firstPort?: number;
   /** Loopback by default. */
   readonly network?: Network;
   /** A member's data directory, if it is outside the cluster's directory. */
@@ -80,7 +82,7 @@ export class Cluster {
 
   async #plan(command: ServerCommand): Promise<ClusterMember> {
     const name = `m${++this.#made}`;
-    const { extra, logLevel, tls, peerTls, network, dataDir } = this.#options;
+    const { extra, logLevel, tls, peerTls, network, dataDir, firstPort } = this.#options;
     const options: ServerOptions = {
       dataDir: dataDir?.(name) ?? join(this.#dir, name),
       name,
@@ -90,7 +92,9 @@ export class Cluster {
       ...(peerTls === undefined ? {} : { peerTls: peerTls(name) }),
       ...(network === undefined ? {} : { place: { ...(await network.add()), clients: network.exec } }),
     };
-    return { name, server: Server.plan(command, options, await freePort(), await freePort()) };
+    const clientPort = firstPort === undefined ? await freePort() : firstPort + 2 * (this.#made - 1);
+    const peerPort = firstPort === undefined ? await freePort() : clientPort + 1;
+    return { name, server: Server.plan(command, options, clientPort, peerPort) };
   }
 
   initialCluster(more: readonly ClusterMember[] = []): string {
@@ -184,15 +188,14 @@ export class Cluster {
 
   /** Waits for a leader and returns it. */
   async leader(limitMs = 30_000): Promise<ClusterMember> {
-    const end = Date.now() + limitMs;
-    while (Date.now() < end) {
+    const find = async () => {
       for (const member of this.members) {
         const status = await this.status(member);
         if (status !== undefined && status.leader !== "0" && status.leader === status.memberId) return member;
       }
-      await delay(20);
-    }
-    throw new Error(`no leader within ${limitMs} ms`);
+      return undefined;
+    };
+    return until(find, "a leader", limitMs);
   }
 
   /** Undefined when the member does not answer. */
@@ -222,14 +225,11 @@ export class Cluster {
 
   /** Waits until all members have the newest revision and returns its hash. Throws when the hashes differ. */
   async equalHashes(limitMs = 60_000): Promise<{ readonly hash: number; readonly revision: number }> {
-    const end = Date.now() + limitMs;
     let newest = 0;
     for (const member of this.members) newest = Math.max(newest, (await this.status(member))?.revision ?? 0);
     for (const member of this.members) {
-      while (((await this.status(member))?.revision ?? 0) < newest) {
-        if (Date.now() > end) throw new Error(`${member.name} has not reached revision ${newest}`);
-        await delay(50);
-      }
+      const caughtUp = async () => ((await this.status(member))?.revision ?? 0) >= newest;
+      await until(caughtUp, `${member.name} at revision ${newest}`, limitMs, 50);
     }
     const hashes: string[] = [];
     for (const { server, name } of this.members) {
@@ -254,16 +254,19 @@ export class Cluster {
    * seconds. After a lost answer, a retry may find that the change was already made.
    */
   async reconfigure(args: readonly string[], without = ""): Promise<void> {
-    const end = Date.now() + RECONFIGURE_LIMIT_MILLIS;
-    for (let attempt = 1; ; attempt++) {
+    const what = args.join(" ");
+    let refusal: string | undefined;
+    const accepted = async () => {
       const result = await this.tryEtcdctl(["--command-timeout=5s", ...args], without);
-      if (result.code === 0) return;
-      if (attempt > 1 && /member not found|Peer URLs already exists/.test(result.stderr)) return;
+      if (result.code === 0) return true;
+      if (refusal !== undefined && /member not found|Peer URLs already exists/.test(result.stderr))
+        return true;
+      refusal = result.stderr.trim().split("\n").at(-1);
       const passing = /unhealthy cluster|not enough started members|leader|deadline|timed out|Unavailable/;
-      if (Date.now() > end || !passing.test(result.stderr))
-        throw new Error(`${args.join(" ")}: ${result.stderr.trim().split("\n").at(-1)}`);
-      await delay(200);
-    }
+      if (!passing.test(result.stderr)) throw new Error(`${what}: ${refusal}`);
+      return false;
+    };
+    await until(accepted, { what, logs: () => refusal ?? "" }, RECONFIGURE_LIMIT_MILLIS, 200);
   }
 
   /** Runs the real etcdctl against one member. */

@@ -2,10 +2,10 @@
 // own network, so that it can use etcd's ports. It must never change the machine's images or services.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
 import { type CommandResult, mustRun, runCommand, tail } from "./command.ts";
 import { cacheDir, makeRunDir, projectRoot } from "./paths.ts";
+import { until } from "./until.ts";
 
 export interface ContainerOptions {
   readonly root: string;
@@ -132,13 +132,18 @@ export class Container {
 
   /** Repeats `attempt` until it succeeds. Throws its error when the container ends or the time is over. */
   async until<T>(attempt: () => Promise<T>): Promise<T> {
-    for (const end = Date.now() + WAIT_MILLIS; ; await delay(200)) {
+    let failure = "";
+    const succeeded = async () => {
       try {
-        return await attempt();
+        return { value: await attempt() };
       } catch (error) {
-        if (this.#hasEnded || Date.now() > end) throw error;
+        if (this.#hasEnded) throw error;
+        failure = errorText(error);
+        return undefined;
       }
-    }
+    };
+    const expected = { what: "an answer from the container", logs: () => failure };
+    return (await until(succeeded, expected, WAIT_MILLIS, 200)).value;
   }
 
   async end(signal: "TERM" | "KILL"): Promise<CommandResult> {

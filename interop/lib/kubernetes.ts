@@ -4,13 +4,14 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
+import { errorText } from "../../src/base/error-text.ts";
 import { kubectl, peer } from "../peers.ts";
 import { type Certificates, makeCertificates } from "./certificates.ts";
 import { endWithRun } from "./children.ts";
 import { type CommandOptions, type CommandResult, mustRun, runCommand, tail } from "./command.ts";
 import { freePort } from "./ports.ts";
 import type { Server } from "./server.ts";
+import { until } from "./until.ts";
 
 const readyTimeoutMs = 90_000;
 const token = "interop-token";
@@ -97,14 +98,17 @@ export class Kubernetes {
   }
 
   async waitReady(): Promise<void> {
-    const end = Date.now() + readyTimeoutMs;
-    while (Date.now() < end && this.#child.exitCode === null) {
-      if ((await this.call("GET", "/readyz")).status === 200) return;
-      await delay(100);
+    const ready = async () => {
+      if (this.#child.exitCode !== null) throw new Error(`exit code ${this.#child.exitCode}`);
+      return (await this.call("GET", "/readyz")).status === 200;
+    };
+    try {
+      await until(ready, "/readyz", readyTimeoutMs, 100);
+    } catch (error) {
+      const log = tail(readFileSync(this.#logFile, "utf8"), 15);
+      await this.stop();
+      throw new Error(`kube-apiserver did not become ready (${errorText(error)})\n${log}`);
     }
-    const log = tail(readFileSync(this.#logFile, "utf8"), 15);
-    await this.stop();
-    throw new Error(`kube-apiserver did not become ready\n${log}`);
   }
 
   async stop(): Promise<void> {

@@ -10,10 +10,10 @@ import type { S3 } from "@aws-sdk/client-s3";
 import { openBucket, type S3Options } from "../../src/tools/backup/store/s3-bucket.ts";
 import { makeCertificates } from "./certificates.ts";
 import { buildClient, type ClientProgram, missingTool } from "./client-program.ts";
-import { until } from "./cluster-case.ts";
 import { runCommand } from "./command.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import { freePort } from "./ports.ts";
+import { until } from "./until.ts";
 
 export const FAULTS = [
   "reset",

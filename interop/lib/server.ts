@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { get as httpGet } from "node:http";
 import { get as httpsGet } from "node:https";
-import { setTimeout as delay } from "node:timers/promises";
+import { errorText } from "../../src/base/error-text.ts";
 import { peer } from "../peers.ts";
 import type { Certificates } from "./certificates.ts";
 import { endWithRun } from "./children.ts";
@@ -12,6 +12,7 @@ import { tail } from "./command.ts";
 import { isHealthy, type Place } from "./network.ts";
 import { ownProgram } from "./own-programs.ts";
 import { freePort } from "./ports.ts";
+import { until } from "./until.ts";
 
 /** A program with its first arguments; etcd's flags follow. */
 export interface ServerCommand {
@@ -187,16 +188,15 @@ export class Server {
   }
 
   async waitReady(timeoutMs = this.options.readyTimeoutMs ?? readyTimeoutMs): Promise<void> {
-    const end = Date.now() + timeoutMs;
-    while (Date.now() < end) {
-      const child = this.#child;
-      if (child === undefined || child.exitCode !== null || child.signalCode !== null) break;
-      if ((await this.#healthy()) && child.exitCode === null) return;
-      await delay(10);
+    try {
+      await until(async () => !this.running || this.#healthy(), "an answer", timeoutMs, 10);
+      if (!this.running) throw new Error(`${this.#child?.exitCode ?? this.#child?.signalCode ?? "stopped"}`);
+    } catch (error) {
+      await this.kill();
+      throw new Error(
+        `${this.command.label} did not become ready (${errorText(error)})\n${tail(this.log())}`,
+      );
     }
-    const why = this.#child?.exitCode ?? this.#child?.signalCode ?? `no answer within ${timeoutMs} ms`;
-    await this.kill();
-    throw new Error(`${this.command.label} did not become ready (${why})\n${tail(this.log())}`);
   }
 
   async #healthy(): Promise<boolean> {
@@ -227,11 +227,11 @@ export class Server {
   async ended(limitMs = 30_000): Promise<number> {
     const child = this.#child;
     if (child === undefined) throw new Error("nothing runs");
-    const end = Date.now() + limitMs;
-    while (child.exitCode === null && child.signalCode === null) {
-      if (Date.now() > end) throw new Error(`it has not ended within ${limitMs} ms`);
-      await delay(20);
-    }
+    await until(
+      () => child.exitCode !== null || child.signalCode !== null,
+      "the end of the process",
+      limitMs,
+    );
     this.#child = undefined;
     return child.exitCode ?? -1;
   }
