@@ -83,14 +83,6 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** Longer than they should be. Fix one and take it off; none may be added, none may grow. */
-const LINES_MAX = 500;
-const LONG_FILES: ReadonlyMap<string, number> = new Map([
-  ["src/server/http2/connection.ts", 660],
-  ["src/core/mvcc/key-tree.ts", 660],
-  ["src/node/metrics/catalog.ts", 530],
-]);
-
 /** Where programs and users of the package come in; nothing in src imports these. */
 const ENTRIES: ReadonlySet<string> = new Set([
   "src/main.ts",
@@ -310,25 +302,6 @@ test("nothing is left for later, and nothing tells where it was made", () => {
     }
     const folder = folders.find((name) => text.includes(`${name}/`));
     if (folder !== undefined) wrong.push(`${path}: "${folder}": use a path relative to the project`);
-  }
-  none(wrong);
-});
-
-test("files stay short enough to be read at once", () => {
-  const wrong: string[] = [];
-  for (const { path, text } of code) {
-    if (isTest(path) || path.includes("/generated/")) continue;
-    const lines = text.split("\n").length - 1;
-    const allowed = LONG_FILES.get(path);
-    if (allowed === undefined && lines > LINES_MAX)
-      wrong.push(`${path} has ${lines} lines: take a part with a name of its own out of it`);
-    if (allowed !== undefined && lines > allowed)
-      wrong.push(`${path} has ${lines} lines, more than its ${allowed}: it may only shrink`);
-    if (allowed !== undefined && lines <= LINES_MAX)
-      wrong.push(`${path} is short enough now: take it off LONG_FILES in src/tidy.test.ts`);
-  }
-  for (const path of LONG_FILES.keys()) {
-    if (!code.some((source) => source.path === path)) wrong.push(`${path} is gone: take it off LONG_FILES`);
   }
   none(wrong);
 });

@@ -5,8 +5,9 @@ import { test } from "node:test";
 import { formatDuration, parseDuration } from "../base/go/duration.ts";
 import { goQuote } from "../base/go/quote.ts";
 import type { CommandSpec, Invocation, Outcome } from "./command.ts";
-import { args, ExitError } from "./command.ts";
+import { args } from "./command.ts";
 import { commandTree, execute } from "./execute.ts";
+import { ExitError } from "./exit.ts";
 
 type Ran = Outcome & { out: string; err: string; seen: Invocation | undefined };
 

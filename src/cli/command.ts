@@ -51,16 +51,6 @@ export type RootOptions = {
   readonly helpGroup?: string;
 };
 
-/** Ends a command with an exit code. The message is printed to stderr after "Error: ". */
-export class ExitError extends Error {
-  override readonly name = "ExitError";
-  readonly code: number;
-  constructor(code: number, message: string) {
-    super(message);
-    this.code = code;
-  }
-}
-
 /**
  * `error` is set for a wrong command line. It is already printed; etcdutl prints it a second time, as etcd's
  * does.

@@ -1,13 +1,7 @@
 // Builds a command tree and runs a command line on it, with cobra's texts for what is wrong.
 import { must } from "../base/assert.ts";
-import {
-  Command,
-  type CommandSpec,
-  ExitError,
-  type Outcome,
-  type Output,
-  type RootOptions,
-} from "./command.ts";
+import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
+import { ExitError } from "./exit.ts";
 import { helpText, usageText } from "./usage.ts";
 
 /** Builds the command tree, and adds cobra's `help` command. */

@@ -1,7 +1,7 @@
 // Runs a tree of commands that take etcdctl's connection flags, with the output of this process.
 import type { CommandSpec } from "./command.ts";
-import { SilentExit } from "./connection/environment.ts";
 import { commandTree, execute } from "./execute.ts";
+import { SilentExit } from "./exit.ts";
 
 /** Returns the exit code. */
 export async function runCommands(root: CommandSpec, words: readonly string[]): Promise<number> {

@@ -9,10 +9,11 @@ import { grpcTarget, targetProblem } from "../../client/transport/endpoint.ts";
 import type { ClientOptions, FailedAttempt } from "../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import type { Invocation } from "../command.ts";
+import { Exit, fail } from "../exit.ts";
 import type { FlagSet } from "../flag-set.ts";
 import { logLine } from "../log.ts";
 import { askPassword } from "../terminal.ts";
-import { applyEnvironment, Exit, fail, variableName } from "./environment.ts";
+import { applyEnvironment, variableName } from "./environment.ts";
 
 /** Values of --write-out. */
 const FORMATS = ["simple", "fields", "json", "protobuf", "table"] as const;

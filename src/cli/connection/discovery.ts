@@ -2,7 +2,7 @@
 
 import { resolveSrv } from "node:dns/promises";
 import { goQuote } from "../../base/go/quote.ts";
-import { Exit, fail } from "./environment.ts";
+import { Exit, fail } from "../exit.ts";
 
 function recordName(service: string, name: string): string {
   return `_${name === "" ? service : `${service}-${name}`}._tcp`;

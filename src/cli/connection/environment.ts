@@ -1,6 +1,6 @@
 // Reads ETCDCTL_* variables, which set global flags that the command line does not set. Setting both a flag
 // and its variable is a fatal error; an unknown variable causes a warning.
-import { ExitError } from "../command.ts";
+import { SilentExit } from "../exit.ts";
 import type { Flag } from "../flag.ts";
 import { setFlag } from "../flag.ts";
 import type { FlagSet } from "../flag-set.ts";
@@ -45,37 +45,4 @@ export function applyEnvironment(flags: FlagSet, globals: readonly Flag[], silen
       });
     }
   }
-}
-
-/** Ends the program with an exit code and prints nothing. */
-export class SilentExit extends Error {
-  override readonly name = "SilentExit";
-  readonly code: number;
-  constructor(code: number) {
-    super(`exit ${code}`);
-    this.code = code;
-  }
-}
-
-export const Exit = {
-  Error: 1,
-  BadConnection: 2,
-  InvalidInput: 3,
-  BadFeature: 4,
-  Interrupted: 5,
-  BadArgs: 128,
-} as const;
-
-export function fail(code: number, message: string): never {
-  throw new ExitError(code, message);
-}
-
-/** Returns the value, or ends the program if it is an error text. */
-export function orFail<T>(
-  value: T | string,
-  code: number,
-  wrap: (text: string) => string = (text) => text,
-): T {
-  if (typeof value === "string") return fail(code, wrap(value));
-  return value;
 }

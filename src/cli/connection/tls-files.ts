@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { errnoText } from "../../base/go/errno.ts";
 import { keyPairProblem } from "../../node/tls/key-pair.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
-import { Exit, fail } from "./environment.ts";
+import { Exit, fail } from "../exit.ts";
 
 function read(path: string): Buffer {
   try {

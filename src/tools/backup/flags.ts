@@ -1,11 +1,10 @@
 // The flags that the commands of backup and restore share, and the repository that they name.
 import { readFileSync } from "node:fs";
-import { ExitError, type Invocation } from "../../cli/command.ts";
-import { Exit } from "../../cli/connection/environment.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { type Run, string } from "../../cli/specs.ts";
-import { fileCall } from "../datafile/exit.ts";
 import { BackupError, isExpected, withAdvice } from "./errors.ts";
 import { progressLines, type Work } from "./progress.ts";
 import { Repository } from "./repository.ts";

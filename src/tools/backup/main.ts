@@ -2,7 +2,7 @@
 // found a problem must never exit with 0.
 
 import { args, type CommandSpec } from "../../cli/command.ts";
-import { Exit, fail } from "../../cli/connection/environment.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string } from "../../cli/specs.ts";
 import { usageText } from "../../cli/usage.ts";

@@ -3,14 +3,13 @@
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { FormatError } from "../../base/format-error.ts";
-import { ExitError } from "../../cli/command.ts";
+import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { lockDatabase } from "../../node/database-lock.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource } from "../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
-import { ExitCode, fileCall } from "./exit.ts";
 
 const PLAN_ROWS = 1 << 20;
 /** The minimum size that bbolt can map. */
@@ -48,7 +47,7 @@ export async function openDatabase(
   path: string,
   lock: "shared" | "exclusive",
   timeoutMillis: number,
-  failure: number = ExitCode.Error,
+  failure: number = Exit.Error,
 ): Promise<OpenDatabase> {
   const fd = fileCall("open", path, () => fs.openSync(path, "r"));
   const locked = await lockDatabase(path, lock, timeoutMillis);
@@ -72,7 +71,7 @@ export async function openDatabase(
     const isDirectory = error instanceof Error && "code" in error && error.code === "EISDIR";
     if (!(error instanceof FormatError) && !isDirectory) throw error;
     const text = error instanceof FormatError ? openError(size, error) : "invalid database";
-    throw new ExitError(failure, failure === ExitCode.Panic ? `failed to open database: ${text}` : text);
+    throw new ExitError(failure, failure === Exit.Panic ? `failed to open database: ${text}` : text);
   }
 }
 
@@ -86,7 +85,7 @@ export async function withDatabase<T>(
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     throw new ExitError(
-      ExitCode.Error,
+      Exit.Error,
       `${database.path} is corrupt at offset ${error.offset}: ${error.message}`,
     );
   } finally {

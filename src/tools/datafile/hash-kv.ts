@@ -1,17 +1,18 @@
-// `etcdutl hashkv`: computes etcd's HashKV of a database file, the same number that a running member returns.
-// Unlike etcdutl it opens the file read-only, so that a snapshot's checksum stays valid.
-import { statSync } from "node:fs";
+// Computes etcd's HashKV of a database file, the same number that a running member returns.
 import { latin1FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { errors } from "../../base/errors.ts";
-import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Pace, Steps } from "../../base/pace.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
-import { openDatabase, withDatabase } from "./database.ts";
-import { ExitCode, fileCall } from "./exit.ts";
-import { type HashKv, printerOf } from "./printer.ts";
+
+export type HashKv = {
+  readonly hash: number;
+  readonly hashRevision: number;
+  readonly compactRevision: number;
+};
 
 /** etcd's compact revision of a store that was never compacted. */
 const NEVER_COMPACTED = -1;
@@ -62,9 +63,9 @@ function* keptRows(file: BoltFile, revision: number, pace: Pace): Steps<Set<numb
 export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Steps<HashKv> {
   const { current, compacted } = yield* revisionsOf(file, pace);
   if (revision > 0 && revision < compacted)
-    throw new ExitError(ExitCode.Error, mvccText(errors.compacted.message));
+    throw new ExitError(Exit.Error, mvccText(errors.compacted.message));
   if (revision > 0 && revision > current)
-    throw new ExitError(ExitCode.Error, mvccText(errors.futureRevision.message));
+    throw new ExitError(Exit.Error, mvccText(errors.futureRevision.message));
   const at = revision === 0 ? current : revision;
   const kept = compacted > 0 ? yield* keptRows(file, at, pace) : new Set<number>();
   let hash = crc32c(utf8ToBytes(BucketName.Key));
@@ -83,14 +84,4 @@ export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Step
 /** Removes the prefix that only the server's error texts have. */
 function mvccText(text: string): string {
   return text.replace(/^etcdserver: /, "");
-}
-
-export async function hashKv({ args, flags, output }: Invocation): Promise<void> {
-  const path = args[0]!;
-  const printer = printerOf(flags.string("write-out"), output);
-  fileCall("stat", path, () => statSync(path));
-  const database = await openDatabase(path, "exclusive", flags.durationMillis("timeout"), ExitCode.Panic);
-  printer.hashKv(
-    await withDatabase(database, ({ file }) => finish(hashKvSteps(file, flags.number("rev"), UNPACED))),
-  );
 }

@@ -2,7 +2,7 @@
 // as at a member's first start.
 
 import type { Parsed } from "../../base/go/values.ts";
-import { ExitError } from "../../cli/command.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { type InitialCluster, newCluster } from "../../member/membership/initial-cluster.ts";
@@ -11,7 +11,6 @@ import { newClusterProblem } from "../../node/initial-members.ts";
 import { firstAddress, type Names } from "../../node/same-urls.ts";
 import { parseInitialCluster, parseUrls, urlTexts } from "../../node/urls.ts";
 import { silentLogger } from "../../ports/logger.ts";
-import { ExitCode } from "./exit.ts";
 
 /** The directories and the cluster of a restored member. */
 export const MEMBER_FLAGS: readonly FlagSpec[] = [
@@ -46,12 +45,8 @@ const NAMES: Names = {
   logger: silentLogger,
 };
 
-function fail(message: string): never {
-  throw new ExitError(ExitCode.Error, message);
-}
-
 function orFail<T>(result: Parsed<T>): T {
-  return result.ok ? result.value : fail(result.error);
+  return result.ok ? result.value : fail(Exit.Error, result.error);
 }
 
 /** Throws an ExitError with etcd's text if the flags are inconsistent. */
@@ -60,7 +55,7 @@ export async function initialCluster(flags: FlagSet): Promise<InitialCluster> {
   const advertisePeerUrls = orFail(parseUrls(flags.string("initial-advertise-peer-urls").split(",")));
   const members = orFail(parseInitialCluster(flags.string("initial-cluster")));
   const problem = await newClusterProblem({ name, advertisePeerUrls }, members, NAMES);
-  if (problem !== undefined) fail(problem);
+  if (problem !== undefined) fail(Exit.Error, problem);
   const urls = new Map([...members].map(([each, list]) => [each, urlTexts(list)]));
   return newCluster(urls, name, flags.string("initial-cluster-token"), nodeDigest().sha1);
 }

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
-import { ExitError } from "../../cli/command.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { DoctorExit } from "./exit.ts";
 import { OBSERVATION_FORMAT, type Observation } from "./observation.ts";
 

@@ -1,7 +1,8 @@
 // The commands of `cairn doctor`: collect or read an observation, diagnose it, print the report. They only
 // read, except that `collect` writes its file.
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { readArchive, writeArchive } from "./archive.ts";
 import { type Diagnosis, diagnose, hasLooked } from "./diagnose.ts";
 import { DoctorExit } from "./exit.ts";

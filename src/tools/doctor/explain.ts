@@ -1,5 +1,5 @@
 // `doctor list` and `--explain ID`: the descriptions of findings, whether or not they apply.
-import { ExitError } from "../../cli/command.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { DoctorExit } from "./exit.ts";
 import type { Finding } from "./finding.ts";
 import { EXPLAINS, matches } from "./ranking.ts";

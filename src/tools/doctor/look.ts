@@ -1,7 +1,7 @@
 // Collects one observation: runs all collectors in parallel within one deadline.
 import { errorText } from "../../base/error-text.ts";
-import { ExitError } from "../../cli/command.ts";
 import { readAuthorities, readKeyPair } from "../../cli/connection/tls-files.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { certificateView } from "./collect/certificate.ts";
 import type { Connection } from "./collect/connection.ts";
 import { Deadline } from "./collect/deadline.ts";

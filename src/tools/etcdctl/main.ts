@@ -2,8 +2,8 @@
 
 import type { Output } from "../../cli/command.ts";
 import { complete } from "../../cli/completion.ts";
-import { SilentExit } from "../../cli/connection/environment.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
+import { SilentExit } from "../../cli/exit.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { etcdctl } from "./commands.ts";
 import { POSSIBLE_VALUES } from "./possible-values.ts";

@@ -1,6 +1,6 @@
 // Splits a line of interactive input into words, as etcdctl does: quotes keep spaces, and a word in double
 // quotes is a Go string literal.
-import { Exit, fail } from "../../cli/connection/environment.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import { scanQuoted } from "../../cli/format.ts";
 
 const WORDS = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;

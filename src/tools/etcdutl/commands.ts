@@ -4,11 +4,11 @@ import { SERVER_VERSION } from "../../base/version.ts";
 import { args, type CommandSpec } from "../../cli/command.ts";
 import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
-import { hashKv } from "../datafile/hash-kv.ts";
 import { MEMBER_FLAGS } from "../datafile/initial-cluster.ts";
-import { snapshotRestore } from "../datafile/snapshot-restore.ts";
 import { defrag } from "./defrag.ts";
+import { hashKv } from "./hash-kv.ts";
 import { migrate } from "./migrate.ts";
+import { snapshotRestore } from "./snapshot-restore.ts";
 import { snapshotStatus } from "./snapshot-status.ts";
 
 const RESTORE_FLAGS: readonly FlagSpec[] = [

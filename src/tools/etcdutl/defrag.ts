@@ -4,12 +4,12 @@ import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { formatDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
-import { ExitCode, fileCall } from "../datafile/exit.ts";
 
 const CALLER = "tools/etcdutl/defrag.ts";
 
@@ -27,15 +27,15 @@ export async function defrag({ flags, output }: Invocation): Promise<void> {
   try {
     await defragFile(path, flags.durationMillis("timeout"), output);
   } catch (error) {
-    if (!(error instanceof ExitError) || error.code !== ExitCode.Error) throw error;
-    throw new ExitError(ExitCode.Error, `Failed to defragment etcd data[${directory}] (${error.message})`);
+    if (!(error instanceof ExitError) || error.code !== Exit.Error) throw error;
+    throw new ExitError(Exit.Error, `Failed to defragment etcd data[${directory}] (${error.message})`);
   }
 }
 
 async function defragFile(path: string, timeoutMillis: number, output: Invocation["output"]): Promise<void> {
   fileCall("stat", path, () => statSync(path));
   const log = consoleLog(output);
-  const database = await openDatabase(path, "exclusive", timeoutMillis, ExitCode.Panic);
+  const database = await openDatabase(path, "exclusive", timeoutMillis, Exit.Panic);
   await withDatabase(database, ({ file }) => {
     const started = process.hrtime.bigint();
     const before = file.size;

@@ -7,7 +7,8 @@ import { join } from "node:path";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { goQuote } from "../../base/go/quote.ts";
 import { strconvError } from "../../base/go/values.ts";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
@@ -27,7 +28,6 @@ import { EntryType } from "../../wire/generated/raftpb.ts";
 import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
-import { ExitCode, fileCall } from "../datafile/exit.ts";
 
 const CALLER = "tools/etcdutl/migrate.ts";
 
@@ -50,20 +50,17 @@ function text({ major, minor }: Version): string {
 /** Parses "X.Y". Throws an ExitError with etcdutl's text if it is invalid. */
 export function parseTarget(target: string): Version {
   if (target.split(".").length !== 2) {
-    throw new ExitError(
-      ExitCode.BadArgs,
-      `wrong target version format, expected "X.Y", got ${goQuote(target)}`,
-    );
+    throw new ExitError(Exit.BadArgs, `wrong target version format, expected "X.Y", got ${goQuote(target)}`);
   }
   const numbers = target.split(".").map((part) => {
     if (/^[+-]?[0-9]+$/.test(part)) return Number(part);
     const reason = strconvError("ParseInt", part);
-    throw new ExitError(ExitCode.BadArgs, `failed to parse target version: ${reason}`);
+    throw new ExitError(Exit.BadArgs, `failed to parse target version: ${reason}`);
   });
   const version = { major: numbers[0]!, minor: numbers[1]! };
   if (below(version, V3_5)) {
     const short = `${version.major}.${version.minor}`;
-    throw new ExitError(ExitCode.BadArgs, `target version ${goQuote(short)} not supported. Minimal "3.5"`);
+    throw new ExitError(Exit.BadArgs, `target version ${goQuote(short)} not supported. Minimal "3.5"`);
   }
   return version;
 }
@@ -77,12 +74,12 @@ function currentVersion(tables: BackendTables, log: ConsoleLog): Version {
     CALLER,
     "failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older",
   );
-  throw new ExitError(ExitCode.Error, "missing term information");
+  throw new ExitError(Exit.Error, "missing term information");
 }
 
 function failure(message: string, log: ConsoleLog): never {
   log("error", CALLER, "Failed to finalize config", { error: message });
-  throw new ExitError(ExitCode.Error, message);
+  throw new ExitError(Exit.Error, message);
 }
 
 /**
@@ -168,7 +165,7 @@ export async function migrate({ flags, output }: Invocation): Promise<void> {
   const path = join(directory, "member", "snap", "db");
   const log = consoleLog(output);
   fileCall("stat", path, () => statSync(path));
-  const database = await openDatabase(path, "exclusive", flags.durationMillis("timeout"), ExitCode.Panic);
+  const database = await openDatabase(path, "exclusive", flags.durationMillis("timeout"), Exit.Panic);
   await withDatabase(database, ({ file }) => {
     const current = currentVersion(readTables(file), log);
     if (current.major === target.major && current.minor === target.minor) {
@@ -182,7 +179,7 @@ export async function migrate({ flags, output }: Invocation): Promise<void> {
       const fields = { "storage-version": text(current), "target-storage-version": text(target) };
       log("error", CALLER, "Changing major storage version is not supported", fields);
     }
-    if (refused !== undefined && !flags.bool("force")) throw new ExitError(ExitCode.Error, refused);
+    if (refused !== undefined && !flags.bool("force")) throw new ExitError(Exit.Error, refused);
     const edit = new Map([[BucketName.Meta as string, (rows: readonly Row[]) => withVersion(rows, target)]]);
     replaceDatabase(path, copyBuckets(file, { edit }));
     report(log, current, target, refused);

@@ -4,21 +4,21 @@ import { statSync } from "node:fs";
 import { hexFromBytes, latin1FromBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { crc32c, crc32cRange } from "../../base/crc32c.ts";
 import { FormatError } from "../../base/format-error.ts";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../../storage/bbolt/reader.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
-import { ExitCode, fileCall } from "../datafile/exit.ts";
-import { printerOf, type SnapshotStatus } from "../datafile/printer.ts";
+import { printerOf, type SnapshotStatus } from "./printer.ts";
 
 type Counted = { hash: number; revision: number; readonly alive: Set<string>; version: string };
 
 function refuse(error: unknown, what: string): never {
   if (error instanceof FormatError || error instanceof DecodeError)
-    throw new ExitError(ExitCode.Error, `${what}: ${error.message}`);
+    throw new ExitError(Exit.Error, `${what}: ${error.message}`);
   throw error;
 }
 
@@ -62,7 +62,7 @@ export function statusOf(file: BoltFile): SnapshotStatus {
 export async function snapshotStatus({ args, flags, output }: Invocation): Promise<void> {
   const path = args[0];
   if (path === undefined || args.length !== 1) {
-    throw new ExitError(ExitCode.BadArgs, "snapshot status requires exactly one argument");
+    throw new ExitError(Exit.BadArgs, "snapshot status requires exactly one argument");
   }
   fileCall("stat", path, () => statSync(path));
   const printer = printerOf(flags.string("write-out"), output);
@@ -71,7 +71,7 @@ export async function snapshotStatus({ args, flags, output }: Invocation): Promi
     const findings = checkFile(file, source);
     if (findings.length > 0) {
       const text = `snapshot file integrity check failed. ${findings.length} errors found.\n${findings.join("\n")}`;
-      throw new ExitError(ExitCode.Error, text);
+      throw new ExitError(Exit.Error, text);
     }
     return statusOf(file);
   });

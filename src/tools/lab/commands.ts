@@ -1,7 +1,8 @@
 // The commands of `cairn lab`, and their output.
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { lastLines } from "../lab-state/files.ts";
 import { defaultDirectory, memberPaths, paths } from "../lab-state/layout.ts";
 import type { MemberVerb } from "./engine/control.ts";

@@ -1,7 +1,8 @@
 // The entry of `cairn lab`: its commands and flags.
 import { errorText } from "../../base/error-text.ts";
-import { args, type CommandSpec, ExitError, type Invocation } from "../../cli/command.ts";
+import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
+import { ExitError } from "../../cli/exit.ts";
 import { bool, lazily, string } from "../../cli/specs.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import type { RepairCause } from "./engine/repairs.ts";

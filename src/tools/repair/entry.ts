@@ -1,14 +1,8 @@
 // `cairn entry`: shows entries of a stopped member's log, and skips an entry that the member cannot apply.
 import { errorText } from "../../base/error-text.ts";
-import {
-  args,
-  type Command,
-  type CommandSpec,
-  ExitError,
-  type Invocation,
-  type Output,
-} from "../../cli/command.ts";
+import { args, type Command, type CommandSpec, type Invocation, type Output } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import { string } from "../../cli/specs.ts";
 import { describeCommitted, problemOf } from "../../member/describe-committed.ts";
 import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/skipped-entries.ts";
@@ -112,13 +106,16 @@ async function show({ flags, output }: Invocation): Promise<void> {
 async function skip({ flags, output }: Invocation): Promise<void> {
   const dataDirectory = flags.string("data-dir");
   const index = flags.number("index");
-  if (index === 0) throw new ExitError(128, "--index is needed");
+  if (index === 0) throw new ExitError(Exit.BadArgs, "--index is needed");
   await withLog(dataDirectory, flags.string("wal-dir"), async (log) => {
     const entry = entryAt(log, index);
     output.out(`${textOf(entry)}\n`);
     const isForced = problemOf(entry) === undefined;
     if (isForced && !flags.bool("force"))
-      throw new ExitError(1, `entry ${index} can be applied, so it is not skipped. Nothing was changed`);
+      throw new ExitError(
+        Exit.Error,
+        `entry ${index} can be applied, so it is not skipped. Nothing was changed`,
+      );
     const disk = nodeDisk();
     const skipped = await readSkipped(disk, dataDirectory);
     if (!isSkipped(skipped, entry))
@@ -134,7 +131,10 @@ function entryAt(log: Log, index: number): Entry {
   const entries = log.raft.entries(index as Entry["index"], (index + 1) as Entry["index"], 1);
   if (typeof entries !== "string") return entries[0]!;
   const { raft } = log;
-  throw new ExitError(1, `the log holds entries ${raft.firstIndex()} to ${raft.lastIndex()}, not ${index}`);
+  throw new ExitError(
+    Exit.Error,
+    `the log holds entries ${raft.firstIndex()} to ${raft.lastIndex()}, not ${index}`,
+  );
 }
 
 function textOf(entry: Entry): string {
@@ -149,11 +149,11 @@ async function withLog(
   walDirectory: string,
   work: (log: Log) => Promise<void>,
 ): Promise<void> {
-  if (dataDirectory === "") throw new ExitError(128, "--data-dir is needed");
+  if (dataDirectory === "") throw new ExitError(Exit.BadArgs, "--data-dir is needed");
   const directory = logDirectory(dataDirectory, walDirectory);
   const disk = nodeDisk();
   if (!(await disk.exists(directory)))
-    throw new ExitError(1, `${directory} does not exist: no Cairn member has run there`);
+    throw new ExitError(Exit.Error, `${directory} does not exist: no Cairn member has run there`);
   const log = await openLog({
     directory,
     disk,
@@ -165,7 +165,7 @@ async function withLog(
     onFatal: () => {},
     onSpace: () => {},
   }).catch((error: unknown) => {
-    if (error instanceof LogOpenError) throw new ExitError(1, errorText(error));
+    if (error instanceof LogOpenError) throw new ExitError(Exit.Error, errorText(error));
     throw error;
   });
   try {

@@ -2,9 +2,10 @@
 // and variables.
 
 import { clusterId, memberId } from "../../base/brand.ts";
-import { type CommandSpec, ExitError, type Invocation } from "../../cli/command.ts";
+import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { type Context, connect, openContext } from "../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../cli/connection/global-flags.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { string } from "../../cli/specs.ts";
 import { RpcError } from "../../client/errors.ts";
@@ -59,10 +60,10 @@ export async function main(words: readonly string[]): Promise<number> {
 async function run(invocation: Invocation): Promise<void> {
   const { flags, output } = invocation;
   const dataDirectory = flags.string("data-dir");
-  if (dataDirectory === "") throw new ExitError(128, "--data-dir is needed");
+  if (dataDirectory === "") throw new ExitError(Exit.BadArgs, "--data-dir is needed");
   const id = flags.string("member-id").replace(/^0x/, "");
   if (id !== "" && !/^[0-9a-fA-F]{1,16}$/.test(id))
-    throw new ExitError(128, "--member-id is a hexadecimal number; etcdctl member list shows it");
+    throw new ExitError(Exit.BadArgs, "--member-id is a hexadecimal number; etcdctl member list shows it");
   const context = await openContext(invocation);
   const client = await connect(context).catch((error: unknown) => {
     if (!(error instanceof ExitError)) throw error;
@@ -78,7 +79,7 @@ async function run(invocation: Invocation): Promise<void> {
   } catch (error) {
     if (!(error instanceof HealError) && !(error instanceof RpcError)) throw error;
     const again = error instanceof RpcError ? "; run cairn heal again with the same flags" : "";
-    throw new ExitError(1, `${error.message}${again}`);
+    throw new ExitError(Exit.Error, `${error.message}${again}`);
   } finally {
     client.close();
   }

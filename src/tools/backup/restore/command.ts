@@ -2,8 +2,8 @@
 import * as fs from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
-import { args, type CommandSpec, ExitError } from "../../../cli/command.ts";
-import { Exit } from "../../../cli/connection/environment.ts";
+import { args, type CommandSpec } from "../../../cli/command.ts";
+import { Exit, ExitError } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { bool, string } from "../../../cli/specs.ts";
 import { hexId } from "../../../core/cluster/ids.ts";

@@ -3,6 +3,7 @@
 import * as fs from "node:fs";
 import { join, relative, sep } from "node:path";
 import { finish, UNPACED } from "../../../base/pace.ts";
+import { fileCall } from "../../../cli/exit.ts";
 import type { InitialCluster } from "../../../member/membership/initial-cluster.ts";
 import { SKIP_NOTE_NAME } from "../../../member/skipped-entries.ts";
 import { NOTICE_NAME } from "../../../member/snapshot/etcd-claim.ts";
@@ -15,9 +16,8 @@ import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import { openDatabase, syncDirectory, withDatabase } from "../../datafile/database.ts";
-import { fileCall } from "../../datafile/exit.ts";
 import { hashKvSteps } from "../../datafile/hash-kv.ts";
-import { writeMember } from "../../datafile/snapshot-restore.ts";
+import { writeMember } from "../../datafile/write-member.ts";
 import { BackupError } from "../errors.ts";
 import { timeText } from "../format/records.ts";
 import type { Rebuilt } from "./rebuild.ts";

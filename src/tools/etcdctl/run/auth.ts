@@ -1,7 +1,7 @@
 // The commands auth enable, auth disable and auth status.
 import { errors } from "../../../base/errors.ts";
 import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";

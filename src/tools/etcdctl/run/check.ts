@@ -5,7 +5,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { errorText } from "../../../base/error-text.ts";
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, SilentExit } from "../../../cli/connection/environment.ts";
+import { Exit, fail, SilentExit } from "../../../cli/exit.ts";
 import { integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";

@@ -1,7 +1,7 @@
 // The command compaction: deletes old revisions.
 
 import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { Exit, fail, orFail } from "../../../cli/exit.ts";
 import { parseInt64 } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 

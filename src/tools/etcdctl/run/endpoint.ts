@@ -6,7 +6,7 @@ import { formatDuration } from "../../../base/go/duration.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, connectWith, openContext } from "../../../cli/connection/context.ts";
-import { Exit, fail, SilentExit } from "../../../cli/connection/environment.ts";
+import { Exit, fail, SilentExit } from "../../../cli/exit.ts";
 import { hexId, integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { drawTable } from "../../../cli/table.ts";

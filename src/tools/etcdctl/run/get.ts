@@ -2,7 +2,7 @@
 
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";

@@ -1,7 +1,7 @@
 // The commands lease grant, revoke, timetolive, list and keep-alive.
 import { goQuoteBytes } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { Exit, fail, orFail } from "../../../cli/exit.ts";
 import { type Chunk, hexLease, integer, parseInt64 } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import type {

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { integer } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { Queue } from "../../../client/concurrency/queue.ts";

@@ -1,7 +1,7 @@
 // The commands alarm list, alarm disarm, defrag, move-leader and downgrade.
 
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, orFail, SilentExit } from "../../../cli/connection/environment.ts";
+import { Exit, fail, orFail, SilentExit } from "../../../cli/exit.ts";
 import { hexId, parseUint64 } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";

@@ -1,7 +1,7 @@
 // The commands member add, remove, update, list and promote.
 import { goQuote } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { Exit, fail, orFail } from "../../../cli/exit.ts";
 import { hexId, hexIdPadded, integer, parseUint64 } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";
 import type {

@@ -3,7 +3,7 @@
 
 import { errors } from "../../../base/errors.ts";
 import { connect, connectWith, credentialsOf, openContext, tlsOf } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { op } from "../../../client/services/kv.ts";

@@ -1,7 +1,7 @@
 // The command put: writes one key, with a value from the command line or from stdin.
 
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail, orFail } from "../../../cli/connection/environment.ts";
+import { Exit, fail, orFail } from "../../../cli/exit.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { parseInt64 } from "../../../cli/format.ts";
 import type { Run } from "../../../cli/specs.ts";

@@ -5,7 +5,7 @@ import { errnoText } from "../../../base/go/errno.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { SERVER_VERSION } from "../../../base/version.ts";
 import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { type LogField, logLine } from "../../../cli/log.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";

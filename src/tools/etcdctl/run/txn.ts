@@ -4,8 +4,8 @@
 import { goQuoteBytes } from "../../../base/go/quote.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { type Context, connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
 import { commandTree, execute } from "../../../cli/execute.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { type Chunk, parseInt64, scanQuoted } from "../../../cli/format.ts";
 import { DEL_USE, delFlags, GET_USE, getFlags, PUT_USE, putFlags, type Run } from "../../../cli/specs.ts";
 import { readLine } from "../../../cli/terminal.ts";

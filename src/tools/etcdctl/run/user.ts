@@ -1,7 +1,7 @@
 // The commands user add, delete, get, list, passwd, grant-role and revoke-role.
 
 import { connect, openContext, orExit } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { askPassword, readWord } from "../../../cli/terminal.ts";
 import { show, shownLine } from "../show.ts";

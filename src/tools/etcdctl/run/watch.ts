@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { goQuote, goQuoteBytes } from "../../../base/go/quote.ts";
 import { type Context, connect, openContext } from "../../../cli/connection/context.ts";
-import { Exit, fail } from "../../../cli/connection/environment.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { FlagSet } from "../../../cli/flag-set.ts";
 import { integer } from "../../../cli/format.ts";
 import { type Run, watchFlags } from "../../../cli/specs.ts";

@@ -1,12 +1,9 @@
-// `etcdutl snapshot restore`: creates the data directory of a new cluster's member from a snapshot. Database,
-// log and .snap file have etcd's formats, so both etcd and Cairn can start with them. The snapshot is
-// verified before anything is written.
-import { createHash } from "node:crypto";
+// Writes the data directory of a new cluster's member from a database. Database, log and .snap file have
+// etcd's formats, so both etcd and Cairn can start with them.
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { latin1ToBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
-import { goQuote } from "../../base/go/quote.ts";
-import { ExitError, type Invocation } from "../../cli/command.ts";
+import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
@@ -21,85 +18,21 @@ import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { SEGMENT_BYTES } from "../../storage/etcdfile/wal-record.ts";
 import { ConfChangeType, EntryType, encodeConfChange } from "../../wire/generated/raftpb.ts";
-import { type ConsoleLog, consoleLog } from "./console-log.ts";
+import type { ConsoleLog } from "./console-log.ts";
 import { type Changes, copyBuckets } from "./copy-buckets.ts";
-import { openDatabase, syncDirectory, withDatabase, writeDatabase, writeFile } from "./database.ts";
-import { ExitCode, fileCall } from "./exit.ts";
-import { initialCluster } from "./initial-cluster.ts";
+import { syncDirectory, writeDatabase, writeFile } from "./database.ts";
 
-const CALLER = "tools/etcdutl/snapshot-restore.ts";
-const SHA256_BYTES = 32;
-/** A database file consists of whole sectors; a further 32 bytes are its checksum. */
-const SECTOR_BYTES = 512;
-const READ_BYTES = 1 << 20;
+const CALLER = "tools/datafile/write-member.ts";
 /** Term of the entries that create the new cluster. */
 const FIRST_TERM = 1;
 const DIRECTORY_MODE = 0o700;
 const LOG_MODE = 0o600;
 const SNAP_MODE = 0o666;
 
-type Target = {
+export type Target = {
   readonly walDirectory: string;
   readonly snapDirectory: string;
 };
-
-function fail(message: string): never {
-  throw new ExitError(ExitCode.Error, message);
-}
-
-function isEmptyDirectory(path: string): boolean {
-  try {
-    return fs.readdirSync(path).length === 0;
-  } catch {
-    return false;
-  }
-}
-
-function targetOf(dataDirectory: string, walDirectory: string): Target {
-  if (fs.existsSync(dataDirectory) && !isEmptyDirectory(dataDirectory)) {
-    fail(`data-dir ${goQuote(dataDirectory)} not empty or could not be read`);
-  }
-  if (fs.existsSync(walDirectory)) fail(`wal-dir ${goQuote(walDirectory)} exists`);
-  return { walDirectory, snapDirectory: join(dataDirectory, "member", "snap") };
-}
-
-/**
- * Checks that the last 32 bytes are the SHA-256 of everything before them. The errors are etcd's; the next
- * step is logged before them.
- */
-function verifySnapshot(path: string, skipHashCheck: boolean, log: ConsoleLog): void {
-  const advise = (step: string): void => log("error", CALLER, step, { path });
-  const fd = fileCall("open", path, () => fs.openSync(path, "r"));
-  try {
-    const stats = fs.fstatSync(fd);
-    if (stats.isDirectory()) fail(`read ${path}: is a directory`);
-    const { size } = stats;
-    if (size < SHA256_BYTES) fail(`seek ${path}: invalid argument`);
-    if (skipHashCheck) return;
-    if (size % SECTOR_BYTES !== SHA256_BYTES) {
-      advise("The file is cut off, or a copy of member/snap/db: use another snapshot, or --skip-hash-check");
-      fail("snapshot missing hash but --skip-hash-check=false");
-    }
-    const hash = createHash("sha256");
-    const end = size - SHA256_BYTES;
-    const buffer = new Uint8Array(READ_BYTES);
-    for (let at = 0; at < end; ) {
-      const got = fs.readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at);
-      if (got === 0) fail(`${path} became shorter while it was read`);
-      hash.update(buffer.subarray(0, got));
-      at += got;
-    }
-    const expected = Buffer.alloc(SHA256_BYTES);
-    fs.readSync(fd, expected, 0, SHA256_BYTES, end);
-    const actual = hash.digest();
-    if (!expected.equals(actual)) {
-      advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
-      fail(`expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
-    }
-  } finally {
-    fs.closeSync(fd);
-  }
-}
 
 function big64(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
@@ -113,7 +46,8 @@ function bumpRow(file: BoltFile, bump: number, log: ConsoleLog): { row: Row; rev
   let latest = 0;
   while (keys.next()) latest = keys.revision.main;
   const revision = latest + bump;
-  if (!Number.isSafeInteger(revision)) fail(`--bump-revision ${bump} is too much: revisions end at 2^53`);
+  if (!Number.isSafeInteger(revision))
+    fail(Exit.Error, `--bump-revision ${bump} is too much: revisions end at 2^53`);
   log("info", CALLER, "bumping latest revision", {
     "latest-revision": latest,
     "bump-amount": bump,
@@ -179,35 +113,6 @@ function writeLog(target: Target, cluster: InitialCluster): void {
   writeFile(join(target.walDirectory, walName(0, 0)), wal.bytes(), LOG_MODE, SEGMENT_BYTES);
   syncDirectory(target.snapDirectory);
   syncDirectory(target.walDirectory);
-}
-
-export async function snapshotRestore({ args, flags, output }: Invocation): Promise<void> {
-  const path = args[0];
-  if (path === undefined || args.length !== 1) {
-    throw new ExitError(ExitCode.BadArgs, "snapshot restore requires exactly one argument");
-  }
-  const bump = flags.number("bump-revision");
-  if (bump > 0 !== flags.bool("mark-compacted")) {
-    throw new ExitError(ExitCode.BadArgs, "--mark-compacted required if --revision-bump > 0");
-  }
-  const name = flags.string("name");
-  const dataDirectory = flags.string("data-dir") || `${name}.etcd`;
-  const walDirectory = flags.string("wal-dir") || join(dataDirectory, "member", "wal");
-  const cluster = await initialCluster(flags);
-  const target = targetOf(dataDirectory, walDirectory);
-  const log = consoleLog(output);
-  const fields = {
-    path,
-    "wal-dir": walDirectory,
-    "data-dir": dataDirectory,
-    "snap-dir": target.snapDirectory,
-    "initial-memory-map-size": flags.int("initial-memory-map-size"),
-  };
-  log("info", CALLER, "restoring snapshot", fields);
-  verifySnapshot(path, flags.bool("skip-hash-check"), log);
-  const database = await openDatabase(path, "shared", flags.durationMillis("timeout"), ExitCode.Panic);
-  await withDatabase(database, ({ file }) => writeMember(file, { ...target, cluster, bump }, log));
-  log("info", CALLER, "restored snapshot", fields);
 }
 
 /** Writes the database and the log of a new cluster's member. */

@@ -2,9 +2,10 @@
 
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { formatBigJson } from "../../base/go/json.ts";
-import { ExitError, type Output } from "../../cli/command.ts";
+import type { Output } from "../../cli/command.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import { drawTable } from "../../cli/table.ts";
-import { ExitCode } from "./exit.ts";
+import type { HashKv } from "../datafile/hash-kv.ts";
 
 export type SnapshotStatus = {
   readonly hash: number;
@@ -12,12 +13,6 @@ export type SnapshotStatus = {
   readonly totalKey: number;
   readonly totalSize: number;
   readonly version: string;
-};
-
-export type HashKv = {
-  readonly hash: number;
-  readonly hashRevision: number;
-  readonly compactRevision: number;
 };
 
 type Shown = {
@@ -73,11 +68,10 @@ export type Printer = { status(status: SnapshotStatus): void; hashKv(hashKv: Has
 export function printerOf(format: string, output: Output): Printer {
   const print = PRINTERS.get(format);
   if (print === undefined && format !== "protobuf") {
-    throw new ExitError(ExitCode.BadFeature, "unsupported output format");
+    throw new ExitError(Exit.BadFeature, "unsupported output format");
   }
   const show = (shown: Shown): void => {
-    if (print === undefined)
-      throw new ExitError(ExitCode.BadFeature, `${format} not supported as output format`);
+    if (print === undefined) throw new ExitError(Exit.BadFeature, `${format} not supported as output format`);
     output.out(print(shown));
   };
   return { status: (status) => show(shownStatus(status)), hashKv: (hashKv) => show(shownHash(hashKv)) };

@@ -1,0 +1,59 @@
+// How a command ends: the exit codes of etcd's command-line tools (pkg/cobrautl), and the errors that carry them.
+import { goFileError } from "../node/go-file-error.ts";
+
+/** Ends a command with an exit code. The message is printed to stderr after "Error: ". */
+export class ExitError extends Error {
+  override readonly name = "ExitError";
+  readonly code: number;
+  constructor(code: number, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** Ends the program with an exit code and prints nothing. */
+export class SilentExit extends Error {
+  override readonly name = "SilentExit";
+  readonly code: number;
+  constructor(code: number) {
+    super(`exit ${code}`);
+    this.code = code;
+  }
+}
+
+export const Exit = {
+  Error: 1,
+  BadConnection: 2,
+  /** Go's code for a panic, with which etcdutl ends on a damaged database. */
+  Panic: 2,
+  InvalidInput: 3,
+  BadFeature: 4,
+  Interrupted: 5,
+  BadArgs: 128,
+} as const;
+
+export function fail(code: number, message: string): never {
+  throw new ExitError(code, message);
+}
+
+/** Returns the value, or ends the program if it is an error text. */
+export function orFail<T>(
+  value: T | string,
+  code: number,
+  wrap: (text: string) => string = (text) => text,
+): T {
+  if (typeof value === "string") return fail(code, wrap(value));
+  return value;
+}
+
+/**
+ * Runs a call of node:fs. An error ends the command with Go's text, such as `stat x: no such file or
+ * directory`.
+ */
+export function fileCall<T>(operation: string, path: string, call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw new ExitError(Exit.Error, `${operation} ${path}: ${goFileError(error)}`);
+  }
+}

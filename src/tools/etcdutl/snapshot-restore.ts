@@ -1,0 +1,101 @@
+// `etcdutl snapshot restore`: creates the data directory of a new cluster's member from a snapshot. The
+// snapshot is verified before anything is written.
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { join } from "node:path";
+import { goQuote } from "../../base/go/quote.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
+import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
+import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { initialCluster } from "../datafile/initial-cluster.ts";
+import { type Target, writeMember } from "../datafile/write-member.ts";
+
+const CALLER = "tools/etcdutl/snapshot-restore.ts";
+const SHA256_BYTES = 32;
+/** A database file consists of whole sectors; a further 32 bytes are its checksum. */
+const SECTOR_BYTES = 512;
+const READ_BYTES = 1 << 20;
+
+function isEmptyDirectory(path: string): boolean {
+  try {
+    return fs.readdirSync(path).length === 0;
+  } catch {
+    return false;
+  }
+}
+
+function targetOf(dataDirectory: string, walDirectory: string): Target {
+  if (fs.existsSync(dataDirectory) && !isEmptyDirectory(dataDirectory)) {
+    fail(Exit.Error, `data-dir ${goQuote(dataDirectory)} not empty or could not be read`);
+  }
+  if (fs.existsSync(walDirectory)) fail(Exit.Error, `wal-dir ${goQuote(walDirectory)} exists`);
+  return { walDirectory, snapDirectory: join(dataDirectory, "member", "snap") };
+}
+
+/**
+ * Checks that the last 32 bytes are the SHA-256 of everything before them. The errors are etcd's; the next
+ * step is logged before them.
+ */
+function verifySnapshot(path: string, skipHashCheck: boolean, log: ConsoleLog): void {
+  const advise = (step: string): void => log("error", CALLER, step, { path });
+  const fd = fileCall("open", path, () => fs.openSync(path, "r"));
+  try {
+    const stats = fs.fstatSync(fd);
+    if (stats.isDirectory()) fail(Exit.Error, `read ${path}: is a directory`);
+    const { size } = stats;
+    if (size < SHA256_BYTES) fail(Exit.Error, `seek ${path}: invalid argument`);
+    if (skipHashCheck) return;
+    if (size % SECTOR_BYTES !== SHA256_BYTES) {
+      advise("The file is cut off, or a copy of member/snap/db: use another snapshot, or --skip-hash-check");
+      fail(Exit.Error, "snapshot missing hash but --skip-hash-check=false");
+    }
+    const hash = createHash("sha256");
+    const end = size - SHA256_BYTES;
+    const buffer = new Uint8Array(READ_BYTES);
+    for (let at = 0; at < end; ) {
+      const got = fs.readSync(fd, buffer, 0, Math.min(buffer.length, end - at), at);
+      if (got === 0) fail(Exit.Error, `${path} became shorter while it was read`);
+      hash.update(buffer.subarray(0, got));
+      at += got;
+    }
+    const expected = Buffer.alloc(SHA256_BYTES);
+    fs.readSync(fd, expected, 0, SHA256_BYTES, end);
+    const actual = hash.digest();
+    if (!expected.equals(actual)) {
+      advise("The file is damaged, and nothing was restored: use another copy of it, or an older snapshot");
+      fail(Exit.Error, `expected sha256 [${[...expected].join(" ")}], got [${[...actual].join(" ")}]`);
+    }
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+export async function snapshotRestore({ args, flags, output }: Invocation): Promise<void> {
+  const path = args[0];
+  if (path === undefined || args.length !== 1) {
+    throw new ExitError(Exit.BadArgs, "snapshot restore requires exactly one argument");
+  }
+  const bump = flags.number("bump-revision");
+  if (bump > 0 !== flags.bool("mark-compacted")) {
+    throw new ExitError(Exit.BadArgs, "--mark-compacted required if --revision-bump > 0");
+  }
+  const name = flags.string("name");
+  const dataDirectory = flags.string("data-dir") || `${name}.etcd`;
+  const walDirectory = flags.string("wal-dir") || join(dataDirectory, "member", "wal");
+  const cluster = await initialCluster(flags);
+  const target = targetOf(dataDirectory, walDirectory);
+  const log = consoleLog(output);
+  const fields = {
+    path,
+    "wal-dir": walDirectory,
+    "data-dir": dataDirectory,
+    "snap-dir": target.snapDirectory,
+    "initial-memory-map-size": flags.int("initial-memory-map-size"),
+  };
+  log("info", CALLER, "restoring snapshot", fields);
+  verifySnapshot(path, flags.bool("skip-hash-check"), log);
+  const database = await openDatabase(path, "shared", flags.durationMillis("timeout"), Exit.Panic);
+  await withDatabase(database, ({ file }) => writeMember(file, { ...target, cluster, bump }, log));
+  log("info", CALLER, "restored snapshot", fields);
+}
