@@ -10,6 +10,7 @@ export function emitDescriptors(files: readonly ProtoFile[], registry: Registry)
   let messages = "";
   let enums = "";
   let methods = "";
+  let paths = "";
   for (const file of files) {
     for (const message of file.messages) {
       const rows = message.fields.map((field) => `    ${fieldRow(file, message.name, field, registry)},\n`);
@@ -25,6 +26,7 @@ export function emitDescriptors(files: readonly ProtoFile[], registry: Registry)
         const request = fullName(registry, file, "", method.request);
         const response = fullName(registry, file, "", method.response);
         const path = `/${file.package}.${service.name}/${method.name}`;
+        paths += `\n  | "${path}"`;
         methods += `  "${path}": ["${request}", "${response}", ${method.requestStream}, ${method.responseStream}],\n`;
       }
     }
@@ -36,6 +38,8 @@ ${messages}};
 
 export const enumRows: Readonly<Record<string, EnumRow>> = {
 ${enums}};
+
+export type MethodPath =${paths};
 
 export const methodRows: Readonly<Record<string, MethodRow>> = {
 ${methods}};

@@ -22,7 +22,7 @@ export class RawClient {
   async unary(path: string, request: Uint8Array): Promise<RawAnswer> {
     try {
       const options = { timeoutMillis: TIMEOUT_MS };
-      const message = await this.#rpc.unary(path, request, (bytes) => bytes, "once", options);
+      const message = await this.#rpc.unary(path, request, (bytes) => bytes, options, "once");
       return { status: undefined, messages: [message] };
     } catch (error) {
       return { status: statusOf(error), messages: [] };

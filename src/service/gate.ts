@@ -8,6 +8,7 @@ import type { Method, RequestStream, ServerCall } from "../ports/call.ts";
 import type { Timer } from "../ports/clock.ts";
 import { DecodeError } from "../wire/decode-error.ts";
 import { decodeRangeRequest } from "../wire/generated/etcdserverpb.ts";
+import { traitsOf } from "../wire/rpcs.ts";
 
 /** The state of a member that the checks need. */
 export interface GateMember {
@@ -26,9 +27,6 @@ export interface GateMember {
  * wait (etcd's maxNoLeaderCnt).
  */
 const NO_LEADER_CHECKS = 3;
-const STATUS = "/etcdserverpb.Maintenance/Status";
-const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
-const RANGE = "/etcdserverpb.KV/Range";
 /** Cluster versions that support this API. */
 const CAPABLE = /^3\.[0-7]\./;
 
@@ -98,7 +96,8 @@ export class Gate {
   #refuseStream(path: string, call: ServerCall): EtcdError | undefined {
     if (!this.#isCapable()) return errors.notCapable;
     const { engine, membership } = this.#member;
-    if (membership.local?.isLearner === true && path !== SNAPSHOT) return errors.notSupportedForLearner;
+    if (membership.local?.isLearner === true && traitsOf(path).learner !== "always")
+      return errors.notSupportedForLearner;
     if (!wantsLeader(call)) return undefined;
     if (engine.leader === 0n) return errors.noLeader;
     this.#streams.add(call);
@@ -141,7 +140,8 @@ function wantsLeader(call: ServerCall): boolean {
 
 /** A learner only serves requests about its local state. */
 function isForLearners(path: string, message: Uint8Array): boolean {
-  if (path !== RANGE) return path === STATUS;
+  const { learner } = traitsOf(path);
+  if (learner !== "if-serializable") return learner === "always";
   try {
     return decodeRangeRequest(message).serializable;
   } catch (error) {

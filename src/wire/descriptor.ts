@@ -67,3 +67,13 @@ export function methodOf(path: string): MethodDescriptor | undefined {
   const row = methodRows[path]!;
   return { request: row[0], response: row[1], requestStream: row[2], responseStream: row[3] };
 }
+
+export type MethodKind = "unary" | "server-stream" | "bidi";
+
+/** The path and the kind of every RPC. */
+export function methodKinds(): [path: string, kind: MethodKind][] {
+  return Object.entries(methodRows).map(([path, [, , requestStream, responseStream]]) => {
+    if (requestStream) return [path, "bidi"];
+    return [path, responseStream ? "server-stream" : "unary"];
+  });
+}

@@ -64,32 +64,33 @@ export class Auth {
 
   async enable(options?: CallOptions): Promise<AuthEnableResponse> {
     const bytes = encodeAuthEnableRequest({});
-    return await this.#rpc.unary(`${PATH}AuthEnable`, bytes, decodeAuthEnableResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}AuthEnable`, bytes, decodeAuthEnableResponse, options);
   }
 
   async disable(options?: CallOptions): Promise<AuthDisableResponse> {
     const bytes = encodeAuthDisableRequest({});
-    return await this.#rpc.unary(`${PATH}AuthDisable`, bytes, decodeAuthDisableResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}AuthDisable`, bytes, decodeAuthDisableResponse, options);
   }
 
   async status(options?: CallOptions): Promise<AuthStatusResponse> {
     const bytes = encodeAuthStatusRequest({});
-    return await this.#rpc.unary(`${PATH}AuthStatus`, bytes, decodeAuthStatusResponse, "once", options);
+    // clientv3 does not repeat this call, although it changes nothing.
+    return await this.#rpc.unary(`${PATH}AuthStatus`, bytes, decodeAuthStatusResponse, options, "once");
   }
 
   async userGet(name: string, options?: CallOptions): Promise<AuthUserGetResponse> {
     const bytes = encodeAuthUserGetRequest({ name });
-    return await this.#rpc.unary(`${PATH}UserGet`, bytes, decodeAuthUserGetResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}UserGet`, bytes, decodeAuthUserGetResponse, options);
   }
 
   async userList(options?: CallOptions): Promise<AuthUserListResponse> {
     const bytes = encodeAuthUserListRequest({});
-    return await this.#rpc.unary(`${PATH}UserList`, bytes, decodeAuthUserListResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}UserList`, bytes, decodeAuthUserListResponse, options);
   }
 
   async userDelete(name: string, options?: CallOptions): Promise<AuthUserDeleteResponse> {
     const bytes = encodeAuthUserDeleteRequest({ name });
-    return await this.#rpc.unary(`${PATH}UserDelete`, bytes, decodeAuthUserDeleteResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}UserDelete`, bytes, decodeAuthUserDeleteResponse, options);
   }
 
   async userChangePassword(
@@ -102,20 +103,13 @@ export class Auth {
       `${PATH}UserChangePassword`,
       bytes,
       decodeAuthUserChangePasswordResponse,
-      "once",
       options,
     );
   }
 
   async userGrantRole(user: string, role: string, options?: CallOptions): Promise<AuthUserGrantRoleResponse> {
     const bytes = encodeAuthUserGrantRoleRequest({ user, role });
-    return await this.#rpc.unary(
-      `${PATH}UserGrantRole`,
-      bytes,
-      decodeAuthUserGrantRoleResponse,
-      "once",
-      options,
-    );
+    return await this.#rpc.unary(`${PATH}UserGrantRole`, bytes, decodeAuthUserGrantRoleResponse, options);
   }
 
   async userRevokeRole(
@@ -124,33 +118,27 @@ export class Auth {
     options?: CallOptions,
   ): Promise<AuthUserRevokeRoleResponse> {
     const bytes = encodeAuthUserRevokeRoleRequest({ name, role });
-    return await this.#rpc.unary(
-      `${PATH}UserRevokeRole`,
-      bytes,
-      decodeAuthUserRevokeRoleResponse,
-      "once",
-      options,
-    );
+    return await this.#rpc.unary(`${PATH}UserRevokeRole`, bytes, decodeAuthUserRevokeRoleResponse, options);
   }
 
   async roleAdd(name: string, options?: CallOptions): Promise<AuthRoleAddResponse> {
     const bytes = encodeAuthRoleAddRequest({ name });
-    return await this.#rpc.unary(`${PATH}RoleAdd`, bytes, decodeAuthRoleAddResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}RoleAdd`, bytes, decodeAuthRoleAddResponse, options);
   }
 
   async roleGet(role: string, options?: CallOptions): Promise<AuthRoleGetResponse> {
     const bytes = encodeAuthRoleGetRequest({ role });
-    return await this.#rpc.unary(`${PATH}RoleGet`, bytes, decodeAuthRoleGetResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}RoleGet`, bytes, decodeAuthRoleGetResponse, options);
   }
 
   async roleList(options?: CallOptions): Promise<AuthRoleListResponse> {
     const bytes = encodeAuthRoleListRequest({});
-    return await this.#rpc.unary(`${PATH}RoleList`, bytes, decodeAuthRoleListResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}RoleList`, bytes, decodeAuthRoleListResponse, options);
   }
 
   async roleDelete(role: string, options?: CallOptions): Promise<AuthRoleDeleteResponse> {
     const bytes = encodeAuthRoleDeleteRequest({ role });
-    return await this.#rpc.unary(`${PATH}RoleDelete`, bytes, decodeAuthRoleDeleteResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}RoleDelete`, bytes, decodeAuthRoleDeleteResponse, options);
   }
 
   async roleRevokePermission(
@@ -168,7 +156,6 @@ export class Auth {
       `${PATH}RoleRevokePermission`,
       bytes,
       decodeAuthRoleRevokePermissionResponse,
-      "once",
       options,
     );
   }
@@ -180,7 +167,7 @@ export class Auth {
     options?: CallOptions,
   ): Promise<AuthUserAddResponse> {
     const bytes = encodeAuthUserAddRequest({ name, password, options: { noPassword }, hashedPassword: "" });
-    return await this.#rpc.unary(`${PATH}UserAdd`, bytes, decodeAuthUserAddResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}UserAdd`, bytes, decodeAuthUserAddResponse, options);
   }
 
   async roleGrantPermission(
@@ -193,7 +180,6 @@ export class Auth {
       `${PATH}RoleGrantPermission`,
       bytes,
       decodeAuthRoleGrantPermissionResponse,
-      "once",
       options,
     );
   }

@@ -41,12 +41,12 @@ export class Cluster {
   ): Promise<MemberAddResponse> {
     checkUrls(peerUrls);
     const bytes = encodeMemberAddRequest({ peerUrls: [...peerUrls], isLearner: options?.isLearner ?? false });
-    return await this.#rpc.unary(`${PATH}MemberAdd`, bytes, decodeMemberAddResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}MemberAdd`, bytes, decodeMemberAddResponse, options);
   }
 
   async memberRemove(id: bigint, options?: CallOptions): Promise<MemberRemoveResponse> {
     const bytes = encodeMemberRemoveRequest({ id });
-    return await this.#rpc.unary(`${PATH}MemberRemove`, bytes, decodeMemberRemoveResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}MemberRemove`, bytes, decodeMemberRemoveResponse, options);
   }
 
   async memberUpdate(
@@ -56,12 +56,12 @@ export class Cluster {
   ): Promise<MemberUpdateResponse> {
     checkUrls(peerUrls);
     const bytes = encodeMemberUpdateRequest({ id, peerUrls: [...peerUrls] });
-    return await this.#rpc.unary(`${PATH}MemberUpdate`, bytes, decodeMemberUpdateResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}MemberUpdate`, bytes, decodeMemberUpdateResponse, options);
   }
 
   async memberList(options?: { readonly serializable?: boolean } & CallOptions): Promise<MemberListResponse> {
     const bytes = encodeMemberListRequest({ linearizable: options?.serializable !== true });
-    return await this.#rpc.unary(`${PATH}MemberList`, bytes, decodeMemberListResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}MemberList`, bytes, decodeMemberListResponse, options);
   }
 
   /** @internal Offers the client URLs of the voting members to the channel. */
@@ -75,6 +75,6 @@ export class Cluster {
 
   async memberPromote(id: bigint, options?: CallOptions): Promise<MemberPromoteResponse> {
     const bytes = encodeMemberPromoteRequest({ id });
-    return await this.#rpc.unary(`${PATH}MemberPromote`, bytes, decodeMemberPromoteResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}MemberPromote`, bytes, decodeMemberPromoteResponse, options);
   }
 }

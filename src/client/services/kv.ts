@@ -241,7 +241,7 @@ export class Kv {
       throw new RpcError(errors.invalidSortOption.code, errors.invalidSortOption.message);
     }
     const bytes = encodeRangeRequest(request);
-    return await this.#rpc.unary(`${PATH}Range`, bytes, decodeRangeResponse, "read", options);
+    return await this.#rpc.unary(`${PATH}Range`, bytes, decodeRangeResponse, options);
   }
 
   /**
@@ -266,20 +266,20 @@ export class Kv {
   /** Writes a key. Not retried after a lost connection, because the write could happen twice. */
   async put(key: Bytes, value: Bytes, options?: PutOptions & CallOptions): Promise<PutResponse> {
     const bytes = encodePutRequest(putRequest(key, value, options));
-    return await this.#rpc.unary(`${PATH}Put`, bytes, decodePutResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}Put`, bytes, decodePutResponse, options);
   }
 
   /** Deletes one key, or a range of keys with `options`. `deleted` in the response is their number. */
   async delete(key: Bytes, options?: DeleteOptions & CallOptions): Promise<DeleteRangeResponse> {
     const bytes = encodeDeleteRangeRequest(deleteRequest(key, options));
-    return await this.#rpc.unary(`${PATH}DeleteRange`, bytes, decodeDeleteRangeResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}DeleteRange`, bytes, decodeDeleteRangeResponse, options);
   }
 
   /** Runs a transaction. `op` and `compare` build its parts. */
   async txn(transaction: Transaction, options?: CallOptions): Promise<TxnResponse> {
     const request = txnRequest(transaction);
     const policy = isReadOnly(request) ? "read" : "once";
-    return await this.#rpc.unary(`${PATH}Txn`, encodeTxnRequest(request), decodeTxnResponse, policy, options);
+    return await this.#rpc.unary(`${PATH}Txn`, encodeTxnRequest(request), decodeTxnResponse, options, policy);
   }
 
   /** Deletes the history before `revision`. With `physical`, waits until the space is free. */
@@ -291,6 +291,6 @@ export class Kv {
     request.revision = wholeNumber("revision", revision);
     request.physical = options?.physical ?? false;
     const bytes = encodeCompactionRequest(request);
-    return await this.#rpc.unary(`${PATH}Compact`, bytes, decodeCompactionResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}Compact`, bytes, decodeCompactionResponse, options);
   }
 }

@@ -63,25 +63,13 @@ export class Lease {
       ttl: wholeNumber("ttlSeconds", ttlSeconds),
       id: leaseId(options?.id ?? 0n),
     });
-    return await this.#calls.unary(
-      `${PATH}LeaseGrant`,
-      bytes,
-      decodeLeaseGrantResponse,
-      "repeatable",
-      options,
-    );
+    return await this.#calls.unary(`${PATH}LeaseGrant`, bytes, decodeLeaseGrantResponse, options);
   }
 
   /** Revokes a lease, which deletes its keys. */
   async revoke(id: bigint, options?: CallOptions): Promise<LeaseRevokeResponse> {
     const bytes = encodeLeaseRevokeRequest({ id: leaseId(id) });
-    return await this.#calls.unary(
-      `${PATH}LeaseRevoke`,
-      bytes,
-      decodeLeaseRevokeResponse,
-      "repeatable",
-      options,
-    );
+    return await this.#calls.unary(`${PATH}LeaseRevoke`, bytes, decodeLeaseRevokeResponse, options);
   }
 
   /**
@@ -93,18 +81,12 @@ export class Lease {
     options?: { readonly keys?: boolean } & CallOptions,
   ): Promise<LeaseTimeToLiveResponse> {
     const bytes = encodeLeaseTimeToLiveRequest({ id: leaseId(id), keys: options?.keys ?? false });
-    return await this.#calls.unary(
-      `${PATH}LeaseTimeToLive`,
-      bytes,
-      decodeLeaseTimeToLiveResponse,
-      "read",
-      options,
-    );
+    return await this.#calls.unary(`${PATH}LeaseTimeToLive`, bytes, decodeLeaseTimeToLiveResponse, options);
   }
 
   async list(options?: CallOptions): Promise<LeaseLeasesResponse> {
     const bytes = encodeLeaseLeasesRequest({});
-    return await this.#calls.unary(`${PATH}LeaseLeases`, bytes, decodeLeaseLeasesResponse, "read", options);
+    return await this.#calls.unary(`${PATH}LeaseLeases`, bytes, decodeLeaseLeasesResponse, options);
   }
 
   /** Renews a lease once. Rejects if the lease does not exist. */

@@ -46,7 +46,7 @@ export class Maintenance {
     options?: CallOptions,
   ): Promise<AlarmResponse> {
     const bytes = encodeAlarmRequest({ action, memberId, alarm });
-    return await this.#rpc.unary(`${PATH}Alarm`, bytes, decodeAlarmResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}Alarm`, bytes, decodeAlarmResponse, options);
   }
 
   async alarmList(options?: CallOptions): Promise<AlarmResponse> {
@@ -71,24 +71,18 @@ export class Maintenance {
   }
 
   async status(options?: CallOptions): Promise<StatusResponse> {
-    return await this.#rpc.unary(
-      `${PATH}Status`,
-      encodeStatusRequest({}),
-      decodeStatusResponse,
-      "repeatable",
-      options,
-    );
+    return await this.#rpc.unary(`${PATH}Status`, encodeStatusRequest({}), decodeStatusResponse, options);
   }
 
   async defragment(options?: CallOptions): Promise<DefragmentResponse> {
     const bytes = encodeDefragmentRequest({});
-    return await this.#rpc.unary(`${PATH}Defragment`, bytes, decodeDefragmentResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}Defragment`, bytes, decodeDefragmentResponse, options);
   }
 
   /** Returns the hash of the member's keys at `revision`; 0 for the current one. */
   async hashKv(revision: number, options?: CallOptions): Promise<HashKVResponse> {
     const bytes = encodeHashKVRequest({ revision });
-    return await this.#rpc.unary(`${PATH}HashKV`, bytes, decodeHashKVResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}HashKV`, bytes, decodeHashKVResponse, options);
   }
 
   /**
@@ -104,7 +98,7 @@ export class Maintenance {
 
   async moveLeader(targetId: bigint, options?: CallOptions): Promise<MoveLeaderResponse> {
     const bytes = encodeMoveLeaderRequest({ targetId });
-    return await this.#rpc.unary(`${PATH}MoveLeader`, bytes, decodeMoveLeaderResponse, "repeatable", options);
+    return await this.#rpc.unary(`${PATH}MoveLeader`, bytes, decodeMoveLeaderResponse, options);
   }
 
   async downgrade(
@@ -113,6 +107,6 @@ export class Maintenance {
     options?: CallOptions,
   ): Promise<DowngradeResponse> {
     const bytes = encodeDowngradeRequest({ action, version });
-    return await this.#rpc.unary(`${PATH}Downgrade`, bytes, decodeDowngradeResponse, "once", options);
+    return await this.#rpc.unary(`${PATH}Downgrade`, bytes, decodeDowngradeResponse, options);
   }
 }

@@ -55,7 +55,7 @@ function connect(t: TestContext, servers: { endpoint: string }[], options?: Part
 }
 
 const put = (rpc: Rpc, options?: CallOptions, text = "x"): Promise<string> =>
-  rpc.unary("/KV/Put", Buffer.from(text), (bytes) => Buffer.from(bytes).toString(), "once", options);
+  rpc.unary("/KV/Put", Buffer.from(text), (bytes) => Buffer.from(bytes).toString(), options);
 
 test("messages of any size pass small windows and a limit of streams", async (t) => {
   const server = await serve(t, echo, { initialWindowSize: 20_000, maxConcurrentStreams: 2 });
@@ -83,7 +83,7 @@ test("headers stay right when the table overflows or a block needs several frame
     const rpc = connect(t, [server], { token });
     for (let i = 0; i < 40; i++) {
       const path = `/${"p".repeat(300)}/${(i >> 1) % 12}`;
-      await assert.rejects(rpc.unary(path, Buffer.of(), String, "once"), { description: path + token });
+      await assert.rejects(rpc.unary(path, Buffer.of(), String), { description: path + token });
     }
   }
 });
@@ -228,7 +228,7 @@ test("only further members of the same cluster are learnt, anew after each recon
 });
 
 const read = (rpc: Rpc): Promise<string> =>
-  rpc.unary("/KV/Range", Buffer.from("x"), (bytes) => Buffer.from(bytes).toString(), "read");
+  rpc.unary("/KV/Range", Buffer.from("x"), (bytes) => Buffer.from(bytes).toString(), undefined, "read");
 
 /** Runs the waits of up to a second twenty times as fast, and no longer ones: nothing times out. */
 const hastyClock: ClientClock = {

@@ -11,6 +11,7 @@ import {
   decodeAuthenticateResponse,
   encodeAuthenticateRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { type RetryPolicy, traitsOf } from "../../wire/rpcs.ts";
 import { type ClientClock, systemClock } from "../clock.ts";
 import { type Attempt, clientError, deadlineExceeded, RpcError, UnprocessedError } from "../errors.ts";
 import { Call, type CallListener, type CallSettings, callOnce } from "./call.ts";
@@ -75,9 +76,6 @@ export type FailedAttempt = {
   readonly localAddress: string | undefined;
   readonly tls: boolean;
 };
-
-/** "repeatable" may be sent again after an error. "read" may also be sent to several members at once. */
-export type RetryPolicy = "read" | "repeatable" | "once";
 
 const SEND_BYTES_MAX = 2 * 1024 * 1024;
 const RECEIVE_BYTES_MAX = 2 ** 31 - 1;
@@ -187,7 +185,7 @@ export class Rpc {
     const options = { timeoutMillis: dialTimeoutMillis ?? (plainErrors ? timeoutMillis : 0), signal };
     const bytes = encodeAuthenticateRequest(request);
     const policy = plainErrors ? "read" : "once";
-    return (await this.unary(AUTHENTICATE, bytes, decodeAuthenticateResponse, policy, options)).token;
+    return (await this.unary(AUTHENTICATE, bytes, decodeAuthenticateResponse, options, policy)).token;
   }
 
   settings(path: string, options: CallOptions | undefined, deadline: number): CallSettings {
@@ -214,8 +212,8 @@ export class Rpc {
     path: string,
     request: Uint8Array,
     decode: (bytes: Uint8Array) => T,
-    policy: RetryPolicy,
     options?: CallOptions,
+    policy: RetryPolicy = traitsOf(path).retry ?? "once",
   ): Promise<T> {
     const deadline = this.#deadline(options);
     if (!this.#login.isDone && this.#hasCredentials && path !== AUTHENTICATE)

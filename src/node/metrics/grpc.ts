@@ -4,6 +4,7 @@
 // each line would slow down every start.
 import { Code } from "../../base/errors.ts";
 import type { Histogram } from "../../ports/metrics.ts";
+import { type MethodKind, methodKinds } from "../../wire/descriptor.ts";
 import { GRPC_HANDLED, GRPC_HANDLING_SECONDS, GRPC_RECEIVED, GRPC_SENT, GRPC_STARTED } from "./catalog.ts";
 import { byteOrder, formatFloat, type Labels, labelList, sortKey } from "./format.ts";
 import type { MetricDefinition, MetricsRegistry } from "./registry.ts";
@@ -30,44 +31,14 @@ type LabelledRow = { readonly row: Row; readonly labels: string };
 
 type MethodType = "unary" | "server_stream" | "bidi_stream";
 
-/** The kinds of methods as named by src/service. */
-type MethodKind = "unary" | "server-stream" | "bidi";
-
 const METHOD_TYPES: Readonly<Record<MethodKind, MethodType>> = {
   unary: "unary",
   "server-stream": "server_stream",
   bidi: "bidi_stream",
 };
 
-const AUTH_METHODS =
-  "AuthEnable AuthDisable AuthStatus Authenticate UserAdd UserGet UserList UserDelete UserChangePassword " +
-  "UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission";
-
-/**
- * The services that etcd counts from the start. Lock and Election are registered later, so they appear with
- * their first call.
- */
-const SERVICES: readonly (readonly [
-  service: string,
-  unary: string,
-  streams: Readonly<Record<string, MethodType>>,
-])[] = [
-  ["etcdserverpb.KV", "Range Put DeleteRange Txn Compact", { RangeStream: "server_stream" }],
-  ["etcdserverpb.Watch", "", { Watch: "bidi_stream" }],
-  [
-    "etcdserverpb.Lease",
-    "LeaseGrant LeaseRevoke LeaseTimeToLive LeaseLeases",
-    { LeaseKeepAlive: "bidi_stream" },
-  ],
-  ["etcdserverpb.Cluster", "MemberAdd MemberRemove MemberUpdate MemberList MemberPromote", {}],
-  [
-    "etcdserverpb.Maintenance",
-    "Alarm Status Defragment Hash HashKV MoveLeader Downgrade",
-    { Snapshot: "server_stream" },
-  ],
-  ["etcdserverpb.Auth", AUTH_METHODS, {}],
-  ["grpc.health.v1.Health", "Check List", { Watch: "server_stream" }],
-];
+/** etcd registers Lock and Election after its metrics, so their methods appear with the first call. */
+const REGISTERED_LATE = /^\/v3(lock|election)pb\./;
 
 /** Go's names of the status codes, indexed by number. */
 const CODE_NAMES: readonly string[] = Object.keys(Code);
@@ -87,28 +58,24 @@ export class GrpcMetrics {
     registry.rendered(GRPC_RECEIVED, () => this.#render(GRPC_RECEIVED, (row) => row.received));
     registry.rendered(GRPC_SENT, () => this.#render(GRPC_SENT, (row) => row.sent));
     if (extensive) registry.declare([GRPC_HANDLING_SECONDS]);
-    for (const [service, unary, streams] of SERVICES) {
-      for (const method of unary.split(" ")) if (method !== "") this.#add(service, method, "unary", true);
-      for (const [method, type] of Object.entries(streams)) this.#add(service, method, type, true);
+    for (const [path, kind] of methodKinds()) {
+      if (!REGISTERED_LATE.test(path)) this.#add(path, kind, true);
     }
   }
 
   /** The counters of the method with this path, `/service/Method`. */
-  readonly method = (path: string, kind: MethodKind): GrpcMethodMetrics => {
-    const known = this.#rows.get(path);
-    if (known !== undefined) return known;
-    const [, service = "", method = ""] = path.split("/");
-    return this.#add(service, method, METHOD_TYPES[kind], false);
-  };
+  readonly method = (path: string, kind: MethodKind): GrpcMethodMetrics =>
+    this.#rows.get(path) ?? this.#add(path, kind, false);
 
-  #add(service: string, method: string, type: MethodType, initialised: boolean): Row {
-    const labels = { grpc_type: type, grpc_service: service, grpc_method: method };
+  #add(path: string, kind: MethodKind, initialised: boolean): Row {
+    const [, service = "", method = ""] = path.split("/");
+    const labels = { grpc_type: METHOD_TYPES[kind], grpc_service: service, grpc_method: method };
     const seconds = this.#extensive
       ? this.#registry.histogram(GRPC_HANDLING_SECONDS.name, "", GRPC_HANDLING_SECONDS.buckets ?? [], labels)
       : undefined;
     const handled = new Array<number>(CODE_NAMES.length).fill(0);
     const row: Row = { started: 0, received: 0, sent: 0, handled, seconds, labels, initialised };
-    this.#rows.set(`/${service}/${method}`, row);
+    this.#rows.set(path, row);
     this.#sorted = undefined;
     return row;
   }

@@ -56,7 +56,7 @@ function setUp() {
     }
   };
   const put = (options?: CallOptions) =>
-    rpc.unary("/KV/Put", Buffer.of(), String, "once", options).catch((error: RpcError) => error.message);
+    rpc.unary("/KV/Put", Buffer.of(), String, options).catch((error: RpcError) => error.message);
   return { state, timers, wires, rpc, pass, put };
 }
 
