@@ -451,7 +451,10 @@ const concurrency: readonly Step[] = [
   line("get a", { env: { ETCDCTL_NOTHING: "x" } }),
 ];
 
-/** Commands for three members; `{members}` are their endpoints. The added learner never starts. */
+/**
+ * Commands for a cluster of three members; `{members}` are their endpoints. The learner that is added never
+ * starts.
+ */
 export const clustered: readonly Step[] = [
   ...formats("member list"),
   line("endpoint health --cluster"),
@@ -478,7 +481,10 @@ export const clustered: readonly Step[] = [
 /** Commands for a single member. */
 export const online: readonly Step[] = [...keyValues, ...leases, ...cluster, ...auth, ...concurrency];
 
-/** Commands for a member that requires client certificates; `{ca}`, `{cert}` and `{key}` are files. */
+/**
+ * Commands for a member that requires TLS and client certificates; `{ca}`, `{cert}` and `{key}` are file
+ * names.
+ */
 export const secure: readonly Step[] = [
   "--endpoints https://{client} --cacert {ca} --cert {cert} --key {key} put a 1",
   "--endpoints {client} --cacert {ca} --cert {cert} --key {key} get a",

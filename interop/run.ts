@@ -37,7 +37,7 @@ import { gatewayCases } from "./cases/gateway.ts";
 import { importCases } from "./cases/import.ts";
 import { installCases } from "./cases/install.ts";
 import { labCases } from "./cases/lab.ts";
-import { careCases } from "./cases/member-recovery.ts";
+import { memberRecoveryCases } from "./cases/member-recovery.ts";
 import { memoryCases } from "./cases/memory.ts";
 import { metricsCases } from "./cases/metrics.ts";
 import { otherClientCases } from "./cases/other-clients.ts";
@@ -47,7 +47,7 @@ import { peerCases } from "./cases/peer.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
-import { wayBackCases } from "./cases/rollback.ts";
+import { rollbackCases } from "./cases/rollback.ts";
 import { snapshotCases } from "./cases/snapshot.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { withOwnChildren } from "./lib/children.ts";
@@ -67,7 +67,7 @@ const all: readonly Case[] = [
   ...backupRestoreCases,
   ...backupS3Cases,
   ...importCases,
-  ...wayBackCases,
+  ...rollbackCases,
   ...clientCases,
   ...ownClientCases,
   ...otherClientCases,
@@ -88,7 +88,7 @@ const all: readonly Case[] = [
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
-  ...careCases,
+  ...memberRecoveryCases,
   ...corruptionCases,
   ...etcdFilesCases,
   ...diskErrorCases,

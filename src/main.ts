@@ -12,7 +12,7 @@ import type { Server } from "./server/embed/running-server.ts";
 import { startServer } from "./server/embed/server.ts";
 import { withAdvice } from "./server/embed/start-advice.ts";
 import { StartError } from "./server/embed/start-error.ts";
-import { isForPerson, welcomeText } from "./server/embed/welcome.ts";
+import { isInteractive, welcomeText } from "./server/embed/welcome.ts";
 
 tuneEngine();
 reportUnexpected("etcd");
@@ -49,7 +49,7 @@ async function serve(): Promise<void> {
       isTerminal: process.stdout.isTTY === true,
       npmScript: process.env["npm_lifecycle_event"],
     };
-    if (isForPerson(config, surroundings)) {
+    if (isInteractive(config, surroundings)) {
       await logger.flush();
       // A closed pipe on stdout must not end the server.
       process.stdout.on("error", () => undefined);

@@ -171,7 +171,40 @@ test("imports go down the ranks only", () => {
   none(wrong);
 });
 
-test("command lines do not reach into the server", () => {
+/** By folder: the folders beside it that its files import, at any depth, each with one such import. */
+function siblingImports(): Map<string, Map<string, string>> {
+  const graph = new Map<string, Map<string, string>>();
+  for (const source of code.filter(({ path }) => !isTest(path))) {
+    for (const target of importsOf(source)) {
+      const from = posix.dirname(source.path).split("/");
+      const to = posix.dirname(target).split("/");
+      const depth = from.findIndex((name, i) => name !== to[i]) + 1;
+      if (depth === 0 || depth > to.length) continue;
+      const folder = from.slice(0, depth).join("/");
+      const edges = graph.get(folder) ?? new Map<string, string>();
+      graph.set(folder, edges.set(to.slice(0, depth).join("/"), `${source.path} imports ${target}`));
+    }
+  }
+  return graph;
+}
+
+test("no two folders import each other, directly or through others", () => {
+  const graph = siblingImports();
+  const wrong: string[] = [];
+  for (const [start, edges] of graph) {
+    // A breadth-first search: the loop also visits the entries that it adds.
+    const reached = new Map(edges);
+    for (const [folder, chain] of reached) {
+      for (const [next, edge] of graph.get(folder) ?? []) {
+        if (!reached.has(next)) reached.set(next, `${chain}, ${edge}`);
+      }
+    }
+    if (reached.has(start)) wrong.push(`${reached.get(start)}: move the shared part below these folders`);
+  }
+  none(wrong);
+});
+
+test("tools do not import the server", () => {
   const wrong: string[] = [];
   for (const source of product) {
     if (folderOf(source.path) !== "tools") continue;
@@ -199,7 +232,7 @@ test("jobs and services get the parts that they need, never the whole member", (
   none(wrong);
 });
 
-test("no class has more public names than a reader can hold", () => {
+test("no class exceeds the limit of public members", () => {
   const wrong: string[] = [];
   for (const { path, text } of product) {
     for (const [, body] of text.matchAll(/^(?:export )?class [^\n]*\{\n([\s\S]*?)^\}/gm)) {
@@ -239,7 +272,7 @@ test("only the edge names node: modules and packages", () => {
   none(wrong);
 });
 
-test("core waits for nothing, draws no lots, knows no time and prints nothing", () => {
+test("core uses no promises, randomness, clock or console", () => {
   const wrong: string[] = [];
   for (const { path, text } of product) {
     if (!isIn(CORE, path) || path.endsWith(".d.ts")) continue;
@@ -261,7 +294,7 @@ test("core throws only where bytes are read, and where an assertion fails", () =
   none(wrong);
 });
 
-test("what only Linux has is asked for in src/node alone", () => {
+test("only src/node reads /proc, /sys and /dev", () => {
   const wrong = product
     .filter(
       ({ path, text }) =>
@@ -279,7 +312,7 @@ test("our own files are reached in a way that also works in the single executabl
   none(wrong);
 });
 
-test("every file says at its head what it is", () => {
+test("every file starts with a comment", () => {
   const wrong: string[] = [];
   for (const { path, text } of files) {
     if (!/\.(tsx?|go)$|^bin\//.test(path)) continue;
@@ -291,7 +324,7 @@ test("every file says at its head what it is", () => {
   none(wrong);
 });
 
-test("nothing is left for later, and nothing tells where it was made", () => {
+test("no to-do markers, absolute paths or registry hosts", () => {
   const wrong: string[] = [];
   const folders = [ROOT, homedir()].filter((folder) => folder.length > "/root".length);
   for (const { path, text } of files) {
@@ -306,7 +339,7 @@ test("nothing is left for later, and nothing tells where it was made", () => {
   none(wrong);
 });
 
-test("every file is of use to another", () => {
+test("no unused files", () => {
   const used = new Set(code.filter(({ path }) => !path.endsWith(".test.ts")).flatMap(importsOf));
   // The simulated world is the tests' own.
   const unused = product.filter(
@@ -326,7 +359,7 @@ test("every file is of use to another", () => {
   ]);
 });
 
-test("documents name files that are there", () => {
+test("paths and links in documents exist", () => {
   const wrong: string[] = [];
   for (const { path, text } of files) {
     if (!path.endsWith(".md")) continue;
@@ -339,7 +372,35 @@ test("documents name files that are there", () => {
   none(wrong);
 });
 
-test("every bug that can be planted still has its place", () => {
+test("the indexes of docs list every document", () => {
+  const wrong: string[] = [];
+  for (const folder of ["docs", "docs/decisions"]) {
+    const index = readFileSync(join(ROOT, folder, "README.md"), "utf8");
+    for (const name of readdirSync(join(ROOT, folder))) {
+      if (!name.endsWith(".md") || name === "README.md" || index.includes(`](${name})`)) continue;
+      wrong.push(`${folder}/${name}: link it in ${folder}/README.md`);
+    }
+  }
+  none(wrong);
+});
+
+test("a decision's file is named after its number and title", () => {
+  const wrong: string[] = [];
+  for (const { path, text } of files) {
+    if (!/^docs\/decisions\/\d/.test(path)) continue;
+    const words =
+      text
+        .split("\n", 1)[0]!
+        .toLowerCase()
+        .replaceAll("'", "")
+        .match(/[a-z0-9]+/g) ?? [];
+    const name = `${words.join("-")}.md`;
+    if (posix.basename(path) !== name) wrong.push(`${path}: its first line, "# NNN Title", asks for ${name}`);
+  }
+  none(wrong);
+});
+
+test("every planted bug matches the built code once", () => {
   const wrong: string[] = [];
   for (const { name, file, from } of PLANTED_BUGS) {
     const built = readFileSync(join(ROOT, "dist/src", file), "utf8");

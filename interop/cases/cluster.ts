@@ -24,7 +24,7 @@ async function survivesEach(cluster: Cluster): Promise<void> {
 /**
  * Replaces all members one by one with the server under test and back, and compares hashes after each step. A
  * member of etcd 3.6 is replaced last, because it keeps the cluster at version 3.6. A cluster of version 3.7
- * would need a downgrade first (way-back.ts).
+ * would need a downgrade first (rollback.ts).
  */
 async function thereAndBack(from: readonly ServerCommand[], { subject }: Settings): Promise<void> {
   await withCluster(from, (cluster) =>

@@ -226,24 +226,24 @@ function flipInValue(directory: string, text: string): void {
   throw new Error(`no segment holds ${text}`);
 }
 
-export const careCases: readonly Case[] = [
+export const memberRecoveryCases: readonly Case[] = [
   {
-    name: "care: --force-new-cluster starts a new cluster from one member's data, and it can grow again",
+    name: "member recovery: --force-new-cluster starts a new cluster from one member's data, and it can grow again",
     limitMs: 300_000,
     run: survivors,
   },
   {
-    name: "care: wiped, stale and removed members log why they stop and how to repair them",
+    name: "member recovery: wiped, stale and removed members log why they stop and how to repair them",
     limitMs: 300_000,
     run: explainsRepair,
   },
   {
-    name: "care: one command repairs a corrupt member from its peers",
+    name: "member recovery: one command repairs a corrupt member from its peers",
     limitMs: 300_000,
     run: repairsCorruption,
   },
   {
-    name: "care: a member with different data does not serve, is named in an alarm, and can be repaired",
+    name: "member recovery: a member with different data does not serve, is named in an alarm, and can be repaired",
     limitMs: 300_000,
     run: findsDifference,
   },

@@ -150,17 +150,17 @@ async function bySnapshot(subject: ServerCommand): Promise<void> {
   }
 }
 
-export const wayBackCases: readonly Case[] = [
+export const rollbackCases: readonly Case[] = [
   ...(["etcd", "etcd-3.6"] as const).map((version) => ({
-    name: `way back: ${version} and Cairn refuse a directory with newer data of the other one`,
+    name: `rollback: ${version} and Cairn refuse a directory with newer data of the other one`,
     run: async ({ subject }: Settings) => inTurns(subject, await realEtcd(version)),
   })),
   {
-    name: "way back: etcd serves a snapshot of Cairn in the same directory",
+    name: "rollback: etcd serves a snapshot of Cairn in the same directory",
     run: ({ subject }) => bySnapshot(subject),
   },
   {
-    name: "way back: a cluster of version 3.7 is downgraded and replaced by etcd 3.6, under load",
+    name: "rollback: a cluster of version 3.7 is downgraded and replaced by etcd 3.6, under load",
     limitMs: 400_000,
     run: ({ subject }) => downgrade(subject),
   },

@@ -206,7 +206,7 @@ export class AuthService {
     let refused: EtcdError | undefined;
     if (user?.options?.noPassword === true) refused = errors.noPasswordUser;
     else {
-      const hash = user === undefined ? nobodysHash(options.authentication.bcryptCost) : user.password;
+      const hash = user === undefined ? dummyHash(options.authentication.bcryptCost) : user.password;
       const matches = await new Promise<boolean | EtcdError>((resolve) => {
         passwords.matches(password, typeof hash === "string" ? hash : utf8FromBytes(hash), host, resolve);
       });
@@ -224,6 +224,6 @@ export class AuthService {
 }
 
 /** A hash in the right form that no password has. */
-function nobodysHash(cost: number): string {
+function dummyHash(cost: number): string {
   return `$2a$${String(cost).padStart(2, "0")}$${".".repeat(53)}`;
 }

@@ -2,7 +2,7 @@
 // turn of the event loop has time left, which is always so in normal operation. After that it waits in its flow
 // (request-flow.ts), and all flows get equal time. So turns stay short, and whatever does not wait here is answered
 // within a turn or two: raft, lease renewals, watches, health. See
-// docs/decisions/106-requests-wait-in-flows.md.
+// docs/decisions/106-under-overload-requests-wait-in-flows-and-turns-stay-short.md.
 
 import { copyBytes, EMPTY } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";

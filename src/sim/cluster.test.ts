@@ -72,9 +72,9 @@ test("a leader with a stalled disk transfers its leadership, and writes continue
   const leader = await cluster.leader();
   const rest = others(cluster, leader);
   // Slow enough that the flush runs in the thread pool.
-  leader.flushMillis = 10;
+  leader.diskMillis.flush = 10;
   for (let n = 0; n < 10; n++) await cluster.put(leader, "k", `${n}`);
-  leader.flushMillis = 60_000;
+  leader.diskMillis.flush = 60_000;
   const stuck = leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "kept")), () => {})!;
   await cluster.until("another leads", () => rest.some(({ member }) => member.replica.engine.isLeader));
   assert.equal(leader.member.replica.engine.isLeader, false);
@@ -91,11 +91,11 @@ test("while a leader's thread is blocked, the others elect a new leader", async 
   const cluster = await started();
   const leader = await cluster.leader();
   const rest = others(cluster, leader);
-  leader.flushMillis = 5_000;
+  leader.diskMillis.flush = 5_000;
   leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "1")), () => {});
   const next = await cluster.leader(rest);
   await cluster.put(next, "k", "2");
-  leader.flushMillis = 0;
+  leader.diskMillis.flush = 0;
   assert.equal(await cluster.get(leader, "k"), "2");
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });

@@ -39,7 +39,7 @@ for (const millis of [
     const before = await cluster.leader();
     const { term } = before.member.replica.engine;
     // Writes during the pass: their flushes end while nobody can notice it.
-    before.flushMillis = 10;
+    before.diskMillis.flush = 10;
     await applySlowly(cluster, millis);
     const end = cluster.clock.now() + Math.max(...millis) * 4;
     await cluster.until("all have resumed", () => cluster.clock.now() > end, end);

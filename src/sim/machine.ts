@@ -102,8 +102,7 @@ export class Machine {
   /** Injects faults into disk operations. */
   fault: ((kind: OperationKind, path: string) => Fault) | undefined;
   /** The duration of a flush, and of any other disk operation. */
-  flushMillis = 0;
-  operationMillis = 0;
+  readonly diskMillis = { flush: 0, other: 0 };
   /** The error with which the last process ended itself, if it did. */
   fatal: Error | undefined;
   /** How many processes ended themselves with a fatal error. */
@@ -112,6 +111,8 @@ export class Machine {
   deaths = 0;
   /** Removed from the cluster: it is never started again. */
   gone = false;
+  /** False: the process keeps running after its member was removed, and the test stops it. */
+  endsWhenRemoved = true;
   readonly clockDrift: ClockDrift;
   /** The member's id, computed from its options. */
   readonly id: MemberId;
@@ -213,7 +214,9 @@ export class Machine {
       const member = await openMember(this.memberOptions, this.#createWorld(process));
       if (!process.alive) return false;
       this.#running = { member, methods: methodTable(member, new HealthService()) };
-      member.wasRemoved.add(() => this.remove());
+      member.wasRemoved.add(() => {
+        if (this.endsWhenRemoved) this.remove();
+      });
       return true;
     } catch (error) {
       if (!process.alive) return false;
@@ -355,6 +358,6 @@ export class Machine {
   }
 
   #delay(kind: OperationKind): Millis {
-    return millis(kind === "sync" ? this.flushMillis : this.operationMillis);
+    return millis(kind === "sync" ? this.diskMillis.flush : this.diskMillis.other);
   }
 }

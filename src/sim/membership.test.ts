@@ -7,7 +7,7 @@ import type { EtcdError } from "../base/errors.ts";
 import { AlarmType } from "../core/cluster/alarms.ts";
 import { KnownHash } from "../core/mvcc/hash-job.ts";
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
-import { MemberPeerService } from "../member/network/peer-service.ts";
+import { MemberPeerService } from "../member/peer-service.ts";
 import { RequestField } from "../member/request.ts";
 import {
   DowngradeAction,

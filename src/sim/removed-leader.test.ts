@@ -26,8 +26,7 @@ async function remove(cluster: Cluster, { id }: Machine, through: Machine): Prom
 /** Removes the leader; resolves when it is ready to end. */
 async function removeLeader(cluster: Cluster, leader: Machine, through: Machine): Promise<void> {
   let ready = false;
-  // The test stops the member itself.
-  leader.remove = () => {};
+  leader.endsWhenRemoved = false;
   leader.member.wasRemoved.add(() => {
     ready = true;
   });
@@ -72,8 +71,7 @@ test("a removed member ends promptly and without an error when a flush fails", a
   const cluster = await started();
   const leader = await cluster.leader();
   let ready = false;
-  // The test stops the member itself.
-  leader.remove = () => {};
+  leader.endsWhenRemoved = false;
   leader.member.wasRemoved.add(() => {
     ready = true;
   });

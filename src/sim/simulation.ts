@@ -237,8 +237,8 @@ class Simulation {
       machine.resume();
       machine.fault = undefined;
       machine.disk.capacityBytes = Number.POSITIVE_INFINITY;
-      machine.flushMillis = 0;
-      machine.operationMillis = 0;
+      machine.diskMillis.flush = 0;
+      machine.diskMillis.other = 0;
     }
   }
 

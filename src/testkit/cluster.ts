@@ -10,7 +10,7 @@ import type { CairnMember } from "./types.ts";
 /** Election timeouts after which waiting for the cluster is given up. */
 const WAIT_ELECTIONS_MAX = 60;
 /** Election timeouts after a change of the network in which time does not jump, so that raft can react. */
-const UNREST_ELECTIONS = 10;
+const SETTLE_ELECTION_TIMEOUTS = 10;
 /** Periodic jobs such as auto-compaction run at least so often during one advance. */
 const JUMPS_MIN = 30;
 
@@ -123,7 +123,8 @@ export class Cluster {
   }
 
   get #isAtRest(): boolean {
-    if (this.timeline.now() < this.links.changedAt + UNREST_ELECTIONS * this.#electionMillis) return false;
+    if (this.timeline.now() < this.links.changedAt + SETTLE_ELECTION_TIMEOUTS * this.#electionMillis)
+      return false;
     if (this.hosts.some((host) => host.member?.replica.engine.flushingSince !== undefined)) return false;
     return this.#leader !== undefined || !this.hosts.some((host) => host.hasQuorum);
   }

@@ -27,9 +27,10 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
 import type { Transport } from "../network/transport.ts";
+import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { elections } from "./elections.ts";
-import type { Engine, EngineEvents, SnapshotHandler } from "./engine.ts";
+import type { Engine, EngineEvents } from "./engine.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { LogThread } from "./log-thread.ts";
 import { removes } from "./own-removal.ts";
@@ -239,7 +240,10 @@ export class RaftEngine implements Engine {
     this.#confState = this.#node.applyConfChange(change);
   }
 
-  /** Takes a message of another member. Beyond the limit it is dropped, and raft repeats it. */
+  /**
+   * Takes a message of another member. Never blocks: messages beyond the limit are dropped, and raft repeats
+   * them.
+   */
   receive(message: Message): void {
     if (this.#stopped || isLocalMessage(message.type)) return;
     if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {

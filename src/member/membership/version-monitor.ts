@@ -23,10 +23,10 @@ import {
   encodeDowngradeInfoSetRequest,
 } from "../../wire/generated/membershippb.ts";
 import { etcdErrorOf } from "../fault.ts";
+import { every, type Job } from "../job.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
-import { every, type Job } from "../upkeep/job.ts";
 import { CannotGoOnError } from "./advice.ts";
 
 /** etcd's monitorVersionInterval: one second less than the network's write timeout. */

@@ -3,10 +3,10 @@
 import type { EtcdError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { encodeCompactionRequest } from "../../wire/generated/etcdserverpb.ts";
+import { every, type Job } from "../job.ts";
 import type { AutoCompaction } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
-import { every, type Job } from "./job.ts";
 
 const HOUR_MILLIS = 3_600_000;
 const REVISION_INTERVAL_MILLIS = 300_000;

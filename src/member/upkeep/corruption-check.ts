@@ -20,10 +20,10 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Fields, Logger } from "../../ports/logger.ts";
 import type { ReadWaiter } from "../applied-waits.ts";
 import { EtcdFault, etcdErrorOf } from "../fault.ts";
+import { every, type Job } from "../job.ts";
 import type { Network } from "../network/network.ts";
 import type { PeerHash } from "../network/transport.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
-import { every, type Job } from "./job.ts";
 
 export interface CheckedMember {
   readonly localId: MemberId;

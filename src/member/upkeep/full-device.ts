@@ -8,9 +8,9 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Timer } from "../../ports/clock.ts";
+import { type Job, nowAndEvery } from "../job.ts";
 import type { Replica } from "../replica.ts";
 import type { AlarmRaiser } from "./alarm-raiser.ts";
-import { type Job, nowAndEvery } from "./job.ts";
 
 const CHECK_INTERVAL_MILLIS = 2000;
 const ASK_TIMEOUT_MILLIS = 1500;

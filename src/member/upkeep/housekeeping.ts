@@ -9,9 +9,9 @@ import type { CheckpointInput, LogSource } from "../../storage/log/contract.ts";
 import { CorruptionError, diskStep } from "../../storage/log/errors.ts";
 import { confStateToBytes } from "../conf-state.ts";
 import { EtcdFault } from "../fault.ts";
+import { every, type Job } from "../job.ts";
 import type { Replica } from "../replica.ts";
 import { encodeTables } from "../tables.ts";
-import { every, type Job } from "./job.ts";
 import { reclaimStore } from "./reclaim-store.ts";
 
 const INTERVAL_MILLIS = 1000;

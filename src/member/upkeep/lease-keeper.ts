@@ -9,12 +9,12 @@ import type { Lease } from "../../core/lease/lessor.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { encodeLeaseCheckpointRequest, encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { EtcdFault, etcdErrorOf } from "../fault.ts";
+import { every, type Job } from "../job.ts";
 import { callLeader } from "../network/leader-calls.ts";
 import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Waiter } from "../proposals.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
-import { every, type Job } from "./job.ts";
 
 export interface RenewWaiter {
   /** `ttl` in seconds; 0 = there is no such lease. */

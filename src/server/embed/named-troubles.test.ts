@@ -121,16 +121,16 @@ test("only the member whose disk does not finish a write reports it", async () =
   const leader = await cluster.leader();
   const slow = others(cluster, leader)[0]!;
   // After slow flushes the next ones use the thread pool, so the member can still respond.
-  slow.flushMillis = 50;
+  slow.diskMillis.flush = 50;
   for (let n = 0; n < 20; n++) await cluster.put(slow, `k${n}`, "v");
-  slow.flushMillis = 30_000;
+  slow.diskMillis.flush = 30_000;
   for (let n = 0; n < 3; n++) await cluster.put(leader, `k${n}`, "v");
   await cluster.until("it notices", () => healthSource(slow.member).diskStalled?.() === true, 5000);
   const { errors } = await cluster.call(slow, "Maintenance/Status", EMPTY, decodeStatusResponse);
   assert.match(errors[0]!, /^the disk of this member has not finished a write for \d+s$/);
   assert.equal(errors.length, 1);
   await cluster.until("it is logged", () => cluster.lines.some((line) => line.includes("does not finish")));
-  slow.flushMillis = 0;
+  slow.diskMillis.flush = 0;
   await cluster.until("it has finished", () => healthSource(slow.member).diskStalled?.() === false, 40_000);
   assert.ok(cluster.lines.some((line) => line.endsWith("slow fdatasync")));
 });

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Config } from "../config/config.ts";
 import { parseConfig } from "../config/parse.ts";
-import { isForPerson, welcomeText } from "./welcome.ts";
+import { isInteractive, welcomeText } from "./welcome.ts";
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), "..", "..", "..", "..");
 
@@ -53,10 +53,12 @@ test("the commands contain the endpoint and the certificate flags that a client 
 test("the welcome text is printed only for interactive starts", () => {
   const [cairn, etcd] = ["/x/bin/cairn", "/x/bin/etcd"] as const;
   const npmScript = undefined;
-  assert.ok(isForPerson(configOf(), { program: cairn, isTerminal: true, npmScript }));
-  assert.ok(isForPerson(configOf(), { program: "dist/bin/etcd.js", isTerminal: false, npmScript: "start" }));
-  assert.ok(!isForPerson(configOf(), { program: cairn, isTerminal: false, npmScript }));
-  assert.ok(!isForPerson(configOf(), { program: etcd, isTerminal: true, npmScript }));
+  assert.ok(isInteractive(configOf(), { program: cairn, isTerminal: true, npmScript }));
+  assert.ok(
+    isInteractive(configOf(), { program: "dist/bin/etcd.js", isTerminal: false, npmScript: "start" }),
+  );
+  assert.ok(!isInteractive(configOf(), { program: cairn, isTerminal: false, npmScript }));
+  assert.ok(!isInteractive(configOf(), { program: etcd, isTerminal: true, npmScript }));
   const logged = configOf("--log-outputs", "stdout");
-  assert.ok(!isForPerson(logged, { program: cairn, isTerminal: true, npmScript: "start" }));
+  assert.ok(!isInteractive(logged, { program: cairn, isTerminal: true, npmScript: "start" }));
 });

@@ -19,7 +19,7 @@ export type Surroundings = {
  * True for `npm start`, and for `cairn` in a terminal, unless the log goes to stdout. Tools that start `etcd`
  * may parse every line as a log line, so `etcd` prints no welcome.
  */
-export function isForPerson(config: Config, { program, isTerminal, npmScript }: Surroundings): boolean {
+export function isInteractive(config: Config, { program, isTerminal, npmScript }: Surroundings): boolean {
   if (config.logging.outputs.includes("stdout")) return false;
   return isStartedAsCairn(program, npmScript) && (isTerminal || npmScript === "start");
 }

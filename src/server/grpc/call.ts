@@ -3,7 +3,14 @@
 import { gunzipSync } from "node:zlib";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
-import type { BidiMethod, MessageSource, RequestStream, ServerCall, UnaryMethod } from "../../ports/call.ts";
+import type {
+  BidiMethod,
+  Caller,
+  MessageSource,
+  RequestStream,
+  ServerCall,
+  UnaryMethod,
+} from "../../ports/call.ts";
 import { containCall } from "../../service/caller-gate.ts";
 import type { Connection } from "../http2/connection.ts";
 import { CALL_BYTES, UNREAD_BYTES_MAX } from "../http2/limits.ts";
@@ -67,7 +74,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   wheelPrevious: Deadlined | undefined = undefined;
 
   done = false;
-  caller: ServerCall["caller"] = undefined;
+  caller: Caller | undefined = undefined;
   onDrain: (() => void) | undefined = undefined;
   onCancel: ((reason: EtcdError) => void) | undefined = undefined;
 
@@ -347,8 +354,10 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
     const stream = this.#stream;
     this.route.stats.sent++;
     this.responseBytes += length;
-    if (!stream.headersSent) writeResponseHeaders(this.connection, stream.id);
-    stream.headersSent = true;
+    if (!stream.headersSent) {
+      writeResponseHeaders(this.connection, stream.id);
+      stream.headersSent = true;
+    }
     const sender = this.connection.sender;
     if (!sender.openData(stream, PREFIX_BYTES + length)) {
       sender.enqueue(stream, prefixOf(length));
@@ -361,8 +370,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
 
   send(message: Uint8Array): void {
     if (this.#finished) return;
-    if (this.#begin(message.length)) this.connection.sender.output.put(message, 0, message.length);
-    else this.connection.sender.enqueue(this.#stream, message);
+    const sender = this.connection.sender;
+    if (this.#begin(message.length)) sender.output.put(message, 0, message.length);
+    else sender.enqueue(this.#stream, message);
   }
 
   sendCopy(message: Uint8Array): void {
@@ -394,8 +404,10 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
       const stream = this.#stream;
       this.route.stats.sent++;
       this.responseBytes += source.totalBytes;
-      if (!stream.headersSent) writeResponseHeaders(this.connection, stream.id);
-      stream.headersSent = true;
+      if (!stream.headersSent) {
+        writeResponseHeaders(this.connection, stream.id);
+        stream.headersSent = true;
+      }
       this.connection.sender.enqueue(stream, prefixOf(source.totalBytes));
       this.connection.sender.enqueueSource(stream, source);
     }

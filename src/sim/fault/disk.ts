@@ -17,12 +17,12 @@ export const diskFull: FaultKind = {
 export const slowFlush: FaultKind = {
   name: "slow-flush",
   inject: async (sim, random) => {
-    sim.machine.flushMillis = random.pick([2, 30, 400]);
-    sim.machine.operationMillis = random.pick([0, 1, 20]);
+    sim.machine.diskMillis.flush = random.pick([2, 30, 400]);
+    sim.machine.diskMillis.other = random.pick([0, 1, 20]);
     countFault(sim, "slow-flush");
     await sleep(sim, random.between(500, 5000));
-    sim.machine.flushMillis = random.pick([0, 0, 0.3, 1]);
-    sim.machine.operationMillis = random.pick([0, 0.1]);
+    sim.machine.diskMillis.flush = random.pick([0, 0, 0.3, 1]);
+    sim.machine.diskMillis.other = random.pick([0, 0.1]);
   },
 };
 

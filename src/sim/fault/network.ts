@@ -35,14 +35,14 @@ export const killMany: FaultKind = {
       if (isSlow || random.once(2)) machine.powerLoss();
       else machine.kill();
     }
-    if (isSlow) for (const machine of members) machine.flushMillis = 0;
+    if (isSlow) for (const machine of members) machine.diskMillis.flush = 0;
     countFault(sim, isSlow ? "kill-many (flushing)" : "kill-many");
   },
 };
 
 /** Slows the flushes down and writes, so that much is unflushed when the power fails. */
 async function fillSlowDisks(sim: SimContext, random: SeededRandom): Promise<void> {
-  for (const machine of sim.members) machine.flushMillis = random.pick([5, 20, 80]);
+  for (const machine of sim.members) machine.diskMillis.flush = random.pick([5, 20, 80]);
   await sleep(sim, random.between(100, 900));
   const kv = new SimClient(sim);
   const leader = leading(sim);

@@ -23,11 +23,11 @@ import type {
 import { describeLog } from "./describe.ts";
 import { type DiskBudget, diskBudget, type LogLimits } from "./disk-budget.ts";
 import { diskStep, isDiskErrorCode } from "./errors.ts";
+import { BlockCache } from "./files/block-cache.ts";
 import type { EntryTable } from "./files/entry-table.ts";
 import { FileSet } from "./files/file-set.ts";
 import type { LogFile } from "./files/log-file.ts";
 import { JobQueue } from "./job-queue.ts";
-import { BlockCache } from "./read/block-cache.ts";
 import { RaftView } from "./read/raft-view.ts";
 import { ValueCopier } from "./read/value-copier.ts";
 import { asOpenError, lockDirectory } from "./recovery/open-error.ts";
@@ -242,7 +242,10 @@ export class Log {
     return this.#jobs.idle && source.store.relocatable && this.#victims(source, false).length > 0;
   }
 
-  /** Moves live values out of mostly dead files. `forced` takes more files and rejects with DiskErrors. */
+  /**
+   * Moves live values out of mostly dead files and deletes these. `forced` (Defragment) takes more files and
+   * rejects with DiskErrors.
+   */
   reclaim(source: LogSource, forced: boolean): Promise<void> {
     return this.#jobs.runRepeatable(async () => {
       const victims = this.#victims(source, forced);

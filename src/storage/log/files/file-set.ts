@@ -5,7 +5,7 @@ import { assert } from "../../../base/assert.ts";
 import { errorText } from "../../../base/error-text.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
-import type { BlockCache } from "../read/block-cache.ts";
+import type { BlockCache } from "./block-cache.ts";
 import type { LogFile } from "./log-file.ts";
 
 export class FileSet {

@@ -1,10 +1,11 @@
 // The manifest: a small text file that lists the files of the log. It is replaced atomically (new file,
 // flush, rename, directory flush), so a crash leaves either the old or the new one. The first line has the
 // checksum of the rest, which is JSON.
-import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
+import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
+import { putBig } from "./format.ts";
 import { replaceFile } from "./replace-file.ts";
 
 export const MANIFEST_NAME = "MANIFEST";
@@ -100,4 +101,11 @@ export async function writeManifest(
 
 function hex8(value: number): string {
   return value.toString(16).padStart(8, "0");
+}
+
+/** An id as the manifest stores it: 16 hexadecimal digits. */
+export function hexOfId(id: bigint): string {
+  const bytes = new Uint8Array(8);
+  putBig(bytes, 0, id);
+  return hexFromBytes(bytes.reverse());
 }

@@ -7,8 +7,8 @@ import { EMPTY } from "../../../base/bytes.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { CorruptionError } from "../errors.ts";
+import type { BlockCache } from "../files/block-cache.ts";
 import { type LogFile, PAGE_BYTES, PAGE_SHIFT } from "../files/log-file.ts";
-import type { BlockCache } from "./block-cache.ts";
 
 /** Pages per read when the access is sequential. */
 const PAGES_AHEAD = 16;

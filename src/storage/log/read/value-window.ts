@@ -4,8 +4,8 @@
 // are never returned.
 import type { CopyArea } from "../../../base/copy-area.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
+import type { BlockCache } from "../files/block-cache.ts";
 import { PAGE_BYTES } from "../files/log-file.ts";
-import type { BlockCache } from "./block-cache.ts";
 
 /**
  * Size of the window, a multiple of the page size. A larger one no longer fits into the processor's cache.

@@ -2,7 +2,6 @@
 // record by record. It only reads, so a directory with errors stays unchanged. Repairs (a torn flush to
 // clear, leftover files to delete) are returned for Log.start.
 import type { Index, Term } from "../../../base/brand.ts";
-import { hexFromBytes } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import type { HardState, Identity } from "../contract.ts";
@@ -14,12 +13,11 @@ import {
   getBig,
   getU64,
   HEADER_BYTES,
-  putBig,
   RecordKind,
   TRAILER_BYTES,
 } from "../files/format.ts";
 import { BLOCK_SHIFT, type LogFile, PAGE_BYTES } from "../files/log-file.ts";
-import { type Manifest, readManifest } from "../files/manifest.ts";
+import { hexOfId, type Manifest, readManifest } from "../files/manifest.ts";
 import { FLUSH_MARK_NAME, filePath, parseName, TEMPORARY_SUFFIX } from "../files/paths.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
 import { type FlushPlace, readFlushMark } from "../write/flush-mark.ts";
@@ -60,12 +58,6 @@ export type Recovered = {
   readonly leftovers: string[];
   readonly nextFile: number;
 };
-
-export function hexOfId(id: bigint): string {
-  const bytes = new Uint8Array(8);
-  putBig(bytes, 0, id);
-  return hexFromBytes(bytes.reverse());
-}
 
 export async function recover(options: RecoverOptions): Promise<Recovered> {
   return await new Recovery(options).run();

@@ -13,9 +13,8 @@ import type { EntryTable } from "../files/entry-table.ts";
 import type { FileSet } from "../files/file-set.ts";
 import { ENTRY_DATA_OFFSET } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
-import { type FileEntry, type Manifest, writeManifest } from "../files/manifest.ts";
+import { type FileEntry, hexOfId, type Manifest, writeManifest } from "../files/manifest.ts";
 import { filePath } from "../files/paths.ts";
-import { hexOfId } from "../recovery/recover.ts";
 import type { LogPlace } from "../write/appender.ts";
 import { writeImage } from "./image.ts";
 

@@ -9,6 +9,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Entry, EntryPlace, HardState, Identity, LogWriter } from "../contract.ts";
 import { isDiskErrorCode } from "../errors.ts";
+import type { BlockCache } from "../files/block-cache.ts";
 import type { EntryTable } from "../files/entry-table.ts";
 import {
   END_BYTE,
@@ -32,7 +33,6 @@ import {
   TRAILER_BYTES,
 } from "../files/format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGE_BYTES, PAGES_PER_BLOCK } from "../files/log-file.ts";
-import type { BlockCache } from "../read/block-cache.ts";
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
 import { chunksOf, completeBlocks, type FlushPart } from "./flush-part.ts";

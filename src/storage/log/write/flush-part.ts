@@ -1,8 +1,8 @@
 // The bytes that one flush writes to one file. The cache blocks that hold them stay pinned until the flush
 // has ended.
 
+import type { BlockCache } from "../files/block-cache.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
-import type { BlockCache } from "../read/block-cache.ts";
 
 /** The bytes [from, to) of the file, held in the cache blocks of `slots`. */
 export type FlushPart = {

@@ -12,7 +12,7 @@ import { memberPaths } from "../../lab-state/layout.ts";
 import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
 import type { Lab } from "./lab.ts";
 
-const NOWHERE = "/dev/null";
+const NULL_DEVICE = "/dev/null";
 const MODULE = "dist/bin/slow-disk.js";
 /** etcd preallocates its log in steps of 64 MB. */
 const VOLUME_MEGABYTES = 200;
@@ -48,12 +48,12 @@ function importing(delay: DiskDelay): string[] {
 function tracing({ millis, every }: DiskDelay): string[] {
   const when = every === 1 ? "" : `:when=${every}+${every}`;
   const inject = `inject=fdatasync:delay_enter=${millis * 1000}${when}`;
-  return ["strace", "-f", "-qq", "--seccomp-bpf", "-o", NOWHERE, "-e", "trace=fdatasync", "-e", inject];
+  return ["strace", "-f", "-qq", "--seccomp-bpf", "-o", NULL_DEVICE, "-e", "trace=fdatasync", "-e", inject];
 }
 
 export function whyNoSlowDisk(etcd: string): string | undefined {
   if (etcd === "") return undefined;
-  const works = succeeds("strace", ["-f", "-qq", "-o", NOWHERE, "-e", "trace=fdatasync", "true"]);
+  const works = succeeds("strace", ["-f", "-qq", "-o", NULL_DEVICE, "-e", "trace=fdatasync", "true"]);
   return works
     ? undefined
     : "a slow disk under etcd needs strace and the right to trace processes (kernel.yama.ptrace_scope below 3)";

@@ -6,7 +6,7 @@ import { moveToSmallVolume, volumeOf, whyNoSmallVolume } from "../engine/disk-fa
 import type { Lesson } from "../lesson.ts";
 
 /** The file is beside the data directory, like core dumps, logs and images on real machines. */
-const INTRUDER = "core.4711";
+const FILLER_FILE = "core.4711";
 
 export const diskFull: Lesson = {
   name: "disk-full",
@@ -25,7 +25,7 @@ export const diskFull: Lesson = {
   inject: async (lab) => {
     const volume = await moveToSmallVolume(lab, "b");
     // dd writes until the volume is full, so it is expected to fail.
-    const file = join(volume, INTRUDER);
+    const file = join(volume, FILLER_FILE);
     execFileSync("sh", ["-c", `dd if=/dev/zero of='${file}' bs=64k 2>/dev/null; true`]);
     await lab.work("writes", {
       kind: "writes",
@@ -40,9 +40,9 @@ export const diskFull: Lesson = {
     what: "the core dump that filled the volume is deleted",
     do: async (lab) => {
       await lab.ask({ op: "end", id: "writes" });
-      rmSync(join(volumeOf(lab, "b"), INTRUDER), { force: true });
+      rmSync(join(volumeOf(lab, "b"), FILLER_FILE), { force: true });
     },
-    isDone: async (lab) => !existsSync(join(volumeOf(lab, "b"), INTRUDER)),
+    isDone: async (lab) => !existsSync(join(volumeOf(lab, "b"), FILLER_FILE)),
   },
   solve: async (lab) => {
     await diskFull.byHand!.do(lab);

@@ -1,19 +1,19 @@
 // Answers requests of other members on the peer port, as etcd's handlers do: from local state, without asking
 // further members, except for promotions, which the leader decides.
-import type { LeaseId, MemberId } from "../../base/brand.ts";
-import { CAIRN_VERSION } from "../../base/version.ts";
-import type { ClusterMember } from "../../core/cluster/membership.ts";
-import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/versions.ts";
-import type { Callers } from "../callers.ts";
-import { EtcdFault } from "../fault.ts";
-import type { Reconfiguration } from "../membership/reconfiguration.ts";
-import { storageVersionOf } from "../membership/version-monitor.ts";
-import type { Replica } from "../replica.ts";
-import { COPY_FORMAT } from "../snapshot/copy-format.ts";
-import type { FullDevice } from "../upkeep/full-device.ts";
-import { hashByRevision } from "../upkeep/hash-run.ts";
-import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
-import type { CairnTraits, LeaseTimeToLive, PeerHash, PeerService } from "./transport.ts";
+import type { LeaseId, MemberId } from "../base/brand.ts";
+import { CAIRN_VERSION } from "../base/version.ts";
+import type { ClusterMember } from "../core/cluster/membership.ts";
+import { isSame, parseTargetVersion, parseVersion } from "../core/cluster/versions.ts";
+import type { Callers } from "./callers.ts";
+import { EtcdFault } from "./fault.ts";
+import type { Reconfiguration } from "./membership/reconfiguration.ts";
+import { storageVersionOf } from "./membership/version-monitor.ts";
+import type { CairnTraits, LeaseTimeToLive, PeerHash, PeerService } from "./network/transport.ts";
+import type { Replica } from "./replica.ts";
+import { COPY_FORMAT } from "./snapshot/copy-format.ts";
+import type { FullDevice } from "./upkeep/full-device.ts";
+import { hashByRevision } from "./upkeep/hash-run.ts";
+import type { LeaseKeeper } from "./upkeep/lease-keeper.ts";
 
 /** The parts of a member that answer. */
 export type AskedParts = {

@@ -1,9 +1,9 @@
 // Goal: repeated calls never overlap, and end when they are cancelled or fail. Method: simulated time.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimClock } from "../../sim/clock.ts";
-import { pass } from "../testing/fake-replica.ts";
+import { SimClock } from "../sim/clock.ts";
 import { every, nowAndEvery } from "./job.ts";
+import { pass } from "./testing/fake-replica.ts";
 
 test("the next interval begins when the call's promise has resolved", async () => {
   const clock = new SimClock();

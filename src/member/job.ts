@@ -1,6 +1,6 @@
 // The contract of a member's background jobs, and the repeating timer that they share.
-import type { Millis } from "../../base/brand.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Millis } from "../base/brand.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
 
 /** Work that a member does without a request. Each job is started once and stopped once. */
 export interface Job {

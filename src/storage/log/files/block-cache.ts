@@ -15,8 +15,8 @@ import {
   PAGE_BYTES,
   PAGE_SHIFT,
   PAGES_PER_BLOCK,
-} from "../files/log-file.ts";
-import { PageSums } from "../files/page-sums.ts";
+} from "./log-file.ts";
+import { PageSums } from "./page-sums.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const ALL_PAGES = 0xffff;
