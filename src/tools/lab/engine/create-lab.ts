@@ -1,6 +1,6 @@
 // Creates the directory of a new lab: its state, certificates, programs, and a file of flags for each member. It
 // starts nothing.
-import { chmodSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { ownCommand } from "../../../node/own-files.ts";
 import { AUTHORITY, makeAuthority, writeCertificates } from "../../lab-state/certificates.ts";
@@ -30,6 +30,8 @@ export async function createLab({
   tls,
   flags,
 }: LabOptions): Promise<LabState> {
+  if (existsSync(directory) && readdirSync(directory).length > 0)
+    throw new Error(`${directory} is not empty, and a lab deletes its directory; name a new one with --dir`);
   const ports = await freePorts(MEMBER_NAMES.length * 4);
   const members = MEMBER_NAMES.map((name, at) => {
     const [clientPort, peerPort, clientProxyPort, peerProxyPort] = ports.slice(at * 4) as [

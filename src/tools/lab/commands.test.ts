@@ -1,0 +1,73 @@
+// Goal: a lab can be played from start to stop, never calls a fault or a lost write healed, and deletes only
+// its own files. Method: bin/cairn with real members and the quickest lesson; `cairn lab run` plays the others.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { paths } from "../lab-state/layout.ts";
+import { Lab } from "./engine/lab.ts";
+import { acknowledge, acknowledged, ledgerKey } from "./engine/ledger.ts";
+
+const CAIRN = fileURLToPath(new URL("../../../../bin/cairn", import.meta.url));
+
+/** Returns the exit code, a space, and the output. */
+function run(directory: string, ...words: string[]): string {
+  const argv = [CAIRN, "lab", ...words, "--dir", directory];
+  const { status, stdout, stderr } = spawnSync(process.execPath, argv, { encoding: "utf8" });
+  return `${status} ${stdout}${stderr}`;
+}
+
+test("a lab is healed only when its fault is gone and every acknowledged write is intact", async (t) => {
+  const directory = join(tmpdir(), `lab-${process.pid}`);
+  t.after(() => Lab.stop(directory));
+  assert.match(run(directory, "start", "member-down", "--seed=7"), /^0 .*One member is down\. Seed 7/s);
+  assert.match(run(directory, "status"), /a .* runs .*\n +b .* is down\n +c .* runs /);
+  assert.match(run(directory, "check"), /^1 .*not running: b/);
+  assert.match(run(directory, "hint"), /^0 How to diagnose/);
+  assert.match(run(directory, "hint"), /^0 How to fix/);
+  assert.match(run(directory, "repair", "network"), /^1 .*not the cause/);
+  assert.match(run(directory, "solve"), /^0 .*Healed\./s);
+
+  const lab = Lab.open(directory);
+  const { ledger } = paths(directory);
+  const changed = ledgerKey(acknowledged(ledger)[0]!);
+  const neverWritten = 99_999_999;
+  acknowledge(ledger, neverWritten);
+  // On a busy machine an election can delay both the write and the verdict.
+  const overwrite = () =>
+    lab
+      .with((client) => client.kv.put(changed, "wrong"))
+      .then(
+        () => true,
+        () => false,
+      );
+  await lab.until(overwrite, "a write");
+  let verdict = "";
+  await lab.until(async () => {
+    verdict = run(directory, "check");
+    return verdict.includes("acknowledged writes");
+  }, "a verdict on the writes");
+  assert.match(
+    verdict,
+    new RegExp(`^1 .*2 acknowledged writes are missing: ${changed}, ${ledgerKey(neverWritten)}`),
+  );
+
+  const members = await lab.members();
+  assert.equal(members.length, 3);
+  assert.match(run(directory, "stop"), /^0 The lab is stopped and deleted/);
+  assert.equal(existsSync(directory), false);
+  for (const { pid } of members) assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });
+});
+
+test("start and stop leave a directory alone that is not a lab", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "foreign-"));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  writeFileSync(join(directory, "notes"), "mine");
+  const started = run(directory, "start", "member-down");
+  run(directory, "stop");
+  assert.match(started, /^1 .*is not empty/s);
+  assert.equal(readFileSync(join(directory, "notes"), "utf8"), "mine");
+});
