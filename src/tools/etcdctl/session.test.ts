@@ -1,0 +1,40 @@
+// Goal: the everyday commands of bin/etcdctl change the right keys and print what the real one prints.
+// Method: replay testdata/session.txt, a shell session with the real etcdctl and etcd 3.7. After each command
+// it has the standard output, the "Error:" lines, and an exit code other than 0 in brackets.
+import assert from "node:assert/strict";
+import { exec } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { startCairn } from "../../testkit/index.ts";
+
+const ROOT = fileURLToPath(new URL("../../../..", import.meta.url));
+
+function transcript(command: string, cwd: string, endpoint: string): Promise<string> {
+  const env = {
+    PATH: `${ROOT}bin:${dirname(process.execPath)}:${process.env["PATH"]}`,
+    ETCDCTL_ENDPOINTS: endpoint,
+    ETCDCTL_DIAL_TIMEOUT: "5m",
+    ETCDCTL_COMMAND_TIMEOUT: "5m",
+  };
+  return new Promise((resolve) => {
+    exec(command, { cwd, env }, (failure, out, err) => {
+      const errors = err.match(/^Error: .*\n/gm)?.join("") ?? "";
+      const exit = failure === null ? "" : `[${failure.code ?? failure.signal}]\n`;
+      resolve(`${command}\n${out.replace(/\b[0-9a-f]{16}\b/g, "ID")}${errors}${exit}`);
+    });
+  });
+}
+
+test("keys, leases, locks, snapshots and permissions behave as with the real etcdctl", async (t) => {
+  const cairn = await startCairn({ flags: ["--bcrypt-cost=4"] });
+  t.after(() => cairn.close());
+  const directory = mkdtempSync(join(tmpdir(), "session-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const steps = readFileSync(`${ROOT}src/tools/etcdctl/testdata/session.txt`, "utf8").split(/^\$ /m).slice(1);
+  assert.ok(steps.length > 0);
+  for (const step of steps)
+    assert.equal(await transcript(step.split("\n")[0]!, directory, cairn.endpoint), step);
+});
