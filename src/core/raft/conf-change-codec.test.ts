@@ -108,12 +108,13 @@ test("malformed bytes are refused", () => {
   }
 });
 
-test("decoding random bytes never throws", () => {
+test("random bytes are refused, or decode to a change that survives encoding", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       for (const type of [EntryType.ConfChange, EntryType.ConfChangeV2]) {
         const change = decodeConfChangeEntry(type, bytes);
-        if (change !== undefined) assert.ok(confChangeAsV2(change).changes.length >= 0);
+        if (change !== undefined)
+          assert.deepEqual(decodeConfChangeEntry(type, encodeConfChange(change)), change);
       }
     }),
   );
