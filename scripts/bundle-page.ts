@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { build } from "esbuild";
 
 const FOLDER = "src/tools/dashboard";
-const LIBRARIES = ["preact", "uplot"];
+const LIBRARIES = ["diff", "preact", "uplot"];
 
 export async function bundlePage(root: string): Promise<void> {
   const licences = LIBRARIES.map((name) => `${name}: ${readFileSync(`${root}node_modules/${name}/LICENSE`)}`);

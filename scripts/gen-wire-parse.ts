@@ -1,5 +1,6 @@
-// Parses the .proto files of src/wire/proto into plain data. It supports only what they use: messages, nested
-// enums, oneofs, services, and the option `jstype`. Anything else must be an error.
+// Turns a .proto file, parsed by protobufjs, into plain data for the emitter. That supports only messages,
+// nested enums, oneofs, services, and the option `jstype`. Any other kind of field or type must be an error.
+import protobuf from "protobufjs";
 
 export type ScalarKind = "int64" | "uint64" | "uint32" | "bool" | "string" | "bytes";
 
@@ -62,140 +63,80 @@ export function propertyName(name: string): string {
 }
 
 export function parseProto(name: string, text: string): ProtoFile {
-  return new Parser(name, text).file();
+  const { root, package: packageName = "", imports = [] } = parse(name, text);
+  const file: ProtoFile = {
+    name,
+    package: packageName,
+    // protobufjs does not report the syntax.
+    proto3: /^syntax\s*=\s*"proto3"/m.test(text),
+    imports: imports.map((path) => path.slice(0, -".proto".length)),
+    messages: [],
+    enums: [],
+    services: [],
+  };
+  for (const item of (packageName === "" ? root : root.define(packageName)).nestedArray) {
+    if (item instanceof protobuf.Type) {
+      file.messages.push(messageOf(item));
+      file.enums.push(...item.nestedArray.map((nested) => enumOf(nested, item.name)));
+    } else if (item instanceof protobuf.Service)
+      file.services.push({ name: item.name, methods: item.methodsArray.map(methodOf) });
+    else file.enums.push(enumOf(item, ""));
+  }
+  return file;
 }
 
-class Parser {
-  readonly #name: string;
-  readonly #tokens: string[];
-  #at = 0;
-
-  constructor(name: string, text: string) {
-    this.#name = name;
-    const bare = text.replace(/\/\/[^\n]*/g, "");
-    this.#tokens = bare.match(/[A-Za-z_][\w.]*|\d+|"[^"]*"|[^\s]/g) ?? [];
+function parse(name: string, text: string): protobuf.IParserResult {
+  try {
+    return protobuf.parse(text, { keepCase: true });
+  } catch (cause) {
+    throw new Error(`${name}.proto cannot be parsed`, { cause });
   }
+}
 
-  #next(): string {
-    const token = this.#tokens[this.#at++];
-    if (token === undefined) throw new Error(`${this.#name}.proto: unexpected end`);
-    return token;
-  }
+function unsupported(item: protobuf.ReflectionObject): never {
+  throw new Error(`${item.fullName}: add support for this declaration to scripts/gen-wire-emit.ts first`);
+}
 
-  #expect(wanted: string): void {
-    const token = this.#next();
-    if (token !== wanted) throw new Error(`${this.#name}.proto: expected ${wanted}, found ${token}`);
-  }
+function messageOf(type: protobuf.Type): Message {
+  return {
+    name: type.name,
+    fields: type.fieldsArray.map(fieldOf),
+    oneofs: type.oneofsArray.map(({ name }) => name),
+  };
+}
 
-  #accept(wanted: string): boolean {
-    if (this.#tokens[this.#at] !== wanted) return false;
-    this.#at++;
-    return true;
-  }
+function fieldOf(field: protobuf.Field): Field {
+  const { name, id, type, repeated, partOf } = field;
+  const { jstype, ...otherOptions } = field.options ?? {};
+  const asNumber = jstype === "JS_NUMBER";
+  if (field.map || field.toJSON().rule === "required") unsupported(field);
+  if (Object.keys(otherOptions).length > 0 || (jstype !== undefined && !asNumber)) unsupported(field);
+  return {
+    name,
+    property: propertyName(name),
+    number: id,
+    type,
+    repeated,
+    asNumber,
+    oneof: partOf?.name ?? "",
+  };
+}
 
-  file(): ProtoFile {
-    let packageName = "";
-    let syntax = "";
-    const imports: string[] = [];
-    const messages: Message[] = [];
-    const enums: Enum[] = [];
-    const services: Service[] = [];
-    while (this.#at < this.#tokens.length) {
-      const keyword = this.#next();
-      if (keyword === "syntax") {
-        this.#expect("=");
-        syntax = this.#next();
-        this.#expect(";");
-      } else if (keyword === "package") {
-        packageName = this.#next();
-        this.#expect(";");
-      } else if (keyword === "import") {
-        imports.push(this.#next().slice(1, -".proto".length - 1));
-        this.#expect(";");
-      } else if (keyword === "message") messages.push(this.#message(enums));
-      else if (keyword === "enum") enums.push(this.#enum(""));
-      else if (keyword === "service") services.push(this.#service());
-      else throw new Error(`${this.#name}.proto: unexpected ${keyword}`);
-    }
-    const proto3 = syntax === '"proto3"';
-    return { name: this.#name, package: packageName, proto3, imports, messages, enums, services };
-  }
+function enumOf(item: protobuf.ReflectionObject, message: string): Enum {
+  if (!(item instanceof protobuf.Enum)) unsupported(item);
+  return {
+    name: item.name === "Type" ? `${message}Type` : item.name,
+    protoName: message === "" ? item.name : `${message}.${item.name}`,
+    values: Object.entries(item.values).map(([name, number]) => ({ name, number })),
+  };
+}
 
-  #message(enums: Enum[]): Message {
-    const name = this.#next();
-    const fields: Field[] = [];
-    const oneofs: string[] = [];
-    this.#expect("{");
-    while (!this.#accept("}")) {
-      const keyword = this.#next();
-      if (keyword === "enum") enums.push(this.#enum(name));
-      else if (keyword === "reserved") while (this.#next() !== ";");
-      else if (keyword === "oneof") {
-        const oneof = this.#next();
-        oneofs.push(oneof);
-        this.#expect("{");
-        while (!this.#accept("}")) fields.push(this.#field(this.#next(), false, oneof));
-      } else if (keyword === "repeated") fields.push(this.#field(this.#next(), true, ""));
-      else if (keyword === "optional") fields.push(this.#field(this.#next(), false, ""));
-      else fields.push(this.#field(keyword, false, ""));
-    }
-    return { name, fields, oneofs };
-  }
-
-  #field(type: string, repeated: boolean, oneof: string): Field {
-    const name = this.#next();
-    this.#expect("=");
-    const number = Number(this.#next());
-    let asNumber = false;
-    if (this.#accept("[")) {
-      this.#expect("jstype");
-      this.#expect("=");
-      this.#expect("JS_NUMBER");
-      this.#expect("]");
-      asNumber = true;
-    }
-    this.#expect(";");
-    return { name, property: propertyName(name), number, type, repeated, asNumber, oneof };
-  }
-
-  #enum(message: string): Enum {
-    const name = this.#next();
-    const values: { name: string; number: number }[] = [];
-    this.#expect("{");
-    while (!this.#accept("}")) {
-      const value = this.#next();
-      this.#expect("=");
-      values.push({ name: value, number: Number(this.#next()) });
-      this.#expect(";");
-    }
-    return {
-      name: name === "Type" ? `${message}Type` : name,
-      protoName: message === "" ? name : `${message}.${name}`,
-      values,
-    };
-  }
-
-  #service(): Service {
-    const name = this.#next();
-    const methods: Method[] = [];
-    this.#expect("{");
-    while (!this.#accept("}")) {
-      this.#expect("rpc");
-      const method = this.#next();
-      const [requestStream, request] = this.#messageType();
-      this.#expect("returns");
-      const [responseStream, response] = this.#messageType();
-      this.#expect(";");
-      methods.push({ name: method, request, response, requestStream, responseStream });
-    }
-    return { name, methods };
-  }
-
-  #messageType(): [stream: boolean, type: string] {
-    this.#expect("(");
-    const stream = this.#accept("stream");
-    const type = this.#next();
-    this.#expect(")");
-    return [stream, type];
-  }
+function methodOf(method: protobuf.Method): Method {
+  return {
+    name: method.name,
+    request: method.requestType,
+    response: method.responseType,
+    requestStream: method.requestStream === true,
+    responseStream: method.responseStream === true,
+  };
 }
