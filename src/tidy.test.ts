@@ -260,6 +260,11 @@ test("the product imports nothing of its tests and nothing from outside src", ()
   none(wrong);
 });
 
+test("no file imports a test file", () => {
+  const imported = new Set(code.flatMap(importsOf).filter((path) => path.endsWith(".test.ts")));
+  none([...imported].map((path) => `${path} is imported: move its helpers to a testing/ folder`));
+});
+
 test("only the edge names node: modules and packages", () => {
   const wrong: string[] = [];
   for (const source of product) {

@@ -7,8 +7,8 @@ import type { MemberId } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { ConfChangeType } from "../core/raft/conf-change.ts";
 import { encodeConfChange } from "../core/raft/conf-change-codec.ts";
-import { Serving } from "../service/serving.test.ts";
 import { DATA_DIRECTORY } from "../sim/machine.ts";
+import { Serving } from "../sim/testing/member.ts";
 import { type Entry, EntryType } from "../storage/log/contract.ts";
 import { filePath, logDirectory } from "../storage/log/files/paths.ts";
 import {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Answer } from "../core/apply/answer.ts";
 import { deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeDeleteRangeResponse,
   decodeTxnResponse,
@@ -12,7 +13,6 @@ import {
   encodeTxnRequest,
   type RequestOp,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const KEYS = 30_000;
 const txn = (success: RequestOp[]): Uint8Array => encodeTxnRequest({ compare: [], success, failure: [] });

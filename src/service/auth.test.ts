@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8ToBytes } from "../base/bytes.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   type AuthStatusResponse,
   createDeleteRangeRequest,
@@ -39,7 +40,6 @@ import {
   type TxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall } from "./local-call.ts";
-import { Serving } from "./serving.test.ts";
 
 const EMPTY = new Uint8Array(0);
 const DENIED = "7 etcdserver: permission denied";

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeMemberAddResponse,
   decodeMemberListResponse,
@@ -16,7 +17,6 @@ import {
   encodeMoveLeaderRequest,
   type Member,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const describe = (members: readonly Member[]): string[] =>
   members

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { HeldMemory } from "../base/held-memory.ts";
 import type { BidiMethod, UnaryMethod } from "../ports/call.ts";
 import { rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeRangeResponse,
   decodeWatchResponse,
@@ -14,7 +15,6 @@ import {
 import { HealthService } from "./health.ts";
 import { LocalCall, type LocalCallOptions } from "./local-call.ts";
 import { methodTable } from "./methods.ts";
-import { Serving } from "./serving.test.ts";
 
 const ALL = encodeRangeRequest(rangeRequest("k", "l"));
 

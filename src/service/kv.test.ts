@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
 import { compare, deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   CompareResult,
   CompareTarget,
@@ -15,7 +16,6 @@ import {
   encodeTxnRequest,
   type RequestOp,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const txn = (success: RequestOp[], failure: RequestOp[] = []): Uint8Array =>
   encodeTxnRequest({ compare: [], success, failure });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
 import { deleteRequest, op, putRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeLeaseGrantResponse,
   decodeLeaseKeepAliveResponse,
@@ -20,7 +21,6 @@ import {
   type RequestOp,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall } from "./local-call.ts";
-import { Serving } from "./serving.test.ts";
 
 async function grant(serving: Serving, id: bigint, ttl: number): Promise<bigint> {
   const granted = await serving.call(

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
 import type { ProcessClock } from "../sim/clock.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   createRangeRequest,
   decodeLeaseGrantResponse,
@@ -27,7 +28,6 @@ import {
 } from "../wire/generated/v3electionpb.ts";
 import { decodeLockResponse, encodeLockRequest, encodeUnlockRequest } from "../wire/generated/v3lockpb.ts";
 import type { LocalCall } from "./local-call.ts";
-import { Serving } from "./serving.test.ts";
 
 const LOCK = "/v3lockpb.Lock/Lock";
 const UNLOCK = "/v3lockpb.Lock/Unlock";

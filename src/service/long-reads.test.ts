@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
 import { readTxn } from "../core/apply/txn.ts";
 import { rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeRangeResponse,
   decodeTxnResponse,
@@ -16,7 +17,6 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const KEYS = 3000;
 const all = (fields: Partial<RangeRequest>): RangeRequest => ({ ...rangeRequest("k", "l"), ...fields });

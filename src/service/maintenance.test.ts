@@ -9,6 +9,7 @@ import { nodeDigest } from "../node/digest.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import { deleteRequest } from "../sim/client.ts";
 import { DATA_DIRECTORY } from "../sim/machine.ts";
+import { Serving } from "../sim/testing/member.ts";
 import { checkFile } from "../storage/bbolt/check.ts";
 import { BoltFile, bytesSource } from "../storage/bbolt/reader.ts";
 import { readTables } from "../storage/etcdfile/backend.ts";
@@ -31,7 +32,6 @@ import {
 } from "../wire/generated/health.ts";
 import { HealthService } from "./health.ts";
 import { LocalCall } from "./local-call.ts";
-import { Serving } from "./serving.test.ts";
 
 async function filled(digest?: Digest): Promise<Serving> {
   const serving = await Serving.start({}, digest);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deleteRequest, rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeRangeResponse,
   decodeRangeStreamResponse,
@@ -11,7 +12,6 @@ import {
   encodeRangeRequest,
   SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const KEYS = 300;
 const VALUE_BYTES = 20_000;

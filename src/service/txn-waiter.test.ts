@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
 import { deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   decodeRangeResponse,
   decodeTxnResponse,
@@ -15,7 +16,6 @@ import {
   SortOrder,
   SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const KEYS = 6000;
 const txn = (success: RequestOp[]): Uint8Array => encodeTxnRequest({ compare: [], success, failure: [] });

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isEtcdError } from "../base/errors.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   DowngradeAction,
   decodeDowngradeResponse,
   decodeStatusResponse,
   encodeDowngradeRequest,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 

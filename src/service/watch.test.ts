@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1ToBytes } from "../base/bytes.ts";
 import { putRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   createWatchCreateRequest,
   decodeTxnResponse,
@@ -16,7 +17,6 @@ import {
   type WatchResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall } from "./local-call.ts";
-import { Serving } from "./serving.test.ts";
 
 type Stream = {
   readonly call: LocalCall;

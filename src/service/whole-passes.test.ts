@@ -7,6 +7,7 @@ import type { Pace } from "../base/pace.ts";
 import { KeyArena } from "../core/mvcc/key-arena.ts";
 import { RowTable } from "../core/mvcc/row-table.ts";
 import { op, putRequest, rangeRequest } from "../sim/client.ts";
+import { Serving } from "../sim/testing/member.ts";
 import {
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
@@ -21,7 +22,6 @@ import {
   SortOrder,
   SortTarget,
 } from "../wire/generated/etcdserverpb.ts";
-import { Serving } from "./serving.test.ts";
 
 const KEYS = 20_000;
 const KEYS_PER_TXN = 2000;

@@ -20,7 +20,7 @@ import { GROUP_DEPTH_MAX, MESSAGE_DEPTH_MAX } from "../wire/reader.ts";
 import { writeVarint32 } from "../wire/writer.ts";
 import { deleteRequest, op, putRequest, rangeRequest } from "./client.ts";
 import { SeededRandom } from "./random.ts";
-import { Cluster } from "./several.test.ts";
+import { Cluster } from "./testing/cluster.ts";
 
 const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 1_000_000);
 const runs = Number(process.env["FUZZ_RUNS"] ?? 1);

@@ -10,8 +10,8 @@ import { nodeDigest } from "../node/digest.ts";
 import { encodePutRequest, encodeRangeRequest } from "../wire/generated/etcdserverpb.ts";
 import { putRequest, rangeRequest } from "./client.ts";
 import { type Machine, SIM_MEMBER_OPTIONS } from "./machine.ts";
-import { Cluster, others, started, turn } from "./several.test.ts";
 import { simulate } from "./simulation.ts";
+import { Cluster, others, started, turn } from "./testing/cluster.ts";
 
 const first = Number(process.env["FUZZ_SEED"] ?? 2000);
 const runs = Number(process.env["FUZZ_RUNS"] ?? 2);

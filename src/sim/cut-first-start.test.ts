@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoDataError } from "../member/open.ts";
-import { Cluster } from "./several.test.ts";
+import { Cluster } from "./testing/cluster.ts";
 
 test("an interrupted first start either kept its cluster or reports that there is no data", async () => {
   let asked = 0;

@@ -11,7 +11,7 @@ import { fileKind } from "./file-kind.ts";
 import { usedBytes } from "./flips.ts";
 import { DATA_DIRECTORY, type Machine } from "./machine.ts";
 import { SeededRandom } from "./random.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const RUNS = Number(process.env["FUZZ_RUNS"] ?? 10);

@@ -13,7 +13,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { putRequest } from "./client.ts";
 import type { Machine } from "./machine.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 async function pass(cluster: Cluster, millis: number): Promise<void> {
   const until = cluster.clock.now() + millis;

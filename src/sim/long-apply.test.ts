@@ -6,7 +6,7 @@ import { encodePutRequest } from "../wire/generated/etcdserverpb.ts";
 import { putRequest } from "./client.ts";
 import type { ProcessClock } from "./clock.ts";
 import type { Machine } from "./machine.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 /** Blocks the machine for `millis` while it applies the next entry that changes a key. */
 function slowDown(machine: Machine, millis: number): void {

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Millis } from "../base/brand.ts";
 import { encodePutRequest } from "../wire/generated/etcdserverpb.ts";
 import { putRequest } from "./client.ts";
-import { started } from "./several.test.ts";
+import { started } from "./testing/cluster.ts";
 
 /**
  * How long a batch takes here. raft-engine.ts allows four milliseconds per turn, so a turn ends after the

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CannotGoOnError } from "../member/membership/advice.ts";
 import { DATA_DIRECTORY, type Machine } from "./machine.ts";
-import { others, started } from "./several.test.ts";
+import { others, started } from "./testing/cluster.ts";
 
 const DIRECTORY = `${DATA_DIRECTORY}/member/cairn`;
 

@@ -1,5 +1,5 @@
 // Goal: cluster features work: membership changes, elections, versions, leases and data comparison. Method:
-// real members on a simulated clock and network (several.test.ts), called through their services.
+// real members on a simulated clock and network (testing/cluster.ts), called through their services.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../base/brand.ts";
@@ -34,7 +34,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { rangeRequest } from "./client.ts";
 import type { Machine } from "./machine.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 const EMPTY: Uint8Array = new Uint8Array(0);
 const URL = "http://10.0.0.9:2380";

@@ -15,7 +15,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { deleteRequest, putRequest } from "./client.ts";
 import type { Machine } from "./machine.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 const QUOTA_BYTES = 1_000_000;
 const NO_SPACE = "etcdserver: mvcc: database space exceeded";

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { proposeMemberChange } from "../member/membership/member-change.ts";
 import type { Machine } from "./machine.ts";
-import { type Cluster, others, started } from "./several.test.ts";
+import { type Cluster, others, started } from "./testing/cluster.ts";
 
 /** Removes a member; resolves when `through` has applied the change. */
 async function remove(cluster: Cluster, { id }: Machine, through: Machine): Promise<void> {

@@ -6,7 +6,7 @@ import { latin1ToBytes } from "../../base/bytes.ts";
 import { KeyArena } from "./key-arena.ts";
 import { type KeyId, NO_KEY } from "./key-entry.ts";
 import { KeyHash } from "./key-hash.ts";
-import { Random } from "./model.test.ts";
+import { Random } from "./testing/model.ts";
 
 for (const depthMax of [0, 1, 20]) {
   test(`keys are found among 20,000 when segments split up to depth ${depthMax}`, () => {

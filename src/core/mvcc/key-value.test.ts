@@ -9,9 +9,9 @@ import { sizeUint64Number, writeUint64Number } from "../../wire/writer.ts";
 import type { FileNumber, Slot, ValueReader } from "./contract.ts";
 import { Importer } from "./importer.ts";
 import { KeyValueForm, keyValueSize, writeKeyValue } from "./key-value.ts";
-import { type ModelRow, storedKeyValue, valueBytes, varint } from "./model.test.ts";
 import { newSlotList } from "./slot-list.ts";
 import type { Store } from "./store.ts";
+import { type ModelRow, storedKeyValue, valueBytes, varint } from "./testing/model.ts";
 
 const values: ValueReader = {
   readValue: (_file, offset, length) => Uint8Array.from(valueBytes(offset, length)),

@@ -8,11 +8,11 @@ import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { errors, isEtcdError } from "../../base/errors.ts";
 import { type FileNumber, NO_SLOT, type Slot, type SlotList, type ValueReader } from "./contract.ts";
 import { Importer } from "./importer.ts";
-import { Model, type ModelRow, Random, VALUE_PERIOD, valueBytes } from "./model.test.ts";
 import type { Pin } from "./pins.ts";
 import { Restorer } from "./restorer.ts";
 import { newSlotList } from "./slot-list.ts";
 import { Store } from "./store.ts";
+import { Model, type ModelRow, Random, VALUE_PERIOD, valueBytes } from "./testing/model.ts";
 
 function describe(store: Store, slot: Slot): ModelRow {
   return {

@@ -6,9 +6,9 @@ import { test } from "node:test";
 import { NO_LEASE, type Revision } from "../../base/brand.ts";
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { type FileNumber, NO_SLOT, type Slot } from "./contract.ts";
-import { Random } from "./model.test.ts";
 import { newSlotList } from "./slot-list.ts";
 import { Store } from "./store.ts";
+import { Random } from "./testing/model.ts";
 
 const FROM = latin1ToBytes("\0");
 const NONE = new Uint8Array(0);

@@ -2,7 +2,7 @@
 // simulated clock, which only the pauses can advance, compacts a known number of rows.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Serving } from "../../service/serving.test.ts";
+import { Serving } from "../../sim/testing/member.ts";
 import { decodeCompactionResponse, encodeCompactionRequest } from "../../wire/generated/etcdserverpb.ts";
 
 const PUTS = 200;

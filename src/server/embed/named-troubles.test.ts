@@ -7,7 +7,7 @@ import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { putRequest } from "../../sim/client.ts";
 import type { Machine } from "../../sim/machine.ts";
-import { type Cluster, others, started } from "../../sim/several.test.ts";
+import { type Cluster, others, started } from "../../sim/testing/cluster.ts";
 import {
   decodeAlarmResponse,
   decodeStatusResponse,

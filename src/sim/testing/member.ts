@@ -1,17 +1,17 @@
 // A real member with its services on a simulated disk and clock, for the services' tests. Calls use no
 // network, and time only passes when the test advances it, so a test can check every intermediate state.
 import assert from "node:assert/strict";
-import type { EtcdError } from "../base/errors.ts";
-import type { MemberOptions } from "../member/options.ts";
-import { nodeDigest } from "../node/digest.ts";
-import type { RequestStream } from "../ports/call.ts";
-import type { Digest } from "../ports/digest.ts";
-import { putRequest } from "../sim/client.ts";
-import { SimClock } from "../sim/clock.ts";
-import { Machine, SIM_MEMBER_OPTIONS } from "../sim/machine.ts";
-import { SeededRandom } from "../sim/random.ts";
-import { decodePutResponse, encodePutRequest } from "../wire/generated/etcdserverpb.ts";
-import type { LocalCall, LocalCallOptions } from "./local-call.ts";
+import type { EtcdError } from "../../base/errors.ts";
+import type { MemberOptions } from "../../member/options.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import type { RequestStream } from "../../ports/call.ts";
+import type { Digest } from "../../ports/digest.ts";
+import type { LocalCall, LocalCallOptions } from "../../service/local-call.ts";
+import { decodePutResponse, encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
+import { putRequest } from "../client.ts";
+import { SimClock } from "../clock.ts";
+import { Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
+import { SeededRandom } from "../random.ts";
 
 export class Serving {
   readonly clock = new SimClock();

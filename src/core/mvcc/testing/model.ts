@@ -1,6 +1,6 @@
 // A simple model of the store for comparison, with its own implementation of etcd's hashes: a list of all
 // rows, generations as in etcd's key_index.go, CRC-32C bit by bit, protobuf with BigInt. Slow on purpose, and
-// shares no code with the store. It contains no tests; its name makes the build treat it as test code.
+// shares no code with the store.
 
 export type ModelRow = {
   key: string;

@@ -1,11 +1,11 @@
 // A cluster of real members on one simulated clock and network, for tests. It advances time until a condition
 // holds, calls any member, and adds members later.
 import assert from "node:assert/strict";
-import type { EtcdError } from "../base/errors.ts";
-import type { InitialCluster } from "../member/membership/initial-cluster.ts";
-import type { MemberOptions } from "../member/options.ts";
-import { nodeDigest } from "../node/digest.ts";
-import { silentLogger } from "../ports/logger.ts";
+import type { EtcdError } from "../../base/errors.ts";
+import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
+import type { MemberOptions } from "../../member/options.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import { silentLogger } from "../../ports/logger.ts";
 import {
   decodeHashKVResponse,
   decodePutResponse,
@@ -13,13 +13,13 @@ import {
   encodeHashKVRequest,
   encodePutRequest,
   encodeRangeRequest,
-} from "../wire/generated/etcdserverpb.ts";
-import { putRequest, rangeRequest } from "./client.ts";
-import { SimClock } from "./clock.ts";
-import { Machine, SIM_MEMBER_OPTIONS } from "./machine.ts";
-import { SimNetwork } from "./network.ts";
-import { SeededRandom } from "./random.ts";
-import { clusterOptions } from "./settings.ts";
+} from "../../wire/generated/etcdserverpb.ts";
+import { putRequest, rangeRequest } from "../client.ts";
+import { SimClock } from "../clock.ts";
+import { Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
+import { SimNetwork } from "../network.ts";
+import { SeededRandom } from "../random.ts";
+import { clusterOptions } from "../settings.ts";
 
 export const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
