@@ -82,7 +82,9 @@ export function memberPaths(
 
 export function readState(directory: string): LabState | undefined {
   try {
-    return JSON.parse(readFileSync(paths(directory).state, "utf8")) as LabState;
+    const state = JSON.parse(readFileSync(paths(directory).state, "utf8")) as LabState;
+    // Another program's file of the same name must not get its directory deleted.
+    return typeof state.lesson === "string" && Array.isArray(state.processes) ? state : undefined;
   } catch {
     return undefined;
   }

@@ -66,6 +66,7 @@ test("start and stop leave a directory alone that is not a lab", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "foreign-"));
   t.after(() => rmSync(directory, { recursive: true, force: true }));
   writeFileSync(join(directory, "notes"), "mine");
+  writeFileSync(paths(directory).state, "{}");
   const started = run(directory, "start", "member-down");
   run(directory, "stop");
   assert.match(started, /^1 .*is not empty/s);
