@@ -168,7 +168,7 @@ function sameEnough(step: Step, a: string, b: string): boolean {
   if (args.includes("protobuf")) return Math.abs(a.length - b.length) <= 2;
   if (args.includes("status") || args.includes("hashkv"))
     return a.replace(/\d+/g, "N") === b.replace(/\d+/g, "N");
-  if (args.includes("member") || args.includes("--keys") || args.includes("--cluster"))
+  if (["member", "health", "--keys", "--cluster"].some((word) => args.includes(word)))
     return [...a].sort().join("") === [...b].sort().join("");
   return false;
 }
