@@ -1,27 +1,6 @@
 // The command lines that ctl-compare runs, in order, against an empty member. `{name}` stands for a value
 // that an earlier line has printed, such as a lease or member id.
-export interface Step {
-  readonly args: readonly string[];
-  readonly input?: string;
-  readonly env?: Readonly<Record<string, string>>;
-  /** Stores the pattern's first group, matched on stdout, under a name for later lines. */
-  readonly capture?: { readonly name: string; readonly pattern: RegExp };
-  /** Kills the command after this time, for commands that do not end by themselves. */
-  readonly killAfterMs?: number;
-  readonly signal?: NodeJS.Signals;
-  /** Waits before the command. Member ids are computed from URLs and the current second. */
-  readonly pauseMs?: number;
-  /** Runs without `--endpoints` before the arguments. */
-  readonly bare?: boolean;
-}
-
-const line = (text: string, more: Omit<Step, "args"> = {}): Step => ({
-  args: text.split(" ").map((word) => (word === "''" ? "" : word)),
-  ...more,
-});
-const lines = (...texts: readonly string[]): Step[] => texts.map((text) => line(text));
-const formats = (text: string): Step[] =>
-  ["simple", "fields", "json", "protobuf", "table"].map((format) => line(`${text} -w ${format}`));
+import { formats, line, lines, type Step } from "./ctl-compare-step.ts";
 
 const COMMANDS = [
   "get",
@@ -173,30 +152,31 @@ export const offline: readonly Step[] = [
     "--auth-jwt-token a --user b:c get d",
   ].map((text) => line(text, { bare: true })),
   line("get", { bare: true, env: { ETCDCTL_ENDPOINTS: "127.0.0.1:1" } }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 get a", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 get a", {
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 get a", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 get a", {
     bare: true,
     env: { ETCDCTL_UNKNOWN: "1" },
   }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 get a", {
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 get a", {
     bare: true,
     env: { ETCDCTL_ENDPOINTS: "x" },
   }),
-  line("--command-timeout 200ms get a", { bare: true, env: { ETCDCTL_ENDPOINTS: "http://127.0.0.1:1" } }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint health", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint status", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint status -w table", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint status -w json", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint hashkv", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 endpoint health --cluster", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 defrag", { bare: true }),
-  line("--command-timeout 200ms --endpoints 127.0.0.1:1 snapshot save /tmp/wire-none.db", { bare: true }),
-  line("--dial-timeout 200ms --endpoints 127.0.0.1:1 --user a:b get a", { bare: true }),
+  line("--command-timeout 1s get a", { bare: true, env: { ETCDCTL_ENDPOINTS: "http://127.0.0.1:1" } }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint health", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint status", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint status -w table", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint status -w json", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint hashkv", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 endpoint health --cluster", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 defrag", { bare: true }),
+  line("--command-timeout 1s --endpoints 127.0.0.1:1 snapshot save /tmp/wire-none.db", { bare: true }),
+  line("--dial-timeout 1s --endpoints 127.0.0.1:1 --user a:b get a", { bare: true }),
   line("watch", { bare: true, env: { ETCDCTL_WATCH_RANGE_END: "b" } }),
   line("watch a", { bare: true, env: { ETCDCTL_WATCH_KEY: "b" } }),
   line("watch a -- echo", { bare: true, env: { ETCDCTL_WATCH_KEY: "b" } }),
 ];
 
+const DELETED = /DELETE.*w1\n\n/s;
 const TXN = 'mod("a") > "0"\nvalue("a") = "2"\n\nget a\nput t "x y"\ndel nothing\n\nput f f\n\n';
 
 const keyValues: readonly Step[] = [
@@ -274,19 +254,22 @@ const keyValues: readonly Step[] = [
   line("put w1 1"),
   line("put w1 2"),
   line("del w1"),
-  ...["simple", "fields", "json"].map((format) =>
-    line(`watch w1 --rev 2 --prev-kv -w ${format}`, { killAfterMs: 900 }),
-  ),
-  line("watch w --prefix --rev 2", { killAfterMs: 900 }),
-  line("watch w1 w2 --rev 2", { killAfterMs: 900 }),
+  line("watch w1 --rev 2 --prev-kv -w simple", { stopAt: DELETED }),
+  line("watch w1 --rev 2 --prev-kv -w fields", { stopAt: /DELETE.*"Lease" : 0\n/s }),
+  line("watch w1 --rev 2 --prev-kv -w json", { stopAt: /\n/ }),
+  line("watch w --prefix --rev 2", { stopAt: DELETED }),
+  line("watch w1 w2 --rev 2", { stopAt: DELETED }),
   line("watch w2 w1"),
   line("watch w1 w2 --prefix"),
-  line("watch w1 --rev 2 -- sh -c env|grep^ETCD_WATCH|sort", { killAfterMs: 900 }),
-  line("watch --rev 2 -- false", { env: { ETCDCTL_WATCH_KEY: "w1" }, killAfterMs: 2000 }),
-  line("watch", { env: { ETCDCTL_WATCH_KEY: "w1" }, killAfterMs: 700 }),
+  line("watch w1 --rev 2 -- sh -c env|grep^ETCD_WATCH|sort", { stopAt: /DELETE.*VALUE=""\n/s }),
+  line("watch --rev 2 -- false", { env: { ETCDCTL_WATCH_KEY: "w1" } }),
+  line("watch --rev 2", { env: { ETCDCTL_WATCH_KEY: "w1" }, stopAt: DELETED }),
   line("watch -i", {
-    input: "watch w1 --rev 2\nprogress\nother\n\nwatch\nwatch w1 --nothing\n",
-    killAfterMs: 1500,
+    input: "watch w1 --rev 2\n",
+    replies: [
+      [DELETED, "progress\n"],
+      [/progress notify.*\n/, "other\n\nwatch\nwatch w1 --nothing\n"],
+    ],
   }),
   line("compaction 3"),
   line("compaction 3"),
@@ -318,7 +301,7 @@ const leases: readonly Step[] = [
   line("lease keep-alive --once 123"),
   line("lease keep-alive 123"),
   line("lease keep-alive 123 -w json"),
-  line("lease keep-alive {lease}", { killAfterMs: 700 }),
+  line("lease keep-alive {lease}", { stopAt: /\n/ }),
   line("get l1 -w fields --hex"),
   line("lease revoke {lease} -w json"),
   line("lease revoke {lease}"),
@@ -443,9 +426,10 @@ const concurrency: readonly Step[] = [
   line("lock name echo held"),
   line("lock name false"),
   line("lock name nonexistent-program"),
-  line("lock name", { killAfterMs: 800, signal: "SIGINT" }),
-  line("elect name value", { killAfterMs: 800, signal: "SIGINT" }),
-  line("elect -l name", { killAfterMs: 800, signal: "SIGINT" }),
+  line("lock name", { stopAt: /\n.*\n/, signal: "SIGINT" }),
+  line("elect name value", { stopAt: /\n.*\n/, signal: "SIGINT" }),
+  line("put name/1 leader"),
+  line("elect -l name", { stopAt: /\n.*\n/, signal: "SIGINT" }),
   line("--debug get nothing", {}),
   line("get a", { env: { ETCDCTL_WRITE_OUT: "json" } }),
   line("get a", { env: { ETCDCTL_NOTHING: "x" } }),
@@ -493,10 +477,10 @@ export const secure: readonly Step[] = [
   "--endpoints https://{client} --insecure-skip-tls-verify --cert {cert} --key {key} get a",
   "--endpoints https://{client} --cacert {ca} --cert {cert} --key {key} get a --rev 100",
   "--endpoints https://{client} --cacert {ca} --cert {cert} --key {key} --user root:x get a",
-  "--command-timeout 300ms --endpoints https://{client} --cert {cert} --key {key} get a",
-  "--command-timeout 300ms --endpoints https://{client} get a",
-  "--command-timeout 300ms --endpoints http://{client} get a",
-  "--command-timeout 300ms --endpoints {client} get a",
+  "--command-timeout 3s --endpoints https://{client} --cert {cert} --key {key} get a",
+  "--command-timeout 3s --endpoints https://{client} get a",
+  "--command-timeout 3s --endpoints http://{client} get a",
+  "--command-timeout 3s --endpoints {client} get a",
   "--endpoints https://{client} --cacert {key} get a",
   "--endpoints https://{client} --cert {cert} --key {ca} get a",
   "--endpoints https://{client} --cert {key} --key {key} get a",

@@ -6,12 +6,14 @@
 import { spawn } from "node:child_process";
 import { rmSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
-import { clustered, offline, online, type Step, secure } from "./ctl-compare-steps.ts";
+import type { Step } from "./ctl-compare-step.ts";
+import { clustered, offline, online, secure } from "./ctl-compare-steps.ts";
 import { makeCertificates } from "./lib/certificates.ts";
 import type { Cluster, ClusterOptions } from "./lib/cluster.ts";
 import { times, withCluster } from "./lib/cluster-case.ts";
 import { ownProgram } from "./lib/own-programs.ts";
-import { makeRunDir, removeRunDirs } from "./lib/paths.ts";
+import { makeRunDir } from "./lib/paths.ts";
+import { runProgram } from "./lib/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "./lib/server.ts";
 import { until } from "./lib/until.ts";
 import { peer } from "./peers.ts";
@@ -22,7 +24,11 @@ const SINGLE_PORT = 24210;
 const CLUSTER_PORT = 24220;
 const CLIENT = `127.0.0.1:${SINGLE_PORT}`;
 
-type Result = { readonly code: number; readonly out: string; readonly err: string };
+const STEP_LIMIT_MS = 30_000;
+/** How long a command runs on after its expected output, so that surplus output shows. */
+const SURPLUS_MS = 200;
+
+type Result = { readonly code: number; readonly hung: boolean; readonly out: string; readonly err: string };
 
 /** Some commands print the versions, which a member learns some time after its first answer. */
 async function knowsVersions({ members }: Cluster): Promise<void> {
@@ -78,12 +84,19 @@ function runStep(ctl: readonly string[], step: Step, captured: Map<string, strin
     });
     const out: Buffer[] = [];
     const err: Buffer[] = [];
-    const limit = setTimeout(() => child.kill("SIGKILL"), 20_000);
-    const kill =
-      step.killAfterMs === undefined
-        ? undefined
-        : setTimeout(() => child.kill(step.signal ?? "SIGKILL"), step.killAfterMs);
-    child.stdout.on("data", (chunk: Buffer) => out.push(chunk));
+    let hung = false;
+    const limit = setTimeout(() => {
+      hung = child.kill("SIGKILL");
+    }, STEP_LIMIT_MS);
+    const replies = [...(step.replies ?? [])];
+    let kill: NodeJS.Timeout | undefined;
+    child.stdout.on("data", (chunk: Buffer) => {
+      out.push(chunk);
+      const text = Buffer.concat(out).toString("latin1");
+      if (replies[0]?.[0].test(text)) child.stdin.write(replies.shift()![1]);
+      if (step.stopAt?.test(text))
+        kill ??= setTimeout(() => child.kill(step.signal ?? "SIGKILL"), SURPLUS_MS);
+    });
     child.stderr.on("data", (chunk: Buffer) => err.push(chunk));
     child.on("error", reject);
     child.on("close", (code) => {
@@ -91,13 +104,14 @@ function runStep(ctl: readonly string[], step: Step, captured: Map<string, strin
       clearTimeout(kill);
       resolve({
         code: code ?? -1,
+        hung,
         out: Buffer.concat(out).toString("latin1"),
         err: Buffer.concat(err).toString("latin1"),
       });
     });
     child.stdin.on("error", () => {});
-    if (step.killAfterMs === undefined || step.input === undefined) child.stdin.end(step.input ?? "");
-    else child.stdin.write(step.input);
+    if (step.replies === undefined) child.stdin.end(step.input ?? "");
+    else child.stdin.write(step.input ?? "");
   });
 }
 
@@ -183,6 +197,8 @@ function settings(text: string): string {
 
 function differences(step: Step, real: Result, ours: Result): string[] {
   const found: string[] = [];
+  if (real.hung) found.push(`the real one did not end, after:\n${real.out}${real.err}`);
+  if (ours.hung) found.push("ours did not end");
   if (real.code !== ours.code) found.push(`exit code: ${real.code}, ours ${ours.code}`);
   for (const stream of ["out", "err"] as const) {
     const [a, b] = [comparable(step, real[stream]), comparable(step, ours[stream])];
@@ -227,9 +243,8 @@ async function main(words: readonly string[]): Promise<void> {
     await withMember(etcd, compare, { tls });
   }
   if (wanted("clustered")) report(clustered, await runClustered(real, etcd), await runClustered(ours, etcd));
-  removeRunDirs();
   console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 }
 
-await main(process.argv.slice(2));
+await runProgram(() => main(process.argv.slice(2)));
