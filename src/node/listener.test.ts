@@ -413,12 +413,10 @@ test("localhost is served on all its addresses, and always on IPv4", async () =>
   }
 });
 
-test("if the IPv6 address of localhost is in use, IPv4 is still served", {
-  skip: addressesHere().length > 1 ? false : "this machine has no IPv6",
-}, async () => {
-  const taken = createServer().listen(0, "::1");
-  await once(taken, "listening");
-  const { port } = taken.address() as { port: number };
+test("if the IPv6 address of localhost is in use or missing, IPv4 is still served", async () => {
+  const taken = createServer();
+  if (addressesHere().includes("::1")) await once(taken.listen(0, "::1"), "listening");
+  const port = (taken.address() as { port: number } | null)?.port ?? 0;
   const listener = await open(undefined, undefined, {
     address: { kind: "tcp", host: "localhost", port },
     lookup: async () => ["::1", "127.0.0.1"],
