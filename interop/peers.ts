@@ -28,6 +28,7 @@ interface Peer {
   readonly rare?: boolean;
   /** The program is the tests of the package. */
   readonly isTest?: boolean;
+  readonly buildTags?: string;
 }
 
 const peers = {
@@ -44,6 +45,13 @@ const peers = {
   "clientv3-suite": { module: "interop", package: "./clientv3", coldSeconds: 30 },
   differential: { module: "interop", package: "./differential", coldSeconds: 30 },
   clusterload: { module: "interop", package: "./clusterload", coldSeconds: 30 },
+  conformance: {
+    module: "interop/conformance",
+    package: "go.etcd.io/etcd/tests/v3/common",
+    isTest: true,
+    buildTags: "e2e",
+    coldSeconds: 60,
+  },
   "kube-apiserver": { module: "interop/apiserver", package: ".", links: ["kubectl"], coldSeconds: 600 },
   // Has the module versions of kube-apiserver, so that Go reuses what it compiled for that.
   envtest: { module: "interop/envtest", package: ".", isTest: true, coldSeconds: 120 },
@@ -121,9 +129,10 @@ function build(name: PeerName, cwd: string, pkg: string, target: string, coldSec
   console.log(`building ${name} (about ${coldSeconds} s when nothing is cached)`);
   const progress = setInterval(() => console.log(`building ${name}: ${seconds()} s`), 30_000);
   const part = `${target}.${process.pid}.part`;
-  const verb = (peers[name] as Peer).isTest === true ? ["test", "-c", "-vet=off"] : ["build"];
+  const { isTest, buildTags = "" }: Peer = peers[name];
+  const verb = isTest === true ? ["test", "-c", "-vet=off"] : ["build"];
   return new Promise((resolve, reject) => {
-    const child = spawn("go", [...verb, ...buildFlags, "-o", part, pkg], {
+    const child = spawn("go", [...verb, ...buildFlags, `-tags=${buildTags}`, "-o", part, pkg], {
       cwd,
       env: { ...process.env, CGO_ENABLED: "0", GOFLAGS: "-mod=readonly" },
       stdio: ["ignore", "inherit", "inherit"],
