@@ -13,8 +13,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "an entry is committed as soon as one member has it",
     file: "core/raft/quorum/majority.js",
-    from: "return sorted[n - ((n >> 1) + 1)];",
-    to: "return sorted[n - 1];",
+    from: "if (2 * copies > voters)",
+    to: "if (copies > 0)",
   },
   {
     name: "flushes return without fsync",
@@ -91,14 +91,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "a learner is counted as a voter",
     file: "core/raft/confchange/changer.js",
-    from: "draft.learners.add(id);\n        draft.progress.set(id, newProgress(draft, id, true));",
-    to: "draft.incoming.add(id);\n        draft.progress.set(id, newProgress(draft, id, false));",
+    from: 'roles.set(nodeId, "learner");',
+    to: 'roles.set(nodeId, "voter");',
   },
   {
     name: "a removed member still votes",
     file: "core/raft/confchange/changer.js",
-    from: "                remove(draft, change.nodeId);",
-    to: "",
+    from: "roles.delete(nodeId);",
+    to: "continue;",
   },
   {
     name: "a change of members is applied to the list twice, the second time as a new one",

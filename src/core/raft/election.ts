@@ -1,24 +1,39 @@
 // Elections: campaigning, requesting votes, voting and counting (Raft, section 5.2; pre-vote: thesis 9.6).
-import type { MemberId } from "../../base/brand.ts";
-import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { EMPTY, equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { describeMessageType } from "./describe.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
+import { VoteResult } from "./quorum/majority.ts";
 import { type Raft, StateType } from "./raft.ts";
-import { becomeCandidate, becomePreCandidate } from "./role.ts";
+import { broadcastAppend } from "./replication.ts";
+import {
+  becomeCandidate,
+  becomeFollower,
+  becomeLeader,
+  becomePreCandidate,
+  retryElectionSoon,
+} from "./role.ts";
 import { send } from "./send.ts";
-import type { Tally } from "./tracker/tracker.ts";
 
-export const CampaignType = { PreElection: 0, Election: 1, Transfer: 2 } as const;
-export type CampaignType = (typeof CampaignType)[keyof typeof CampaignType];
+/** One round of asking all voters. It is about the member's term, after `enter`, plus `termsAhead`. */
+type Round = {
+  readonly enter: (raft: Raft) => void;
+  readonly request: MessageType;
+  readonly termsAhead: number;
+  readonly context: Uint8Array;
+};
 
-/**
- * The context of a vote request when the leader itself started the election (leadership transfer). Voters
- * then ignore the leader's lease.
- */
-const TRANSFER_CONTEXT = utf8ToBytes("CampaignTransfer");
+const PRE_VOTE: Round = {
+  enter: becomePreCandidate,
+  request: MessageType.MsgPreVote,
+  termsAhead: 1,
+  context: EMPTY,
+};
+const VOTE: Round = { enter: becomeCandidate, request: MessageType.MsgVote, termsAhead: 0, context: EMPTY };
+/** The context tells voters that their leader wants this election (thesis 3.10). */
+const TRANSFER: Round = { ...VOTE, context: utf8ToBytes("CampaignTransfer") };
 
 export function isTransferRequest(message: Message): boolean {
-  return equalBytes(message.context, TRANSFER_CONTEXT);
+  return equalBytes(message.context, TRANSFER.context);
 }
 
 /** Whether this member may become leader: it is a voter, and no received snapshot is waiting to be stored. */
@@ -27,99 +42,78 @@ export function promotable(raft: Raft): boolean {
   return own !== undefined && !own.isLearner && raft.log.unstable.snapshot === undefined;
 }
 
-/**
- * Starts a campaign, unless this member is already the leader, is not promotable, or has committed
- * configuration changes that it has not applied.
- */
-export function hup(raft: Raft, type: CampaignType): void {
-  const { logger, name, term } = raft;
-  if (raft.state === StateType.Leader) {
-    logger.debug(`${name} ignoring MsgHup because already leader`);
-    return;
-  }
-  if (!promotable(raft)) {
-    logger.warn(`${name} is unpromotable and can not campaign`);
-    return;
-  }
-  if (raft.log.hasUnappliedConfChange()) {
-    logger.warn(
-      `${name} cannot campaign at term ${term} since there are still pending configuration changes to apply`,
-    );
-    return;
-  }
-  logger.info(`${name} is starting a new election at term ${term}`);
-  campaign(raft, type);
+/** Tries to become the leader. */
+export function campaign(raft: Raft, round = raft.preVote ? PRE_VOTE : VOTE): void {
+  if (raft.state === StateType.Leader) return;
+  const obstacle = obstacleOf(raft);
+  if (obstacle === undefined) {
+    raft.logger.info(`${raft.name} is starting a new election at term ${raft.term}`);
+    ask(raft, round);
+  } else raft.logger.warn(`${raft.name} ${obstacle}`);
 }
 
-export function campaign(raft: Raft, type: CampaignType): void {
-  if (!promotable(raft)) {
-    // hup() has checked this, but a pre-candidate may have been demoted since.
-    raft.logger.warn(`${raft.name} is unpromotable; campaign() should have been called`);
-  }
-  if (type === CampaignType.PreElection) {
-    becomePreCandidate(raft);
-    // Pre-votes are requested for the next term. This member's own term changes only with the real election.
-    requestVotes(raft, MessageType.MsgPreVote, raft.term + 1, type);
-  } else {
-    becomeCandidate(raft);
-    requestVotes(raft, MessageType.MsgVote, raft.term, type);
-  }
+/** A candidate must be a voter, and know who the others are. */
+function obstacleOf(raft: Raft): string | undefined {
+  if (!promotable(raft)) return "is unpromotable and can not campaign";
+  if (!raft.log.hasUnappliedConfChange()) return undefined;
+  return `cannot campaign at term ${raft.term} since there are still pending configuration changes to apply`;
 }
 
-function requestVotes(raft: Raft, request: MessageType, term: number, type: CampaignType): void {
-  for (const id of raft.tracker.voterIds()) {
-    if (id === raft.id) {
-      // This member's own vote also counts only when it is on disk, so it is sent as a response, which waits
-      // for the disk.
-      const own = newMessage(voteResponseType(request), id);
-      own.term = term;
-      send(raft, own);
-      continue;
-    }
-    raft.logger.info(
-      `${raft.name} ${raft.describeLastEntry()} sent ${describeMessageType(request)} request to ${id.toString(16)} at term ${raft.term}`,
-    );
-    const message = newMessage(request, id);
-    message.term = term;
-    message.index = raft.log.lastIndex();
-    message.logTerm = raft.log.lastTerm();
-    if (type === CampaignType.Transfer) message.context = TRANSFER_CONTEXT;
-    send(raft, message);
+export function handleTimeoutNow(raft: Raft, { from }: Message): void {
+  raft.logger.info(
+    `${raft.name} [term ${raft.term}] received MsgTimeoutNow from ${from.toString(16)} and starts an election to get leadership.`,
+  );
+  campaign(raft, TRANSFER);
+}
+
+function ask(raft: Raft, round: Round): void {
+  round.enter(raft);
+  const request = newMessage(round.request, NONE);
+  request.from = raft.id;
+  request.term = raft.term + round.termsAhead;
+  request.index = raft.log.lastIndex();
+  request.logTerm = raft.log.lastTerm();
+  request.context = round.context;
+  const voters = raft.tracker.voterIds();
+  // A response waits for the disk, which the candidate's own vote must do as well.
+  if (voters.includes(raft.id)) answer(raft, request, true);
+  const sent = `${raft.name} ${raft.describeLastEntry()} sent ${describeMessageType(request.type)} request`;
+  for (const to of voters.filter((id) => id !== raft.id)) {
+    raft.logger.info(`${sent} to ${to.toString(16)} at term ${raft.term}`);
+    send(raft, { ...request, to });
   }
 }
 
-function voteResponseType(request: MessageType): MessageType {
-  return request === MessageType.MsgVote ? MessageType.MsgVoteResp : MessageType.MsgPreVoteResp;
+/** A grant names the term that it is for, a refusal the voter's own. */
+function answer(raft: Raft, { type, from, term }: Message, grants: boolean): void {
+  const response = newMessage(
+    type === MessageType.MsgVote ? MessageType.MsgVoteResp : MessageType.MsgPreVoteResp,
+    from,
+  );
+  response.term = grants ? term : raft.term;
+  response.reject = !grants;
+  send(raft, response);
 }
 
-/**
- * Handles MsgVote and MsgPreVote. Learners vote too: a learner may have been promoted without having applied
- * that change yet.
- */
+/** Handles MsgVote and MsgPreVote. Whether our vote counts is for the candidate's configuration to say. */
 export function handleVoteRequest(raft: Raft, message: Message): void {
   // No candidate campaigns for term 0, so a request without a term is ignored.
   if (message.term === 0) return;
-  const canVote =
-    raft.vote === message.from ||
-    (raft.vote === NONE && raft.lead === NONE) ||
-    (message.type === MessageType.MsgPreVote && message.term > raft.term);
-  const response = newMessage(voteResponseType(message.type), message.from);
-  if (canVote && raft.log.isUpToDate(message.index, message.logTerm)) {
-    raft.logger.info(describeVoteDecision(raft, message, "cast", "for"));
-    // Respond with the term of the request. For a pre-vote it is higher than ours, and the pre-candidate
-    // would ignore a response with a lower term.
-    response.term = message.term;
-    send(raft, response);
-    if (message.type === MessageType.MsgVote) {
-      raft.electionElapsed = 0;
-      raft.vote = message.from;
-    }
-    return;
+  const grants = hasVoteFor(raft, message) && raft.log.isUpToDate(message.index, message.logTerm);
+  raft.logger.info(
+    describeVoteDecision(raft, message, grants ? "cast" : "rejected", grants ? "for" : "from"),
+  );
+  if (grants && message.type === MessageType.MsgVote) {
+    raft.vote = message.from;
+    raft.electionElapsed = 0;
   }
-  raft.logger.info(describeVoteDecision(raft, message, "rejected", "from"));
-  response.term = raft.term;
-  response.reject = true;
-  send(raft, response);
+  answer(raft, message, grants);
+}
+
+/** One vote per term, and none in a term that is over or decided. */
+function hasVoteFor(raft: Raft, { term, from }: Message): boolean {
+  if (term !== raft.term) return term > raft.term;
+  return raft.vote === NONE ? raft.lead === NONE : raft.vote === from;
 }
 
 /** Example: "1 [logterm: 1, index: 4, vote: 0] cast MsgVote for 4 [logterm: 1, index: 4] at term 2". */
@@ -136,12 +130,33 @@ export function describeVoteDecision(
   );
 }
 
-/** Records one vote and returns the current tally. */
-export function poll(raft: Raft, from: MemberId, type: MessageType, granted: boolean): Tally {
-  const what = granted ? "" : " rejection";
-  raft.logger.info(
-    `${raft.name} received ${describeMessageType(type)}${what} from ${from.toString(16)} at term ${raft.term}`,
+/** Counts a response of the current round, and ends the round when it is decided. */
+export function handleVoteResponse(raft: Raft, { type, from, reject }: Message): void {
+  const { tracker, logger, name, term } = raft;
+  tracker.recordVote(from, !reject);
+  const { granted, rejected, result } = tracker.tallyVotes();
+  const kind = describeMessageType(type);
+  logger.info(
+    `${name} received ${kind}${reject ? " rejection" : ""} from ${from.toString(16)} at term ${term}`,
   );
-  raft.tracker.recordVote(from, granted);
-  return raft.tracker.tallyVotes();
+  logger.info(`${name} has received ${granted} ${kind} votes and ${rejected} vote rejections`);
+  if (result === VoteResult.Lost) becomeFollower(raft, term, NONE);
+  else if (result === VoteResult.Won) win(raft);
+  // Probably a split vote, and the failed leader may be the member whose vote would decide it.
+  else if (reject && raft.retriesSplitElectionSoon && raft.state === StateType.Candidate)
+    retryElectionSoon(raft);
+}
+
+/**
+ * A candidate leads only once its own vote is recorded, which happens when its term and vote are on disk.
+ * The other votes may form a majority earlier. A candidate that led on those alone and then crashed would
+ * forget the term. It could win the same term again with the same votes, and write different entries with the
+ * same term and index. (With asynchronous storage writes, etcd's raft does not wait.)
+ */
+function win(raft: Raft): void {
+  if (raft.state === StateType.PreCandidate) ask(raft, VOTE);
+  else if (raft.tracker.hasVoted(raft.id)) {
+    becomeLeader(raft);
+    broadcastAppend(raft);
+  }
 }

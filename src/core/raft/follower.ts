@@ -1,6 +1,8 @@
-// Handles a leader's MsgApp and MsgHeartbeat (Raft, section 5.3). Entries are never acknowledged before they
+// What a follower exchanges with its leader (Raft, section 5.3). Entries are never acknowledged before they
 // are stable: send() holds the response back until then.
-import { type Entry, type Message, MessageType, newMessage } from "./message.ts";
+
+import { ReadOnlyOption } from "./config.ts";
+import { type Entry, type Message, MessageType, NONE, newMessage } from "./message.ts";
 import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
 
@@ -58,4 +60,27 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
   send(raft, response);
+}
+
+/** Passes a request on to the leader, which responds to its first sender. Returns false if it is dropped. */
+export function forward(raft: Raft, message: Message, what: string): boolean {
+  const { lead } = raft;
+  const passes = lead !== NONE && !(raft.disableProposalForwarding && message.type === MessageType.MsgProp);
+  if (passes) send(raft, { ...message, to: lead });
+  else {
+    const why = lead === NONE ? "no leader" : `not forwarding to leader ${lead.toString(16)}`;
+    raft.logger.info(`${raft.name} ${why} at term ${raft.term}; dropping ${what}`);
+  }
+  return passes;
+}
+
+/** Forgets the leader before the election timeout, so that this member may vote for another one. */
+export function forgetLeader(raft: Raft): void {
+  if (raft.readOnlyOption === ReadOnlyOption.LeaseBased) {
+    raft.logger.error("ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
+    return;
+  }
+  if (raft.lead === NONE) return;
+  raft.logger.info(`${raft.name} forgetting leader ${raft.lead.toString(16)} at term ${raft.term}`);
+  raft.lead = NONE;
 }

@@ -8,13 +8,12 @@ import {
   type ChangeResult,
   enterJoint,
   leaveJoint,
+  restoreConfig,
   simpleChange,
 } from "./confchange/changer.ts";
-import { restoreConfig } from "./confchange/restore.ts";
 import { panic } from "./errors.ts";
 import { type ConfState, NONE } from "./message.ts";
 import { jointHas } from "./quorum/joint.ts";
-import { compareIds } from "./quorum/majority.ts";
 import { type Raft, StateType } from "./raft.ts";
 import { broadcastAppend, maybeCommit, maybeSendAppend } from "./replication.ts";
 import { abortLeaderTransfer, becomeFollower } from "./role.ts";
@@ -48,10 +47,7 @@ export function restoreConfState(raft: Raft, state: ConfState): void {
   if (!result.ok) {
     panic(raft.logger, `unable to restore config ${describeConfStateForPanic(state)}: ${result.problem}`);
   }
-  const restored = switchToConfig(raft, result.config, result.progress);
-  if (!isEquivalent(restored, state)) {
-    panic(raft.logger, `ConfStates not equivalent after sorting: ${describeConfStateForPanic(state)}`);
-  }
+  switchToConfig(raft, result.config, result.progress);
 }
 
 function changeBase(raft: Raft, config: TrackerConfig, progress: ProgressMap): ChangeBase {
@@ -75,7 +71,6 @@ function switchToConfig(raft: Raft, config: TrackerConfig, progress: ProgressMap
     if (raft.stepDownOnRemoval) becomeFollower(raft, raft.term, NONE);
     return state;
   }
-  if (state.voters.length === 0) return state;
   commitWithNewConfig(raft);
   if (raft.leadTransferee !== NONE && !jointHas(config.voters, raft.leadTransferee)) {
     abortLeaderTransfer(raft);
@@ -92,22 +87,6 @@ function commitWithNewConfig(raft: Raft): void {
   for (const member of raft.tracker.members) {
     if (member.id !== raft.id) maybeSendAppend(raft, member, false);
   }
-}
-
-function isEquivalent(a: ConfState, b: ConfState): boolean {
-  return (
-    sameIds(a.voters, b.voters) &&
-    sameIds(a.learners, b.learners) &&
-    sameIds(a.votersOutgoing, b.votersOutgoing) &&
-    sameIds(a.learnersNext, b.learnersNext) &&
-    a.autoLeave === b.autoLeave
-  );
-}
-
-function sameIds(a: ConfState["voters"], b: ConfState["voters"]): boolean {
-  const left = [...a].sort(compareIds);
-  const right = [...b].sort(compareIds);
-  return left.length === right.length && left.every((id, i) => id === right[i]);
 }
 
 function describeConfStateForPanic(state: ConfState): string {

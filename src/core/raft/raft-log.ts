@@ -5,7 +5,7 @@ import type { Index } from "../../base/brand.ts";
 import { panic, type RaftLogger } from "./errors.ts";
 import { type Entry, EntryType, NO_ENTRIES, type Snapshot } from "./message.ts";
 import { RecentEntries } from "./recent-entries.ts";
-import { countWithin, entriesSize, entrySize } from "./sizes.ts";
+import { entriesSize, entrySize } from "./sizes.ts";
 import type { Storage } from "./storage.ts";
 import { NO_TERM, Unstable } from "./unstable.ts";
 
@@ -92,7 +92,9 @@ export class RaftLog {
       panic(this.#logger, `after(${first.index - 1}) is out of range [committed(${this.committed})]`);
     }
     if (first.index < this.unstable.offset) this.#recent.drop();
-    this.unstable.truncateAndAppend(entries, from);
+    if (first.index < this.unstable.offset + this.unstable.entries.length)
+      this.unstable.rewindTo(first.index);
+    for (let i = from; i < entries.length; i++) this.unstable.push(entries[i]!);
   }
 
   /** See Unstable.stableTo. */
@@ -107,44 +109,38 @@ export class RaftLog {
    */
   maybeAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[], committed: number): number {
     if (!this.matches(prevIndex, prevTerm)) return -1;
-    const conflict = this.#findConflict(entries);
-    if (conflict !== 0) {
-      if (conflict <= this.committed) {
-        panic(this.#logger, `entry ${conflict} conflict with committed entry [committed(${this.committed})]`);
-      }
-      this.append(entries, conflict - prevIndex - 1);
-    }
     const last = prevIndex + entries.length;
+    const overlap = Math.min(last, this.lastIndex()) - prevIndex;
+    let shared = 0;
+    while (shared < overlap && this.matches(prevIndex + 1 + shared, entries[shared]!.term)) shared++;
+    if (shared < overlap) this.#reportConflict(entries[shared]!);
+    this.append(entries, shared);
     this.commitTo(Math.min(committed, last));
     return last;
   }
 
-  /**
-   * The index of the first entry that is missing here or has another term; 0 when the log has all of them.
-   */
-  #findConflict(entries: readonly Entry[]): number {
-    for (let i = 0; i < entries.length; i++) {
-      const { index, term } = entries[i]!;
-      if (this.matches(index, term)) continue;
-      if (index <= this.lastIndex()) {
-        this.#logger.info(
-          `found conflict at index ${index} [existing term: ${this.termOrZero(index)}, conflicting term: ${term}]`,
-        );
-      }
-      return index;
-    }
-    return 0;
+  #reportConflict({ index, term }: Entry): void {
+    this.#logger.info(
+      `found conflict at index ${index} [existing term: ${this.termOrZero(index)}, conflicting term: ${term}]`,
+    );
+    if (index <= this.committed)
+      panic(this.#logger, `entry ${index} conflict with committed entry [committed(${this.committed})]`);
   }
 
   /**
-   * The largest index up to `index` at which this log may match one that has `term` at `index`. Terms never
-   * decrease within a log, so all our entries with higher terms can be skipped. An index whose term is
-   * unknown counts as a possible match.
+   * The last index up to `index` that is not known to have a term above `term`. A log is sorted by term, with
+   * NO_TERM for its compacted part, so this is a binary search.
    */
   findConflictByTerm(index: number, term: number): number {
-    let at = index;
-    while (at > 0 && this.term(at) > term) at--;
-    return at;
+    if (this.term(index) <= term) return index;
+    let possible = 0;
+    let tooNew = index;
+    while (tooNew - possible > 1) {
+      const middle = possible + Math.floor((tooNew - possible) / 2);
+      if (this.term(middle) > term) tooNew = middle;
+      else possible = middle;
+    }
+    return possible;
   }
 
   commitTo(index: number): void {
@@ -241,32 +237,25 @@ export class RaftLog {
     if (low < this.firstIndex()) return "compacted";
     assert(high <= this.lastIndex() + 1, "a log slice ends within the log");
     if (low === high) return NO_ENTRIES;
-    const offset = this.unstable.offset;
-    if (low >= offset) return this.#unstableSlice(low, high, bytesMax);
-    const cut = Math.min(high, offset);
-    const stored =
-      this.#recent.slice(low, cut, bytesMax) ?? this.storage.entries(low as Index, cut as Index, bytesMax);
-    if (stored === "compacted") return "compacted";
-    if (stored === "unavailable") {
-      panic(this.#logger, `entries[${low}:${cut}) is unavailable from storage`);
+    const { offset, entries } = this.unstable;
+    const stored = low < offset ? this.#stored(low, Math.min(high, offset), bytesMax) : NO_ENTRIES;
+    if (stored === "compacted" || high <= offset || low + stored.length < offset) return stored;
+    const result = stored.slice();
+    let bytes = entriesSize(stored);
+    while (low + result.length < high) {
+      const entry = entries[low + result.length - offset]!;
+      bytes += entrySize(entry);
+      if (bytes > bytesMax && result.length > 0) break;
+      result.push(entry);
     }
-    if (high <= offset || stored.length < cut - low) return stored;
-    return this.#extend(stored, high, bytesMax);
+    return result;
   }
 
-  #unstableSlice(low: number, high: number, bytesMax: number): readonly Entry[] {
-    const from = low - this.unstable.offset;
-    const count = countWithin(this.unstable.entries, from, high - low, bytesMax);
-    return this.unstable.slice(low, low + count);
-  }
-
-  /** Adds unstable entries below `high` while they fit. Here the limit applies to the first one too. */
-  #extend(stored: readonly Entry[], high: number, bytesMax: number): readonly Entry[] {
-    const room = bytesMax - entriesSize(stored);
-    if (room <= 0) return stored;
-    const tail = this.#unstableSlice(this.unstable.offset, high, room);
-    if (tail.length === 1 && entrySize(tail[0]!) > room) return stored;
-    return stored.concat(tail);
+  #stored(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" {
+    const found =
+      this.#recent.slice(low, high, bytesMax) ?? this.storage.entries(low as Index, high as Index, bytesMax);
+    if (found === "unavailable") panic(this.#logger, `entries[${low}:${high}) is unavailable from storage`);
+    return found;
   }
 
   /** Whether a committed membership change is not applied yet. Reads the log page by page. */

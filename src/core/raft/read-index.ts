@@ -4,8 +4,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { ReadOnlyOption } from "./config.ts";
 import { PENDING_READS_MAX } from "./limits.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
-import { jointVoteResult } from "./quorum/joint.ts";
-import { VoteResult } from "./quorum/majority.ts";
+import { isQuorum } from "./quorum/joint.ts";
 import type { Raft } from "./raft.ts";
 import { broadcastHeartbeat, committedEntryInCurrentTerm } from "./replication.ts";
 import { send } from "./send.ts";
@@ -45,11 +44,7 @@ export function handleReadIndexOnLeader(raft: Raft, message: Message): void {
  */
 function formsQuorumWith(raft: Raft, requester: MemberId): boolean {
   if (requester === NONE || requester === raft.id) return false;
-  const votes = new Map([
-    [raft.id, true],
-    [requester, true],
-  ]);
-  return jointVoteResult(raft.tracker.config.voters, votes) === VoteResult.Won;
+  return isQuorum(raft.tracker.config.voters, (id) => id === raft.id || id === requester);
 }
 
 /** Call this when the commit index advances: a term's first commit releases the reads waiting for it. */
@@ -98,4 +93,15 @@ function answerRead(raft: Raft, request: Message, index: number): void {
   response.index = index;
   response.entries = request.entries;
   send(raft, response);
+}
+
+export function handleReadIndexResponse(raft: Raft, message: Message): void {
+  const entry = message.entries[0];
+  if (entry === undefined || message.entries.length !== 1) {
+    raft.logger.error(
+      `${raft.name} invalid format of MsgReadIndexResp from ${message.from.toString(16)}, entries count: ${message.entries.length}`,
+    );
+    return;
+  }
+  raft.readStates.push({ index: message.index, requestContext: entry.data });
 }

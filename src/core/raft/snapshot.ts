@@ -8,12 +8,10 @@ import {
   EMPTY_SNAPSHOT,
   type Message,
   MessageType,
-  NONE,
   newMessage,
   type Snapshot,
 } from "./message.ts";
-import { type Raft, StateType } from "./raft.ts";
-import { becomeFollower } from "./role.ts";
+import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
 
 export function handleSnapshot(raft: Raft, message: Message): void {
@@ -34,11 +32,6 @@ function restore(raft: Raft, snapshot: Snapshot): boolean {
   const { log, logger, name } = raft;
   const { index, term, confState } = snapshot.metadata;
   if (index <= log.committed) return false;
-  if (raft.state !== StateType.Follower) {
-    logger.warn(`${name} attempted to restore snapshot as leader; should never happen`);
-    becomeFollower(raft, raft.term + 1, NONE);
-    return false;
-  }
   if (!isMember(confState, raft.id)) {
     logger.warn(
       `${name} attempted to restore snapshot but it is not in the ConfState ${describeConfStateProto(confState)}; should never happen`,

@@ -1,50 +1,96 @@
-// The entry point for every message: handles its term and what all roles share, then dispatches by role.
-import { CampaignType, handleVoteRequest, hup } from "./election.ts";
-import type { RaftError } from "./errors.ts";
+// The entry point for every message. Like figure 2 of the Raft paper, it has one rule for each type of message;
+// the rule says which members act on it. All others ignore the message.
+import { campaign, handleTimeoutNow, handleVoteRequest, handleVoteResponse } from "./election.ts";
+import { PROPOSAL_DROPPED, type RaftError } from "./errors.ts";
+import { forgetLeader, forward, handleAppendEntries, handleHeartbeat } from "./follower.ts";
 import { type Message, MessageType } from "./message.ts";
 import { type Raft, StateType } from "./raft.ts";
-import { stepCandidate } from "./step-candidate.ts";
-import { stepFollower } from "./step-follower.ts";
-import { stepLeader } from "./step-leader/step-leader.ts";
+import { handleReadIndexOnLeader, handleReadIndexResponse } from "./read-index.ts";
+import { broadcastHeartbeat } from "./replication.ts";
+import { becomeFollower } from "./role.ts";
+import { handleSnapshot } from "./snapshot.ts";
+import { handleAppendResponse } from "./step-leader/append-response.ts";
+import { checkQuorum } from "./step-leader/check-quorum.ts";
+import { handleSnapshotStatus, handleUnreachable } from "./step-leader/delivery-report.ts";
+import { handleHeartbeatResponse } from "./step-leader/heartbeat-response.ts";
+import { handlePropose } from "./step-leader/propose.ts";
+import { handleTransferLeader } from "./step-leader/transfer-leader.ts";
 import { handleStorageAppendResponse, handleStorageApplyResponse } from "./storage-response.ts";
-import { stepHigherTerm, stepLowerTerm } from "./term.ts";
+import { reconcileTerms } from "./term.ts";
+import type { Progress } from "./tracker/progress.ts";
 
-/** The message must not be changed afterwards. */
+type Rule = (raft: Raft, message: Message) => void;
+
+const RULES: Readonly<Partial<Record<MessageType, Rule>>> = {
+  [MessageType.MsgHup]: (raft) => campaign(raft),
+  [MessageType.MsgPreVote]: handleVoteRequest,
+  [MessageType.MsgPreVoteResp]: only(StateType.PreCandidate, handleVoteResponse),
+  [MessageType.MsgVote]: handleVoteRequest,
+  [MessageType.MsgVoteResp]: only(StateType.Candidate, handleVoteResponse),
+
+  [MessageType.MsgApp]: fromLeader(handleAppendEntries),
+  [MessageType.MsgAppResp]: aboutMember(handleAppendResponse),
+  [MessageType.MsgSnap]: fromLeader(handleSnapshot),
+  [MessageType.MsgSnapStatus]: aboutMember(handleSnapshotStatus),
+  [MessageType.MsgUnreachable]: aboutMember(handleUnreachable),
+
+  [MessageType.MsgBeat]: only(StateType.Leader, broadcastHeartbeat),
+  [MessageType.MsgHeartbeat]: fromLeader(handleHeartbeat),
+  [MessageType.MsgHeartbeatResp]: aboutMember(handleHeartbeatResponse),
+  [MessageType.MsgCheckQuorum]: only(StateType.Leader, checkQuorum),
+  [MessageType.MsgForgetLeader]: only(StateType.Follower, forgetLeader),
+
+  [MessageType.MsgReadIndex]: forLeader("index reading msg", handleReadIndexOnLeader),
+  [MessageType.MsgReadIndexResp]: only(StateType.Follower, handleReadIndexResponse),
+  [MessageType.MsgTransferLeader]: forLeader("leader transfer msg", aboutMember(handleTransferLeader)),
+  [MessageType.MsgTimeoutNow]: only(StateType.Follower, handleTimeoutNow),
+
+  [MessageType.MsgStorageAppendResp]: handleStorageAppendResponse,
+  [MessageType.MsgStorageApplyResp]: handleStorageApplyResponse,
+};
+
+/** The message must not be changed afterwards. Only a proposal can fail. */
 export function step(raft: Raft, message: Message): RaftError | undefined {
-  // Term 0 marks a local message.
-  if (message.term !== 0 && message.term !== raft.term) {
-    if (message.term < raft.term) {
-      stepLowerTerm(raft, message);
-      return undefined;
-    }
-    if (!stepHigherTerm(raft, message)) return undefined;
-  }
-  switch (message.type) {
-    case MessageType.MsgHup:
-      hup(raft, raft.preVote ? CampaignType.PreElection : CampaignType.Election);
-      return undefined;
-    case MessageType.MsgStorageAppendResp:
-      handleStorageAppendResponse(raft, message);
-      return undefined;
-    case MessageType.MsgStorageApplyResp:
-      handleStorageApplyResponse(raft, message);
-      return undefined;
-    case MessageType.MsgVote:
-    case MessageType.MsgPreVote:
-      handleVoteRequest(raft, message);
-      return undefined;
-    default:
-      return stepInRole(raft, message);
-  }
+  if (!reconcileTerms(raft, message)) return undefined;
+  if (message.type === MessageType.MsgProp) return propose(raft, message);
+  RULES[message.type]?.(raft, message);
+  return undefined;
 }
 
-function stepInRole(raft: Raft, message: Message): RaftError | undefined {
-  switch (raft.state) {
-    case StateType.Leader:
-      return stepLeader(raft, message);
-    case StateType.Follower:
-      return stepFollower(raft, message);
-    default:
-      return stepCandidate(raft, message);
-  }
+function propose(raft: Raft, message: Message): RaftError | undefined {
+  if (raft.state === StateType.Leader) return handlePropose(raft, message);
+  return forward(raft, message, "proposal") ? undefined : PROPOSAL_DROPPED;
+}
+
+function only(state: StateType, rule: Rule): Rule {
+  return (raft, message) => {
+    if (raft.state === state) rule(raft, message);
+  };
+}
+
+/** The message proves that its sender has won this term, which ends any campaign for it. */
+function fromLeader(rule: Rule): Rule {
+  return (raft, message) => {
+    if (raft.state === StateType.Leader) return;
+    if (raft.state !== StateType.Follower) becomeFollower(raft, raft.term, message.from);
+    raft.lead = message.from;
+    raft.electionElapsed = 0;
+    rule(raft, message);
+  };
+}
+
+/** A request that followers pass on. */
+function forLeader(what: string, rule: Rule): Rule {
+  return (raft, message) => {
+    if (raft.state === StateType.Leader) rule(raft, message);
+    else if (raft.state === StateType.Follower) forward(raft, message, what);
+  };
+}
+
+/** News for the leader about a member, which may have been removed since. */
+function aboutMember(rule: (raft: Raft, message: Message, progress: Progress) => void): Rule {
+  return (raft, message) => {
+    const progress = raft.tracker.progress.get(message.from);
+    if (raft.state === StateType.Leader && progress !== undefined) rule(raft, message, progress);
+  };
 }

@@ -16,18 +16,15 @@ import { entriesSize, payloadsSize } from "./sizes.ts";
 import { handlePropose } from "./step-leader/propose.ts";
 import { describeConfig } from "./tracker/tracker.ts";
 
-export function handleStorageAppendResponse(raft: Raft, message: Message): void {
-  if (message.index !== 0) raft.log.stableTo(message.index, message.logTerm);
-  if (message.snapshot !== undefined) appliedSnapshot(raft, message.snapshot);
-}
-
 /**
- * Handles a response of an earlier term. Its entries may have been replaced since, and even restored, while a
- * later write is still in progress, so they are not marked as stable. Every change of term writes a hard
- * state, and the response to that write marks them. A snapshot in the response stays valid.
+ * A report about entries counts only in the term in which their write began: a later leader's write may be
+ * about to overwrite them. Every change of term writes a hard state, whose report then covers them. A snapshot
+ * is committed, so nothing overwrites it.
  */
-export function handleOldStorageAppendResponse(raft: Raft, message: Message): void {
-  if (message.index !== 0) {
+export function handleStorageAppendResponse(raft: Raft, message: Message): void {
+  const isOutdated = message.term !== 0 && message.term < raft.term;
+  if (message.index !== 0 && !isOutdated) raft.log.stableTo(message.index, message.logTerm);
+  else if (message.index !== 0) {
     raft.logger.info(
       `${raft.name} [term: ${raft.term}] ignored entry appends from a MsgStorageAppendResp message with lower term [term: ${message.term}]`,
     );

@@ -12,137 +12,105 @@ export class Unstable {
   readonly #logger: RaftLogger;
   /** A received snapshot that Storage does not hold yet. */
   snapshot: Snapshot | undefined = undefined;
-  #snapshotInProgress = false;
+  /** The same, until it is handed out for writing. */
+  #snapshotToWrite: Snapshot | undefined = undefined;
   /**
    * entries[i] has index offset + i. If `offset` is not above Storage's last index, the next write truncates
    * Storage there.
    */
   entries: Entry[] = [];
   offset: number;
-  /** Entries below this index have been handed out for writing. */
-  offsetInProgress: number;
+  /** How many entries at the end have not been handed out for writing. */
+  #toWrite = 0;
 
   constructor(offset: number, logger: RaftLogger) {
     this.#logger = logger;
     this.offset = offset;
-    this.offsetInProgress = offset;
+  }
+
+  /** The first index that has not been handed out for writing. */
+  get offsetInProgress(): number {
+    return this.offset + this.entries.length - this.#toWrite;
   }
 
   /** The last index in the unstable log, or -1 when Storage has it. */
   lastIndex(): number {
-    if (this.entries.length > 0) return this.offset + this.entries.length - 1;
-    return this.snapshot === undefined ? -1 : this.snapshot.metadata.index;
+    return (this.entries.at(-1) ?? this.snapshot?.metadata)?.index ?? -1;
   }
 
   /** The term at `index`, or NO_TERM when the entry is not in the unstable log. */
   term(index: number): number {
-    if (index < this.offset) {
-      const metadata = this.snapshot?.metadata;
-      return metadata !== undefined && metadata.index === index ? metadata.term : NO_TERM;
-    }
-    const entry = this.entries[index - this.offset];
-    return entry === undefined ? NO_TERM : entry.term;
+    const held = index >= this.offset ? this.entries[index - this.offset] : this.snapshot?.metadata;
+    return held?.index === index ? held.term : NO_TERM;
   }
 
   hasNextEntries(): boolean {
-    return this.entries.length > this.offsetInProgress - this.offset;
+    return this.#toWrite > 0;
   }
 
   /** Entries not handed out yet, in a new list that the caller may keep. */
   nextEntries(): readonly Entry[] {
-    const inProgress = this.offsetInProgress - this.offset;
-    return this.entries.length === inProgress ? NO_ENTRIES : this.entries.slice(inProgress);
+    return this.#toWrite > 0 ? this.entries.slice(-this.#toWrite) : NO_ENTRIES;
   }
 
   nextSnapshot(): Snapshot | undefined {
-    return this.#snapshotInProgress ? undefined : this.snapshot;
+    return this.#snapshotToWrite;
   }
 
   /** Records that everything in the unstable log has been handed out for writing. */
   acceptInProgress(): void {
-    this.offsetInProgress = this.offset + this.entries.length;
-    if (this.snapshot !== undefined) this.#snapshotInProgress = true;
+    this.#toWrite = 0;
+    this.#snapshotToWrite = undefined;
   }
 
   /**
-   * Removes and returns the entries up to (index, term): they are written, and no write in progress can
-   * replace them. An acknowledgement of entries that were replaced in the meantime is ignored.
+   * The disk reports a write that ended with (index, term). If that entry is still here, all before it are the
+   * written ones too (Log Matching, Raft section 5.3): removes and returns them.
    */
   stableTo(index: number, term: number): readonly Entry[] {
-    const held = this.term(index);
-    if (held === NO_TERM) {
+    if (this.entries[index - this.offset]?.term !== term) {
       this.#logger.info(`entry at index ${index} missing from unstable log; ignoring`);
       return NO_ENTRIES;
     }
-    if (index < this.offset) {
-      this.#logger.info(`entry at index ${index} matched unstable snapshot; ignoring`);
-      return NO_ENTRIES;
-    }
-    if (held !== term) {
-      this.#logger.info(
-        `entry at (index,term)=(${index},${term}) mismatched with entry at (${index},${held}) in unstable log; ignoring`,
-      );
-      return NO_ENTRIES;
-    }
-    const written = index + 1 - this.offset;
-    const all = written === this.entries.length;
-    const left = all ? this.entries : this.entries.slice(0, written);
-    this.entries = all ? [] : this.entries.slice(written);
-    this.offset = index + 1;
-    if (this.offsetInProgress < this.offset) this.offsetInProgress = this.offset;
-    return left;
+    const written = this.entries;
+    this.entries = written.splice(index + 1 - this.offset);
+    this.offset += written.length;
+    this.#toWrite = Math.min(this.#toWrite, this.entries.length);
+    return written;
   }
 
   stableSnapshotTo(index: number): void {
-    if (this.snapshot === undefined || this.snapshot.metadata.index !== index) return;
+    if (this.snapshot?.metadata.index !== index) return;
     this.snapshot = undefined;
-    this.#snapshotInProgress = false;
+    this.#snapshotToWrite = undefined;
   }
 
   /** Replaces everything by the snapshot. */
   restore(snapshot: Snapshot): void {
+    this.#keep(0);
     this.offset = snapshot.metadata.index + 1;
-    this.offsetInProgress = this.offset;
-    this.entries = [];
     this.snapshot = snapshot;
-    this.#snapshotInProgress = false;
+    this.#snapshotToWrite = snapshot;
   }
 
-  /** Appends one entry directly after the last one. Only for the leader. */
+  /** The only way in which the log grows. */
   push(entry: Entry): void {
     assert(entry.index === this.offset + this.entries.length, "a pushed entry follows the last one");
     this.entries.push(entry);
+    this.#toWrite++;
   }
 
-  /** Appends `entries` from position `from` on, and replaces held entries from the same index on. */
-  truncateAndAppend(entries: readonly Entry[], from: number): void {
-    const first = entries[from]!.index;
-    const end = this.offset + this.entries.length;
-    if (first === end) {
-      for (let i = from; i < entries.length; i++) this.entries.push(entries[i]!);
-      return;
-    }
-    if (first <= this.offset) {
-      this.#logger.info(`replace the unstable entries from index ${first}`);
-      this.entries = entries.slice(from);
-      this.offset = first;
-      this.offsetInProgress = first;
-      return;
-    }
-    assert(first < end, "appended entries leave no gap");
-    this.#logger.info(`truncate the unstable entries before index ${first}`);
-    // Build a new list instead of truncating the old one. No handed-out list shares it, but a list that only
-    // grows is easier to trust.
-    const kept = this.entries.slice(0, first - this.offset);
-    for (let i = from; i < entries.length; i++) kept.push(entries[i]!);
-    this.entries = kept;
-    if (this.offsetInProgress > first) this.offsetInProgress = first;
+  /** Makes room for another entry at `index`, which must be pushed next. Storage follows with that write. */
+  rewindTo(index: number): void {
+    this.offset = Math.min(this.offset, index);
+    this.#keep(index - this.offset);
+    const what =
+      index > this.offset ? "truncate the unstable entries before" : "replace the unstable entries from";
+    this.#logger.info(`${what} index ${index}`);
   }
 
-  slice(low: number, high: number): Entry[] {
-    assert(low <= high, "an unstable slice is not reversed");
-    assert(low >= this.offset, "an unstable slice starts in the unstable log");
-    assert(high <= this.offset + this.entries.length, "an unstable slice ends in the unstable log");
-    return this.entries.slice(low - this.offset, high - this.offset);
+  #keep(count: number): void {
+    const dropped = this.entries.splice(count);
+    this.#toWrite = Math.max(0, this.#toWrite - dropped.length);
   }
 }

@@ -1,14 +1,14 @@
-// Computes the configuration that results from a membership change, or the reason why the change is invalid.
-// It works on copies: the tracker changes only when the caller installs the result. See Raft thesis, section
-// 4, and etcd's confchange package for the corner cases.
+// Membership changes (Raft thesis, chapter 4). A change edits one table, the role that each member is meant to
+// have. The lists of a configuration are derived from that table, so they cannot contradict each other.
+// Nothing here modifies the active configuration. The texts of refusals are etcd's.
 import type { MemberId } from "../../../base/brand.ts";
 import { type ConfChangeSingle, ConfChangeType } from "../conf-change.ts";
+import type { ConfState } from "../message.ts";
 import { isJoint } from "../quorum/joint.ts";
 import { EMPTY_MAJORITY, type MajorityConfig, majorityOf } from "../quorum/majority.ts";
 import { Inflights } from "../tracker/inflights.ts";
 import { Progress, type ProgressMap } from "../tracker/progress.ts";
 import type { TrackerConfig } from "../tracker/tracker.ts";
-import { checkInvariants } from "./invariants.ts";
 
 /** The current state that a change is computed from. */
 export type ChangeBase = {
@@ -24,173 +24,99 @@ export type ChangeResult =
   | { readonly ok: true; readonly config: TrackerConfig; readonly progress: ProgressMap }
   | { readonly ok: false; readonly problem: string };
 
-/** The new configuration while it is being built. */
-type Draft = {
-  readonly base: ChangeBase;
-  readonly incoming: Set<MemberId>;
-  readonly outgoing: MajorityConfig;
-  readonly learners: Set<MemberId>;
-  readonly learnersNext: Set<MemberId>;
-  readonly progress: Map<MemberId, Progress>;
-};
+type Roles = Map<MemberId, "voter" | "learner">;
 
-/**
- * Turns (1 2 3) into (1 2 3)&&(1 2 3), then applies the changes to the incoming half. Until leaveJoint(),
- * every decision needs a majority of both halves.
- */
+/** The voters whose majority is needed in addition while a change is under way (C-old in the thesis). */
+type Transition = { readonly outgoing: MajorityConfig; readonly autoLeave: boolean };
+
+const SETTLED: Transition = { outgoing: EMPTY_MAJORITY, autoLeave: false };
+
+/** Allows any changes, because today's voters must agree to every decision until leaveJoint() (section 4.3). */
 export function enterJoint(
   base: ChangeBase,
   autoLeave: boolean,
   changes: readonly ConfChangeSingle[],
 ): ChangeResult {
-  const problem = checkInvariants(base.config, base.progress);
-  if (problem !== undefined) return refuse(problem);
-  if (isJoint(base.config.voters)) return refuse("config is already joint");
-  if (base.config.voters.incoming.length === 0) return refuse("can't make a zero-voter config joint");
-  const draft = draftOf(base, base.config.voters.incoming);
-  const refused = applyChanges(draft, changes);
-  return refused !== undefined ? refuse(refused) : finish(draft, autoLeave);
+  const { voters } = base.config;
+  if (isJoint(voters)) return refuse("config is already joint");
+  if (voters.incoming.length === 0) return refuse("can't make a zero-voter config joint");
+  return edit(base, changes, { outgoing: voters.incoming, autoLeave });
 }
 
-/** Drops the outgoing half: the incoming half decides alone. Members in learnersNext become learners. */
+/** Gives every member the role that it was meant to have. */
 export function leaveJoint(base: ChangeBase): ChangeResult {
-  const problem = checkInvariants(base.config, base.progress);
-  if (problem !== undefined) return refuse(problem);
-  if (!isJoint(base.config.voters)) return refuse("can't leave a non-joint config");
-  const draft = draftOf(base, EMPTY_MAJORITY);
-  for (const id of draft.learnersNext) {
-    draft.learners.add(id);
-    const progress = draft.progress.get(id);
-    if (progress !== undefined) progress.isLearner = true;
-  }
-  draft.learnersNext.clear();
-  for (const id of base.config.voters.outgoing) {
-    if (!draft.incoming.has(id) && !draft.learners.has(id)) draft.progress.delete(id);
-  }
-  return finish(draft, false);
+  return isJoint(base.config.voters) ? edit(base, [], SETTLED) : refuse("can't leave a non-joint config");
 }
 
-/**
- * Applies changes that add or remove at most one voter, so that the old and the new majority always overlap.
- */
+/** Allows one voter more or fewer: then every old majority overlaps every new one (section 4.1). */
 export function simpleChange(base: ChangeBase, changes: readonly ConfChangeSingle[]): ChangeResult {
-  const problem = checkInvariants(base.config, base.progress);
-  if (problem !== undefined) return refuse(problem);
   if (isJoint(base.config.voters)) return refuse("can't apply simple config change in joint config");
-  const draft = draftOf(base, EMPTY_MAJORITY);
-  const refused = applyChanges(draft, changes);
-  if (refused !== undefined) return refuse(refused);
-  if (symmetricDifference(base.config.voters.incoming, draft.incoming) > 1) {
-    return refuse("more than one voter changed without entering joint config");
-  }
-  return finish(draft, false);
+  const result = edit(base, changes, SETTLED);
+  if (!result.ok) return result;
+  const [before, after] = [base.config.voters.incoming, result.config.voters.incoming];
+  const moved = [...before, ...after].filter((id) => before.includes(id) !== after.includes(id));
+  return moved.length <= 1 ? result : refuse("more than one voter changed without entering joint config");
+}
+
+/** Reads a ConfState, and refuses one that no changes lead to. `base` must hold the empty configuration. */
+export function restoreConfig(base: ChangeBase, state: ConfState): ChangeResult {
+  const { voters, learners, learnersNext, votersOutgoing, autoLeave } = state;
+  const roles = rolesOf(voters, state);
+  const outgoing = majorityOf(votersOutgoing);
+  const ids = [...voters, ...learners, ...learnersNext, ...votersOutgoing];
+  if (ids.some((id) => id === 0n)) return refuse("a member has the id 0");
+  if (ids.length > roles.size + outgoing.length) return refuse("a member is listed twice");
+  if (ids.length > 0 && voters.length === 0) return refuse("no member is a voter");
+  if (autoLeave && outgoing.length === 0) return refuse("there is no joint configuration to leave");
+  if (learners.some((id) => outgoing.includes(id))) return refuse("a learner votes");
+  if (learnersNext.some((id) => !outgoing.includes(id))) return refuse("a future learner does not vote");
+  return derive(base, roles, { outgoing, autoLeave });
 }
 
 function refuse(problem: string): ChangeResult {
   return { ok: false, problem };
 }
 
-function draftOf(base: ChangeBase, outgoing: MajorityConfig): Draft {
-  const progress = new Map<MemberId, Progress>();
-  for (const [id, one] of base.progress) progress.set(id, one.fork());
+function rolesOf(voters: readonly MemberId[], { learners, learnersNext }: TrackerConfig | ConfState): Roles {
+  const roles: Roles = new Map(voters.map((id) => [id, "voter"]));
+  for (const id of [...learners, ...learnersNext]) roles.set(id, "learner");
+  return roles;
+}
+
+function edit(base: ChangeBase, changes: readonly ConfChangeSingle[], transition: Transition): ChangeResult {
+  const roles = rolesOf(base.config.voters.incoming, base.config);
+  const progress = new Map(base.progress);
+  // The id 0 marks a committed change that the state machine has refused.
+  for (const { type, nodeId } of changes.filter((change) => change.nodeId !== 0n)) {
+    if (type === ConfChangeType.AddNode) roles.set(nodeId, "voter");
+    else if (type === ConfChangeType.AddLearnerNode) roles.set(nodeId, "learner");
+    else if (type === ConfChangeType.RemoveNode) roles.delete(nodeId);
+    else if (type !== ConfChangeType.UpdateNode) return refuse(`unexpected conf type ${type}`);
+    // If the same list adds the member again, nothing is known about its log.
+    if (!roles.has(nodeId) && !transition.outgoing.includes(nodeId)) progress.delete(nodeId);
+  }
+  if (![...roles.values()].includes("voter")) return refuse("removed all voters");
+  return derive({ ...base, progress }, roles, transition);
+}
+
+function derive(base: ChangeBase, roles: Roles, { outgoing, autoLeave }: Transition): ChangeResult {
+  const members = majorityOf([...roles.keys(), ...outgoing]);
+  const incoming = members.filter((id) => roles.get(id) === "voter");
+  const learners = members.filter((id) => !incoming.includes(id) && !outgoing.includes(id));
+  const learnersNext = outgoing.filter((id) => roles.get(id) === "learner");
+  const progress = new Map(members.map((id) => [id, base.progress.get(id)?.fork() ?? newProgress(base, id)]));
+  for (const [id, one] of progress) one.isLearner = learners.includes(id);
   return {
-    base,
-    incoming: new Set(base.config.voters.incoming),
-    outgoing,
-    learners: new Set(base.config.learners),
-    learnersNext: new Set(base.config.learnersNext),
+    ok: true,
+    config: { voters: { incoming, outgoing }, learners, learnersNext, autoLeave },
     progress,
   };
 }
 
-function finish(draft: Draft, autoLeave: boolean): ChangeResult {
-  const config: TrackerConfig = {
-    voters: { incoming: majorityOf(draft.incoming), outgoing: draft.outgoing },
-    learners: majorityOf(draft.learners),
-    learnersNext: majorityOf(draft.learnersNext),
-    autoLeave,
-  };
-  const problem = checkInvariants(config, draft.progress);
-  return problem !== undefined ? refuse(problem) : { ok: true, config, progress: draft.progress };
-}
-
-function applyChanges(draft: Draft, changes: readonly ConfChangeSingle[]): string | undefined {
-  for (const change of changes) {
-    // etcd sets the node id to zero when it decides, after the commit, not to apply the change.
-    if (change.nodeId === 0n) continue;
-    switch (change.type) {
-      case ConfChangeType.AddNode:
-        makeVoter(draft, change.nodeId);
-        break;
-      case ConfChangeType.AddLearnerNode:
-        makeLearner(draft, change.nodeId);
-        break;
-      case ConfChangeType.RemoveNode:
-        remove(draft, change.nodeId);
-        break;
-      case ConfChangeType.UpdateNode:
-        break;
-      default:
-        return `unexpected conf type ${change.type}`;
-    }
-  }
-  return draft.incoming.size === 0 ? "removed all voters" : undefined;
-}
-
-function makeVoter(draft: Draft, id: MemberId): void {
-  const progress = draft.progress.get(id);
-  if (progress === undefined) {
-    draft.incoming.add(id);
-    draft.progress.set(id, newProgress(draft, id, false));
-    return;
-  }
-  progress.isLearner = false;
-  draft.learners.delete(id);
-  draft.learnersNext.delete(id);
-  draft.incoming.add(id);
-}
-
-/** A voter of the outgoing half becomes a learner only when that half is dropped (learnersNext). */
-function makeLearner(draft: Draft, id: MemberId): void {
-  const progress = draft.progress.get(id);
-  if (progress === undefined) {
-    draft.learners.add(id);
-    draft.progress.set(id, newProgress(draft, id, true));
-    return;
-  }
-  if (progress.isLearner) return;
-  remove(draft, id);
-  draft.progress.set(id, progress);
-  if (draft.outgoing.includes(id)) {
-    draft.learnersNext.add(id);
-  } else {
-    progress.isLearner = true;
-    draft.learners.add(id);
-  }
-}
-
-function remove(draft: Draft, id: MemberId): void {
-  if (!draft.progress.has(id)) return;
-  draft.incoming.delete(id);
-  draft.learners.delete(id);
-  draft.learnersNext.delete(id);
-  if (!draft.outgoing.includes(id)) draft.progress.delete(id);
-}
-
-/**
- * A new member starts as recently active. Otherwise a quorum check could make the leader step down before the
- * member had time to respond.
- */
-function newProgress(draft: Draft, id: MemberId, isLearner: boolean): Progress {
-  const { lastIndex, inflightMessagesMax, inflightBytesMax } = draft.base;
-  const inflights = new Inflights(inflightMessagesMax, inflightBytesMax);
-  const progress = new Progress(id, Math.max(lastIndex, 1), inflights, isLearner);
+function newProgress(base: ChangeBase, id: MemberId): Progress {
+  const inflights = new Inflights(base.inflightMessagesMax, base.inflightBytesMax);
+  const progress = new Progress(id, Math.max(base.lastIndex, 1), inflights, false);
+  // Silence counts against a member only after it has been asked.
   progress.recentActive = true;
   return progress;
-}
-
-function symmetricDifference(before: MajorityConfig, after: ReadonlySet<MemberId>): number {
-  let common = 0;
-  for (const id of before) if (after.has(id)) common++;
-  return before.length + after.size - 2 * common;
 }

@@ -7,11 +7,16 @@ import fc from "fast-check";
 import type { MemberId } from "../../../base/brand.ts";
 import { type ConfChangeSingle, ConfChangeType } from "../conf-change.ts";
 import { EMPTY_CONF_STATE } from "../message.ts";
-import { isJoint } from "../quorum/joint.ts";
+import { isJoint, jointHas } from "../quorum/joint.ts";
 import { describeConfig, EMPTY_CONFIG, ProgressTracker } from "../tracker/tracker.ts";
-import { type ChangeBase, type ChangeResult, enterJoint, leaveJoint, simpleChange } from "./changer.ts";
-import { checkInvariants } from "./invariants.ts";
-import { restoreConfig } from "./restore.ts";
+import {
+  type ChangeBase,
+  type ChangeResult,
+  enterJoint,
+  leaveJoint,
+  restoreConfig,
+  simpleChange,
+} from "./changer.ts";
 
 const empty: ChangeBase = {
   config: EMPTY_CONFIG,
@@ -68,7 +73,10 @@ test("no sequence of changes violates an invariant, and a refused change has no 
           roles,
         );
         base = after(base, result);
-        assert.equal(checkInvariants(base.config, base.progress), undefined);
+        const { voters, learnersNext } = base.config;
+        for (const [id, { isLearner }] of base.progress) assert.equal(isLearner, !jointHas(voters, id));
+        for (const id of learnersNext)
+          assert.ok(voters.outgoing.includes(id) && !voters.incoming.includes(id));
         assert.ok(base.config.voters.incoming.length > 0);
         const members = new Set([
           ...base.config.voters.incoming,
@@ -125,4 +133,20 @@ test("a joint change gives the same configuration as its changes one by one", ()
 test("an unknown change type is refused", () => {
   const result = simpleChange(empty, [change(9, 1)]);
   assert.deepEqual(result, { ok: false, problem: "unexpected conf type 9" });
+});
+
+test("a ConfState that no changes lead to is refused", () => {
+  const ids = (...all: number[]) => all.map((id) => BigInt(id) as MemberId);
+  for (const [fields, problem] of [
+    [{ voters: ids(0) }, "a member has the id 0"],
+    [{ learners: ids(1) }, "a member is listed twice"],
+    [{ votersOutgoing: ids(2, 2) }, "a member is listed twice"],
+    [{ voters: [], learners: ids(2) }, "no member is a voter"],
+    [{ autoLeave: true }, "there is no joint configuration to leave"],
+    [{ learners: ids(2), votersOutgoing: ids(2) }, "a learner votes"],
+    [{ learnersNext: ids(2) }, "a future learner does not vote"],
+  ] as const) {
+    const state = { ...EMPTY_CONF_STATE, voters: ids(1), ...fields };
+    assert.deepEqual(restoreConfig(empty, state), { ok: false, problem });
+  }
 });

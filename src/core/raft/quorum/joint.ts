@@ -7,7 +7,6 @@ import {
   type MajorityConfig,
   majorityCommittedIndex,
   majorityOf,
-  majorityVoteResult,
   VoteResult,
 } from "./majority.ts";
 
@@ -33,12 +32,17 @@ export function jointCommittedIndex(config: JointConfig, acked: AckedIndexer): n
   return Math.min(incoming, majorityCommittedIndex(config.outgoing, acked));
 }
 
+/** A vote is won when those in favour are a quorum, and lost when all who have not refused are none. */
 export function jointVoteResult(config: JointConfig, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
-  const incoming = majorityVoteResult(config.incoming, votes);
-  const outgoing = majorityVoteResult(config.outgoing, votes);
-  if (incoming === outgoing) return incoming;
-  if (incoming === VoteResult.Lost || outgoing === VoteResult.Lost) return VoteResult.Lost;
-  return VoteResult.Pending;
+  if (isQuorum(config, (id) => votes.get(id) === true)) return VoteResult.Won;
+  return isQuorum(config, (id) => votes.get(id) !== false) ? VoteResult.Pending : VoteResult.Lost;
+}
+
+/** Whether the members for which `counts` is true may decide for the cluster. */
+export function isQuorum({ incoming, outgoing }: JointConfig, counts: (id: MemberId) => boolean): boolean {
+  return [incoming, outgoing].every(
+    (half) => half.length === 0 || 2 * half.filter(counts).length > half.length,
+  );
 }
 
 export function describeJoint(config: JointConfig): string {

@@ -1,6 +1,5 @@
 // Decisions by majority: the committed index and the result of a vote. A MajorityConfig is a sorted list of
-// distinct member ids, treated as a value. This runs for every acknowledgement, so small groups are sorted in
-// place without a comparator.
+// distinct member ids, treated as a value.
 import type { MemberId } from "../../../base/brand.ts";
 
 export type MajorityConfig = readonly MemberId[];
@@ -24,41 +23,25 @@ export function compareIds(a: MemberId, b: MemberId): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
+/** Scratch buffer: the commit index is calculated for every acknowledgement. */
+const reached: number[] = [];
+
 /**
- * The largest index acknowledged by a majority. An empty majority returns Infinity, so that in a joint
- * configuration the other half decides.
+ * The largest N such that more than half of the voters have acknowledged N (Raft, figure 2). Only an
+ * acknowledged index can be that N, and clusters are small enough to try each. No voters set no limit.
  */
 export function majorityCommittedIndex(config: MajorityConfig, acked: AckedIndexer): number {
-  const n = config.length;
-  if (n === 0) return Number.POSITIVE_INFINITY;
-  if (n === 1) return acked.ackedIndex(config[0]!) ?? 0;
-  const sorted: number[] = [];
-  for (let i = 0; i < n; i++) {
-    const index = acked.ackedIndex(config[i]!) ?? 0;
-    let at = i;
-    for (; at > 0 && sorted[at - 1]! > index; at--) sorted[at] = sorted[at - 1]!;
-    sorted[at] = index;
+  const voters = config.length;
+  for (let i = 0; i < voters; i++) reached[i] = acked.ackedIndex(config[i]!) ?? 0;
+  let best = voters === 0 ? Number.POSITIVE_INFINITY : 0;
+  for (let i = 0; i < voters; i++) {
+    const candidate = reached[i]!;
+    if (candidate <= best) continue;
+    let copies = 0;
+    for (let j = 0; j < voters; j++) if (reached[j]! >= candidate) copies++;
+    if (2 * copies > voters) best = candidate;
   }
-  // With n = 5 this is the third largest index: three voters have acknowledged it.
-  return sorted[n - ((n >> 1) + 1)]!;
-}
-
-/** The state of a vote. An empty majority counts as won: in a joint configuration the other half decides. */
-export function majorityVoteResult(
-  config: MajorityConfig,
-  votes: ReadonlyMap<MemberId, boolean>,
-): VoteResult {
-  if (config.length === 0) return VoteResult.Won;
-  let granted = 0;
-  let missing = 0;
-  for (const id of config) {
-    const vote = votes.get(id);
-    if (vote === undefined) missing++;
-    else if (vote) granted++;
-  }
-  const quorum = (config.length >> 1) + 1;
-  if (granted >= quorum) return VoteResult.Won;
-  return granted + missing >= quorum ? VoteResult.Pending : VoteResult.Lost;
+  return best;
 }
 
 /** Example: "(1 2 a)", with ids in hex, as etcd logs them. */

@@ -12,7 +12,6 @@ import {
   type MajorityConfig,
   majorityCommittedIndex,
   majorityOf,
-  majorityVoteResult,
   VoteResult,
 } from "./majority.ts";
 
@@ -46,7 +45,10 @@ test("the committed index of a majority is the largest that more than half have 
 test("a vote is decided when no missing vote can change it", () => {
   fc.assert(
     fc.property(majority, votes, (config, cast) => {
-      assert.equal(majorityVoteResult(config, cast), bruteForceVoteResult(config, cast));
+      assert.equal(
+        jointVoteResult({ incoming: config, outgoing: [] }, cast),
+        bruteForceVoteResult(config, cast),
+      );
     }),
     { numRuns: 500 },
   );
@@ -87,7 +89,10 @@ test("two quorums of one majority always share a voter", () => {
       const yes = new Map(config.map((id, i) => [id, ((bits >> i) & 1) === 1] as const));
       const no = new Map(config.map((id, i) => [id, ((bits >> i) & 1) === 0] as const));
       if (config.length === 0) return;
-      const both = [majorityVoteResult(config, yes), majorityVoteResult(config, no)];
+      const both = [
+        jointVoteResult({ incoming: config, outgoing: [] }, yes),
+        jointVoteResult({ incoming: config, outgoing: [] }, no),
+      ];
       assert.ok(!both.every((result) => result === VoteResult.Won));
     }),
   );

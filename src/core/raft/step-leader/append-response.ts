@@ -13,15 +13,6 @@ export function handleAppendResponse(raft: Raft, message: Message, progress: Pro
   else handleAcknowledgement(raft, message, progress);
 }
 
-/**
- * The logs differ at the index that the leader assumed. The member returns a hint where they may match. With
- * the term at the hint, the leader also skips its own entries of higher terms, so at most one probe per term
- * is needed.
- *
- *     index       1 2 3 4 5 6 7 8 9
- *     leader      1 3 3 3 5 5 5 5 5
- *     follower    1 1 1 1 2 2          rejects 9 with hint (6, term 2): the next probe is at 1
- */
 function handleRejection(raft: Raft, message: Message, progress: Progress): void {
   const { logger, name } = raft;
   const from = message.from.toString(16);
@@ -30,16 +21,21 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
       `${name} received MsgAppResp(rejected, hint: (index ${message.rejectHint}, term ${message.logTerm})) from ${from} for index ${message.index}`,
     );
   }
-  const hint =
-    message.logTerm > 0
-      ? raft.log.findConflictByTerm(message.rejectHint, message.logTerm)
-      : message.rejectHint;
-  if (!progress.maybeDecrementTo(message.index, hint)) return;
+  if (!progress.awaitsAnswerAt(message.index)) return;
+  // A gap in a running stream means a lost message, not another log.
+  progress.probeAt(progress.state === ProgressState.Replicate ? progress.match : nextGuess(raft, message));
   if (logger.debugEnabled) {
     logger.debug(`${name} decreased progress of ${from} to [${progress.describe()}]`);
   }
-  if (progress.state === ProgressState.Replicate) progress.becomeProbe();
   sendAppend(raft, progress);
+}
+
+/**
+ * A rejection names an entry of the member. Nothing before that entry has a higher term, so no entry of ours
+ * with a higher term is worth a probe.
+ */
+function nextGuess({ log }: Raft, { index, rejectHint, logTerm }: Message): number {
+  return Math.min(index - 1, logTerm > 0 ? log.findConflictByTerm(rejectHint, logTerm) : rejectHint);
 }
 
 function handleAcknowledgement(raft: Raft, message: Message, progress: Progress): void {
@@ -79,7 +75,6 @@ function advanceState(raft: Raft, message: Message, progress: Progress): void {
         `${raft.name} recovered from needing snapshot, resumed sending replication messages to ${message.from.toString(16)} [${progress.describe()}]`,
       );
     }
-    progress.becomeProbe();
     progress.becomeReplicate();
   }
 }

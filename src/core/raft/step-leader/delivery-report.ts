@@ -9,9 +9,7 @@ import { type Progress, ProgressState } from "../tracker/progress.ts";
  */
 export function handleSnapshotStatus(raft: Raft, message: Message, progress: Progress): void {
   if (progress.state !== ProgressState.Snapshot) return;
-  // Clear the failed snapshot first. Otherwise probing would begin after its index.
-  if (message.reject) progress.pendingSnapshot = 0;
-  progress.becomeProbe();
+  progress.probeAt(message.reject ? progress.match : progress.pendingSnapshot);
   raft.logger.debug(
     `${raft.name} snapshot ${message.reject ? "failed" : "succeeded"}, resumed sending replication messages to ${message.from.toString(16)} [${progress.describe()}]`,
   );
@@ -20,7 +18,7 @@ export function handleSnapshotStatus(raft: Raft, message: Message, progress: Pro
 
 /** Messages in flight are probably lost, so return to probing. */
 export function handleUnreachable(raft: Raft, message: Message, progress: Progress): void {
-  if (progress.state === ProgressState.Replicate) progress.becomeProbe();
+  if (progress.state === ProgressState.Replicate) progress.probeAt(progress.match);
   if (raft.logger.debugEnabled) {
     raft.logger.debug(
       `${raft.name} failed to send message to ${message.from.toString(16)} because it is unreachable [${progress.describe()}]`,

@@ -3,41 +3,24 @@
 import { type Message, NONE } from "../message.ts";
 import type { Raft } from "../raft.ts";
 import { sendAppend, sendTimeoutNow } from "../replication.ts";
-import { abortLeaderTransfer } from "../role.ts";
 import type { Progress } from "../tracker/progress.ts";
 
-export function handleTransferLeader(raft: Raft, message: Message, progress: Progress): void {
+/** The newest request wins. Naming the leader cancels a transfer; a repetition does not extend its time. */
+export function handleTransferLeader(raft: Raft, _message: Message, target: Progress): void {
+  const before = raft.leadTransferee;
+  const wanted = target.id === raft.id ? NONE : target.id;
+  if (target.isLearner || wanted === before) return;
+  raft.leadTransferee = wanted;
   const { logger, name, term } = raft;
-  if (progress.isLearner) {
-    logger.debug(`${name} is learner. Ignored transferring leadership`);
-    return;
-  }
-  const transferee = message.from;
-  const target = transferee.toString(16);
-  if (raft.leadTransferee !== NONE) {
-    if (raft.leadTransferee === transferee) {
-      logger.info(
-        `${name} [term ${term}] transfer leadership to ${target} is in progress, ignores request to same node ${target}`,
-      );
-      return;
-    }
-    const previous = raft.leadTransferee.toString(16);
-    abortLeaderTransfer(raft);
-    logger.info(`${name} [term ${term}] abort previous transferring leadership to ${previous}`);
-  }
-  if (transferee === raft.id) {
-    logger.debug(`${name} is already leader. Ignored transferring leadership to self`);
-    return;
-  }
-  logger.info(`${name} [term ${term}] starts to transfer leadership to ${target}`);
+  if (before !== NONE)
+    logger.info(`${name} [term ${term}] abort previous transferring leadership to ${before.toString(16)}`);
+  if (wanted === NONE) return;
+  const to = wanted.toString(16);
+  logger.info(`${name} [term ${term}] starts to transfer leadership to ${to}`);
   raft.electionElapsed = 0;
-  raft.leadTransferee = transferee;
-  if (progress.match === raft.log.lastIndex()) {
-    sendTimeoutNow(raft, transferee);
-    logger.info(
-      `${name} sends MsgTimeoutNow to ${target} immediately as ${target} already has up-to-date log`,
-    );
-  } else {
-    sendAppend(raft, progress);
+  if (target.match !== raft.log.lastIndex()) sendAppend(raft, target);
+  else {
+    logger.info(`${name} sends MsgTimeoutNow to ${to} immediately as ${to} already has up-to-date log`);
+    sendTimeoutNow(raft, wanted);
   }
 }

@@ -1,17 +1,15 @@
-// The MsgApp messages sent to a follower and not yet acknowledged, limited by number and by bytes. A ring
-// buffer that grows on demand, because most members never fill their window.
+// The MsgApp messages sent to a follower and not yet acknowledged, limited by number and by bytes. As in
+// TCP's window, each message has a position in the stream of bytes sent, and the load is a difference of two.
 import { assert } from "../../../base/assert.ts";
 
 export class Inflights {
   readonly #messagesMax: number;
   /** 0 = no limit. The limit is soft: the message that exceeds it is still sent. */
   readonly #bytesMax: number;
-  /** The ring buffer, in two arrays: the last index of each message, and its bytes. */
-  #indexes: number[] = [];
-  #sizes: number[] = [];
-  #start = 0;
-  #count = 0;
-  #bytes = 0;
+  /** Oldest first: the last index of each message, and how many bytes were sent before it. */
+  #lastIndexes: number[] = [];
+  #positions: number[] = [];
+  #sent = 0;
 
   constructor(messagesMax: number, bytesMax: number) {
     this.#messagesMax = messagesMax;
@@ -19,72 +17,44 @@ export class Inflights {
   }
 
   get count(): number {
-    return this.#count;
+    return this.#lastIndexes.length;
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.count === 0 ? 0 : this.#sent - this.#positions[0]!;
   }
 
   get full(): boolean {
-    return this.#count === this.#messagesMax || (this.#bytesMax !== 0 && this.#bytes >= this.#bytesMax);
+    return this.count === this.#messagesMax || (this.#bytesMax !== 0 && this.bytes >= this.#bytesMax);
   }
 
   /**
    * Adds a message whose last entry is `index`. Indexes must not decrease, and the window must not be full.
    */
   add(index: number, bytes: number): void {
-    assert(!this.full, "cannot add into a Full inflights");
-    if (this.#count === this.#indexes.length) this.#grow();
-    const at = (this.#start + this.#count) % this.#indexes.length;
-    this.#indexes[at] = index;
-    this.#sizes[at] = bytes;
-    this.#count++;
-    this.#bytes += bytes;
+    assert(!this.full, "the window has room");
+    this.#lastIndexes.push(index);
+    this.#positions.push(this.#sent);
+    this.#sent += bytes;
   }
 
-  /** Removes all messages whose last index is at most `index`: the follower has acknowledged them. */
+  /** Forgets the messages that an acknowledgement of `index` covers. */
   freeTo(index: number): void {
-    const capacity = this.#indexes.length;
-    while (this.#count > 0 && this.#indexes[this.#start]! <= index) {
-      this.#bytes -= this.#sizes[this.#start]!;
-      this.#start = (this.#start + 1) % capacity;
-      this.#count--;
+    while (this.count > 0 && this.#lastIndexes[0]! <= index) {
+      this.#lastIndexes.shift();
+      this.#positions.shift();
     }
-    if (this.#count === 0) this.#start = 0;
   }
 
   reset(): void {
-    this.#start = 0;
-    this.#count = 0;
-    this.#bytes = 0;
+    this.freeTo(Number.POSITIVE_INFINITY);
   }
 
   clone(): Inflights {
     const copy = new Inflights(this.#messagesMax, this.#bytesMax);
-    copy.#indexes = this.#indexes.slice();
-    copy.#sizes = this.#sizes.slice();
-    copy.#start = this.#start;
-    copy.#count = this.#count;
-    copy.#bytes = this.#bytes;
+    copy.#lastIndexes = [...this.#lastIndexes];
+    copy.#positions = [...this.#positions];
+    copy.#sent = this.#sent;
     return copy;
-  }
-
-  #grow(): void {
-    const capacity = this.#indexes.length;
-    const indexes: number[] = [];
-    const sizes: number[] = [];
-    for (let i = 0; i < capacity; i++) {
-      indexes.push(this.#indexes[(this.#start + i) % capacity]!);
-      sizes.push(this.#sizes[(this.#start + i) % capacity]!);
-    }
-    const room = Math.min(Math.max(1, capacity * 2), this.#messagesMax);
-    for (let i = capacity; i < room; i++) {
-      indexes.push(0);
-      sizes.push(0);
-    }
-    this.#indexes = indexes;
-    this.#sizes = sizes;
-    this.#start = 0;
   }
 }

@@ -44,22 +44,22 @@ test("a rejection lowers next, but never to match or below, and stale rejections
   const replicating = progress(3, 9);
   replicating.becomeReplicate();
   replicating.sentEntries(5, 1);
-  assert.equal(replicating.maybeDecrementTo(3, 1), false);
-  assert.equal(replicating.maybeDecrementTo(6, 5), true);
-  assert.equal(replicating.next, 4);
+  assert.deepEqual(
+    [3, 6].map((index) => replicating.awaitsAnswerAt(index)),
+    [false, true],
+  );
 
-  const cases: readonly (readonly [number, number, number, number, boolean, number])[] = [
-    [0, 10, 9, 9, true, 9],
-    [0, 10, 9, 2, true, 3],
-    [0, 10, 9, 0, true, 1],
-    [0, 10, 5, 5, false, 10],
-    [4, 10, 9, 2, true, 5],
-  ];
-  for (const [match, next, rejected, hint, genuine, expected] of cases) {
-    const probing = progress(match, next);
-    assert.equal(probing.maybeDecrementTo(rejected, hint), genuine);
-    assert.equal(probing.next, expected);
-  }
+  const probing = progress(4, 10);
+  assert.deepEqual(
+    [5, 9, 10].map((index) => probing.awaitsAnswerAt(index)),
+    [false, true, false],
+  );
+  probing.probeAt(6);
+  assert.equal(probing.next, 7);
+  probing.probeAt(2);
+  assert.equal(probing.next, 5);
+  probing.becomeSnapshot(20);
+  assert.equal(probing.awaitsAnswerAt(20), false);
 });
 
 test("probing begins after a delivered snapshot, or after the last match if the snapshot failed", () => {
@@ -67,14 +67,13 @@ test("probing begins after a delivered snapshot, or after the last match if the 
   arrived.becomeSnapshot(20);
   assert.equal(arrived.paused, true);
   assert.equal(arrived.next, 21);
-  arrived.becomeProbe();
+  arrived.probeAt(arrived.pendingSnapshot);
   assert.equal(arrived.next, 21);
   assert.equal(arrived.state, ProgressState.Probe);
 
   const failed = progress(1, 5);
   failed.becomeSnapshot(20);
-  failed.pendingSnapshot = 0;
-  failed.becomeProbe();
+  failed.probeAt(failed.match);
   assert.equal(failed.next, 2);
   assert.throws(() => {
     failed.becomeSnapshot(30);

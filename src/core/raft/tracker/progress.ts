@@ -52,23 +52,18 @@ export class Progress {
     this.inflights = inflights;
   }
 
-  /** After a snapshot, probing begins behind it, assuming that it was delivered. */
-  becomeProbe(): void {
-    const afterSnapshot = this.state === ProgressState.Snapshot ? this.pendingSnapshot + 1 : 0;
-    this.#resetState(ProgressState.Probe);
-    this.next = Math.max(this.match + 1, afterSnapshot);
-    this.#lowerSentCommit();
+  /** Gives up what is in flight, and asks next whether the member has our entry at `guess`. */
+  probeAt(guess: number): void {
+    this.#continueAfter(Math.max(guess, this.match), ProgressState.Probe);
+    this.#sentCommit = Math.min(this.#sentCommit, this.next - 1);
   }
 
   becomeReplicate(): void {
-    this.#resetState(ProgressState.Replicate);
-    this.next = this.match + 1;
+    this.#continueAfter(this.match, ProgressState.Replicate);
   }
 
   becomeSnapshot(index: number): void {
-    this.#resetState(ProgressState.Snapshot);
-    this.pendingSnapshot = index;
-    this.next = index + 1;
+    this.#continueAfter(index, ProgressState.Snapshot);
     this.#sentCommit = index;
   }
 
@@ -108,23 +103,10 @@ export class Progress {
     return true;
   }
 
-  /**
-   * Lowers `next` after the follower rejected entries that follow `rejected`. `matchHint` is where the logs
-   * may match. Returns false when the rejection is stale.
-   */
-  maybeDecrementTo(rejected: number, matchHint: number): boolean {
-    if (this.state === ProgressState.Replicate) {
-      if (rejected <= this.match) return false;
-      this.next = this.match + 1;
-      this.#lowerSentCommit();
-      return true;
-    }
-    // Only one probe is in flight at a time, so a rejection of any other index is delayed or duplicated.
-    if (this.next - 1 !== rejected) return false;
-    this.next = Math.max(Math.min(rejected, matchHint + 1), this.match + 1);
-    this.#lowerSentCommit();
-    this.msgAppFlowPaused = false;
-    return true;
+  /** Whether a MsgApp that follows `index` may be unanswered. Any other rejection is late or a duplicate. */
+  awaitsAnswerAt(index: number): boolean {
+    if (this.state === ProgressState.Probe) return index === this.next - 1;
+    return this.state === ProgressState.Replicate && index > this.match;
   }
 
   get paused(): boolean {
@@ -152,15 +134,12 @@ export class Progress {
     return text;
   }
 
-  #resetState(state: ProgressState): void {
-    this.msgAppFlowPaused = false;
-    this.pendingSnapshot = 0;
+  #continueAfter(index: number, state: ProgressState): void {
     this.state = state;
+    this.next = index + 1;
+    this.pendingSnapshot = state === ProgressState.Snapshot ? index : 0;
+    this.msgAppFlowPaused = false;
     this.inflights.reset();
-  }
-
-  #lowerSentCommit(): void {
-    if (this.#sentCommit > this.next - 1) this.#sentCommit = this.next - 1;
   }
 
   #copy(inflights: Inflights): Progress {

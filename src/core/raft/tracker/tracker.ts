@@ -5,6 +5,7 @@ import type { ConfState } from "../message.ts";
 import {
   describeJoint,
   isJoint,
+  isQuorum,
   type JointConfig,
   jointCommittedIndex,
   jointIds,
@@ -15,7 +16,7 @@ import {
   describeMajority,
   EMPTY_MAJORITY,
   type MajorityConfig,
-  VoteResult,
+  type VoteResult,
 } from "../quorum/majority.ts";
 import type { Progress, ProgressMap } from "./progress.ts";
 
@@ -94,11 +95,7 @@ export class ProgressTracker {
   }
 
   quorumActive(): boolean {
-    const votes = new Map<MemberId, boolean>();
-    for (const member of this.members) {
-      if (!member.isLearner) votes.set(member.id, member.recentActive);
-    }
-    return jointVoteResult(this.config.voters, votes) === VoteResult.Won;
+    return isQuorum(this.config.voters, (id) => this.progress.get(id)?.recentActive === true);
   }
 
   voterIds(): MajorityConfig {
@@ -119,14 +116,9 @@ export class ProgressTracker {
   }
 
   tallyVotes(): Tally {
-    let granted = 0;
-    let rejected = 0;
-    for (const member of this.members) {
-      if (member.isLearner) continue;
-      const vote = this.#votes.get(member.id);
-      if (vote === true) granted++;
-      else if (vote === false) rejected++;
-    }
+    const cast = this.voterIds().flatMap((id) => this.#votes.get(id) ?? []);
+    const granted = cast.filter(Boolean).length;
+    const rejected = cast.length - granted;
     return { granted, rejected, result: jointVoteResult(this.config.voters, this.#votes) };
   }
 }
