@@ -5,8 +5,10 @@ import { goQuoteRune } from "../base/go/quote.ts";
 import type { Flag, FlagKind, FlagSpec } from "./flag.ts";
 import { makeFlag, setFlag, standsAlone } from "./flag.ts";
 
-/** State while a bundle such as `-abc` is parsed: the remaining letters, or an error text. */
-type Step = { rest: string } | { error: string };
+/** A flag that an argument names. Without a `value` it takes the next argument. `shown` is for errors. */
+type Mention = { readonly flag: Flag; readonly value: string | undefined; readonly shown: string };
+
+const LONG_FLAG = /^--([^-=][^=]*)(?:=(.*))?$/s;
 
 export class FlagSet {
   readonly #byName = new Map<string, Flag>();
@@ -56,52 +58,35 @@ export class FlagSet {
         this.args.push(...queue);
         return undefined;
       }
-      const error = argument.startsWith("--")
-        ? this.#parseLong(argument, queue)
-        : this.#parseShort(argument, queue);
-      if (error !== undefined) return error;
+      for (const mention of argument[1] === "-" ? [this.#long(argument)] : this.#bundle(argument)) {
+        if (typeof mention === "string") return mention;
+        const value = mention.value ?? queue.shift();
+        if (value === undefined) return `flag needs an argument: ${mention.shown}`;
+        const error = this.#set(mention.flag, value);
+        if (error !== undefined) return error;
+      }
     }
     return undefined;
   }
 
-  #parseLong(argument: string, queue: string[]): string | undefined {
-    const text = argument.slice(2);
-    if (text.startsWith("-") || text.startsWith("=")) return `bad flag syntax: ${argument}`;
-    const equals = text.indexOf("=");
-    const name = equals < 0 ? text : text.slice(0, equals);
+  #long(argument: string): Mention | string {
+    const [, name, attached] = LONG_FLAG.exec(argument) ?? [];
+    if (name === undefined) return `bad flag syntax: ${argument}`;
     const flag = this.#byName.get(name);
     if (flag === undefined) return `unknown flag: --${name}`;
-    if (equals >= 0) return this.#set(flag, text.slice(equals + 1));
-    if (standsAlone(flag)) return this.#set(flag, "true");
-    if (queue.length === 0) return `flag needs an argument: --${name}`;
-    return this.#set(flag, queue.shift()!);
+    return { flag, value: attached ?? (standsAlone(flag) ? "true" : undefined), shown: `--${name}` };
   }
 
-  #parseShort(argument: string, queue: string[]): string | undefined {
-    let letters = argument.slice(1);
-    while (letters.length > 0) {
-      const step = this.#parseLetter(letters, queue);
-      if ("error" in step) return step.error;
-      letters = step.rest;
+  /** A bundle is any number of switches, and then at most one flag with a value. */
+  *#bundle(argument: string): Generator<Mention | string, void> {
+    for (let at = 1; at < argument.length; at++) {
+      const flag = this.#byShort.get(argument[at]!);
+      const shown = `${goQuoteRune(argument[at]!)} in -${argument.slice(at)}`;
+      if (flag === undefined) return yield `unknown shorthand flag: ${shown}`;
+      const [, equals, value] = /^(=)?(.+)$/s.exec(argument.slice(at + 1)) ?? [];
+      if (equals !== undefined || !standsAlone(flag)) return yield { flag, value, shown };
+      yield { flag, value: "true", shown };
     }
-    return undefined;
-  }
-
-  #parseLetter(letters: string, queue: string[]): Step {
-    const letter = letters[0]!;
-    const flag = this.#byShort.get(letter);
-    if (flag === undefined) return { error: `unknown shorthand flag: ${goQuoteRune(letter)} in -${letters}` };
-    let value: string;
-    let rest = "";
-    if (letters.length > 2 && letters[1] === "=") value = letters.slice(2);
-    else if (standsAlone(flag)) {
-      value = "true";
-      rest = letters.slice(1);
-    } else if (letters.length > 1) value = letters.slice(1);
-    else if (queue.length > 0) value = queue.shift()!;
-    else return { error: `flag needs an argument: ${goQuoteRune(letter)} in -${letters}` };
-    const error = this.#set(flag, value);
-    return error === undefined ? { rest } : { error };
   }
 
   #set(flag: Flag, text: string): string | undefined {

@@ -29,26 +29,14 @@ export function parseWatchArguments(input: WatchInput): WatchArguments | string 
     if (error !== undefined) return error;
   }
   const args = interactive?.args ?? input.args;
-  if (dash < 0) {
-    const given = interactive === undefined ? raw.length : args.length;
-    if (given < 1 && envKey === "") return BAD_NUMBER;
-    if (args.length > 0 && envKey !== "") return CONFLICT;
-  } else if (interactive === undefined && envKey !== "" && hasKeyBeforeDash(args, raw, dash)) return CONFLICT;
+  const command = dash < 0 ? [] : raw.slice(dash + 1);
+  if (envKey === "" && dash < 0 && (interactive?.args ?? raw).length === 0) return BAD_NUMBER;
+  const hasKey = args.length > command.length;
+  if (envKey !== "" && hasKey && (dash < 0 || interactive === undefined)) return CONFLICT;
   const variables = envKey === "" ? [] : [envKey, ...(envRange === "" ? [] : [envRange])];
   const all = [...variables, ...args];
   if (dash < 0) return { keys: all, command: [] };
-  const command = raw.slice(dash + 1);
   // The flag parser drops "--", so the command starts at the last argument that equals its first word.
   const end = all.lastIndexOf(command[0]!);
   return { keys: all.slice(0, Math.max(0, end)), command };
-}
-
-/** Compares from the end. An argument that remains at the position of "--" was given before it. */
-function hasKeyBeforeDash(args: readonly string[], raw: readonly string[], dash: number): boolean {
-  let at = raw.length - 1;
-  for (let i = args.length - 1; i >= 0; i--) {
-    if (args[i] === raw[at]) at--;
-    else if (at === dash) return true;
-  }
-  return false;
 }
