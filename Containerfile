@@ -8,7 +8,7 @@ LABEL org.opencontainers.image.title="Cairn" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 COPY dist/executable/linux-${TARGETARCH}/bin/ /usr/local/bin/
-COPY dist/executable/linux-${TARGETARCH}/LICENSES docs/*.md /usr/share/doc/cairn/
+COPY dist/executable/linux-${TARGETARCH}/LICENSES dist/executable/linux-${TARGETARCH}/NOTICE docs/*.md /usr/share/doc/cairn/
 
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # Only root can read kubeadm's keys and data directory.

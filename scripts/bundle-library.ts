@@ -5,6 +5,7 @@ import { isBuiltin } from "node:module";
 import { basename, dirname, join } from "node:path";
 import { build, transform } from "esbuild";
 import { declarationsOf } from "./library-types.ts";
+import { licencesOf } from "./licences.ts";
 
 /** The name in dist/lib, and the source in src without its extension. */
 const ENTRIES = Object.entries({
@@ -71,8 +72,8 @@ function replaceFolder(folder: string, files: ReadonlyMap<string, string>): void
     if (!files.has(name) && statSync(join(folder, name)).isFile()) rmSync(join(folder, name));
 }
 
-/** Reads the output of tsc below `root`, the project's folder. */
-export async function bundleLibrary(root: string): Promise<void> {
+/** Reads the output of tsc below `root`, the project's folder. Returns the licences of bundled packages. */
+export async function bundleLibrary(root: string): Promise<string> {
   // esbuild splits only ES modules into chunks, so these are converted afterwards.
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
@@ -108,4 +109,5 @@ export async function bundleLibrary(root: string): Promise<void> {
       files.set(`${name}.d.${kind}`, `export * from "./types/${source}.cjs";\n`);
   }
   replaceFolder(join(root, "dist/lib"), files);
+  return licencesOf(root, Object.keys(metafile.inputs));
 }

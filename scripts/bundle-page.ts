@@ -1,18 +1,18 @@
 // Builds the dashboard's page into one module of strings, so that serving it needs no file and no package.
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { build } from "esbuild";
+import { licencesOf } from "./licences.ts";
 
 const FOLDER = "src/tools/dashboard";
-const LIBRARIES = ["diff", "preact", "uplot"];
 
-export async function bundlePage(root: string): Promise<void> {
-  const licences = LIBRARIES.map((name) => `${name}: ${readFileSync(`${root}node_modules/${name}/LICENSE`)}`);
-  const { outputFiles } = await build({
+/** Returns the licences of the libraries in the page. */
+export async function bundlePage(root: string): Promise<string> {
+  const { outputFiles, metafile } = await build({
     absWorkingDir: `${root}${FOLDER}/page`,
     entryPoints: ["index.html", "icon.svg", "app.tsx", "style.css"],
     loader: { ".html": "copy", ".svg": "copy" },
     tsconfig: `${root}tsconfig.page.json`,
-    footer: { js: `/*\n${licences.join("\n")}*/` },
+    metafile: true,
     outdir: "/",
     write: false,
     bundle: true,
@@ -20,6 +20,10 @@ export async function bundlePage(root: string): Promise<void> {
     target: "es2022",
     logLevel: "warning",
   });
-  const files = JSON.stringify(Object.fromEntries(outputFiles.map(({ path, text }) => [path, text])));
+  const licences = licencesOf(`${root}${FOLDER}/page`, Object.keys(metafile.inputs));
+  const texts = Object.fromEntries(outputFiles.map(({ path, text }) => [path, text]));
+  texts["/app.js"] += `/*\n${licences.replaceAll("*/", "* /")}*/\n`;
+  const files = JSON.stringify(texts);
   writeFileSync(`${root}dist/${FOLDER}/page-files.js`, `export const PAGE_FILES = ${files};\n`);
+  return licences;
 }

@@ -1,12 +1,13 @@
 // Bundles each program into one file in dist/bin, which halves its start time compared with the five hundred
 // files that tsc writes. `npm run build` runs it; tests use tsc's files.
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { findingFiles } from "../src/tools/doctor/findings/all.ts";
 import { bundleLibrary } from "./bundle-library.ts";
 import { bundlePage } from "./bundle-page.ts";
+import { LICENCES_FILE, licencesOf, mergeLicences } from "./licences.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const OUT = `${ROOT}dist/bin`;
@@ -36,7 +37,7 @@ for (const folder of ["src", "interop", "scripts", "bench"])
     if (source !== name && !existsSync(`${ROOT}${folder}/${source}`)) rmSync(`${ROOT}dist/${folder}/${name}`);
   }
 
-await bundlePage(ROOT);
+const pageLicences = await bundlePage(ROOT);
 
 const { metafile } = await build({
   absWorkingDir: ROOT,
@@ -77,4 +78,6 @@ const { metafile } = await build({
 const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)));
 for (const name of readdirSync(OUT)) if (!made.has(name)) rmSync(`${OUT}/${name}`);
 
-await bundleLibrary(ROOT);
+const libraryLicences = await bundleLibrary(ROOT);
+const programLicences = licencesOf(ROOT, Object.keys(metafile.inputs));
+writeFileSync(`${ROOT}${LICENCES_FILE}`, mergeLicences([pageLicences, programLicences, libraryLicences]));

@@ -39,6 +39,7 @@ function assemble(arch: string, blob: string, { licences }: Contents, scratch: s
     if (program !== "cairn") fs.symlinkSync("cairn", join(part, "bin", program));
   const [ours, nodes] = [projectRoot, node].map((from) => fs.readFileSync(join(from, "LICENSE"), "utf8"));
   fs.writeFileSync(join(part, "LICENSES"), `== Cairn\n\n${ours}\n== Node\n\n${nodes}\n${licences}`);
+  fs.cpSync(join(projectRoot, "NOTICE"), join(part, "NOTICE"));
   const megabytes = Math.round(fs.statSync(file).size / 1e6);
   fs.rmSync(folder, { recursive: true, force: true });
   fs.renameSync(part, folder);

@@ -59,6 +59,19 @@ async function contents(): Promise<void> {
     [],
     "needless files",
   );
+  const shipped = (name: string): string => readFileSync(join(cwd, "node_modules/cairnd", name), "utf8");
+  match(shipped("NOTICE"), /The etcd Authors/, "NOTICE");
+  // The bundler writes the path of each source above its code.
+  const code = names
+    .filter((name) => /^dist.*\.c?js$/.test(name))
+    .map(shipped)
+    .join("\n");
+  const bundled = [...code.matchAll(/^\/\/ \S*node_modules\/((?:@[^/]+\/)?[^/]+)/gm)].map(
+    (found) => found[1],
+  );
+  check(bundled.length > 0, "the bundles name their packages");
+  for (const name of new Set([...bundled, "preact"]))
+    check(shipped("dist/LICENSES").includes(`== ${name} `), `the licence of ${name} is shipped`);
   console.log((await mustRun([node, "-e", LOADING], { cwd })).trimEnd());
   for (const command of ["cairnd --version", "etcdctl version", "etcdutl version"])
     match(await mustRun(`node_modules/.bin/${command}`.split(" "), { cwd }), /3\.7/, command);

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { type BuildOptions, build, type Plugin } from "esbuild";
 import { LAUNCHER_ASSET } from "../../src/node/executable-layout.ts";
+import { LICENCES_FILE, licencesOf, mergeLicences } from "../licences.ts";
 
 export type Contents = {
   /** The file of each asset, by its key. */
@@ -40,7 +41,8 @@ export async function collectContents(root: string, scratch: string): Promise<Co
     writeFileSync(join(scratch, name), script.replace(BUILD_CHECK, "const existsSync = () => true;"));
     assets[`bin/${name}`] = join(scratch, name);
   }
-  return { assets, licences: licencesOf(root, sources) };
+  const built = readFileSync(join(root, LICENCES_FILE), "utf8");
+  return { assets, licences: mergeLicences([built, licencesOf(root, sources)]) };
 }
 
 function filesBelow(folder: string, base: string): Record<string, string> {
@@ -73,17 +75,4 @@ async function bundlePackages(root: string, outdir: string): Promise<string[]> {
     plugins: [required],
   });
   return Object.keys(metafile.inputs);
-}
-
-function licencesOf(root: string, sources: readonly string[]): string {
-  const folders = new Set(
-    sources.flatMap((path) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
-  );
-  const texts = [...folders].sort().map((folder) => {
-    const read = (file: string): string => readFileSync(join(root, folder, file), "utf8");
-    const { name, version, license } = JSON.parse(read("package.json"));
-    const files = readdirSync(join(root, folder)).filter((file) => /^(licen[sc]e|notice)/i.test(file));
-    return [`== ${name} ${version} (${license})`, ...files.map(read)].join("\n\n");
-  });
-  return texts.join("\n");
 }

@@ -1,6 +1,6 @@
-// Sorts exactly like Go's sort.Sort: pattern-defeating quicksort (Peters, 2021), step by step. The sort is
-// not stable, but equal elements always end up in the same order, and etcd's clients see that order in sorted
-// ranges and in what a limit cuts off. Long inputs are sorted in steps, see pace.ts.
+// Adapted from Go's sort.Sort (Copyright The Go Authors, BSD-3-Clause, see NOTICE). It must leave equal elements
+// in Go's order, because the replicated permissions of a role depend on that order (decision 145). Long inputs
+// are sorted in steps, see pace.ts.
 import { finish, type Pace, type Steps, UNPACED } from "../pace.ts";
 
 /** The elements to sort, by position from 0. */

@@ -1,6 +1,6 @@
 // The intervals that a user may read or write, in the same red-black tree as etcd's (pkg/adt of 3.7). Whether a
 // reversed range such as [z, a) is permitted depends on the shape of the tree, and all members must decide
-// alike. Bounds are Keys; "" is greater than all others.
+// alike. Bounds are Keys; "" is greater than all others. The search is adapted from etcd's, see NOTICE.
 
 type Interval = { readonly begin: string; readonly end: string };
 type Side = 0 | 1;

@@ -1,0 +1,32 @@
+// Collects the licences of the packages that a bundle contains (decision 146). It has no list of packages: the
+// bundler says what it has read.
+import { readdirSync, readFileSync } from "node:fs";
+import { resolve } from "node:path";
+
+/** Written by every build, for dist/bin and dist/lib. */
+export const LICENCES_FILE = "dist/LICENSES";
+
+/** One section for each package that `sources`, which are relative to `base`, belong to. */
+export function licencesOf(base: string, sources: readonly string[]): string {
+  const folders = new Set(
+    sources.flatMap((path) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
+  );
+  return mergeLicences([...folders].map((folder) => sectionOf(resolve(base, folder))));
+}
+
+/** Joins results of licencesOf(), with each package once. */
+export function mergeLicences(texts: readonly string[]): string {
+  return [...new Set(texts.flatMap((text) => text.split(/^(?=== \S+ \d)/m)))].sort().join("");
+}
+
+function sectionOf(folder: string): string {
+  const read = (file: string): string => readFileSync(resolve(folder, file), "utf8").trim();
+  const { name, version, license } = JSON.parse(read("package.json"));
+  const files = readdirSync(folder).filter((file) => /^(licen[sc]e|notice|copying)/i.test(file));
+  // The text of Apache-2.0 names no owner, and ships as our own LICENSE.
+  if (files.length === 0 && license !== "Apache-2.0")
+    throw new Error(
+      `${name} has no licence text that could ship with it: use another package, or do not bundle it`,
+    );
+  return [`== ${name} ${version} (${license})`, ...files.map(read), ""].join("\n\n");
+}
