@@ -68,8 +68,13 @@ export class Unstable {
    * written ones too (Log Matching, Raft section 5.3): removes and returns them.
    */
   stableTo(index: number, term: number): readonly Entry[] {
-    if (this.entries[index - this.offset]?.term !== term) {
-      this.#logger.info(`entry at index ${index} missing from unstable log; ignoring`);
+    const held = this.entries[index - this.offset]?.term;
+    if (held !== term) {
+      const what =
+        held === undefined
+          ? `index ${index} missing from`
+          : `(index,term)=(${index},${term}) mismatched with entry at (${index},${held}) in`;
+      this.#logger.info(`entry at ${what} unstable log; ignoring`);
       return NO_ENTRIES;
     }
     const written = this.entries;
