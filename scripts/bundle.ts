@@ -1,5 +1,5 @@
 // Bundles each program into one file in dist/bin, which halves its start time compared with the five hundred
-// files that tsc writes. `npm run build` runs it; tests use tsc's files.
+// files that tsc writes. `npm run build` runs it; tests of commands use the bundle.
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -64,8 +64,8 @@ const { metafile } = await build({
   format: "esm",
   platform: "node",
   target: "node20",
-  // CommonJS, and only loaded by a server that needs it.
-  external: ["ws"],
+  // CommonJS, whose require() of Node's modules would fail inside an ES module.
+  external: ["ws", "yaml"],
   // Inlines constants but keeps names, so that stack traces stay readable.
   minifySyntax: true,
   sourcemap: "linked",

@@ -92,19 +92,19 @@ const LAB: readonly Line[] = [
   ["start", "quorum-lost", "--dir", empty, "--etcd", missing],
 ];
 
-const COMMANDS: readonly (readonly [string, string, readonly Line[]])[] = [
-  ["entry", "./repair/entry.js", ENTRY],
-  ["heal", "./repair/heal.js", HEAL],
-  ["doctor", "./doctor/main.js", DOCTOR],
-  ["lab", "./lab/main.js", LAB],
+const COMMANDS: readonly (readonly [string, readonly Line[]])[] = [
+  ["entry", ENTRY],
+  ["heal", HEAL],
+  ["doctor", DOCTOR],
+  ["lab", LAB],
 ];
 
 /** A flag, a command, or what kind of file is needed. */
 const NEXT_STEP = /--[a-z]|cairn [a-z]|etcdctl [a-z]|certificate/;
 
-for (const [name, module, lines] of COMMANDS) {
+for (const [name, lines] of COMMANDS) {
   test(`cairn ${name} explains odd input`, () => {
-    const program = [new URL(module, import.meta.url).href, "main"] as const;
+    const program = [name, "main"] as const;
     const results = runLines(
       program,
       lines.map((words) => [name, ...words]),

@@ -23,7 +23,7 @@ const CHILD = new URL("./lines-child.js", import.meta.url).pathname;
 const TIMEOUT_MILLIS_MAX = 60_000;
 
 /**
- * Returns the results in the order of the lines. `program` is a module's URL and the name of its function. A
+ * Returns the results in the order of the lines. `program` is the name of a bundle and of its function. A
  * command that takes longer than `timeoutMillis` gets the result "runs on".
  */
 export function runLines(
@@ -33,12 +33,13 @@ export function runLines(
 ): LineResult[] {
   const scratch = mkdtempSync(join(tmpdir(), "cairn-lines-"));
   const path = join(scratch, "results");
+  const bundle = new URL(`../../../bin/${program[0]}.js`, import.meta.url).href;
   const results: LineResult[] = [];
   while (results.length < lines.length) {
     const fd = openSync(path, "w");
     const input = JSON.stringify(lines.slice(results.length));
     const stdio = ["pipe", "inherit", "inherit", fd] as const;
-    const run = spawnSync(process.execPath, [CHILD, ...program, String(timeoutMillis)], {
+    const run = spawnSync(process.execPath, [CHILD, bundle, program[1], String(timeoutMillis)], {
       input,
       cwd: scratch,
       stdio: [...stdio],

@@ -9,7 +9,7 @@ import { commandTree } from "../../cli/execute.ts";
 import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
 import { etcdctl } from "./commands.ts";
 
-const PROGRAM = [new URL("./main.js", import.meta.url).href, "main"] as const;
+const PROGRAM = ["etcdctl", "main"] as const;
 const TABLE = new URL("../../../../src/tools/etcdctl/testdata/odd-lines.txt", import.meta.url);
 const LIMITS = ["--command-timeout=20ms", "--dial-timeout=20ms"];
 /** No server listens there. */

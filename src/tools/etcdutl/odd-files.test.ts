@@ -11,7 +11,7 @@ import { commandTree } from "../../cli/execute.ts";
 import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
 import { ETCDUTL } from "./commands.ts";
 
-const PROGRAM = [new URL("./main.js", import.meta.url).href, "runEtcdutl"] as const;
+const PROGRAM = ["etcdutl", "runEtcdutl"] as const;
 const directory = mkdtempSync(join(tmpdir(), "cairn-odd-"));
 const [folder, noise, empty, missing, data] = ["folder", "noise", "empty", "missing", "data"].map((name) =>
   join(directory, name),
