@@ -48,6 +48,7 @@ import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
 import { rollbackCases } from "./cases/rollback.ts";
+import { shippedCases } from "./cases/shipped.ts";
 import { snapshotCases } from "./cases/snapshot.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { withOwnChildren } from "./lib/children.ts";
@@ -56,7 +57,9 @@ import { runProgram } from "./lib/run-program.ts";
 import { subject } from "./lib/server.ts";
 import { replacePeer } from "./peers.ts";
 
-const defaultLimitMs = 180_000;
+/** Only a case that hangs reaches it. */
+const defaultLimitMs = 300_000;
+const isCi = Boolean(process.env["CI"]);
 
 const all: readonly Case[] = [
   ...etcdctlCases,
@@ -72,6 +75,7 @@ const all: readonly Case[] = [
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
+  ...shippedCases,
   ...executableCases,
   ...installCases,
   ...proxyCases,
@@ -111,14 +115,15 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --list            prints the names of the cases
   --quick           as in CI: the short form of each case, and one case of several that are nearly equal
   --jobs N          cases that run at the same time (1); those that measure time always run alone
-  --attempts N      how often a failing case is tried (1); the run ends with a list of those that failed once
   --seed S          seed for random choices (default: random)
   --ops N           operations of the differential case, and chains of the certificate fuzzer (100,000)
   --rounds N        rounds of kills and failovers (50)
   --seconds N       seconds of load (60)
   --executable      builds the single executable, and tests it instead of the scripts of bin/
   --own-tools       uses our etcdctl and etcdutl where the cases use the real ones
-  --subject COMMAND tests another program instead of bin/etcd`;
+  --subject COMMAND tests another program instead of bin/etcd
+
+With the variable CI set, a case that cannot run on this machine fails.`;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -132,7 +137,6 @@ const { values, positionals } = parseArgs({
     rounds: { type: "string" },
     seconds: { type: "string" },
     jobs: { type: "string", default: "1" },
-    attempts: { type: "string", default: "1" },
     list: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -159,7 +163,7 @@ async function withLimit({ limitMs = defaultLimitMs, run }: Case, settings: Sett
   }
 }
 
-async function attempt(one: Case, settings: Settings): Promise<boolean> {
+async function passes(one: Case, settings: Settings): Promise<boolean> {
   const started = Date.now();
   const lines: string[] = [];
   let failure: unknown;
@@ -179,23 +183,17 @@ class Outcome {
   passed = 0;
   failed = 0;
   notRun = 0;
-  readonly unsteady: string[] = [];
 
   async run(one: Case, settings: Settings): Promise<void> {
     const why = await one.cannotRun?.();
     if (why !== undefined) {
-      print(`not run ${one.name}: ${why}`);
-      this.notRun++;
+      print(`${isCi ? "FAILED  not run:" : "not run"} ${one.name}: ${why}`);
+      if (isCi) this.failed++;
+      else this.notRun++;
       return;
     }
-    const attempts = Number(values.attempts);
-    for (let n = 1; n <= attempts; n++) {
-      if (!(await attempt(one, settings))) continue;
-      if (n > 1) this.unsteady.push(one.name);
-      this.passed++;
-      return;
-    }
-    this.failed++;
+    if (await passes(one, settings)) this.passed++;
+    else this.failed++;
   }
 
   /** Runs the cases in order, `jobs` at the same time. */
@@ -244,7 +242,6 @@ async function main(): Promise<void> {
   const together = chosen.filter((one) => one.alone !== true);
   await outcome.runAll(together, Number(values.jobs), settings);
   await outcome.runAll(alone, 1, settings);
-  for (const name of outcome.unsteady) console.log(`failed at first: ${name}`);
   const { passed, failed, notRun } = outcome;
   console.log(`${passed} passed, ${failed} failed${notRun > 0 ? `, ${notRun} not run` : ""}`);
   process.exitCode = failed > 0 || passed + notRun === 0 ? 1 : 0;

@@ -13,6 +13,7 @@ const files = readdirSync(root, { recursive: true, encoding: "utf8" })
   .map((name) => join(root, name))
   .sort();
 
+const isCi = Boolean(process.env["CI"]);
 let passed = 0;
 let failed = 0;
 let skipped = 0;
@@ -33,9 +34,11 @@ const concurrency = availableParallelism() + 1;
 const stream = run({ files, concurrency, timeout: FILE_LIMIT_MILLIS });
 stream.on("test:pass", (event) => {
   if (event.details.type === "suite") return;
-  if (event.skip !== undefined) {
-    skipped++;
-    console.log(`skipped: ${event.name} (${String(event.skip)})`);
+  const excuse = event.skip ?? event.todo;
+  if (excuse !== undefined) {
+    if (isCi) failed++;
+    else skipped++;
+    console.log(`${isCi ? "FAILED, because CI must run it" : "skipped"}: ${event.name} (${String(excuse)})`);
     return;
   }
   passed++;

@@ -3,7 +3,7 @@
 // takes the longest of all peers.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
+import { type Case, equal, match, type Settings, withServer } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
@@ -225,17 +225,21 @@ class Load {
 
 async function killRounds(settings: Settings, kubernetes: Kubernetes, server: Server): Promise<void> {
   const rounds = settings.quick ? 3 : 20;
-  const load = await underLoad(kubernetes, async () => {
+  const load = await underLoad(kubernetes, async (running) => {
+    const progress = (): Promise<unknown> => {
+      const before = running.present.size;
+      return until(async () => running.present.size > before + 8, "new objects", 90_000);
+    };
     for (let round = 0; round < rounds; round++) {
+      await progress();
       await delay(300 + ((settings.seed + round * 7919) % 700));
       await server.kill();
       await server.restart();
       await kubernetes.waitReady();
     }
-    await delay(500);
+    await progress();
   });
   await nothingLost(kubernetes, load, `after ${rounds} kills`);
-  check(load.present.size > rounds, `only ${load.present.size} objects were created`);
 }
 
 /** Runs `body` while eight workers create load. All workers have stopped when it resolves. */

@@ -139,11 +139,14 @@ async function killedRestores(
   const wholeMillis = await killRestore(cluster, backup, 60_000);
   await server.restart();
   let old = 0;
-  for (let round = 0; round < rounds; round++) {
+  let round = 0;
+  // The old data proves that a kill came before the end. Extra rounds kill at once.
+  for (; round < rounds || old === 0; round++) {
+    check(round < rounds + 20, "no kill interrupted a restore");
     await cluster.etcdctl(["put", "state", `round ${round}`]);
     const before = await cluster.status(cluster.members[0]!);
     await server.kill();
-    await killRestore(cluster, backup, next() * wholeMillis);
+    await killRestore(cluster, backup, round < rounds ? next() * wholeMillis : 0);
     await server.restart();
     const state = await cluster.etcdctl(["get", "state", "--print-value-only"]);
     if (state === `round ${round}\n`) old++;
@@ -154,7 +157,7 @@ async function killedRestores(
       `the revision fell from ${before!.revision} to ${after!.revision}`,
     );
   }
-  console.log(`        ${old} kills left the old data, ${rounds - old} the restored`);
+  console.log(`        ${old} kills left the old data, ${round - old} the restored`);
 }
 
 export const backupRestoreCases: readonly Case[] = [

@@ -46,6 +46,7 @@ async function eachFault(s3: S3Server): Promise<void> {
     }),
   );
   await Promise.all(trips);
+  check(s3.injected >= trips.length, `only ${s3.injected} faults happened`);
   console.log(`        ${s3.injected} faults injected`);
 }
 
@@ -78,6 +79,7 @@ async function underFaults(
       await backup.prints(/cleaned up/);
       await backup.kill();
       backup.start();
+      while (s3.injected < faults.length) await backup.reaches((await load.advance(1)).revision);
       await backup.reaches((await load.advance(seconds * 8)).revision);
       await load.stop();
       await backup.stop();

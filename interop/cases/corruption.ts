@@ -47,7 +47,7 @@ async function flips(settings: Settings): Promise<void> {
   const next = random(settings.seed);
   const rounds = settings.quick ? 5 : settings.rounds;
   let refused = 0;
-  await withServer(settings.subject, {}, async (server, dir) => {
+  await withServer(settings.subject, {}, async (server) => {
     await fillMixed(server);
     const before = { contents: await contents(server), hash: JSON.stringify(await hashKv(server)) };
     await server.stop();
@@ -76,7 +76,6 @@ async function flips(settings: Settings): Promise<void> {
         removeRunDir(copy);
       }
     }
-    check(dir !== "", "the run directory");
   });
   console.log(
     `        ${rounds} flipped bits: ${refused} starts refused, ${rounds - refused} served unharmed, seed ${settings.seed}`,

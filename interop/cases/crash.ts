@@ -5,13 +5,14 @@ import { readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
-import { type Case, type Settings, withServer } from "../lib/case.ts";
+import { type Case, check, type Settings, withServer } from "../lib/case.ts";
 import { Ledger, load, prefix, readAll, verify } from "../lib/ledger.ts";
 import { callOnce } from "../lib/load/closed-loop.ts";
 import type { Target } from "../lib/load/connection.ts";
 import { compact, paths } from "../lib/load/requests.ts";
 import { random } from "../lib/random.ts";
 import type { Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 /**
  * How a power loss damages data that was not flushed: not at all, everything after some sector is lost, or
@@ -21,6 +22,8 @@ import type { Server } from "../lib/server.ts";
 type Tear = "none" | "cut" | "holes";
 
 const sectorBytes = 512;
+/** Only some kills leave an unanswered write in the log, so the rounds go on until each kind of tear happened. */
+const extraRoundsMax = 300;
 
 /**
  * Tears only bytes that no acknowledged write depends on. The unsynced part begins, at the earliest, with an
@@ -87,22 +90,25 @@ async function crash(settings: Settings, server: Server): Promise<void> {
   // kill.
   const kinds: Tear[] = settings.subject.label.startsWith("etcd") ? ["none"] : ["none", "cut", "holes"];
   let tears = 0;
-  for (let round = 0; round < settings.rounds; round++) {
+  const missing = kinds.filter((kind) => kind !== "none");
+  let round = 0;
+  for (; round < settings.rounds || missing.length > 0; round++) {
+    check(round < settings.rounds + extraRoundsMax, `${round} kills left nothing to tear: ${missing}`);
+    const before = ledger.acknowledged;
     const unanswered = new Set<string>();
     const broken: { error?: Error } = {};
     const close = await load(target, round, ledger, unanswered, broken);
+    await until(async () => ledger.acknowledged > before || broken.error !== undefined, "a write to lose");
     await delay(20 + Math.floor(next() * 250));
     await server.kill();
     close();
     if (broken.error !== undefined) throw broken.error;
-    const torn = tearTail(
-      server.options.dataDir,
-      ledger,
-      unanswered,
-      kinds[Math.floor(next() * kinds.length)]!,
-      next,
-    );
-    if (torn !== "") tears++;
+    const kind = missing[0] ?? kinds[Math.floor(next() * kinds.length)]!;
+    const torn = tearTail(server.options.dataDir, ledger, unanswered, kind, next);
+    if (torn !== "") {
+      tears++;
+      missing.shift();
+    }
     const where = `round ${round}, seed ${settings.seed}${torn === "" ? "" : `, ${torn}`}`;
     try {
       await server.restart();
@@ -123,7 +129,7 @@ async function crash(settings: Settings, server: Server): Promise<void> {
   }
   verify(ledger, await readAll(target, prefix, "crash0"), () => true);
   console.log(
-    `        ${settings.rounds} kills, ${tears} torn tails, ${ledger.acknowledged} acknowledged writes, none lost, seed ${settings.seed}`,
+    `        ${round} kills, ${tears} torn tails, ${ledger.acknowledged} acknowledged writes, none lost, seed ${settings.seed}`,
   );
 }
 

@@ -53,8 +53,9 @@ async function throughLossOfLeader({ quick }: Settings, cluster: Cluster): Promi
       await tourOfValues(page);
       await tourOfScans(page);
       await press(page, "t 1", "Members");
-      const leader = await cluster.leader();
-      await (leader === serving ? first : leader).server.kill();
+      if ((await cluster.leader()) === serving)
+        await cluster.etcdctl(["move-leader", await cluster.idOf(first.name)]);
+      await (await cluster.leader()).server.kill();
       await press(page, "", /^unreachable$/);
       await press(page, "", /^leader$/);
       await press(page, "j Enter", /needs attention|in trouble/);

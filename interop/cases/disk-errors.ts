@@ -2,11 +2,12 @@
 // simulated histories, which reach every operation, then in real processes under load. The member may
 // continue, end, or refuse to start, but it must name the file, and no acknowledged write may be lost.
 import { writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../src/base/error-text.ts";
 import { countOperations, type DiskErrorPlan, tryDiskError } from "../../src/sim/disk-errors.ts";
 import { Campaign, simulation } from "../lib/campaign.ts";
-import { type Case, type Settings, withServer } from "../lib/case.ts";
+import { type Case, check, type Settings, withServer } from "../lib/case.ts";
 import { type DiskFault, FAULT_MARK, FAULT_VARIABLE, NEXT_FAULT_SIGNAL } from "../lib/disk-faults.ts";
 import { Ledger, load, prefix, readAll, verify } from "../lib/ledger.ts";
 import { callOnce } from "../lib/load/closed-loop.ts";
@@ -52,6 +53,7 @@ async function simulated({ rounds, seed }: Settings): Promise<void> {
       ...{ nth: 1 + Math.floor(next() * count), lasting: next() < 0.5 },
     };
     const { reaction, violations } = await tryDiskError(plan, options);
+    check(reaction !== "missed", `the fault did not happen: seed ${seed}, ${JSON.stringify(plan)}`);
     campaign.add(
       `${code} ${operation} ${file}`,
       reaction,
@@ -209,7 +211,9 @@ async function real(settings: Settings): Promise<void> {
     );
     const rounds = settings.quick ? 3 : settings.rounds;
     const first = Math.floor(next() * faults.length);
-    for (let round = 0; round < rounds; round++) {
+    // A round counts only if the member made the call that fails.
+    for (let round = 0, met = 0; met < rounds; round++) {
+      check(round < 2 * rounds + faults.length, `only ${met} of ${round} faults happened`);
       const kind = faults[(first + round) % faults.length]!;
       const atStart = ONLY_AT_START.has(`${kind.operation} ${kind.file}`) || next() < 0.2;
       const fault: DiskFault = { ...kind, nth: 1 + Math.floor(next() * 2), lasting: next() < 0.5, atStart };
@@ -217,6 +221,7 @@ async function real(settings: Settings): Promise<void> {
       const { reaction, output } = await member.tryFault(round, fault).catch((error: unknown) => {
         throw new Error(`${replay}: ${errorText(error)}`);
       });
+      if (reaction !== "not met") met++;
       const what = `${fault.code} ${fault.operation} ${fault.file}`;
       campaign.add(what, reaction, checkLog(reaction, output), replay);
       if (round % 20 === 19) console.log(`        ${round + 1} faults, none lost a write so far`);
@@ -234,7 +239,9 @@ function checkLog(reaction: string, output: string): string[] {
   const violations = lines.filter((line) => /uncaught exception|assertion failed/.test(line));
   if (reaction === "went on" || reaction === "not met") return violations;
   const last = lines.find((line) => line.includes('"level":"fatal"')) ?? "";
-  if (path === undefined || !last.includes(path)) violations.push(`${path} is not named: ${last}`);
+  // A full device is no fault of one file, so its directory is enough.
+  const place = path !== undefined && last.includes('"kind":"no-space"') ? dirname(path) : path;
+  if (place === undefined || !last.includes(place)) violations.push(`${path} is not named: ${last}`);
   if (!/dmesg|free some|raise|restore/.test(last)) violations.push(`no next step: ${last}`);
   return violations;
 }

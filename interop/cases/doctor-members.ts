@@ -144,6 +144,7 @@ export const doctorMembersCases: readonly Case[] = [
       name: `doctor: nothing is wrong with healthy members of ${name}`,
       repeats: name === "etcd 3.6" || name === "etcd 3.5",
       limitMs: LIMIT_MILLIS,
+      alone: true,
       run: async (settings) => {
         const one = await command(settings);
         if (!settings.quick) await healthyRuns([one]);
@@ -156,12 +157,14 @@ export const doctorMembersCases: readonly Case[] = [
       name: `doctor: it changes nothing in a cluster of ${name}`,
       repeats: name === "Cairn",
       limitMs: LIMIT_MILLIS,
+      alone: true,
       run: async (settings) => readsOnly(times(3, await command(settings)), {}),
     },
     {
       name: `doctor: it changes nothing in a cluster of ${name} that wants certificates`,
       repeats: name !== "Cairn",
       limitMs: LIMIT_MILLIS,
+      alone: true,
       run: async (settings) => withClientCertificate(times(3, await command(settings))),
     },
   ]),

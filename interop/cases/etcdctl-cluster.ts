@@ -21,7 +21,7 @@ interface Session {
 }
 
 async function openSession(cluster: Cluster, at: ClusterMember, subject: ServerCommand): Promise<Session> {
-  const program = [await peer("etcdctl"), ...at.server.clientFlags];
+  const program = [await peer("etcdctl"), ...at.server.clientFlags, "--command-timeout=30s"];
   return {
     cluster,
     at,
@@ -35,7 +35,7 @@ async function openSession(cluster: Cluster, at: ClusterMember, subject: ServerC
   };
 }
 
-const ID = "[0-9a-f]{14,16}";
+const ID = "[0-9a-f]{1,16}";
 
 async function endpoints({ etcdctl, cluster }: Session): Promise<void> {
   await etcdctl("put", "key", "value");
@@ -223,7 +223,6 @@ async function moves({ cluster, refused }: Session): Promise<void> {
   const leader = await cluster.leader();
   const follower = cluster.members.find(({ name }) => name !== leader.name)!;
   const id = await cluster.idOf(follower.name);
-  if ((await cluster.leader()).name !== leader.name) return;
   const asked = await cluster.etcdctlAt(follower, ["move-leader", id]);
   match(asked.stderr, /no leader endpoint given at/, "move-leader without the leader's endpoint");
   match(

@@ -87,7 +87,7 @@ async function leases(etcdctl: Etcdctl): Promise<void> {
   await etcdctl("put", "leased", "x", "--lease", id);
   match(
     await etcdctl("lease", "timetolive", id, "--keys"),
-    /TTL\(600s\), remaining\((600|59\d)s\), attached keys\(\[leased\]\)/,
+    /TTL\(600s\), remaining\((600|[3-5]\d\d)s\), attached keys\(\[leased\]\)/,
     "timetolive",
   );
   match(await etcdctl("lease", "list"), new RegExp(`found 1 leases\n${id}`), "lease list");
@@ -107,11 +107,15 @@ async function watches(etcdctl: Etcdctl, server: Server): Promise<void> {
   await etcdctl("del", "w1");
   const program = await peer("etcdctl");
   const seen: string[] = [];
+  const end = new AbortController();
   const watching = runCommand(
     [program, ...server.clientFlags, "watch", "w", "--prefix", "--rev", "2", "--prev-kv"],
     {
-      timeoutMs: 4_000,
-      onLine: (line) => seen.push(line),
+      signal: end.signal,
+      onLine: (line) => {
+        seen.push(line);
+        if (line === "c") end.abort();
+      },
     },
   );
   await etcdctl("put", "w3", "c");

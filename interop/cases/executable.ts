@@ -1,3 +1,4 @@
+// The single executable, as a copy with nothing beside it. shipped.ts tests its threads and libraries.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, equal, match, withServer } from "../lib/case.ts";

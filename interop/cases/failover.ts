@@ -2,7 +2,6 @@
 // acknowledged write may be lost. Prints how long the cluster accepted no writes; etcd's default election
 // timeout is one second.
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
@@ -21,6 +20,10 @@ interface Fault {
   repair(leader: ClusterMember): Promise<void>;
 }
 
+async function leads({ server }: ClusterMember): Promise<boolean> {
+  return /^etcd_server_is_leader 1$/m.test(await server.httpText("/metrics").catch(() => ""));
+}
+
 /**
  * Applies the fault to the current leader, `rounds` times, and waits each time until writes resume. Returns
  * the gaps without writes in milliseconds.
@@ -35,8 +38,10 @@ async function failLeaders(
   for (let round = 0; round < rounds; round++) {
     const leader = await cluster.leader();
     await load.mark();
-    const { puts } = await load.report();
     await fault.inject(leader);
+    const others = cluster.members.filter((member) => member !== leader);
+    await until(async () => (await Promise.all(others.map(leads))).includes(true), "another leader", 60_000);
+    const { puts } = await load.report();
     await until(async () => (await load.report()).puts > puts + resumed, "writes after the fault", 60_000);
     // The clients of the failed member need extra time to reconnect. The gap is that of the whole cluster.
     await until(async () => (await load.report()).longestGapMillis > 0, "a gap");
@@ -180,29 +185,34 @@ async function fillMember(
   const gaps: number[] = [];
   const small = cluster.member("m1");
   for (let round = 0; round < rounds; round++) {
-    const leader = await cluster.leader();
-    if ((leader.name === small.name) !== (role === "leader")) {
-      const next = role === "leader" ? small : cluster.members.find(({ name }) => name !== small.name)!;
+    const next = role === "leader" ? small : cluster.member("m2");
+    await until(async () => {
+      const leader = await cluster.leader();
+      if ((leader === small) === (role === "leader")) return true;
       await cluster.etcdctlAt(leader, ["move-leader", await cluster.idOf(next.name)]);
-    }
+      return false;
+    }, `the small member as ${role}`);
     await load.mark();
-    const { puts, revision: begun } = await load.report();
+    const { revision: begun } = await load.report();
     const ballast = join(volume, "ballast");
     await runCommand(["dd", "if=/dev/zero", `of=${ballast}`, "bs=64k"]);
+    // Allocated space can still be written, so the full volume matters only when a segment is used up.
+    await until(
+      async () => {
+        await cluster.tryEtcdctl(["put", "big", "v".repeat(100_000)], small.name);
+        const metrics = await small.server.httpText("/metrics").catch(() => "");
+        return !small.server.running || /^cairn_device_full 1$/m.test(metrics);
+      },
+      "the member meets its full volume",
+      120_000,
+    );
+    await until(async () => !(await leads(small)), "another leader", 120_000);
+    const { puts } = await load.report();
     await until(
       async () => (await load.report()).puts > puts + 50 * resumed,
       "writes beside the full member",
+      120_000,
     );
-    // Allocated space can still be written, so the full volume matters only when a segment is used up.
-    if (role === "leader")
-      await until(
-        async () => {
-          await cluster.tryEtcdctl(["put", "big", "v".repeat(100_000)], "");
-          return (await cluster.leader()).name !== small.name;
-        },
-        "another leader",
-        120_000,
-      );
     gaps.push((await load.report()).longestGapMillis);
     await mustRun(["rm", ballast]);
     const { revision } = await load.report();
@@ -216,7 +226,6 @@ async function fillMember(
     // Without compaction the history alone would fill the volume. All watchers have already passed this
     // revision.
     await cluster.etcdctl(["compaction", `${begun}`]);
-    await delay(50);
   }
   await compareHashes(cluster, load);
   // The member checks its free space every two seconds, and names its full volume until then.

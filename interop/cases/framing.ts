@@ -38,7 +38,7 @@ export const framingCases: readonly Case[] = [false, true].map((tls) => ({
           "-p",
           `${server.clientPort}`,
           "-o",
-          "2",
+          "10",
           "-j",
           report,
           ...(tls ? ["-t", "-k"] : []),
@@ -48,6 +48,7 @@ export const framingCases: readonly Case[] = [false, true].map((tls) => ({
         check(summary !== null, tail(result.stdout + result.stderr));
         console.log(`        ${summary![0]}`);
         equal(failuresOf(readFileSync(report, "utf8")), [], "failed cases");
+        check(summary![0].includes(" 0 skipped"), "h2spec skipped cases");
         equal(await server.httpStatus("/health"), 200, "health after all of it");
       },
     ),

@@ -3,22 +3,19 @@
 // calls, streams and WebSockets are compared too.
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect as http2Connect } from "node:http2";
-import { setTimeout as delay } from "node:timers/promises";
 import { WebSocket } from "ws";
 import { type Case, check, equal, match, withBoth, withServer } from "../lib/case.ts";
 import { readTls, type Server, type ServerCommand } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 
 type Answer = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: string };
 type Step = readonly [path: string, body: string | Buffer, headers?: Readonly<Record<string, string>>];
-
-/** Time for a stream to say something more; etcd's streams do not end by themselves. */
-const QUIET_MS = 1500;
 
 /** Sends a request. A stream is cut when `lines` lines have arrived. */
 function ask(
   server: Server,
   [path, body, headers = {}]: Step,
-  { method = "POST", lines = Number.POSITIVE_INFINITY } = {},
+  { method = "POST", lines = Number.POSITIVE_INFINITY, onText = (_text: string): void => {} } = {},
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const { clientPort: port } = server;
@@ -32,6 +29,7 @@ function ask(
       response.setEncoding("utf8");
       response.on("data", (chunk: string) => {
         text += chunk;
+        onText(text);
         if (text.split("\n").length > lines) done();
       });
       response.on("end", done);
@@ -299,14 +297,21 @@ async function sameAnswers(subject: ServerCommand): Promise<void> {
 
 /** The lines of a watch and of an election's observer while another client writes. */
 async function streamsOf(server: Server): Promise<unknown[]> {
+  let watched = "";
   const watch = ask(
     server,
     ["/v3/watch", `{"create_request":{"key":"dw==","start_revision":"1","prev_kv":true}}`],
-    { lines: 3 },
+    {
+      lines: 3,
+      onText: (text) => {
+        watched = text;
+      },
+    },
   );
   const observer = ask(server, ["/v3/election/observe", '{"name":"bw=="}'], { lines: 1 });
   await ask(server, ["/v3/kv/put", '{"key":"dw==","value":"PA=="}']);
-  await delay(QUIET_MS);
+  // Otherwise both events could come in one line.
+  await until(async () => watched.includes("events"), "the event of the put");
   await ask(server, ["/v3/kv/deleterange", '{"key":"dw=="}']);
   await ask(server, ["/v3/lease/grant", '{"TTL":"1000","ID":"7"}']);
   await ask(server, ["/v3/election/campaign", '{"name":"bw==","lease":"7","value":"dg=="}']);

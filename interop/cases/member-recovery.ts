@@ -16,6 +16,8 @@ import { until } from "../lib/until.ts";
 
 async function fill(cluster: Cluster, keys: number): Promise<void> {
   for (let n = 0; n < keys; n++) await cluster.etcdctl(["put", `key${n}`, `value ${n}`]);
+  // A write is acknowledged before the slowest member has it.
+  await cluster.equalHashes();
 }
 
 /** Two of three members are lost for good. The third continues alone, and the cluster grows again. */

@@ -1,7 +1,7 @@
 // Memory and disk use are bounded: memory while a hundred slow readers request 200 MB each, and disk space
 // while ten times the quota is written to a quarter as much live data. A real etcd is not held to this,
 // because it builds each answer completely.
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, type Settings, withServer } from "../lib/case.ts";
@@ -11,6 +11,7 @@ import { fieldOf } from "../lib/load/protobuf.ts";
 import { compact, keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../lib/load/requests.ts";
 import { memoryMb } from "../lib/process-usage.ts";
 import type { Server } from "../lib/server.ts";
+import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
 const valueBytes = 10_000;
@@ -40,7 +41,7 @@ async function write(
 }
 
 /** Requests the whole prefix and reads no more of the answer than the first flow-control window. */
-function slowReader(port: number): ClientHttp2Session {
+function slowReader(port: number, onAnswer: () => void): ClientHttp2Session {
   const session = connect(`http://127.0.0.1:${port}`);
   session.on("error", () => {});
   const stream = session.request({
@@ -50,6 +51,9 @@ function slowReader(port: number): ClientHttp2Session {
     te: "trailers",
   });
   stream.on("error", () => {});
+  stream.on("response", (headers) => {
+    if (headers["grpc-status"] === undefined) onAnswer();
+  });
   const body = range(keyPrefix, { end: keyPrefixEnd });
   const head = Buffer.alloc(5);
   head.writeUInt32BE(body.length, 1);
@@ -63,9 +67,11 @@ async function slowReaders(settings: Settings, server: Server): Promise<void> {
   await write(server, settings.quick ? 2_000 : 20_000, 1);
   await delay(2_000);
   const before = memoryMb(server.pid, "VmRSS");
-  const sessions = Array.from({ length: readers }, () => slowReader(server.clientPort));
+  let answers = 0;
+  const sessions = Array.from({ length: readers }, () => slowReader(server.clientPort, () => answers++));
   let highest = before;
   try {
+    await until(async () => answers > 0, "an answer that is not read");
     for (let i = 0; i < 50; i++) {
       await delay(100);
       highest = Math.max(highest, memoryMb(server.pid, "VmRSS"));
@@ -87,19 +93,18 @@ async function diskBound(settings: Settings, server: Server): Promise<void> {
     const header = fieldOf(await callOnce(target, paths.range, range(keyOf(0))), 1)!.bytes;
     await callOnce(target, paths.compact, compact(fieldOf(header, 3)!.number, true));
   });
-  await delay(3_000);
-  const used = Number(
-    execFileSync("du", ["-sB1", server.options.dataDir], { encoding: "utf8" }).split("\t")[0],
-  );
+  const used = (): number =>
+    Number.parseInt(spawnSync("du", ["-sB1", server.options.dataDir], { encoding: "utf8" }).stdout, 10);
   const live = keys * valueBytes;
+  // The retained log: the current segment and the previous one.
+  const usedMax = 2 * live + 2 * segmentBytes;
+  if (!settings.subject.label.startsWith("etcd"))
+    await until(async () => used() <= usedMax, `at most ${usedMax} bytes on disk`, 120_000);
   const alarms = await mustRun([await peer("etcdctl"), ...server.clientFlags, "alarm", "list"]);
   equal(alarms, "", "alarms");
   console.log(
-    `        ${((live * rounds) / 1e6).toFixed(0)} MB written, ${(live / 1e6).toFixed(0)} MB live, ${(used / 1e6).toFixed(0)} MB on disk`,
+    `        ${((live * rounds) / 1e6).toFixed(0)} MB written, ${(live / 1e6).toFixed(0)} MB live, ${(used() / 1e6).toFixed(0)} MB on disk`,
   );
-  if (settings.subject.label.startsWith("etcd")) return;
-  // The retained log: the current segment and the previous one.
-  check(used <= 2 * live + 2 * segmentBytes, `${used} bytes on disk for ${live} live bytes`);
 }
 
 export const memoryCases: readonly Case[] = [

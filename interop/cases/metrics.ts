@@ -122,7 +122,7 @@ export const metricsCases: readonly Case[] = [
           // The server counts a stream's end only when it learns of it.
           const same = async (): Promise<boolean> =>
             String(await countsSince(server, own)) === String(await countsSince(real, before));
-          await until(same, "equal counts", 3_000).catch(() => undefined);
+          await until(same, "equal counts").catch(() => undefined);
           const wanted = await countsSince(real, before);
           check(wanted.length > 30, `only ${wanted.length} counts have changed`);
           const got = await countsSince(server, own);

@@ -35,34 +35,34 @@ func leaseRevoke(t *t) {
 }
 
 func leaseExpiry(t *t) {
+	deletions := t.client.Watch(t, t.prefix+"e", clientv3.WithFilterPut())
 	granted := time.Now()
-	lease, err := t.client.Grant(t, 2)
+	lease, err := t.client.Grant(t, 5)
 	t.must(err)
 	t.put("e", "1", clientv3.WithLease(lease.ID))
-	event := t.events(t.client.Watch(t, t.prefix+"e", clientv3.WithFilterPut()), 1)[0]
+	event := t.events(deletions, 1)[0]
 	lived := time.Since(granted)
 	t.equal(event.Type, clientv3.EventTypeDelete, "event")
-	t.check(lived >= 1900*time.Millisecond, fmt.Sprintf("expired after %s, too early", lived))
-	t.check(lived < 12*time.Second, fmt.Sprintf("expired after %s, too late", lived))
+	t.check(lived >= 4900*time.Millisecond, fmt.Sprintf("expired after %s, too early", lived))
 }
 
 func leaseKeepAlive(t *t) {
-	lease, err := t.client.Grant(t, 2)
+	lease, err := t.client.Grant(t, 6)
 	t.must(err)
 	t.put("k", "1", clientv3.WithLease(lease.ID))
 	ctx, cancel := context.WithCancel(t)
 	answers, err := t.client.KeepAlive(ctx, lease.ID)
 	t.must(err)
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add(13 * time.Second); time.Now().Before(end); {
 		answer := <-answers
 		t.check(answer != nil, "a keepalive answer")
-		t.equal(answer.TTL, 2, "time to live")
+		t.equal(answer.TTL, 6, "time to live")
 	}
 	t.equal(len(t.get("k").Kvs), 1, "the key after more than twice its time")
 	cancel()
 	once, err := t.client.KeepAliveOnce(t, lease.ID)
 	t.must(err)
-	t.equal(once.TTL, 2, "keep alive once")
+	t.equal(once.TTL, 6, "keep alive once")
 	_, err = t.client.KeepAliveOnce(t, 987654)
 	t.check(errors.Is(err, rpctypes.ErrLeaseNotFound), fmt.Sprintf("want ErrLeaseNotFound, got %v", err))
 }

@@ -26,7 +26,7 @@ export interface Case {
   readonly alone?: boolean;
   /** `--quick` leaves the case out: it takes long, or a similar one covers most of it. */
   readonly repeats?: boolean;
-  /** Why the case cannot run on this machine. It is then neither passed nor failed. */
+  /** Why the case cannot run on this machine. It then counts as not run, and in CI as failed. */
   cannotRun?(): Promise<string | undefined>;
   run(settings: Settings): Promise<void>;
 }

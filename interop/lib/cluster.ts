@@ -276,7 +276,7 @@ export class Cluster {
 
   /** Runs the real etcdctl against all members except `without`. */
   async etcdctl(args: readonly string[], without = ""): Promise<string> {
-    return mustRun(await this.#argv(args, without));
+    return mustRun(await this.#argv(["--dial-timeout=30s", "--command-timeout=30s", ...args], without));
   }
 
   async tryEtcdctl(args: readonly string[], without = ""): Promise<CommandResult> {

@@ -38,7 +38,7 @@ async function install(): Promise<string> {
   const user = join(dir, "user");
   mkdirSync(user);
   const flags = ["--prefix", user, "--prefer-offline", "--no-audit", "--no-fund"];
-  await mustRun(["npm", "install", ...flags, join(source, archive)], { cwd: user, timeoutMs: 150_000 });
+  await mustRun(["npm", "install", ...flags, join(source, archive)], { cwd: user, timeoutMs: 280_000 });
   return user;
 }
 

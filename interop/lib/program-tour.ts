@@ -87,6 +87,16 @@ export async function tourOfServer(program: Programs): Promise<void> {
   check(spans.includes("etcdserverpb.KV/Put"), "the collector got no span of the put");
 }
 
+function writeKubeconfig(api: string, user: object): string {
+  const path = join(makeRunDir("kubeconfig"), "config");
+  const text = `current-context: a
+contexts: [{ name: a, context: { cluster: a, user: a } }]
+clusters: [{ name: a, cluster: { server: "https://${api}" } }]
+users: [{ name: a, user: ${JSON.stringify(user)} }]`;
+  writeFileSync(path, text);
+  return path;
+}
+
 async function aws(program: Programs): Promise<void> {
   const signatures: unknown[] = [];
   const service = createServer((request, response) => {
@@ -99,15 +109,23 @@ async function aws(program: Programs): Promise<void> {
     AWS_ENDPOINT_URL: `http://${await addressOf(service)}`,
     AWS_SHARED_CREDENTIALS_FILE: credentials,
   };
+  // With a kubeconfig of EKS, the doctor loads all of AWS's clients.
+  const exec = {
+    apiVersion: "client.authentication.k8s.io/v1beta1",
+    command: "/absent/aws-iam-authenticator",
+    args: ["token", "-i", "one"],
+  };
+  const kubeconfig = writeKubeconfig(`127.0.0.1:${await freePort()}`, { exec });
   const argv = program(
     "cairn",
     "doctor",
     "--eks=one",
+    `--kubeconfig=${kubeconfig}`,
     "--region=eu-central-1",
     "--profile=test",
     "--timeout=50s",
   );
-  const { stdout, stderr } = await runCommand(argv, { env });
+  const { stdout, stderr } = await runCommand(argv, { env, timeoutMs: 120_000 });
   const bucket = ["--store=s3://bucket/x", `--s3-endpoint=${env.AWS_ENDPOINT_URL}`];
   const backup = await runCommand(program("cairn", "backup", "verify", ...bucket), {
     env: { ...env, AWS_PROFILE: "test", AWS_REGION: "eu-central-1" },
@@ -143,15 +161,8 @@ async function doctor(program: Programs, server: Server, root: string): Promise<
   const k3s = join(root, "var/lib/rancher/k3s/server/db/etcd");
   mkdirSync(k3s, { recursive: true });
   writeFileSync(join(k3s, "config"), "name: k3s\n");
-  const kubeconfig = join(root, "kubeconfig");
   const api = `127.0.0.1:${await freePort()}`;
-  writeFileSync(
-    kubeconfig,
-    `current-context: a
-contexts: [{ name: a, context: { cluster: a, user: a } }]
-clusters: [{ name: a, cluster: { server: "https://${api}" } }]
-users: [{ name: a, user: { token: a } }]`,
-  );
+  const kubeconfig = writeKubeconfig(api, { token: "a" });
   const flags = [`--root=${root}`, `--kubeconfig=${kubeconfig}`, "--output=json", "--timeout=50s"];
   await prints(program("cairn", "doctor", ...server.clientFlags, ...flags), new RegExp(`^\\{.*${api}`, "s"));
 }
