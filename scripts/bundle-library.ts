@@ -37,6 +37,16 @@ Object.defineProperty(exports, "url", {
 });
 `;
 
+/**
+ * Plain properties instead of getters, which every call into another chunk would pay for. An export without a value
+ * keeps its getter: esbuild initialises some modules only at their first use.
+ */
+const PLAIN_EXPORTS = `module.exports = ((live) => {
+  const plain = Object.getOwnPropertyDescriptors({ ...live });
+  for (const name in live) if (live[name] === undefined) plain[name] = { get: () => live[name], enumerable: true };
+  return Object.defineProperties({}, { ...plain, __esModule: { value: true } });
+})(module.exports);`;
+
 /** A user's bundle in the format of an ES module has no `require`. Node has the other way from 20.16 and 22.3 on. */
 function withoutNeedOfRequire(code: string): string {
   return code.replace(/\b(?:__)?require\("([^"]+)"\)/g, (call, name: string) =>
@@ -52,8 +62,7 @@ async function toCommonJs(module: string): Promise<string> {
     supported: { "dynamic-import": false },
     define: { "import.meta.url": "__runtime.url" },
     banner: '"use strict";\nconst __runtime = require("./runtime.cjs");',
-    // Plain properties instead of getters, which every call into another chunk would pay for.
-    footer: 'module.exports = Object.defineProperty({ ...module.exports }, "__esModule", { value: true });',
+    footer: PLAIN_EXPORTS,
   });
   return withoutNeedOfRequire(code).replace(
     / instanceof (Error|AggregateError|Uint8Array|Promise)\b/g,
