@@ -1,6 +1,5 @@
 // Compares our verdicts with Go's on certificates that we did not design: random chains in real handshakes
 // (interop/certfuzz), and NIST's PKITS. Nothing that Go refuses may be admitted.
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { certificatesInPem, parseCertificate } from "../../src/node/x509/certificate.ts";
@@ -27,7 +26,7 @@ type Shown = {
 };
 
 const HOST = "api.corp.example";
-/** Below the number at which a member on Node 20 or 22 stops seeing all intermediates (decision 130). */
+/** About half a minute. */
 const CHAINS_PER_MEMBER = 2000;
 
 async function certfuzz(...args: string[]): Promise<Shown[]> {
@@ -40,12 +39,7 @@ async function certfuzz(...args: string[]): Promise<Shown[]> {
 
 /** Empty if the chain is trusted. */
 function refusalOf(verifier: Verifier, { sent }: Shown, options: VerifyOptions): string {
-  let chain: X509Certificate[];
-  try {
-    chain = sent.map((der) => new X509Certificate(Buffer.from(der, "base64")));
-  } catch {
-    return "OpenSSL cannot decode it";
-  }
+  const chain = sent.map((der) => Buffer.from(der, "base64"));
   return verifier.verify(chain, options).refusal ?? "";
 }
 

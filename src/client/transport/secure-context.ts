@@ -1,7 +1,6 @@
 // The TLS context of a client: its own CA certificates, or the system's if none are given. Created once and
 // on demand, because reading the system's certificates is slow. Connections without TLS must not request it.
 
-import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { sentCertificates, verifyPeer } from "../../node/tls/peer-certificate.ts";
@@ -30,7 +29,7 @@ export type ClientTls = {
    * Returns the reason why the server is not trusted as `host`, or undefined if it is. Call it after the
    * handshake.
    */
-  refusal(socket: TLSSocket, host: string, sent?: readonly X509Certificate[]): string | undefined;
+  refusal(socket: TLSSocket, host: string, sent?: readonly Buffer[]): string | undefined;
 };
 
 /** The returned function throws if the certificates or the key cannot be used. */
@@ -46,8 +45,16 @@ export function secureContextOf(tls: TlsOptions = {}): () => ClientTls {
   };
 }
 
+/** Tools make a client for each endpoint, all with the same authorities, and parsing these is slow. */
+let latest: { readonly pem: string; readonly verifier: Verifier } | undefined;
+
+function verifierOf(pem: string): Verifier {
+  if (latest?.pem !== pem) latest = { pem, verifier: new Verifier(certificatesInPem(pem)) };
+  return latest.verifier;
+}
+
 function certificateCheck(ca: string | Buffer | undefined): ClientTls["refusal"] {
-  let verifier = ca === undefined ? undefined : new Verifier(certificatesInPem(ca));
+  let verifier = ca === undefined ? undefined : verifierOf(ca.toString("latin1"));
   return (socket, host, sent) => {
     verifier ??= systemAuthorities();
     return verifyPeer(socket, verifier, { usage: SERVER_USAGE, host, sent }).refusal;
@@ -77,7 +84,7 @@ export function connectVerified(
   const servername = isIP(name) === 0 ? name : "";
   const socket = connect({ ...where, servername, secureContext: context, rejectUnauthorized: false }, () => {
     const sent = onCertificate && sentCertificates(socket);
-    if (sent?.[0] !== undefined) onCertificate?.(sent[0].raw);
+    if (sent?.[0] !== undefined) onCertificate?.(sent[0]);
     const problem = refusal(socket, name, sent);
     if (problem !== undefined)
       socket.destroy(Object.assign(new Error(problem), { code: "ERR_TLS_CERT_REFUSED" }));

@@ -1,19 +1,18 @@
 // Goal: no certificate of a stranger is interpreted, verdicts equal etcd's, and revocation fails closed. Method:
 // odd and hostile chains in real handshakes. The expected verdicts are those of etcd 3.7.
 import assert from "node:assert/strict";
-import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
+import { generateKeyPairSync, type KeyObject } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { connect } from "node:tls";
+import { connect, TLSSocket } from "node:tls";
 import { AsnConvert, OctetString } from "@peculiar/asn1-schema";
 import * as x509 from "@peculiar/asn1-x509";
 import { silentLogger } from "../../ports/logger.ts";
 import { Listener } from "../listener.ts";
 import { COMMON_NAME, leafInPem } from "../x509/certificate.ts";
 import { type DistinguishedName, issueCertificate, signCertificate } from "../x509/issue.ts";
-import { SIGNATURE_CHECKS_MAX } from "../x509/signatures.ts";
 import { revocationList } from "../x509/testing/revocation-list.ts";
 import { CLIENT_USAGE, Verifier } from "../x509/verifier.ts";
 import { TlsContext } from "./context.ts";
@@ -117,10 +116,11 @@ async function expectVerdict(
   expected: RegExp,
   chain: Issued[],
   versions: ("TLSv1.2" | "TLSv1.3")[] = ["TLSv1.2", "TLSv1.3"],
+  suite = "",
 ): Promise<void> {
   for (const maxVersion of versions) {
     const pair = { cert: chain.map(({ pem }) => pem).join(""), key: keyText(chain[0]!) };
-    const lenient = { ca: [], ciphers: "DEFAULT@SECLEVEL=0", rejectUnauthorized: false };
+    const lenient = { ca: [], ciphers: `${suite}:DEFAULT@SECLEVEL=0`, rejectUnauthorized: false };
     const socket = connect(listener.port, "127.0.0.1", {
       ...pair,
       ...lenient,
@@ -155,12 +155,33 @@ test("a stranger's chain is bounded in bytes, certificates and signature checks"
   const forged = issue(HOST, issue("R&D"));
   await expectVerdict(/handshake is longer than 32768 bytes/, Array(100).fill(forged));
   await expectVerdict(/more than 16 certificates/, Array(17).fill(forged));
-  const { raw } = new X509Certificate(forged.pem);
-  let checks = 0;
-  const sent = Array.from({ length: 16 }, () => ({ raw, verify: () => ++checks < 0 }));
+  const sent = Array(9).fill(leafInPem(forged.pem).raw);
   const verifier = new Verifier([root, issue("R&D")].map(({ pem }) => leafInPem(pem)));
   assert.match(verifier.verify(sent, { usage: CLIENT_USAGE, now: 0 }).refusal!, /attempts limit/);
-  assert.equal(checks, SIGNATURE_CHECKS_MAX);
+});
+
+test("with every cipher suite, OpenSSL gets no key that a trusted one has not signed, unless it is ordinary", async (t) => {
+  const explicit = generateKeyPairSync("ec", { namedCurve: "P-256", paramEncoding: "explicit" }).publicKey;
+  const costly = issue("costly", undefined, keyInfo(explicit.export({ format: "der", type: "spki" })));
+  const completed = t.mock.method(TlsContext.prototype, "refusal");
+  for (const suite of ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]) {
+    completed.mock.resetCalls();
+    await expectVerdict(UNKNOWN, [issue(HOST, costly), costly], undefined, suite);
+    await expectVerdict(/unsupported public key/, [own, costly], undefined, suite);
+    assert.equal(completed.mock.callCount(), 0);
+    await expectVerdict(
+      /admitted/,
+      [issue(HOST, root, extension("1.2.3", "00".repeat(20_000)))],
+      undefined,
+      suite,
+    );
+    assert.equal(completed.mock.callCount(), 2);
+  }
+});
+
+test("a client is judged by the certificate that OpenSSL has seen, whatever was screened", async (t) => {
+  t.mock.method(TLSSocket.prototype, "getPeerCertificate", () => leafInPem(issue(HOST).pem));
+  await expectVerdict(UNKNOWN, [own]);
 });
 
 test("intermediates count in any order, and only when they are sent", async () => {

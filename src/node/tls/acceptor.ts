@@ -68,7 +68,8 @@ export class TlsAcceptor {
       socket.off("close", closed);
       onSecure(socket, below);
     });
-    if (tls.requiresClientCertificate) this.#pacer.pace(socket, below, fail);
+    if (tls.requiresClientCertificate)
+      this.#pacer.pace(socket, below, { fail, screen: (sent) => tls.screen(socket, sent) });
   }
 
   /** The current secure context. Changed files take effect at the next handshake. */

@@ -9,7 +9,7 @@ import { type Certificate, leafInPem } from "../x509/certificate.ts";
 import { hostProblem } from "../x509/names.ts";
 import { CLIENT_USAGE, SERVER_USAGE } from "../x509/verifier.ts";
 import { isEncryptedKey, keyPairProblem } from "./key-pair.ts";
-import { verifyPeer } from "./peer-certificate.ts";
+import { screenClient, verifyPeer } from "./peer-certificate.ts";
 import { WatchedAuthorities, warnIfExpired } from "./watched-authorities.ts";
 import { WatchedFile } from "./watched-file.ts";
 import { WatchedRevocations } from "./watched-revocations.ts";
@@ -137,6 +137,11 @@ export class TlsContext {
       const fields = { "cert-file": certFile, "key-file": keyFile, error: errorText(error) };
       this.#logger.warn("failed to reload TLS files, keeping those in force", fields);
     }
+  }
+
+  /** Checks a client's certificates during the handshake. Returns the reason if it must be rejected. */
+  screen(socket: TLSSocket, sent: readonly Buffer[]): string | undefined {
+    return screenClient(socket, this.#authorities.verifier, sent);
   }
 
   /** Checks a client after the handshake. Returns etcd's text of the reason if it must be rejected. */

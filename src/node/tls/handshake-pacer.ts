@@ -1,30 +1,44 @@
-// Feeds the handshakes of strangers to OpenSSL in bounded portions (decision 131). OpenSSL decodes all
-// certificates of a client and tries their keys before Node reports anything, so without this a few
-// connections hold the thread for seconds. It only counts bytes and time, and must never interpret the bytes.
+// Feeds the handshakes of strangers to OpenSSL in bounded portions (decision 131). OpenSSL can spend seconds on
+// the keys of one chain, so it must never get the end of a Certificate message that has not been screened.
 import { readSync } from "node:fs";
 import type { Socket } from "node:net";
 import { setImmediate, setTimeout } from "node:timers";
 import type { TLSSocket } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
+import { FormatError } from "../../base/format-error.ts";
 import { errnoText } from "../../base/go/errno.ts";
 import { contain } from "../containment.ts";
+import { ClientFlight } from "./client-flight.ts";
 
 /** A chain of four certificates with RSA keys of 4096 bits needs a quarter of this. */
-export const HANDSHAKE_BYTES_MAX = 32 << 10;
+const HANDSHAKE_BYTES_MAX = 32 << 10;
 const CHUNK_BYTES = 4 << 10;
 /** Handshakes yield to other work after this time. */
 const TURN_MILLIS = 5;
-/** After a turn that took longer, other work gets as much time. */
-const COSTLY_MILLIS = 20;
 
 /** What is used of Node's native streams. `receive` is how node:tls itself passes on bytes that were read early. */
-type Handle = { fd?: number; reading: boolean; readStop(): void; receive?(bytes: Buffer): void };
+type Handle = {
+  fd?: number;
+  reading: boolean;
+  readStop(): void;
+  receive?(bytes: Buffer): void;
+  enableKeylogCallback?(): void;
+};
 const handleOf = (socket: Socket): Handle | undefined => (socket as { _handle?: Handle })._handle;
 
-type Handshake = {
+export type HandshakeChecks = {
+  /** Returns the reason if the client is refused for these certificates. */
+  readonly screen: (sent: readonly Buffer[]) => string | undefined;
+  /** Must destroy the socket. */
+  readonly fail: (reason: string) => void;
+};
+
+type Handshake = HandshakeChecks & {
   readonly socket: TLSSocket;
   readonly below: Socket;
-  readonly fail: (reason: string) => void;
+  readonly flight: ClientFlight;
+  /** What OpenSSL has not been given yet. */
+  readonly held: Buffer[];
   bytes: number;
   isSecure: boolean;
 };
@@ -40,13 +54,17 @@ export class HandshakePacer {
   #isScheduled = false;
 
   /**
-   * Takes over reading for a new TLS socket until it is secure. `fail` must destroy the socket. Does nothing
+   * Takes over reading for a new TLS socket until it is secure. Does nothing
    * where sockets have no file descriptor (Windows, other runtimes).
    */
-  pace(socket: TLSSocket, below: Socket, fail: (reason: string) => void): void {
+  pace(socket: TLSSocket, below: Socket, checks: HandshakeChecks): void {
     const handle = handleOf(below);
-    if (handle?.fd === undefined || handle.fd < 0 || handleOf(socket)?.receive === undefined) return;
-    const handshake: Handshake = { socket, below, fail, bytes: 0, isSecure: false };
+    const tls = handleOf(socket);
+    if (handle?.fd === undefined || handle.fd < 0 || !tls?.receive || !tls.enableKeylogCallback) return;
+    const flight = new ClientFlight(() => socket.getCipher().standardName);
+    socket.on("keylog", (line) => flight.keylog(line));
+    tls.enableKeylogCallback();
+    const handshake: Handshake = { ...checks, socket, below, flight, held: [], bytes: 0, isSecure: false };
     const early: Buffer[] = [];
     while (below.readableLength > 0) early.push(below.read());
     handle.readStop();
@@ -92,8 +110,7 @@ export class HandshakePacer {
 
   #turn(): void {
     const started = performance.now();
-    let spent = 0;
-    while (spent < TURN_MILLIS) {
+    while (performance.now() - started < TURN_MILLIS) {
       const queue = this.#queues.find(({ size }) => size > 0);
       if (queue === undefined) {
         this.#isScheduled = false;
@@ -101,13 +118,32 @@ export class HandshakePacer {
       }
       const [handshake, chunk] = queue.entries().next().value!;
       queue.delete(handshake);
-      if (!isOver(handshake)) contain(handshake.socket, () => handleOf(handshake.socket)!.receive!(chunk));
+      if (!isOver(handshake)) contain(handshake.socket, () => feed(handshake, chunk));
       this.#read(handshake, performance.now());
-      spent = performance.now() - started;
     }
-    // A stopped process or machine must not be taken for a cost.
-    if (spent > COSTLY_MILLIS) setTimeout(() => this.#turn(), Math.min(spent, 10 * COSTLY_MILLIS));
-    else setImmediate(() => this.#turn());
+    setImmediate(() => this.#turn());
+  }
+}
+
+/** Record by record: one may bring the key for the next, or close the connection. */
+function feed({ socket, flight, held, screen, fail }: Handshake, chunk: Buffer): void {
+  try {
+    for (let rest = chunk; rest.length > 0 && !socket.destroyed; ) {
+      const wasFinished = flight.isFinished;
+      const length = flight.take(rest);
+      held.push(rest.subarray(0, length));
+      rest = rest.subarray(length);
+      const sent = flight.certificates;
+      // If OpenSSL has to wait after the certificates, Node takes the errors of its verification for fatal.
+      if (sent !== undefined && !flight.isFinished) continue;
+      // A client without a certificate gets OpenSSL's alert.
+      const refusal = !wasFinished && sent?.length ? screen(sent) : undefined;
+      if (refusal === undefined) handleOf(socket)!.receive!(Buffer.concat(held.splice(0)));
+      else fail(refusal);
+    }
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    fail(error.message);
   }
 }
 

@@ -1,11 +1,10 @@
 // The certificates of a TLS connection's peer. Nothing else may ask Node for them: `getPeerCertificate`
 // interprets what a stranger sent, and `getPeerX509Certificate` answers only once on some versions.
-import { X509Certificate } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { errorText } from "../../base/error-text.ts";
 import type { Certificate } from "../x509/certificate.ts";
-import { SENT_MAX, type Verdict, type Verifier } from "../x509/verifier.ts";
+import { CLIENT_USAGE, SENT_MAX, type Verdict, type Verifier } from "../x509/verifier.ts";
 
 /**
  * On Node 20 and 22, `getPeerX509Certificate` never frees the intermediates. When they add up to this much,
@@ -13,15 +12,13 @@ import { SENT_MAX, type Verdict, type Verifier } from "../x509/verifier.ts";
  */
 const LEAKED_BYTES_MAX = 32 << 20;
 /** OpenSSL's structures for a certificate, which are largest for many tiny fields. */
-const heapBytesOf = ({ raw }: X509Certificate): number => 2000 + 10 * raw.length;
-const TRUSTED_CHAINS_MAX = 256;
+const heapBytesOf = (raw: Buffer): number => 2000 + 10 * raw.length;
 
 /** Undefined until a peer has sent intermediates. */
 let doesNodeLeak: boolean | undefined;
 let leakedBytes = 0;
-/** Where Node leaks: what trusted peers sent, by their own certificate, so that its order never matters. */
-const trustedChains = new Map<string, readonly X509Certificate[]>();
 
+const screenedChains = new WeakMap<Duplex, readonly Buffer[]>();
 const verifiedPeers = new WeakMap<Duplex, Certificate>();
 const commonNames = new WeakMap<Duplex, string>();
 
@@ -29,8 +26,18 @@ export type PeerCheck = {
   readonly usage: string;
   readonly host?: string;
   /** From `sentCertificates`, if the caller has already asked for them. */
-  readonly sent?: readonly X509Certificate[] | undefined;
+  readonly sent?: readonly Buffer[] | undefined;
 };
+
+/** Returns why a client is refused before OpenSSL sees its certificates. `verifyPeer` must still follow. */
+export function screenClient(
+  socket: TLSSocket,
+  verifier: Verifier,
+  sent: readonly Buffer[],
+): string | undefined {
+  screenedChains.set(socket, sent);
+  return verifier.screen(sent, { usage: CLIENT_USAGE, now: Date.now() });
+}
 
 /** Verifies the peer, once, after the handshake. Never throws: any failure is a refusal. */
 export function verifyPeer(socket: TLSSocket, verifier: Verifier, check: PeerCheck): Verdict {
@@ -39,8 +46,6 @@ export function verifyPeer(socket: TLSSocket, verifier: Verifier, check: PeerChe
     const verdict = verifier.verify(sent, { usage, host, now: Date.now() });
     if (verdict.refusal !== undefined) return verdict;
     verifiedPeers.set(socket, verdict.certificates[0]!);
-    if (doesNodeLeak && sent.length > 1) trustedChains.set(sent[0]!.fingerprint256, sent);
-    if (trustedChains.size > TRUSTED_CHAINS_MAX) trustedChains.delete(trustedChains.keys().next().value!);
     return verdict;
   } catch (error) {
     return { refusal: `tls: failed to verify certificate: ${errorText(error)}` };
@@ -63,12 +68,16 @@ export function assignCommonName(socket: Duplex, name: string | undefined): void
 }
 
 /** Everything that the peer sent, its own certificate first. Call it only once for a connection. */
-export function sentCertificates(socket: TLSSocket): readonly X509Certificate[] {
+export function sentCertificates(socket: TLSSocket): readonly Buffer[] {
+  const screened = screenedChains.get(socket);
+  screenedChains.delete(socket);
+  // Only OpenSSL knows for which certificate the peer has proved its key.
+  if (screened !== undefined) return [socket.getPeerCertificate().raw, ...screened.slice(1)];
   const isNode = !("bun" in process.versions || "deno" in process.versions);
   if (!isNode || leakedBytes > LEAKED_BYTES_MAX) return linkedCertificates(socket);
-  const sent: X509Certificate[] = [];
+  const sent: Buffer[] = [];
   for (let next = socket.getPeerX509Certificate(); next !== undefined; next = next.issuerCertificate)
-    sent.push(next);
+    sent.push(next.raw);
   // A Node that leaks the intermediates has taken them out of the connection.
   if (sent.length > 1) doesNodeLeak ??= socket.getPeerX509Certificate()?.issuerCertificate === undefined;
   if (doesNodeLeak) for (const intermediate of sent.slice(1)) leakedBytes += heapBytesOf(intermediate);
@@ -76,15 +85,12 @@ export function sentCertificates(socket: TLSSocket): readonly X509Certificate[] 
 }
 
 /** The certificates that Node links by their names. It misses some of those that are out of order. */
-function linkedCertificates(socket: TLSSocket): readonly X509Certificate[] {
+function linkedCertificates(socket: TLSSocket): readonly Buffer[] {
   const linked: DetailedPeerCertificate[] = [];
   let next = socket.getPeerCertificate(true);
   while (next?.raw !== undefined && !linked.includes(next) && linked.length <= SENT_MAX) {
     linked.push(next);
     next = next.issuerCertificate;
   }
-  const before = trustedChains.get(linked[0]?.fingerprint256 ?? "") ?? [];
-  const isUnchanged =
-    before.length > 0 && linked.every(({ raw }) => before.some((one) => one.raw.equals(raw)));
-  return isUnchanged ? before : linked.map(({ raw }) => new X509Certificate(raw));
+  return linked.map(({ raw }) => raw);
 }

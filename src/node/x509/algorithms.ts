@@ -1,8 +1,8 @@
 // The public keys and signature algorithms that Go supports. A key is checked here before node:crypto loads
 // it, because Node aborts the process on some invalid ones, such as the point at infinity.
-import { ECDH } from "node:crypto";
+import { constants, ECDH } from "node:crypto";
 import { malformed } from "../../base/format-error.ts";
-import { Tag, Value } from "./asn1.ts";
+import { partsOf, split, Tag, Value } from "./asn1.ts";
 
 export type PublicKey = {
   /** "other": a certificate may have such a key, but nothing is verified with it. */
@@ -12,6 +12,12 @@ export type PublicKey = {
   readonly rsaBits?: number;
   /** Why Go verifies no signature with this key. */
   readonly problem?: string | undefined;
+};
+
+export type SignatureAlgorithm = {
+  readonly type: PublicKey["type"];
+  readonly digest: string | null;
+  readonly pss?: { readonly padding: number; readonly saltLength: number };
 };
 
 const UNIMPLEMENTED = "x509: cannot verify signature: algorithm unimplemented";
@@ -28,8 +34,14 @@ const CURVES = new Map([
 const ED25519 = "1.3.101.112";
 const RSA_PSS = "1.2.840.113549.1.1.10";
 const MGF1 = "1.2.840.113549.1.1.8";
-/** RSA and ECDSA, each with SHA-256, SHA-384 and SHA-512. */
-const SECURE_SIGNATURE = /^1\.2\.840\.(113549\.1\.1\.1[123]|10045\.4\.3\.[234])$/;
+const SIGNATURES = new Map<string, SignatureAlgorithm>([
+  ["1.2.840.113549.1.1.11", { type: "RSA", digest: "sha256" }],
+  ["1.2.840.113549.1.1.12", { type: "RSA", digest: "sha384" }],
+  ["1.2.840.113549.1.1.13", { type: "RSA", digest: "sha512" }],
+  ["1.2.840.10045.4.3.2", { type: "ECDSA", digest: "sha256" }],
+  ["1.2.840.10045.4.3.3", { type: "ECDSA", digest: "sha384" }],
+  ["1.2.840.10045.4.3.4", { type: "ECDSA", digest: "sha512" }],
+]);
 const INSECURE_SIGNATURES = new Map([
   ["1.2.840.113549.1.1.4", "MD5-RSA"],
   ["1.2.840.113549.1.1.5", "SHA1-RSA"],
@@ -42,7 +54,10 @@ const DIGEST_BYTES = new Map([
   ["2.16.840.1.101.3.4.2.3", 64n],
 ]);
 
-function readIdentifier(value: Value): { readonly id: string; readonly parameters: Value | undefined } {
+export function readIdentifier(value: Value): {
+  readonly id: string;
+  readonly parameters: Value | undefined;
+} {
   const fields = value.fields();
   return { id: fields.next().oid(), parameters: fields.optional() };
 }
@@ -69,18 +84,16 @@ export function readPublicKey(info: Value): PublicKey {
     if (bytes.length !== 32) malformed(0, "x509: wrong Ed25519 public key size");
     return { type: "Ed25519", raw };
   }
-  if (id === "1.2.840.10040.4.1") {
-    const numbers = [Value.decode(bytes, "x509: invalid DSA public key"), ...(parameters?.items() ?? [])];
-    if (numbers.length !== 4 || numbers.some((number) => number.integer() <= 0n))
-      malformed(0, "x509: invalid DSA parameters");
-  }
   return { type: "other", raw, problem: UNIMPLEMENTED };
 }
 
 function readRsaKey(bytes: Buffer): Pick<PublicKey, "rsaBits" | "problem"> {
-  const fields = Value.decode(bytes, "x509: invalid RSA public key").fields();
+  const error = "x509: invalid RSA public key";
+  // Looking at the tags first keeps a hostile key from being decoded as a large structure.
+  const [first, second, more] = partsOf(split(bytes, error).next().value, error);
+  if (first?.tag !== Tag.Integer || second?.tag !== Tag.Integer || more !== undefined) malformed(0, error);
+  const fields = Value.decode(bytes, error).fields();
   const [modulus, exponent] = [fields.next().integer(), fields.next().integer()];
-  fields.end();
   if (modulus <= 0n) malformed(0, "x509: RSA modulus is not a positive number");
   if (exponent <= 0n || exponent >= 2n ** 63n) malformed(0, "x509: invalid RSA public exponent");
   const rsaBits = modulus.toString(2).length;
@@ -99,35 +112,34 @@ function isPointOn(curve: string, point: Buffer): boolean {
   }
 }
 
-/** Why Go accepts no signature of this algorithm, even a right one. */
-export function signatureAlgorithmProblem(algorithm: Value): string | undefined {
+/** Returns the algorithm, or why Go accepts no signature of it. */
+export function readSignatureAlgorithm(algorithm: Value): SignatureAlgorithm | string {
   const { id, parameters } = readIdentifier(algorithm);
   const insecure = INSECURE_SIGNATURES.get(id);
   if (insecure !== undefined) return `x509: cannot verify signature: insecure algorithm ${insecure}`;
-  const isSupported =
-    SECURE_SIGNATURE.test(id) ||
-    (id === ED25519 && parameters === undefined) ||
-    (id === RSA_PSS && parameters !== undefined && isUsualPss(parameters));
-  return isSupported ? undefined : UNIMPLEMENTED;
+  if (id === ED25519 && parameters === undefined) return { type: "Ed25519", digest: null };
+  return (id === RSA_PSS ? parameters && readPss(parameters) : SIGNATURES.get(id)) ?? UNIMPLEMENTED;
 }
 
 /** One SHA-2 digest for message and mask, and a salt of its length (RFC 4055, 3.1). */
-function isUsualPss(parameters: Value): boolean {
+function readPss(parameters: Value): SignatureAlgorithm | undefined {
   const fields = parameters.fields();
   const [digest, mask, salt, trailer] = [0, 1, 2, 3].map((number) => {
     const tag = Tag.Constructed + number;
     return fields.optional(tag)?.fields(tag).next();
   });
-  if (digest === undefined || mask === undefined || salt === undefined) return false;
+  if (digest === undefined || mask === undefined || salt === undefined) return undefined;
   const generator = readIdentifier(mask);
-  if (generator.id !== MGF1 || generator.parameters === undefined) return false;
-  return (
+  if (generator.id !== MGF1 || generator.parameters === undefined) return undefined;
+  const isUsual =
     (trailer?.integer() ?? 1n) === 1n &&
     [digest, generator.parameters]
       .map(readIdentifier)
       .every(
         (one) =>
           DIGEST_BYTES.get(one.id) === salt.integer() && (one.parameters?.tag ?? Tag.Null) === Tag.Null,
-      )
-  );
+      );
+  const saltLength = Number(salt.integer());
+  const pss = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength };
+  return isUsual ? { type: "RSA", digest: `sha${8 * saltLength}`, pss } : undefined;
 }

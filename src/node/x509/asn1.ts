@@ -144,9 +144,35 @@ export class Fields {
   }
 }
 
-/** The length of the first value in `bytes`; undefined if they do not begin with one. */
-export function firstLength(bytes: Buffer): number | undefined {
-  return decodeBy("BER", bytes)?.valueBeforeDecodeView.length;
+/** Reused, because creating one costs many times as much as reading a length. */
+let lengthReader: Asn1js.AsnType["lenBlock"] | undefined;
+
+/** A value whose content has not been looked at. */
+export type Opaque = { readonly tag: number; readonly raw: Buffer; readonly content: Buffer };
+
+/**
+ * Cuts a run of values apart by their lengths alone, and only as far as they are taken. For input that is too
+ * large or too little trusted to be decoded. Throws a FormatError with the text `error`.
+ */
+export function* split(bytes: Buffer, error: string): Generator<Opaque, undefined> {
+  lengthReader ??= new (library().Primitive)().lenBlock;
+  const lenBlock = lengthReader;
+  const view = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+  for (let at = 0; at < bytes.length; ) {
+    const tag = bytes[at]!;
+    lenBlock.warnings.length = 0;
+    const start = lenBlock.fromBER(view, at + 1, bytes.length - at - 1);
+    const end = start + lenBlock.length;
+    const isDer = start > at && !lenBlock.isIndefiniteForm && lenBlock.warnings.length === 0;
+    if (!isDer || end < start || end > bytes.length || (tag & LONG_TAG) === LONG_TAG) malformed(at, error);
+    yield { tag, raw: bytes.subarray(at, end), content: bytes.subarray(start, end) };
+    at = end;
+  }
+}
+
+/** Splits the content of a sequence. */
+export function partsOf(value: Opaque | undefined, error: string): Generator<Opaque, undefined> {
+  return value?.tag === Tag.Sequence ? split(value.content, error) : malformed(0, error);
 }
 
 /**

@@ -1,7 +1,7 @@
 // Parses a certificate (RFC 5280, 4.1). Names, constraints and keys all come from this one parse, so that no
 // two checks see different certificates. It must never be given what a stranger sent: see signatures.ts.
 import { malformed } from "../../base/format-error.ts";
-import { type PublicKey, readPublicKey, signatureAlgorithmProblem } from "./algorithms.ts";
+import { type PublicKey, readIdentifier, readPublicKey } from "./algorithms.ts";
 import { Tag, Value } from "./asn1.ts";
 import { type Extensions, readExtensions } from "./extensions.ts";
 import { pemBlocks } from "./pem.ts";
@@ -21,8 +21,6 @@ export type Certificate = Extensions & {
   readonly notBefore: number;
   readonly notAfter: number;
   readonly publicKey: PublicKey;
-  /** Why the certificate's signature does not count, even if it is right. */
-  readonly algorithmProblem: string | undefined;
 };
 
 export const COMMON_NAME = "2.5.4.3";
@@ -41,6 +39,7 @@ export function parseCertificate(raw: Buffer): Certificate {
   const algorithm = body.next();
   if (!algorithm.raw.equals(outer.next().raw))
     malformed(0, "x509: inner and outer signature algorithm identifiers don't match");
+  readIdentifier(algorithm);
   outer.next().bits();
   const [issuer, validity, subject] = [readName(body.next()), body.next().fields(), readName(body.next())];
   const publicKey = readPublicKey(body.next());
@@ -60,7 +59,6 @@ export function parseCertificate(raw: Buffer): Certificate {
     notBefore: validity.next().time(),
     notAfter: validity.next().time(),
     publicKey,
-    algorithmProblem: signatureAlgorithmProblem(algorithm),
     ...readExtensions(version === 3 ? extensions : []),
   };
 }

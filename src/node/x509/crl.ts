@@ -1,7 +1,7 @@
 // Reads the serial numbers of certificate revocation lists (RFC 5280, 5.1), which is all that etcd uses.
 // Every list of a file counts, and no part of a file that could be a list is ever skipped.
 import { malformed } from "../../base/format-error.ts";
-import { firstLength, Tag, Value } from "./asn1.ts";
+import { type Opaque, partsOf, split, Tag } from "./asn1.ts";
 import { pemBlocks } from "./pem.ts";
 
 const MALFORMED = "x509: malformed crl";
@@ -13,7 +13,7 @@ export function revokedSerials(content: Buffer): ReadonlySet<bigint> {
   return new Set(lists.flatMap(serialsIn));
 }
 
-function pemLists(content: Buffer): Buffer[] {
+function pemLists(content: Buffer): Opaque[] {
   const text = content.toString("latin1");
   const blocks = pemBlocks(text);
   // Half a block, or a list as DER, would otherwise pass for a comment.
@@ -26,32 +26,33 @@ function pemLists(content: Buffer): Buffer[] {
   return blocks.filter(({ type }) => type !== "CERTIFICATE").flatMap(({ bytes }) => derLists(bytes));
 }
 
-function derLists(content: Buffer): Buffer[] {
-  const lists: Buffer[] = [];
+function derLists(content: Buffer): Opaque[] {
+  const lists: Opaque[] = [];
   let at = 0;
   do {
-    const length = firstLength(content.subarray(at)) ?? malformed(at, MALFORMED);
-    lists.push(content.subarray(at, at + length));
-    at += length;
+    const [list = malformed(at, MALFORMED)] = split(content.subarray(at), MALFORMED);
+    lists.push(list);
+    at += list.raw.length;
     while (/\s/.test(content.toString("latin1", at, at + 1))) at++;
   } while (at < content.length);
   return lists;
 }
 
-function serialsIn(der: Buffer): bigint[] {
-  const outer = Value.decode(der, MALFORMED).fields();
-  const list = outer.next().fields();
-  list.optional(Tag.Integer); // version
-  if (!list.next().raw.equals(outer.next().raw)) malformed(0, MALFORMED); // algorithm
-  outer.next().bits();
-  list.next().items(); // issuer
-  list.next().time();
-  list.optional(Tag.UtcTime, Tag.GeneralizedTime);
-  const entries = list.optional(Tag.Sequence)?.items() ?? [];
-  list.optional(Tag.Constructed); // extensions
-  list.end();
-  // etcd compares serials without their signs.
-  return entries
-    .map((entry) => entry.fields().next().integer())
-    .map((serial) => (serial < 0n ? -serial : serial));
+/** The tags of version, algorithm, issuer, one or two times, entries and extensions. */
+const LIST_FIELDS = /^(02)?3030(1[78]){1,2}(30)?(a0)?$/;
+
+/** Lists have up to millions of entries, so only the serials are decoded. */
+function serialsIn(list: Opaque): bigint[] {
+  const [body, , signature] = partsOf(list, MALFORMED);
+  const fields = [...partsOf(body, MALFORMED)];
+  const tags = Buffer.from(fields.map(({ tag }) => tag)).toString("hex");
+  if (signature?.tag !== Tag.BitString || !LIST_FIELDS.test(tags)) malformed(0, MALFORMED);
+  const [, , entries] = fields.filter(({ tag }) => tag === Tag.Sequence);
+  return Array.from(entries === undefined ? [] : partsOf(entries, MALFORMED), (entry) => {
+    const [number] = partsOf(entry, MALFORMED);
+    if (number?.tag !== Tag.Integer || number.content.length === 0) malformed(0, MALFORMED);
+    const serial = BigInt.asIntN(8 * number.content.length, BigInt(`0x${number.content.toString("hex")}`));
+    // etcd compares serials without their signs.
+    return serial < 0n ? -serial : serial;
+  });
 }

@@ -1,12 +1,11 @@
 // Finds out who signed the certificates that a peer sent, from the trusted authorities downwards. Until its
 // signature has verified under a key that is already trusted, a certificate is only bytes: it must never be
 // parsed, and its key must never be loaded.
-import { createPublicKey, type KeyObject, type X509Certificate } from "node:crypto";
-import { Tag } from "./asn1.ts";
+import { createPublicKey, type KeyObject, verify } from "node:crypto";
+import { readSignatureAlgorithm } from "./algorithms.ts";
+import { Value } from "./asn1.ts";
 import { type Certificate, parseCertificate } from "./certificate.ts";
-
-/** All that may be done with a stranger's certificate. */
-export type SentCertificate = Pick<X509Certificate, "raw" | "verify">;
+import { type Envelope, MALFORMED } from "./envelope.ts";
 
 /** A root, or a certificate that descends from one by signatures. Whether it is valid is not known yet. */
 export type Signed = {
@@ -20,7 +19,7 @@ export const CHECKS_EXCEEDED =
   "x509: signature check attempts limit reached while verifying certificate chain";
 
 /** An honest chain needs one for each certificate, and one more for each renewal of its authority. */
-export const SIGNATURE_CHECKS_MAX = 16;
+const SIGNATURE_CHECKS_MAX = 16;
 
 const loadedKeys = new WeakMap<Certificate, KeyObject>();
 
@@ -28,22 +27,19 @@ const loadedKeys = new WeakMap<Certificate, KeyObject>();
  * Returns the first of `sent` with its issuers, or the reason why no root vouches for it. Throws a FormatError
  * if a trusted key has signed a malformed certificate.
  */
-export function traceSignatures(
-  roots: readonly Certificate[],
-  sent: readonly SentCertificate[],
-): Signed | string {
+export function traceSignatures(roots: readonly Certificate[], sent: readonly Envelope[]): Signed | string {
   const leaf = sent[0]!;
   const asRoot = (certificate: Certificate): Signed => ({ certificate, isRoot: true, issuers: [] });
-  const rootEqualTo = ({ raw }: SentCertificate) => roots.find((root) => root.raw.equals(raw));
+  const rootEqualTo = ({ raw }: Envelope) => roots.find((root) => root.raw.equals(raw));
   const trusted = rootEqualTo(leaf);
   if (trusted !== undefined) return asRoot(trusted);
   const children = sent.filter((child) => rootEqualTo(child) === undefined);
   const authorities = likelyIssuers(roots, children).map(asRoot);
-  const found = new Map<SentCertificate, Signed>();
+  const found = new Map<Envelope, Signed>();
   let [checks, hint] = [0, ""];
   for (const authority of authorities) {
     const issuer = authority.certificate;
-    for (const child of children.filter(({ raw }) => namesAsIssuer(raw, issuer))) {
+    for (const child of children.filter((one) => one.issuer.equals(issuer.subject))) {
       const known = found.get(child);
       if (known !== undefined) {
         if (isRenewalOf(known.issuers[0]!.certificate, issuer)) known.issuers.push(authority);
@@ -64,17 +60,10 @@ export function traceSignatures(
 }
 
 /** The roots that are named as issuers, first those whose key identifier appears too. */
-function likelyIssuers(roots: readonly Certificate[], sent: readonly SentCertificate[]): Certificate[] {
-  const named = roots.filter((root) => sent.some(({ raw }) => namesAsIssuer(raw, root)));
+function likelyIssuers(roots: readonly Certificate[], sent: readonly Envelope[]): Certificate[] {
+  const named = roots.filter((root) => sent.some(({ issuer }) => issuer.equals(root.subject)));
   const identified = named.filter(({ subjectKeyId: id }) => id && sent.some(({ raw }) => raw.includes(id)));
   return [...new Set([...identified, ...named])];
-}
-
-/** A search for bytes that saves signature checks: the issuer is the name that the validity follows. */
-function namesAsIssuer(raw: Buffer, { subject }: Certificate): boolean {
-  const at = raw.indexOf(subject);
-  const next = raw[at + subject.length + 2];
-  return at >= 0 && (next === Tag.UtcTime || next === Tag.GeneralizedTime);
 }
 
 /** What verified under the first certificate also verifies under another one with its name and key. */
@@ -97,18 +86,20 @@ function signerProblem({
 }
 
 /** Returns the parsed certificate, or the reason why `issuer` does not vouch for it. */
-function parseIfSigned(child: SentCertificate, issuer: Certificate): Certificate | string {
+function parseIfSigned(child: Envelope, issuer: Certificate): Certificate | string {
   const problem = signerProblem(issuer);
   if (problem !== undefined) return problem;
+  const algorithm = readSignatureAlgorithm(Value.decode(child.algorithm, MALFORMED));
+  if (typeof algorithm === "string") return algorithm;
   const { type, raw } = issuer.publicKey;
   const key = loadedKeys.get(issuer) ?? createPublicKey({ key: raw, format: "der", type: "spki" });
   loadedKeys.set(issuer, key);
-  if (!child.verify(key))
-    return type === "RSA" ? "crypto/rsa: verification error" : `x509: ${type} verification failure`;
-  const certificate = parseCertificate(child.raw);
-  if (!certificate.issuer.equals(issuer.subject))
-    return "x509: issuer name does not match subject from issuing certificate";
-  return certificate.algorithmProblem ?? certificate;
+  if (
+    algorithm.type === type &&
+    verify(algorithm.digest, child.body, { key, ...algorithm.pss }, child.signature)
+  )
+    return parseCertificate(child.raw);
+  return type === "RSA" ? "crypto/rsa: verification error" : `x509: ${type} verification failure`;
 }
 
 function hintText(problem: string, { commonName, organization, serial }: Certificate): string {

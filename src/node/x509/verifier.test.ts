@@ -2,7 +2,6 @@
 // text. Method: the table that `interop/certificates -kinds` writes, with the results of Go's crypto/x509.
 // The interop suite tries the same certificates with a real etcd.
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { certificatesInPem } from "./certificate.ts";
@@ -22,7 +21,7 @@ const kinds = JSON.parse(readFileSync(path, "utf8")) as readonly Kind[];
 const now = Date.UTC(2026, 0, 1);
 
 function textFor({ trusted, sent }: Kind, options: Omit<VerifyOptions, "now">): string {
-  const chain = pemBlocks(sent).map(({ bytes }) => new X509Certificate(bytes));
+  const chain = pemBlocks(sent).map(({ bytes }) => bytes);
   const { refusal = "" } = new Verifier(certificatesInPem(trusted)).verify(chain, { ...options, now });
   return refusal.replace("tls: failed to verify certificate: ", "");
 }

@@ -2,14 +2,15 @@
 // (decision 051). Only signatures are remembered between connections, never a verdict.
 import { createHash } from "node:crypto";
 import { FormatError } from "../../base/format-error.ts";
+import type { PublicKey } from "./algorithms.ts";
 import { type Certificate, parseCertificate } from "./certificate.ts";
+import { envelopeOf, publicKeyIn } from "./envelope.ts";
 import { constraintProblem } from "./name-constraints.ts";
 import { hostProblem } from "./names.ts";
 import { hasValidPolicies } from "./policies.ts";
 import {
   CHECKS_EXCEEDED,
   isSameAuthority,
-  type SentCertificate,
   type Signed,
   traceSignatures,
   UNKNOWN_AUTHORITY,
@@ -25,6 +26,7 @@ export const SENT_MAX = 16;
 const LINKS_MAX = 100;
 const RSA_BITS_MAX = 8192;
 const REMEMBERED_MAX = 1024;
+const UNTRUSTED = "tls: failed to verify certificate: ";
 
 export type VerifyOptions = {
   /** The object identifier of the required extended key usage. */
@@ -50,42 +52,58 @@ export class Verifier {
     this.roots = roots;
   }
 
-  /** `sent`: the certificate whose key the peer has proved to hold, then others in any order. */
-  verify(sent: readonly SentCertificate[], options: VerifyOptions): Verdict {
-    if (sent.length === 0) return { refusal: "tls: no certificate was sent" };
-    if (sent.length > SENT_MAX) return { refusal: `tls: more than ${SENT_MAX} certificates were sent` };
-    try {
-      return this.#verify(sent, options);
-    } catch (error) {
-      if (!(error instanceof FormatError)) throw error;
-      const whose = options.usage === CLIENT_USAGE ? "client certificate" : "certificate from server";
-      return { refusal: `tls: failed to parse ${whose}: ${error.message}` };
-    }
+  /** `sent`: as DER, the certificate whose key the peer has proved to hold, then others in any order. */
+  verify(sent: readonly Buffer[], options: VerifyOptions): Verdict {
+    const outcome = orParseError(options, () => {
+      const id = hashOf(sent);
+      const leaf = this.#trustedLeaf(id, sent, options);
+      if (typeof leaf === "string") return leaf;
+      // The peer is no stranger now. etcd refuses it for a malformed or revoked certificate outside its chain too.
+      const certificates = this.#remembered.get(id)?.certificates ?? [
+        leaf.certificate,
+        ...sent.slice(1).map(parseCertificate),
+      ];
+      this.#remembered.set(id, { leaf, certificates });
+      if (this.#remembered.size > REMEMBERED_MAX)
+        this.#remembered.delete(this.#remembered.keys().next().value!);
+      return certificates;
+    });
+    return typeof outcome === "string" ? { refusal: outcome } : { certificates: outcome };
   }
 
-  #verify(sent: readonly SentCertificate[], options: VerifyOptions): Verdict {
-    const id = sent.reduce((hash, { raw }) => hash.update(raw), createHash("sha256")).digest("base64");
-    const known = this.#remembered.get(id);
-    const leaf = known?.leaf ?? traceSignatures(this.roots, sent);
-    if (typeof leaf === "string") return untrusted(leaf);
+  /** The refusal, as far as it is known before the peer has proved anything: it may have copied its chain. */
+  screen(sent: readonly Buffer[], options: VerifyOptions): string | undefined {
+    const leaf = orParseError(options, () => this.#trustedLeaf(hashOf(sent), sent, options));
+    return typeof leaf === "string" ? leaf : undefined;
+  }
+
+  #trustedLeaf(id: string, sent: readonly Buffer[], options: VerifyOptions): Signed | string {
+    if (sent.length === 0) return "tls: no certificate was sent";
+    if (sent.length > SENT_MAX) return `tls: more than ${SENT_MAX} certificates were sent`;
+    const known = this.#remembered.get(id)?.leaf;
+    const unchecked = known === undefined ? sent.map(envelopeOf) : [];
+    const leaf = known ?? traceSignatures(this.roots, unchecked);
+    if (typeof leaf === "string") return UNTRUSTED + leaf;
     const problem = trustProblem(leaf, options);
-    if (problem !== undefined) return untrusted(problem);
-    // The peer is no stranger now. etcd refuses it for a malformed or revoked certificate outside its chain too.
-    const certificates = known?.certificates ?? [
-      leaf.certificate,
-      ...sent.slice(1).map(({ raw }) => parseCertificate(raw)),
-    ];
-    const refusal = keyProblem(certificates);
-    if (refusal !== undefined) return { refusal };
-    this.#remembered.set(id, { leaf, certificates });
-    if (this.#remembered.size > REMEMBERED_MAX)
-      this.#remembered.delete(this.#remembered.keys().next().value!);
-    return { certificates };
+    if (problem !== undefined) return UNTRUSTED + problem;
+    return keyProblem([leaf.certificate.publicKey, ...unchecked.slice(1).map(publicKeyIn)]) ?? leaf;
   }
 }
 
-function untrusted(problem: string): Verdict {
-  return { refusal: `tls: failed to verify certificate: ${problem}` };
+function hashOf(sent: readonly Buffer[]): string {
+  return sent
+    .reduce((hash, raw) => hash.update(`${raw.length}:`).update(raw), createHash("sha256"))
+    .digest("base64");
+}
+
+function orParseError<T>({ usage }: VerifyOptions, read: () => T): T | string {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    const whose = usage === CLIENT_USAGE ? "client certificate" : "certificate from server";
+    return `tls: failed to parse ${whose}: ${error.message}`;
+  }
 }
 
 function trustProblem(leaf: Signed, { usage, host, now }: VerifyOptions): string | undefined {
@@ -166,11 +184,11 @@ function unusableText(chains: readonly Chain[]): string {
   return `x509: no valid chains built: ${first}${policies} candidate chains with invalid policies`;
 }
 
-/** Keys with which OpenSSL completes a handshake and Go does not. */
-function keyProblem(certificates: Chain): string | undefined {
-  if (certificates.some(({ publicKey }) => (publicKey.rsaBits ?? 0) > RSA_BITS_MAX))
+/** Keys that OpenSSL would work with and Go would not. The first one is the peer's own. */
+function keyProblem(keys: readonly PublicKey[]): string | undefined {
+  if (keys.some(({ rsaBits = 0 }) => rsaBits > RSA_BITS_MAX))
     return `tls: certificate contains an RSA key larger than ${RSA_BITS_MAX} bits`;
-  const { type, problem } = certificates[0]!.publicKey;
-  if (type === "other") return "tls: certificate contains an unsupported public key";
+  if (keys.some(({ type }) => type === "other")) return "tls: certificate contains an unsupported public key";
+  const { problem } = keys[0]!;
   return problem && `tls: invalid signature by the certificate: ${problem}`;
 }

@@ -1,0 +1,47 @@
+// Cuts an untrusted certificate into the few parts that are needed before it is parsed. The work must never grow
+// with what a stranger puts into it.
+import { malformed } from "../../base/format-error.ts";
+import { type PublicKey, readPublicKey } from "./algorithms.ts";
+import { type Opaque, partsOf, split, Tag, Value } from "./asn1.ts";
+
+export type Envelope = {
+  readonly raw: Buffer;
+  /** The bytes that are signed, and two parts of them. */
+  readonly body: Buffer;
+  readonly issuer: Buffer;
+  readonly keyInfo: Opaque;
+  readonly algorithm: Buffer;
+  readonly signature: Buffer;
+};
+
+export const MALFORMED = "x509: malformed certificate";
+/** That of RSA-PSS, the longest, has 67 bytes. */
+const ALGORITHM_BYTES_MAX = 80;
+
+/** Throws a FormatError. */
+export function envelopeOf(raw: Buffer): Envelope {
+  const [whole] = split(raw, MALFORMED);
+  const [body, algorithm, signature] = partsOf(whole, MALFORMED);
+  const fields = partsOf(body, MALFORMED);
+  // An optional version, and the serial.
+  if (fields.next().value?.tag === Tag.Constructed) fields.next();
+  const [, issuer, , , keyInfo] = fields;
+  if (keyInfo === undefined || signature?.content[0] !== 0 || algorithm!.raw.length > ALGORITHM_BYTES_MAX)
+    malformed(0, MALFORMED);
+  return {
+    raw,
+    body: body!.raw,
+    issuer: issuer!.raw,
+    keyInfo,
+    algorithm: algorithm!.raw,
+    signature: signature.content.subarray(1),
+  };
+}
+
+/** Checks the key without loading it. Throws a FormatError. */
+export function publicKeyIn({ keyInfo }: Envelope): PublicKey {
+  const [algorithm, key, more] = partsOf(keyInfo, MALFORMED);
+  if (key?.tag !== Tag.BitString || more !== undefined || algorithm!.raw.length > ALGORITHM_BYTES_MAX)
+    malformed(0, "x509: unsupported public key");
+  return readPublicKey(Value.decode(keyInfo.raw, MALFORMED));
+}
