@@ -37,8 +37,8 @@ async function contentsOf(server: Server): Promise<Seen> {
 function digests(dir: string): Record<string, string> {
   const found: Record<string, string> = {};
   for (const name of readdirSync(dir, { recursive: true, encoding: "utf8" }).sort()) {
-    if (!/(\.wal|\.snap|\/db)$/.test(name)) continue;
-    found[name] = createHash("sha256")
+    if (!/(\.wal|\.snap|\/db(\.frozen-at-import)?)$/.test(name)) continue;
+    found[name.replace(".frozen-at-import", "")] = createHash("sha256")
       .update(readFileSync(join(dir, name)))
       .digest("hex");
   }

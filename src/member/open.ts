@@ -39,10 +39,11 @@ import { LONE_NETWORK } from "./network/network.ts";
 import { entryLimits, leaseSecondsMin, type MemberOptions, requestTimeoutMillis } from "./options.ts";
 import { MemberPeerService } from "./peer-service.ts";
 import type { Replica } from "./replica.ts";
-import { readSkipped } from "./skipped-entries.ts";
+import { moveOldSkipNote, readSkipped } from "./skipped-entries.ts";
 import { claimFromEtcd } from "./snapshot/etcd-claim.ts";
 import { importEtcdDirectory } from "./snapshot/import-etcd.ts";
 import { PeerSnapshots } from "./snapshot/peer-snapshots.ts";
+import { refuseIncomplete } from "./start-check.ts";
 import { restoreTables, type Tables } from "./tables.ts";
 import type { World } from "./world.ts";
 
@@ -57,6 +58,11 @@ export async function openMember(options: MemberOptions, world: World): Promise<
   // Replaced by the member's handlers when it exists.
   const handlers = { spaceChanged: (_full: boolean): void => {}, fatal: world.onFatal };
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
+  await refuseIncomplete(world.disk, options.dataDirectory, options.walDirectory);
+  if (options.walDirectory !== "")
+    logger.warn("with --wal-dir all data of this member is in that directory, not only recent writes", {
+      path: directory,
+    });
   await importEtcdDirectory(directory, options, world);
   await claimFromEtcd(directory, options, world);
   const log = await openLog({
@@ -85,6 +91,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
 
 async function openOn(log: Log, directory: string, options: MemberOptions, world: World): Promise<Member> {
   const { clock, digest, logger } = world;
+  await moveOldSkipNote(world.disk, options.dataDirectory);
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const initial = initialCluster(options, digest);
   const identity = log.identity ?? { memberId: initial.localId, clusterId: initial.clusterId };

@@ -11,6 +11,7 @@ import type { Disk } from "../ports/disk.ts";
 import type { Fields } from "../ports/logger.ts";
 import type { Entry } from "../storage/log/contract.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
+import { replaceFile } from "../storage/log/files/replace-file.ts";
 import { problemOf } from "./describe-committed.ts";
 import { advice, CannotGoOnError } from "./membership/advice.ts";
 import type { MemberOptions } from "./options.ts";
@@ -95,8 +96,17 @@ function damagedAdvice(options: Directories, entry: Entry, error: CorruptionErro
   ]);
 }
 
+/** Earlier versions kept the note beside member/, where it outlived the log that it is about. */
+export async function moveOldSkipNote(disk: Disk, dataDirectory: string): Promise<void> {
+  const old = `${dataDirectory}/${SKIP_NOTE_NAME}`;
+  if (!(await disk.exists(old))) return;
+  await writeSkipped(disk, dataDirectory, await readSkipped(disk, dataDirectory));
+  await disk.remove(old);
+}
+
 export async function readSkipped(disk: Disk, dataDirectory: string): Promise<readonly SkippedEntry[]> {
-  const path = `${dataDirectory}/${SKIP_NOTE_NAME}`;
+  const inside = `${dataDirectory}/member/${SKIP_NOTE_NAME}`;
+  const path = (await disk.exists(inside)) ? inside : `${dataDirectory}/${SKIP_NOTE_NAME}`;
   if (!(await disk.exists(path))) return [];
   const file = await disk.open(path, "read");
   try {
@@ -116,20 +126,13 @@ export async function writeSkipped(
   dataDirectory: string,
   skipped: readonly SkippedEntry[],
 ): Promise<void> {
-  const path = `${dataDirectory}/${SKIP_NOTE_NAME}`;
-  const temporary = `${path}.tmp`;
-  if (await disk.exists(temporary)) await disk.remove(temporary);
   const entries = skipped.map(({ index, term, checksum }) => ({
     index: BigInt(index),
     term: BigInt(term),
     checksum,
   }));
-  const file = await disk.open(temporary, "create");
-  await file.write([utf8ToBytes(`${formatBigJson({ format: FORMAT, entries })}\n`)], 0);
-  await file.sync();
-  await file.close();
-  await disk.rename(temporary, path);
-  await disk.syncDirectory(dataDirectory);
+  const text = `${formatBigJson({ format: FORMAT, entries })}\n`;
+  await replaceFile(disk, `${dataDirectory}/member`, SKIP_NOTE_NAME, utf8ToBytes(text));
 }
 
 function decode(text: string): SkippedEntry[] {

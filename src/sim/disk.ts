@@ -87,6 +87,10 @@ export class SimDisk implements Disk {
     const { random } = this.#options;
     const kept = random.below(this.#pendingNames.length + 1);
     for (const change of this.#pendingNames.slice(0, kept)) this.#applyDurable(change);
+    for (const { path, inode } of this.#pendingNames.slice(kept).reverse()) {
+      const [from, to] = path.split("\0");
+      if (to !== undefined && inode === undefined) this.#moveDirectories(to, from!);
+    }
     this.#pendingNames = [];
     const keepNone = random.below(4) === 0;
     for (const inode of new Set([...this.#durableNames.values(), ...this.#names.values()])) {
@@ -148,7 +152,7 @@ export class SimDisk implements Disk {
     const inode = new Inode();
     inode.write(bytes, 0);
     inode.sync();
-    this.#directories.add(directoryOf(path));
+    this.#addDirectories(directoryOf(path));
     this.#names.set(path, inode);
     this.#durableNames.set(path, inode);
   }
@@ -210,6 +214,10 @@ export class SimDisk implements Disk {
 
   async makeDirectory(directory: string): Promise<void> {
     this.#checkPower(directory);
+    this.#addDirectories(directory);
+  }
+
+  #addDirectories(directory: string): void {
     for (let path = directory; !this.#directories.has(path); path = directoryOf(path))
       this.#directories.add(path);
   }
@@ -300,12 +308,16 @@ export class SimDisk implements Disk {
   /** Atomic too: one change covers everything in the directory. */
   #renameDirectory(from: string, to: string): void {
     moveNames(this.#names, from, to);
+    this.#moveDirectories(from, to);
+    this.#pendingNames.push({ directory: directoryOf(to), path: `${from}\0${to}`, inode: undefined });
+  }
+
+  #moveDirectories(from: string, to: string): void {
     for (const path of [...this.#directories]) {
       if (path !== from && !path.startsWith(`${from}/`)) continue;
       this.#directories.delete(path);
       this.#directories.add(to + path.slice(from.length));
     }
-    this.#pendingNames.push({ directory: directoryOf(to), path: `${from}\0${to}`, inode: undefined });
   }
 
   #changeName(path: string, inode: Inode | undefined): void {

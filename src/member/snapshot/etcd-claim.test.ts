@@ -14,6 +14,7 @@ import { bodyOf, describe, fill, newDisk, open } from "../testing/snapshots.ts";
 
 const MARKER = "/data/member/snap/.touch";
 const DATABASE = "/data/member/snap/db";
+const FROZEN = `${DATABASE}.frozen-at-import`;
 const WAL = `/data/member/wal/${walName(0, 0)}`;
 
 /** Files that etcd left: its database, and a log that ends with it. */
@@ -46,17 +47,17 @@ function place(disk: SimDisk, { database, index, member }: Etcd, transactions = 
   disk.place(DATABASE, file);
 }
 
-async function serves(disk: SimDisk): Promise<string> {
+async function serves(disk: SimDisk, wal = ""): Promise<string> {
   disk.killProcess();
-  const member = await open(disk);
+  const member = await open(disk, wal);
   const state = describe(member);
   await member.close();
   return state;
 }
 
-async function refusal(disk: SimDisk): Promise<EtcdDataError> {
+async function refusal(disk: SimDisk, wal = ""): Promise<EtcdDataError> {
   disk.killProcess();
-  const error = await open(disk).then(
+  const error = await open(disk, wal).then(
     () => undefined,
     (reason: unknown) => reason,
   );
@@ -78,7 +79,7 @@ test("a directory created by Cairn has the marker too, and a database that etcd 
   const state = await serves(disk);
   assert.equal(await disk.exists(MARKER), true);
   place(disk, await etcdData());
-  assert.match((await refusal(disk)).message, /there was none when Cairn began/);
+  assert.match((await refusal(disk)).message, /two different histories/);
   await disk.attach().remove(DATABASE);
   assert.equal(await serves(disk), state);
 });
@@ -92,25 +93,74 @@ test("entries that etcd wrote after the import are neither lost nor served: the 
     place(disk, etcd, 3, 2);
     const error = await refusal(disk);
     assert.equal(error.kind, "written-by-etcd");
-    assert.match(
-      error.message,
-      new RegExp(`ends at entry ${etcd.index + 2}; it ended at entry ${etcd.index} `),
-    );
     assert.deepEqual(await refusal(disk), error, "a refusal changes nothing");
     if (keep === "Cairn's") await disk.attach().remove(DATABASE);
-    else await disk.attach().rename("/data/member/cairn", "/data/away");
+    else {
+      await disk.attach().rename("/data/member/cairn", "/data/away");
+      await disk.attach().rename(MARKER, "/data/marker");
+    }
     // The two additional entries are empty.
     assert.equal(await serves(disk), before);
   }
 });
 
-test("a database that etcdutl has rewritten counts as unchanged", async () => {
+test("the imported database is renamed, and a restore of the very same files is noticed", async () => {
   const etcd = await etcdData();
   const disk = newDisk();
   place(disk, etcd);
-  const before = await serves(disk);
-  place(disk, etcd, 7);
-  assert.equal(await serves(disk), before);
+  await serves(disk);
+  assert.equal(await disk.exists(DATABASE), false);
+  place(disk, etcd);
+  assert.equal((await refusal(disk)).kind, "written-by-etcd");
+});
+
+test("a database that an earlier version left in place is renamed, also after a defrag, unless it is another one", async () => {
+  const etcd = await etcdData();
+  for (const change of ["defrag", "written", "replaced"]) {
+    const disk = newDisk();
+    place(disk, etcd);
+    disk.fault = (kind, path) => (kind === "rename" && path === DATABASE ? "crash" : undefined);
+    await assert.rejects(serves(disk));
+    disk.fault = undefined;
+    disk.restart();
+    disk.place("/data/WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt", new Uint8Array(1));
+    disk.place("/data/cairn-skip.json", Buffer.from('{"entries":[]}'));
+    if (change === "replaced") await disk.attach().rename(MARKER, "/away");
+    else place(disk, etcd, 7, change === "written" ? 2 : 0);
+    await (change === "defrag" ? serves(disk) : refusal(disk));
+    assert.equal(await disk.exists(FROZEN), change === "defrag");
+    if (change === "defrag")
+      assert.deepEqual(
+        (await disk.list("/data")).filter((name) => name !== "member"),
+        [],
+      );
+  }
+});
+
+test("a member refuses to start without a part of its directory, and starts when it is back", async () => {
+  const disk = newDisk();
+  const member = await open(disk, "/wal");
+  await fill(member, "k", 3);
+  await member.close();
+  const state = await serves(disk, "/wal");
+  for (const wal of ["", "/other"]) assert.match((await refusal(disk, wal)).message, /was in \/wal\/cairn/);
+  for (const part of ["/wal/cairn", "/data/member"]) {
+    await disk.attach().rename(part, "/away");
+    assert.match((await refusal(disk, "/wal")).message, new RegExp(`^${part} is missing`));
+    await disk.attach().rename("/away", part);
+  }
+  assert.equal(await serves(disk, "/wal"), state);
+});
+
+test("half of etcd's files, or an unfinished restore, is refused", async () => {
+  const etcd = await etcdData();
+  for (const path of [DATABASE, WAL, "/data/member.restoring", `${MARKER}/snapshot-restore-is-unfinished`]) {
+    const disk = newDisk();
+    place(disk, etcd);
+    if (await disk.exists(path)) await disk.remove(path);
+    else await disk.makeDirectory(path);
+    assert.equal((await refusal(disk)).kind, "incomplete", path);
+  }
 });
 
 test("a start that is killed or loses power at any step of the takeover leaves etcd's files unchanged, and the next start completes it", async () => {
@@ -119,17 +169,20 @@ test("a start that is killed or loses power at any step of the takeover leaves e
   place(whole, etcd);
   /** Numbers of the disk operations that belong to the takeover. */
   const steps: number[] = [];
+  let end = 0;
   whole.fault = (kind, path, count) => {
+    if (path.includes("ETCD")) end = steps.length + 2;
     if (kind === "rename" || kind === "syncDirectory" || /ETCD|WRITTEN/.test(path)) steps.push(count);
     return undefined;
   };
   const expected = await serves(whole);
-  const taken = steps.slice(0, 21);
-  for (const at of taken) {
+  const taken = steps
+    .slice(0, end)
+    .flatMap((at) => [true, false].map((isPowerLoss) => ({ at, isPowerLoss })));
+  for (const { at, isPowerLoss } of taken) {
     const disk = newDisk(undefined, at);
     place(disk, etcd);
     const files = [disk.bytesOf(DATABASE), disk.bytesOf(WAL)];
-    const isPowerLoss = at % 2 === 0;
     let met = false;
     disk.fault = (_kind, _path, count) => {
       if (count !== at) return undefined;
@@ -142,9 +195,10 @@ test("a start that is killed or loses power at any step of the takeover leaves e
     assert.ok(met);
     disk.fault = undefined;
     disk.restart();
-    assert.deepEqual([disk.bytesOf(DATABASE), disk.bytesOf(WAL)], files);
+    if (!(await disk.exists(MARKER))) assert.deepEqual([disk.bytesOf(DATABASE), disk.bytesOf(WAL)], files);
     assert.equal(await serves(disk), expected, `after operation ${at}`);
+    assert.deepEqual([disk.bytesOf(FROZEN), disk.bytesOf(WAL)], files);
     assert.equal(await disk.exists(MARKER), true);
   }
-  assert.equal(taken.length, 21);
+  assert.ok(end > 21);
 });

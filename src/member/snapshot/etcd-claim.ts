@@ -1,6 +1,6 @@
 // Prevents etcd and Cairn from writing to one data directory in turns, which would silently lose data. Every
 // directory used by Cairn has a marker that makes etcd 3.5 to 3.7 refuse to start, and a record of where
-// etcd's own data ended. It never changes a file of etcd.
+// etcd's own data ended. It renames the imported database, and never changes the content of etcd's files.
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import type { Digest } from "../../ports/digest.ts";
@@ -8,23 +8,23 @@ import type { Disk } from "../../ports/disk.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
 import { type EtcdData, EtcdDataError, readEtcdDataDir } from "../../storage/etcdfile/import.ts";
+import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
+import {
+  DATABASE,
+  FROZEN_DATABASE,
+  IMPORT_SUFFIX,
+  isMarked,
+  MARKER,
+  NOTICE_HEAD,
+  NOTICE_NAME,
+} from "../layout.ts";
 import type { MemberOptions } from "../options.ts";
 import type { World } from "../world.ts";
 
-/** In Cairn's log directory: where etcd's data ended when Cairn took the directory over. */
+/** In Cairn's log directory: where etcd's data ended at the import, until its database is renamed. */
 const RECORD_NAME = "ETCD";
-/**
- * etcd creates and removes a file of this name to check for write permission (TouchDirAll in
- * client/pkg/fileutil). A directory in its place ends etcd's start before it changes anything: `failed to
- * create snapshot directory`, with this path in the error.
- */
-const MARKER = "member/snap/.touch";
-/**
- * In the data directory: etcd logs the names of unknown files there, just before the marker ends its start.
- */
-export const NOTICE_NAME = "WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt";
 
 /** Where etcd's data ends. All zero: the directory has no data of etcd. */
 type EtcdEnd = {
@@ -55,65 +55,65 @@ export async function claimFromEtcd(log: string, options: MemberOptions, world: 
   const place = placeOf(log, options);
   try {
     const recorded = await readRecord(world, log);
-    if (recorded === undefined) await beginRecord(place, world);
-    else await checkUnchanged(place, recorded, world);
-    await mark(world.disk, place);
+    const { disk } = world;
+    if (await disk.exists(databasePath(place))) {
+      if (!(await isImported(place, recorded, world))) throw twoHistories(place);
+      await freezeDatabase(place, world);
+    }
+    if (recorded?.transaction !== 0) {
+      // Once this record is written every database is a foreign one, so the rename must be durable first.
+      const snap = `${place.data}/member/snap`;
+      if (await disk.exists(snap)) await disk.syncDirectory(snap);
+      await disk.makeDirectory(log);
+      await writeRecord(world, log, NO_DATA);
+    }
+    await mark(disk, place);
   } catch (error) {
     throw asOpenError(error, log);
   }
 }
 
-/** For a new directory, or one of an earlier version of Cairn, which wrote no record. */
-async function beginRecord(place: Place, world: World): Promise<void> {
-  const { disk, logger } = world;
-  await disk.makeDirectory(place.log);
-  const found = await readEnd(place, world).catch((error: unknown) => {
-    if (!(error instanceof EtcdDataError) || error.kind === "in-use") throw error;
-    return undefined;
-  });
-  if (found !== NO_DATA)
-    logger.warn("cannot tell whether etcd has written to this directory since it was imported", {
-      "data-dir": place.data,
-    });
-  // Old files of etcd that have become unreadable are no reason to refuse Cairn's data.
-  const transaction = found === undefined ? await readTransaction(disk, place) : 0;
-  await writeRecord(world, place.log, found ?? { ...NO_DATA, transaction });
-}
-
-async function checkUnchanged(place: Place, recorded: EtcdEnd, world: World): Promise<void> {
-  const { disk } = world;
-  const transaction = await readTransaction(disk, place);
-  // No database: the operator has moved etcd's files away, which is one of the two solutions named below.
-  if (transaction === 0 || transaction === recorded.transaction) return;
+/** Whether the database is the one from which the log was built. */
+async function isImported(place: Place, recorded: EtcdEnd | undefined, world: World): Promise<boolean> {
+  if (recorded === undefined || recorded.transaction === 0) return false;
+  // All restored directories end at the same entry. Only the missing marker shows that one replaced another.
+  if (!(await isMarked(world.disk, place.data))) return false;
+  if ((await readTransaction(world.disk, place)) === recorded.transaction) return true;
+  // etcdutl may have rewritten the file (defrag).
   const now = await readEnd(place, world);
-  if (now.index !== recorded.index || now.term !== recorded.term) throw twoHistories(place, recorded, now);
-  // etcdutl has rewritten the file (defrag): the data is the same.
-  await writeRecord(world, place.log, now);
+  return now.index === recorded.index && now.term === recorded.term;
 }
 
-function twoHistories(place: Place, recorded: EtcdEnd, now: EtcdEnd): EtcdDataError {
-  const { data, log, wal } = place;
-  const before =
-    recorded.index === 0
-      ? "there was none when Cairn began"
-      : `it ended at entry ${recorded.index} when Cairn took over`;
+/** People copy member/snap/db as a backup. That must fail, and not give them the day of the import. */
+async function freezeDatabase(place: Place, { disk, logger }: World): Promise<void> {
+  // A start that was killed may have renamed the log without a flush.
+  await disk.syncDirectory(place.log.slice(0, place.log.lastIndexOf("/")));
+  const first = `${place.data}/${FROZEN_DATABASE}`;
+  let path = first;
+  for (let n = 2; await disk.exists(path); n++) path = `${first}.${n}`;
+  await disk.rename(databasePath(place), path);
+  logger.info("renamed etcd's database, which gets no further writes", { path });
+}
+
+function twoHistories(place: Place): EtcdDataError {
+  const { data, log } = place;
+  const database = databasePath(place);
   return new EtcdDataError(
     "written-by-etcd",
-    databasePath(place),
-    `${data} holds two different histories: etcd has written to it since Cairn did (etcd's log ends at entry ${now.index}; ${before}). ` +
-      `Only one can be continued. To keep what etcd wrote, move ${log} away; to keep what Cairn wrote, move ${data}/member/snap and ` +
-      `${wal}/*.wal away. Then start again. Nothing was changed`,
+    database,
+    `${data} holds two different histories: etcd has written to it since Cairn did, or files of etcd were restored into it. ` +
+      `Only one can be continued. To keep etcd's files, move ${log} away, and ${data}/${MARKER} if it exists; to keep what ` +
+      `Cairn wrote, move ${database} away. Then start again. Nothing was changed`,
   );
 }
 
 function databasePath({ data }: Place): string {
-  return `${data}/member/snap/db`;
+  return `${data}/${DATABASE}`;
 }
 
 /** 0 when there is no readable database. */
 async function readTransaction(disk: Disk, place: Place): Promise<number> {
   const path = databasePath(place);
-  if (!(await disk.exists(path))) return 0;
   const file = await disk.open(path, "read");
   try {
     return new BoltFile(new FileSource(file)).meta.transaction;
@@ -127,7 +127,6 @@ async function readTransaction(disk: Disk, place: Place): Promise<number> {
 
 async function readEnd(place: Place, world: World): Promise<EtcdEnd> {
   const { disk } = world;
-  if (!(await disk.exists(databasePath(place)))) return NO_DATA;
   const data = await readEtcdDataDir(disk, place.data, { walDirectory: place.wal, lock: world.lockDatabase });
   try {
     return await endOf(data, disk, place);
@@ -136,14 +135,16 @@ async function readEnd(place: Place, world: World): Promise<EtcdEnd> {
   }
 }
 
-/** Writes the record of an import into the new log directory. */
+/** Writes the record of an import into the staged log, and locks etcd out before that log counts. */
 export async function recordImport(
-  stage: string,
+  log: string,
   data: EtcdData,
   options: MemberOptions,
   world: World,
 ): Promise<void> {
-  await writeRecord(world, stage, await endOf(data, world.disk, placeOf(stage, options)));
+  const place = placeOf(log, options);
+  await writeRecord(world, `${log}${IMPORT_SUFFIX}`, await endOf(data, world.disk, place));
+  await mark(world.disk, place);
 }
 
 async function endOf(data: EtcdData, disk: Disk, place: Place): Promise<EtcdEnd> {
@@ -173,33 +174,24 @@ function checksum(digest: Digest, text: string): string {
 
 async function mark(disk: Disk, { data, log }: Place): Promise<void> {
   const marker = `${data}/${MARKER}`;
-  // An etcd that was killed while it checked for write permission leaves a file of this name.
-  const marked = await disk.list(marker).then(
-    () => true,
-    () => false,
-  );
-  if (!marked) {
+  if (!(await isMarked(disk, data))) {
+    // A marker without a file in the log means that the log is lost.
+    if (await disk.exists(log)) await disk.syncDirectory(log);
     if (await disk.exists(marker)) await disk.remove(marker);
     await disk.makeDirectory(marker);
   }
-  for (const directory of [marker, data])
-    await leaveNotice(disk, `${directory}/${NOTICE_NAME}`, noticeText(data, log));
-}
-
-/** Not flushed, because the marker works without the text. */
-async function leaveNotice(disk: Disk, path: string, text: string): Promise<void> {
-  if (await disk.exists(path)) return;
-  const file = await disk.open(path, "write");
-  try {
-    await file.write([utf8ToBytes(text)], 0);
-  } finally {
-    await file.close();
-  }
+  if (await disk.exists(`${data}/${NOTICE_NAME}`)) await disk.remove(`${data}/${NOTICE_NAME}`);
+  const text = noticeText(data, log);
+  const present = await readWholeFile(disk, `${marker}/${NOTICE_NAME}`);
+  if (present !== undefined && utf8FromBytes(present) === text) return;
+  await replaceFile(disk, marker, NOTICE_NAME, utf8ToBytes(text)).catch((error: unknown) => {
+    // A member must start on a full disk, and the marker works without the text.
+    if (!isDiskErrorCode(error, "ENOSPC")) throw error;
+  });
 }
 
 function noticeText(data: string, log: string): string {
-  return `Cairn runs on this data directory and keeps its data in
-  ${log}
+  return `${NOTICE_HEAD}${log}
 A member of etcd would not see that data. So that nothing is lost unnoticed, etcd refuses to start here as long as this directory exists:
   ${data}/${MARKER}
 
@@ -210,7 +202,8 @@ then stop Cairn, move ${data} away, and make a new one for etcd:
     --initial-cluster NAME=PEER-URL --initial-advertise-peer-urls PEER-URL
 In a cluster, replace one member at a time instead: member remove, member add, and start etcd on an empty directory.
 
-To go back to what etcd had when Cairn took over, and lose everything written since: stop Cairn, remove the directory
+To go back to what etcd had when Cairn took over, and lose everything written since: stop Cairn, rename
+${data}/${FROZEN_DATABASE} to db, remove the directory
 ${data}/${MARKER}
 and start etcd. Cairn will then refuse to start here until one of the two histories is moved away.
 

@@ -8,6 +8,7 @@ import type { EntryType } from "../../storage/log/contract.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { type Log, openLog } from "../../storage/log/log.ts";
 import { confStateToBytes } from "../conf-state.ts";
+import { DATABASE, IMPORT_SUFFIX } from "../layout.ts";
 import { entryLimits, type MemberOptions } from "../options.ts";
 import { encodeTables } from "../tables.ts";
 import { reclaimStore } from "../upkeep/reclaim-store.ts";
@@ -15,8 +16,6 @@ import type { World } from "../world.ts";
 import { recordImport } from "./etcd-claim.ts";
 import { importRows } from "./import-rows.ts";
 import { smallTables } from "./small-tables.ts";
-
-const STAGE_SUFFIX = ".import";
 
 /**
  * Imports the directory when it has data of etcd and none of ours. Returns whether it did. Throws an
@@ -30,9 +29,9 @@ export async function importEtcdDirectory(
   const { disk, logger } = world;
   const { dataDirectory } = options;
   if (await disk.exists(target)) return false;
-  if (!(await disk.exists(`${dataDirectory}/member/snap/db`))) return false;
+  if (!(await disk.exists(`${dataDirectory}/${DATABASE}`))) return false;
   const started = world.clock.now();
-  logger.info("importing the data directory of etcd; the original stays untouched", {
+  logger.info("importing the data directory of etcd; the original is kept", {
     "data-dir": dataDirectory,
   });
   const data = await readEtcdDataDir(disk, dataDirectory, {
@@ -40,14 +39,15 @@ export async function importEtcdDirectory(
     lock: world.lockDatabase,
   });
   try {
-    await build(`${target}${STAGE_SUFFIX}`, data, options, world);
+    await build(`${target}${IMPORT_SUFFIX}`, data, options, world);
+    await recordImport(target, data, options, world);
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     throw corruptRow(data.databasePath, error.offset, error.message);
   } finally {
     await data.close();
   }
-  await disk.rename(`${target}${STAGE_SUFFIX}`, target);
+  await disk.rename(`${target}${IMPORT_SUFFIX}`, target);
   await disk.syncDirectory(target.slice(0, target.lastIndexOf("/")));
   logger.info("imported the data directory of etcd", {
     took: `${Math.round(world.clock.now() - started)}ms`,
@@ -104,7 +104,6 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
   );
   appendTail(log, data);
   await log.close();
-  await recordImport(stage, data, options, world);
 }
 
 /** Appends the entries beyond etcd's database. raft applies the committed ones, as it would in etcd. */

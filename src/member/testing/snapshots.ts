@@ -38,24 +38,27 @@ export function newDisk(capacityBytes = Number.POSITIVE_INFINITY, diceSeed = see
   return new SimDisk({ random: new SeededRandom(diceSeed), capacityBytes });
 }
 
-export async function open(disk: SimDisk): Promise<Member> {
+export async function open(disk: SimDisk, walDirectory = ""): Promise<Member> {
   disk.restart();
-  return openMember(SIM_MEMBER_OPTIONS, {
-    disk: disk.attach(),
-    clock,
-    digest,
-    random: new SeededRandom(seed),
-    passwords: simPasswords,
-    logger: silentLogger,
-    logLimits: {
-      ...LOG_LIMITS,
-      segmentBytesFirst: 16 << 10,
-      segmentBytesMax: 64 << 10,
-      reserveBytes: 4 << 10,
+  return openMember(
+    { ...SIM_MEMBER_OPTIONS, walDirectory },
+    {
+      disk: disk.attach(),
+      clock,
+      digest,
+      random: new SeededRandom(seed),
+      passwords: simPasswords,
+      logger: silentLogger,
+      logLimits: {
+        ...LOG_LIMITS,
+        segmentBytesFirst: 16 << 10,
+        segmentBytesMax: 64 << 10,
+        reserveBytes: 4 << 10,
+      },
+      lockDatabase: async () => ({ unlock: async () => {} }),
+      onFatal: () => {},
     },
-    lockDatabase: async () => ({ unlock: async () => {} }),
-    onFatal: () => {},
-  });
+  );
 }
 
 export function propose(member: Member, field: number, body: Uint8Array): Promise<void> {

@@ -2,13 +2,14 @@
 // member's data before it may serve. Does not listen for clients.
 import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
+import { NOTICE_NAME } from "../../member/layout.ts";
 import type { Member } from "../../member/member.ts";
 import { advice, CannotGoOnError } from "../../member/membership/advice.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import type { PeerClient } from "../../member/network/transport.ts";
 import { NoDataError, openMember } from "../../member/open.ts";
 import type { MemberOptions } from "../../member/options.ts";
-import { NOTICE_NAME } from "../../member/snapshot/etcd-claim.ts";
+import { refuseIncomplete } from "../../member/start-check.ts";
 import { readTicket, TICKET_NAME } from "../../member/upkeep/heal-ticket.ts";
 import { finishHealing } from "../../member/upkeep/healing.ts";
 import type { World } from "../../member/world.ts";
@@ -82,6 +83,8 @@ async function initialCluster(
     if (known && ticket.step === "ready") return undefined;
     throw new StartError("failed to start etcd", { error: healed });
   }
+  // Before discovery, whose errors would hide the cause.
+  await refuseIncomplete(disk, config.dataDir, config.walDir);
   return known ? undefined : firstCluster(config, logger, peers, { digest });
 }
 

@@ -1,13 +1,14 @@
 // `etcdutl snapshot restore`: creates the data directory of a new cluster's member from a snapshot. The
-// snapshot is verified before anything is written.
+// snapshot is verified before any data is written. Until the end, neither etcd nor Cairn starts on the directory.
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { goQuote } from "../../base/go/quote.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
+import { RESTORE_UNFINISHED } from "../../member/layout.ts";
 import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
-import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { initialCluster } from "../datafile/initial-cluster.ts";
 import { type Target, writeMember } from "../datafile/write-member.ts";
 
@@ -71,6 +72,28 @@ function verifySnapshot(path: string, skipHashCheck: boolean, log: ConsoleLog): 
   }
 }
 
+/** `path` and its parents up to `top`, innermost first. */
+function upTo(path: string, top: string): string[] {
+  return path === top || path === dirname(path) ? [path] : [path, ...upTo(dirname(path), top)];
+}
+
+/** Creates a directory durably. Returns all that had to be created, innermost first. */
+function makeDirectories(path: string): string[] {
+  const first = fileCall("mkdir", path, () => fs.mkdirSync(resolve(path), { recursive: true, mode: 0o700 }));
+  const made = first === undefined ? [] : upTo(resolve(path), first);
+  for (const each of made) syncDirectory(dirname(each));
+  return made;
+}
+
+function removeDirectories(paths: readonly string[]): void {
+  for (const path of paths) {
+    // Another restore may have begun below a common parent.
+    if (!isEmptyDirectory(path)) return;
+    fileCall("remove", path, () => fs.rmdirSync(path));
+    syncDirectory(dirname(path));
+  }
+}
+
 export async function snapshotRestore({ args, flags, output }: Invocation): Promise<void> {
   const path = args[0];
   if (path === undefined || args.length !== 1) {
@@ -84,8 +107,13 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   const dataDirectory = flags.string("data-dir") || `${name}.etcd`;
   const walDirectory = flags.string("wal-dir") || join(dataDirectory, "member", "wal");
   const cluster = await initialCluster(flags);
-  const target = targetOf(dataDirectory, walDirectory);
   const log = consoleLog(output);
+  const unfinished = join(dataDirectory, RESTORE_UNFINISHED);
+  if (fs.existsSync(unfinished))
+    log("error", CALLER, "An earlier restore has not finished: move these away, and restore again", {
+      paths: [join(dataDirectory, "member"), walDirectory],
+    });
+  const target = targetOf(dataDirectory, walDirectory);
   const fields = {
     path,
     "wal-dir": walDirectory,
@@ -94,8 +122,20 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
     "initial-memory-map-size": flags.int("initial-memory-map-size"),
   };
   log("info", CALLER, "restoring snapshot", fields);
-  verifySnapshot(path, flags.bool("skip-hash-check"), log);
-  const database = await openDatabase(path, "shared", flags.durationMillis("timeout"), Exit.Panic);
-  await withDatabase(database, ({ file }) => writeMember(file, { ...target, cluster, bump }, log));
+  // Before the verification, which takes long enough to be interrupted.
+  const made = makeDirectories(unfinished);
+  let database: OpenDatabase;
+  try {
+    verifySnapshot(path, flags.bool("skip-hash-check"), log);
+    database = await openDatabase(path, "shared", flags.durationMillis("timeout"), Exit.Panic);
+  } catch (error) {
+    removeDirectories(made);
+    throw error;
+  }
+  await withDatabase(database, ({ file }) => {
+    makeDirectories(walDirectory);
+    writeMember(file, { ...target, cluster, bump }, log);
+  });
+  removeDirectories([unfinished, dirname(unfinished)]);
   log("info", CALLER, "restored snapshot", fields);
 }

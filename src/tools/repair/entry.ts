@@ -29,7 +29,7 @@ The other members may have applied the entry: skip it on every Cairn member that
 Do not skip it on a single member that could run another version instead.
 
 A valid entry is only skipped with --force: use it if the member's last log line says so. The
-member still applies the entry if it can. The command writes <data-dir>/cairn-skip.json, which
+member still applies the entry if it can. The command writes <data-dir>/member/cairn-skip.json, which
 is valid only for this entry.`;
 
 const DIRECTORIES = [

@@ -1,0 +1,47 @@
+// The names in a data directory beside the log (decision 152), and where the log is. It only reads.
+import { utf8FromBytes } from "../base/bytes.ts";
+import type { Disk } from "../ports/disk.ts";
+import { isDiskErrorCode } from "../storage/log/errors.ts";
+import { readWholeFile } from "../storage/log/files/replace-file.ts";
+
+/** etcd's database. A directory on which Cairn has served has none. */
+export const DATABASE = "member/snap/db";
+/** etcd's database after an import. */
+export const FROZEN_DATABASE = `${DATABASE}.frozen-at-import`;
+/**
+ * etcd creates and removes a file of this name to check for write permission (TouchDirAll in
+ * client/pkg/fileutil). A directory in its place ends etcd's start before it changes anything: `failed to
+ * create snapshot directory`, with this path in the error.
+ */
+export const MARKER = "member/snap/.touch";
+/** In the marker. Earlier versions left a copy in the data directory itself. */
+export const NOTICE_NAME = "WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt";
+/** The next line of the notice is the log's directory. */
+export const NOTICE_HEAD = "Cairn runs on this data directory and keeps its data in\n  ";
+/** A directory that exists while `etcdutl snapshot restore` runs. */
+export const RESTORE_UNFINISHED = `${MARKER}/snapshot-restore-is-unfinished`;
+/** Of the log's directory, while an import builds it. */
+export const IMPORT_SUFFIX = ".import";
+
+/** Undefined if `path` is no directory. */
+export async function namesIn(disk: Disk, path: string): Promise<string[] | undefined> {
+  try {
+    return await disk.list(path);
+  } catch (error) {
+    if (isDiskErrorCode(error, "ENOENT") || isDiskErrorCode(error, "ENOTDIR")) return undefined;
+    throw error;
+  }
+}
+
+/** An etcd that was killed while it checked for write permission leaves a file, which is no marker. */
+export async function isMarked(disk: Disk, dataDirectory: string): Promise<boolean> {
+  return (await namesIn(disk, `${dataDirectory}/${MARKER}`)) !== undefined;
+}
+
+/** The log's directory at the member's last start, as its flags named it. */
+export async function lastLogDirectory(disk: Disk, dataDirectory: string): Promise<string | undefined> {
+  if (!(await isMarked(disk, dataDirectory))) return undefined;
+  const bytes = await readWholeFile(disk, `${dataDirectory}/${MARKER}/${NOTICE_NAME}`);
+  const text = bytes === undefined ? "" : utf8FromBytes(bytes);
+  return text.startsWith(NOTICE_HEAD) ? text.slice(NOTICE_HEAD.length).split("\n")[0] : undefined;
+}
