@@ -48,6 +48,7 @@ const { metafile } = await build({
     backup: "dist/src/tools/backup/main.js",
     restore: "dist/src/tools/backup/main.js",
     heal: "dist/src/tools/repair/heal.js",
+    inspect: "dist/src/tools/repair/inspect.js",
     entry: "dist/src/tools/repair/entry.js",
     dashboard: "dist/src/tools/dashboard/main.js",
     doctor: "dist/src/tools/doctor/main.js",

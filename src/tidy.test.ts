@@ -95,6 +95,7 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/tools/doctor/main.ts",
   "src/tools/repair/entry.ts",
   "src/tools/repair/heal.ts",
+  "src/tools/repair/inspect.ts",
   "src/tools/lab/main.ts",
   "src/tools/lab/engine/slow-disk.ts",
   "src/tools/etcdctl/main.ts",

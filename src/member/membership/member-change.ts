@@ -128,6 +128,12 @@ export function applyMemberChange(
   return { id: change.id, error: undefined };
 }
 
+/** Applies a change to the membership alone, for a reader of a log. */
+export function replayMemberChange(membership: Membership, entry: Entry): void {
+  const change = validChange(membership, decodeChangeEntry(entry));
+  if (!isEtcdError(change)) membership.apply(change);
+}
+
 /** etcd's membership package has its own texts for these errors. */
 const REFUSALS: ReadonlyMap<EtcdError, string> = new Map([
   [errors.memberNotFound, "membership: ID not found"],

@@ -57,24 +57,48 @@ export async function importRows(
 ): Promise<ImportedRows> {
   const runs = options.log.newRuns();
   try {
-    const finished = tables.finishedCompactRevision ?? NEVER;
-    const scheduled = tables.scheduledCompactRevision ?? NEVER;
-    const compacted = Math.max(finished, scheduled);
-    const importer = new Importer(
-      { seed: options.seed },
-      Math.min(KEYS_EXPECTED_MAX, Math.floor(cursor.fileBytes / BYTES_PER_KEY)),
-      compacted,
-    );
+    const { importer, finish } = beginImport(cursor, tables, options);
     await addRows(cursor, importer, runs, options);
     const files = await runs.finish();
-    const store = importer.finish({ finished, scheduled });
-    const problem = options.rowCheck?.finish(store.currentRevision, compacted);
-    if (problem !== undefined) throw new FormatError(problem.offset, problem.reason);
-    return { store, files, discard: () => runs.discard() };
+    return { store: finish(), files, discard: () => runs.discard() };
   } catch (error) {
     await runs.discard();
     throw error;
   }
+}
+
+type Places = { add(value: Uint8Array): { readonly file: FileNumber; readonly offset: number } };
+type IndexOptions = Pick<ImportOptions, "seed" | "rowCheck">;
+
+/** Builds only the index, in one go and with the same checks. `places` says where each value is. */
+export function indexRows(
+  cursor: KeyCursor,
+  tables: BackendTables,
+  places: Places,
+  options: IndexOptions,
+): Store {
+  const { importer, finish } = beginImport(cursor, tables, options);
+  while (cursor.next()) addRow(cursor, importer, places, options.rowCheck);
+  return finish();
+}
+
+function beginImport(
+  cursor: KeyCursor,
+  tables: BackendTables,
+  { seed, rowCheck }: IndexOptions,
+): { importer: Importer; finish(): Store } {
+  const finished = tables.finishedCompactRevision ?? NEVER;
+  const scheduled = tables.scheduledCompactRevision ?? NEVER;
+  const compacted = Math.max(finished, scheduled);
+  const keysExpected = Math.min(KEYS_EXPECTED_MAX, Math.floor(cursor.fileBytes / BYTES_PER_KEY));
+  const importer = new Importer({ seed }, keysExpected, compacted);
+  const finish = (): Store => {
+    const store = importer.finish({ finished, scheduled });
+    const problem = rowCheck?.finish(store.currentRevision, compacted);
+    if (problem !== undefined) throw new FormatError(problem.offset, problem.reason);
+    return store;
+  };
+  return { importer, finish };
 }
 
 async function addRows(
@@ -86,8 +110,7 @@ async function addRows(
   let rows = 0;
   let sliceBegan = clock.now();
   while (cursor.next()) {
-    addRow(cursor, importer, runs);
-    if (!cursor.revision.tombstone) rowCheck?.add(cursor.revision.main, cursor.fields, cursor.offset);
+    addRow(cursor, importer, runs, rowCheck);
     if (runs.full) {
       await runs.drain();
       await beforeWrite?.();
@@ -102,7 +125,12 @@ async function addRows(
   }
 }
 
-function addRow({ revision, fields, offset }: KeyCursor, importer: Importer, runs: RunWriter): void {
+function addRow(
+  { revision, fields, offset }: KeyCursor,
+  importer: Importer,
+  runs: Places,
+  rowCheck: RowCheck | undefined,
+): void {
   const { value } = fields;
   const place = value.length === 0 ? NO_PLACE : runs.add(value);
   const problem = importer.add({
@@ -118,4 +146,5 @@ function addRow({ revision, fields, offset }: KeyCursor, importer: Importer, run
     length: value.length,
   });
   if (problem !== undefined) throw new FormatError(offset, problem);
+  if (!revision.tombstone) rowCheck?.add(revision.main, fields, offset);
 }

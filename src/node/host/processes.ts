@@ -1,7 +1,7 @@
 // Reads other processes of this machine from /proc, for tools that inspect a server. The lists are empty on
 // systems without /proc or without permission.
 
-import { readdirSync, readlinkSync, statSync } from "node:fs";
+import { lstatSync, readdirSync, readlinkSync, statSync } from "node:fs";
 import { readText } from "../read-text.ts";
 
 export type HostProcess = {
@@ -49,6 +49,19 @@ export function pathInside(pid: number, path: string): string {
   } catch {
     return path;
   }
+}
+
+/** `path` is the name that the process knows; `link` leads to the file from here. */
+export function filesOpenForWriting(pid: number): { readonly link: string; readonly path: string }[] {
+  return entries(`/proc/${pid}/fd`).flatMap((fd) => {
+    const link = `/proc/${pid}/fd/${fd}`;
+    try {
+      const path = readlinkSync(link);
+      return path.startsWith("/") && (lstatSync(link).mode & 0o200) !== 0 ? [{ link, path }] : [];
+    } catch {
+      return [];
+    }
+  });
 }
 
 export function descriptors(pid: number): { readonly used: number; readonly limit: number } | undefined {

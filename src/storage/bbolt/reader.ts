@@ -35,7 +35,7 @@ export function bytesSource(bytes: Uint8Array): ByteSource {
 /** A page run including its header. Its id, its type and the size of its element table have been checked. */
 export type Page = {
   readonly id: number;
-  /** Offset in the file, for error messages. */
+  /** Offset of `bytes` in the file. */
   readonly offset: number;
   readonly bytes: Uint8Array;
   readonly leaf: boolean;
@@ -154,7 +154,14 @@ export class BoltFile {
       name: rows.key(),
       root,
       sequence,
-      inline: { id: rows.pageId, offset, bytes, leaf, count, overflow: 0 },
+      inline: {
+        id: rows.pageId,
+        offset: offset + rows.valueAt + rows.valueLength - bytes.length,
+        bytes,
+        leaf,
+        count,
+        overflow: 0,
+      },
     };
   }
 

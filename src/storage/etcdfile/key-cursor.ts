@@ -46,6 +46,11 @@ export class KeyCursor {
     return this.#rows?.offset ?? 0;
   }
 
+  /** Offset of `fields.value` in the file. */
+  get valueOffset(): number {
+    return this.offset + this.fields.value.byteOffset - this.#rows!.page.byteOffset;
+  }
+
   /** CRC-32C of the row's key and value as stored in the file. HashKV is computed from these. */
   checksum(seed: number): number {
     const rows = this.#rows!;

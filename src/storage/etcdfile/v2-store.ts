@@ -4,9 +4,18 @@
 // keeps its own.
 
 import type { MemberId } from "../../base/brand.ts";
-import { formatBigJson, type JsonObject } from "../../base/go/json.ts";
+import { utf8FromBytes } from "../../base/bytes.ts";
+import {
+  formatBigJson,
+  type Json,
+  type JsonObject,
+  jsonObject,
+  jsonText,
+  parseBigJson,
+} from "../../base/go/json.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { memberFromJson, memberIdFromHex } from "./member-json.ts";
 
 /** Go's zero time: the node never expires. */
 const PERMANENT = "0001-01-01T00:00:00Z";
@@ -88,4 +97,26 @@ export function encodeV2Store(
     Stats: {},
     CurrentVersion: STORE_VERSION,
   });
+}
+
+/** The membership in the data of a .snap file. Throws a FormatError. */
+export function decodeV2Members(data: Uint8Array): {
+  members: ClusterMember[];
+  removed: MemberId[];
+  version: string | undefined;
+} {
+  const children = (node: Json | undefined) =>
+    jsonObject(jsonObject(node ?? {}, "a node")["Children"] ?? {}, "Children");
+  const value = (node: Json | undefined) =>
+    jsonText(jsonObject(node ?? {}, "a node")["Value"] ?? "", "Value");
+  const fields = (node: Json | undefined) => jsonObject(parseBigJson(value(node) || "{}"), "attributes");
+  const cluster = children(children(jsonObject(parseBigJson(utf8FromBytes(data)), "the store")["Root"])["0"]);
+  return {
+    members: Object.entries(children(cluster["members"])).map(([id, node]) => {
+      const { raftAttributes, attributes } = children(node);
+      return memberFromJson({ id: memberIdFromHex(id), ...fields(raftAttributes), ...fields(attributes) });
+    }),
+    removed: Object.keys(children(cluster["removed_members"])).map(memberIdFromHex),
+    version: value(cluster["version"]) || undefined,
+  };
 }

@@ -6,12 +6,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { KUBEADM_MANIFEST } from "../../node/settings/static-pods.ts";
 import { embed } from "../../server/embed/embed.ts";
 import { makeAuthority, writeCertificates } from "../lab-state/certificates.ts";
 import { logLines } from "./collect/member-log.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
-import { type Found, findTarget, KUBEADM_MANIFEST } from "./target.ts";
+import { type Found, findTarget } from "./target.ts";
 
 const PKI = "/etc/kubernetes/pki/etcd";
 const K3S = "/var/lib/rancher/k3s/server";

@@ -1,8 +1,10 @@
 // Determines the target: from flags and ETCDCTL_* variables, otherwise from the files of a Kubernetes
 // distribution on this machine, otherwise the default address. Only reads files and variables, and opens no
 // connection.
+
 import { existsSync, readFileSync } from "node:fs";
 import type { ClientOptions } from "../../client/transport/rpc.ts";
+import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "../../node/settings/static-pods.ts";
 import type { Supervisor, Target } from "./observation.ts";
 
 export type Found = {
@@ -33,7 +35,6 @@ export type Asked = {
   readonly metricsUrls: readonly string[];
 };
 
-export const KUBEADM_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 const KUBEADM_PKI = "/etc/kubernetes/pki/etcd";
 const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 const USUAL_ADDRESS = "the usual address";
@@ -175,12 +176,11 @@ function supervisorOf(isStaticPod: boolean): Supervisor {
     };
   }
   if (isStaticPod) {
-    const aside = "/etc/kubernetes/etcd.yaml";
     return {
       kind: "static-pod",
-      start: `mv ${aside} ${KUBEADM_MANIFEST}`,
-      stop: `mv ${KUBEADM_MANIFEST} ${aside}`,
-      restart: `mv ${KUBEADM_MANIFEST} ${aside} && sleep 20 && mv ${aside} ${KUBEADM_MANIFEST}`,
+      start: `mv ${KUBEADM_ASIDE} ${KUBEADM_MANIFEST}`,
+      stop: `mv ${KUBEADM_MANIFEST} ${KUBEADM_ASIDE}`,
+      restart: `mv ${KUBEADM_MANIFEST} ${KUBEADM_ASIDE} && sleep 20 && mv ${KUBEADM_ASIDE} ${KUBEADM_MANIFEST}`,
       logs: "crictl logs --tail 50 $(crictl ps -a --name etcd -q | head -1)",
     };
   }

@@ -61,9 +61,9 @@ test("cairn entry shows an entry that cannot be applied, and skips only that one
     const [fatal] = fatals;
     assert.ok(fatal instanceof CannotGoOnError);
     assert.match(fatal.message, new RegExp(`^cannot apply the entry at index ${index}, term `));
-    const busy = await cairn("show", "--data-dir", directory);
+    const busy = await cairn("skip", "--data-dir", directory, "--index", String(index));
     assert.equal(busy.code, 1);
-    assert.match(busy.text, /is in use by another process/);
+    assert.match(busy.text, /is in use: stop this member first/);
     await abandon(first);
 
     const shown = await cairn("show", "--data-dir", directory, "--index", String(index));

@@ -6,20 +6,25 @@ import { Exit, ExitError } from "../../cli/exit.ts";
 import { string } from "../../cli/specs.ts";
 import { describeCommitted, problemOf } from "../../member/describe-committed.ts";
 import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/skipped-entries.ts";
-import { nodeClock } from "../../node/clock.ts";
-import { nodeDigest } from "../../node/digest.ts";
+import { openLogForReading } from "../../node/data-directory/cairn-contents.ts";
+import type { DataPlace } from "../../node/data-directory/facts.ts";
+import {
+  DirectoryRefusal,
+  inspectBeforeChange,
+  locate,
+  ownedDisk,
+} from "../../node/data-directory/guards.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
-import { silentLogger } from "../../ports/logger.ts";
+import { DiskError } from "../../ports/disk.ts";
 import type { Entry } from "../../storage/log/contract.ts";
-import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
-import { type Log, openLog } from "../../storage/log/log.ts";
+import type { Log } from "../../storage/log/log.ts";
 
 const SHOW_LONG = `
 Shows entries of a member's log: index, term, the request, and whether this version can apply
-it. Values and passwords are omitted. The member must be stopped; nothing is changed.`;
+it. Values and passwords are omitted. Nothing is changed.`;
 
 const SKIP_LONG = `
 Skips an entry that a member cannot apply. A member that reaches such an entry stops and
@@ -49,7 +54,7 @@ const ROOT: CommandSpec = {
       commands: [
         {
           use: "show --data-dir DIR [--index N] [--count N]",
-          short: "Shows entries of a stopped member's log",
+          short: "Shows entries of a member's log",
           long: SHOW_LONG,
           example: `  cairn entry show ${EXAMPLE_FLAGS}`,
           flags: [
@@ -95,7 +100,7 @@ export async function runEntry(words: readonly string[], output: Output): Promis
 }
 
 async function show({ flags, output }: Invocation): Promise<void> {
-  await withLog(flags.string("data-dir"), flags.string("wal-dir"), async (log) => {
+  await withLog(await locate(typedPlace(flags)).catch(fail), async (log) => {
     const first = flags.number("index") || log.raft.lastIndex();
     const last = Math.min(first + Math.max(1, flags.number("count")) - 1, log.raft.lastIndex());
     entryAt(log, first);
@@ -104,10 +109,11 @@ async function show({ flags, output }: Invocation): Promise<void> {
 }
 
 async function skip({ flags, output }: Invocation): Promise<void> {
-  const dataDirectory = flags.string("data-dir");
   const index = flags.number("index");
   if (index === 0) throw new ExitError(Exit.BadArgs, "--index is needed");
-  await withLog(dataDirectory, flags.string("wal-dir"), async (log) => {
+  const facts = await inspectBeforeChange(typedPlace(flags)).catch(fail);
+  const { dataDirectory } = facts;
+  await withLog(facts, async (log) => {
     const entry = entryAt(log, index);
     output.out(`${textOf(entry)}\n`);
     const isForced = problemOf(entry) === undefined;
@@ -116,7 +122,7 @@ async function skip({ flags, output }: Invocation): Promise<void> {
         Exit.Error,
         `entry ${index} can be applied, so it is not skipped. Nothing was changed`,
       );
-    const disk = nodeDisk();
+    const disk = ownedDisk(facts.owner);
     const skipped = await readSkipped(disk, dataDirectory);
     if (!isSkipped(skipped, entry))
       await writeSkipped(disk, dataDirectory, [...skipped, skippedEntry(entry)]);
@@ -143,31 +149,30 @@ function textOf(entry: Entry): string {
   return `${describeCommitted(entry)}${state}`;
 }
 
-/** Opens the log for reading and closes it after `work`. Creates nothing if there is no log. */
+function typedPlace(flags: Invocation["flags"]): DataPlace {
+  const dataDirectory = flags.string("data-dir");
+  if (dataDirectory === "") throw new ExitError(Exit.BadArgs, "--data-dir is needed");
+  return { dataDirectory, walDirectory: flags.string("wal-dir") };
+}
+
+function fail(error: unknown): never {
+  const isExpected =
+    error instanceof LogOpenError || error instanceof DirectoryRefusal || error instanceof DiskError;
+  throw isExpected ? new ExitError(Exit.Error, errorText(error)) : error;
+}
+
+/** Opens the log for reading and closes it after `work`. */
 async function withLog(
-  dataDirectory: string,
-  walDirectory: string,
+  { dataDirectory, walDirectory }: DataPlace,
   work: (log: Log) => Promise<void>,
 ): Promise<void> {
-  if (dataDirectory === "") throw new ExitError(Exit.BadArgs, "--data-dir is needed");
   const directory = logDirectory(dataDirectory, walDirectory);
-  const disk = nodeDisk();
-  if (!(await disk.exists(directory)))
-    throw new ExitError(Exit.Error, `${directory} does not exist: no Cairn member has run there`);
-  const log = await openLog({
-    directory,
-    disk,
-    clock: nodeClock(),
-    digest: nodeDigest(),
-    logger: silentLogger,
-    expected: undefined,
-    limits: LOG_LIMITS,
-    onFatal: () => {},
-    onSpace: () => {},
-  }).catch((error: unknown) => {
-    if (error instanceof LogOpenError) throw new ExitError(Exit.Error, errorText(error));
-    throw error;
-  });
+  if (!(await nodeDisk().exists(directory).catch(fail)))
+    throw new ExitError(
+      Exit.Error,
+      `${directory} does not exist: no Cairn member has run there, or it has a --wal-dir`,
+    );
+  const log = await openLogForReading(directory).catch(fail);
   try {
     await work(log);
   } finally {

@@ -13,13 +13,14 @@ import {
 } from "../../../node/host/load.ts";
 import { deviceOf, mountOf } from "../../../node/host/mounts.ts";
 import { descriptors, pathInside } from "../../../node/host/processes.ts";
+import type { Flags, LogSource } from "../../../node/settings/member-settings.ts";
 import { withoutScheme } from "../addresses.ts";
 import { logView } from "../facts/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
 import type { Deadline } from "./deadline.ts";
 import { known } from "./known.ts";
-import { type Flags, type LocalMember, type LogSource, localMembers } from "./local-members.ts";
+import { type LocalMember, localMembers } from "./local-members.ts";
 import { logLines } from "./member-log.ts";
 import { findSnapshots } from "./snapshots.ts";
 import { staticPodFacts } from "./static-pods.ts";

@@ -2,8 +2,9 @@
 // the API server uses.
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { KUBEADM_MANIFEST } from "../../../node/settings/static-pods.ts";
 import type { NodeView } from "../observation.ts";
-import { KUBEADM_MANIFEST, readManifest } from "../target.ts";
+import { readManifest } from "../target.ts";
 
 const POD_LOGS = "/var/log/pods";
 

@@ -1,0 +1,70 @@
+// Reads a member's flags from a command line, variables or a configuration file. It checks nothing: the member
+// may be of any version, and wrong settings must be seen too.
+import { basename } from "node:path";
+import type { Flags, MemberSettings } from "./member-settings.ts";
+
+/** How something starts a member. */
+export type Launch = {
+  readonly origin: Omit<MemberSettings, "flags" | "dataDirectory" | "walDirectory">;
+  readonly words: readonly string[];
+  readonly variables: Flags;
+  /** Where a path of the member lies on its machine. */
+  readonly hostPath: (path: string) => string;
+};
+
+/**
+ * The arguments of a server's command line: `etcd …`, `cairn …`, `node …/bin/etcd …`. Undefined for
+ * everything else.
+ */
+export function serverWords(words: readonly string[]): readonly string[] | undefined {
+  // Cairn sets its process title to the command line, which makes it a single word.
+  const all = words.length === 1 ? words[0]!.split(" ") : words;
+  const isServer = (word: string | undefined): boolean =>
+    /^(etcd|cairn|cairnd)(-\d[\w.]*)?(\.js)?$/.test(basename(word ?? ""));
+  const at = isServer(all[0]) ? 0 : /^node/.test(basename(all[0] ?? "")) ? all.findIndex(isServer) : -1;
+  if (at < 0) return undefined;
+  const [first, ...rest] = all.slice(at + 1);
+  if (first === "serve") return rest;
+  return first === undefined || first.startsWith("-") ? all.slice(at + 1) : undefined;
+}
+
+/** `--name=a`, `--name a`, `-name a`, and `--client-cert-auth` alone. */
+export function flagsIn(words: readonly string[]): Record<string, string> {
+  const flags: Record<string, string> = {};
+  words.forEach((word, at) => {
+    const match = /^--?([a-z][\w-]*)(?:=(.*))?$/s.exec(word);
+    if (match === null) return;
+    const next = words[at + 1];
+    flags[match[1]!] = match[2] ?? (next === undefined || next.startsWith("-") ? "true" : next);
+  });
+  return flags;
+}
+
+/** `ETCD_DATA_DIR` → `data-dir`. */
+export function flagsOfVariables(variables: Flags): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(variables)
+      .filter(([name]) => name.startsWith("ETCD_"))
+      .map(([name, value]) => [
+        name
+          .replace(/^ETCD_/, "")
+          .toLowerCase()
+          .replaceAll("_", "-"),
+        value,
+      ]),
+  );
+}
+
+/** The keys are the names of the flags, except for certificates, which are in two sections. */
+export function flagsOfConfiguration(settings: Readonly<Record<string, unknown>>): Flags {
+  const groups: Flags = { "client-transport-security": "", "peer-transport-security": "peer-" };
+  const pairs = Object.entries(settings).flatMap(([name, value]) => {
+    const prefix = groups[name];
+    if (prefix === undefined) return [[name, value]];
+    return Object.entries(value ?? {}).map(([key, one]) => [prefix + key, one]);
+  });
+  // etcd's sample file has keys without values, such as `wal-dir:`.
+  return Object.fromEntries(
+    pairs.filter(([, value]) => value !== null).map(([name, value]) => [name, String(value)]),
+  );
+}

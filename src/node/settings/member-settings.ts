@@ -1,0 +1,33 @@
+// How a member of this machine is run: the result of `findMembers(root)` and `settingsOf(dataDirectory)` in
+// discovery.ts.
+
+/** By the names of etcd's flags, without dashes in front. */
+export type Flags = Readonly<Record<string, string>>;
+
+export type LogSource =
+  | { readonly kind: "file"; readonly path: string }
+  | { readonly kind: "unit"; readonly name: string }
+  | { readonly kind: "static-pod" };
+
+export type MemberSettings = {
+  readonly kind: "process" | "static-pod" | "unit" | "file";
+  /** For people: a path, or "process 4711". */
+  readonly source: string;
+  /** As the member gets them: paths may be relative, or those of its container. */
+  readonly flags: Flags;
+  /** Absolute, and as this process reaches them. `walDirectory` is "" without a --wal-dir. */
+  readonly dataDirectory: string;
+  readonly walDirectory: string;
+  /** Absent if the member is not running. */
+  readonly pid?: number | undefined;
+  /** The unit's User=. */
+  readonly user?: string | undefined;
+  readonly log?: LogSource | undefined;
+};
+
+export type FoundMembers = {
+  /** Running ones first. One that runs is also listed with its manifest or unit, which may have changed. */
+  readonly members: readonly MemberSettings[];
+  /** One line for each file that exists but could not be read or parsed. */
+  readonly problems: readonly string[];
+};

@@ -1,0 +1,113 @@
+// Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5)
+// and systemd.exec(5) describe them. It reads files and never asks systemd, which may not run.
+import { existsSync } from "node:fs";
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import { type Launch, serverWords } from "./flags.ts";
+import type { MachineFiles } from "./machine-files.ts";
+import type { Flags } from "./member-settings.ts";
+
+/** A file hides those of its name in later folders. */
+const FOLDERS = ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"].map((top) => `${top}/systemd/system`);
+
+export function unitLaunches(files: MachineFiles): Launch[] {
+  const enabled = files.names(`${FOLDERS[0]}/multi-user.target.wants`);
+  const names = new Set([...FOLDERS.flatMap((folder) => files.names(folder)), ...enabled]);
+  return [...names]
+    .filter((name) => /[^@]\.service$/.test(name))
+    .flatMap((name) => launchOf(name, files) ?? []);
+}
+
+function launchOf(name: string, files: MachineFiles): Launch | undefined {
+  const paths = unitFiles(name, files);
+  const host = hostname();
+  const instance = /@(.*)\.service$/.exec(name)?.[1] ?? "";
+  const specifiers: Flags = {
+    i: instance,
+    H: host,
+    l: host.split(".")[0]!,
+    S: "/var/lib",
+    E: "/etc",
+    p: name.replace(/(@.*)?\.service$/, ""),
+    "%": "%",
+  };
+  const text = paths.map((path) => files.text(path) ?? "").join("\n");
+  const settings = assignments(text.replace(/%(.)/g, (all, letter: string) => specifiers[letter] ?? all));
+  // An empty assignment resets a list.
+  const list = (key: string): string[] => {
+    const values = settings.filter(([each]) => each === key).map(([, value]) => value);
+    return values.slice(values.lastIndexOf("") + 1);
+  };
+  const command =
+    list("ExecStart")
+      .at(-1)
+      ?.replace(/^[-+!:]+/, "") ?? "";
+  if (!/etcd|cairn/i.test(command)) return undefined;
+  const variables = Object.fromEntries(list("Environment").flatMap(splitWords).flatMap(assignments));
+  for (const path of list("EnvironmentFile"))
+    Object.assign(variables, variablesIn(files.text(path.replace(/^-/, "")) ?? ""));
+  const words = serverWords(commandWords(command, variables));
+  if (words === undefined) return undefined;
+  const directory = list("WorkingDirectory").at(-1)?.replace(/^-/, "") ?? "/";
+  return {
+    origin: { kind: "unit", source: paths[0]!, user: list("User").at(-1), log: { kind: "unit", name } },
+    words,
+    variables,
+    hostPath: (path) => resolve(directory, path),
+  };
+}
+
+/** The unit's file or its template, then the drop-ins by name. */
+function unitFiles(name: string, files: MachineFiles): string[] {
+  const paths = [...new Set([name, name.replace(/@.*/, "@.service")])].flatMap((each) =>
+    FOLDERS.map((folder) => `${folder}/${each}`),
+  );
+  const exists = (path: string): boolean => existsSync(files.root + path);
+  const dropIns = new Map<string, string>();
+  for (const folder of paths
+    .map((path) => `${path}.d`)
+    .filter(exists)
+    .reverse())
+    for (const file of files.names(folder))
+      if (file.endsWith(".conf")) dropIns.set(file, `${folder}/${file}`);
+  return [
+    ...paths.filter(exists).slice(0, 1),
+    ...[...dropIns.keys()].sort().map((file) => dropIns.get(file)!),
+  ];
+}
+
+function commandWords(command: string, variables: Flags): string[] {
+  const words = splitWords(command);
+  // Red Hat's unit: bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd …"
+  if (words[1] === "-c")
+    return commandWords((words[2] ?? "").replace(/^(\w+=\S*\s+|exec\s+)*/, ""), variables);
+  return words.flatMap((word) =>
+    /^\$\w+$/.test(word)
+      ? splitWords(variables[word.slice(1)] ?? "")
+      : word.replace(/\$\{(\w+)\}/g, (_, key: string) => variables[key] ?? ""),
+  );
+}
+
+/** The variables of an environment file. */
+export function variablesIn(text: string): Flags {
+  return Object.fromEntries(
+    assignments(text).map(([name, value]) => [name, value.replace(/^(["'])(.*)\1$/, "$2")]),
+  );
+}
+
+function assignments(text: string): [string, string][] {
+  const joined = text.replace(/^[ \t]*[#;].*\n?/gm, "").replaceAll("\\\n", " ");
+  return [...joined.matchAll(/^[ \t]*(?:export +)?(\w+) *=(.*)$/gm)].map(([, name, value]) => [
+    name!,
+    value!.trim(),
+  ]);
+}
+
+function splitWords(line: string): string[] {
+  return (line.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|[^\s"'])+/g) ?? []).map((word) =>
+    word.replace(
+      /"((?:\\.|[^"\\])*)"|'([^']*)'/g,
+      (_, double?: string, single?: string) => double?.replace(/\\(.)/g, "$1") ?? single ?? "",
+    ),
+  );
+}
