@@ -7,6 +7,7 @@ import { type EtcdError, errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
 import { AlarmType } from "../core/cluster/alarms.ts";
 import { hexId } from "../core/cluster/ids.ts";
+import type { Lineage } from "../core/cluster/lineage.ts";
 import type { ClusterMember, MemberChange } from "../core/cluster/membership.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
@@ -19,6 +20,8 @@ import { transferBeforeStop } from "./consensus/leadership.ts";
 import { rootToken } from "./grant-token.ts";
 import { every, type Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
+import type { LineageFile } from "./membership/lineage-file.ts";
+import { LineageGuard } from "./membership/lineage-guard.ts";
 import { proposeMemberChange } from "./membership/member-change.ts";
 import { Reconfiguration } from "./membership/reconfiguration.ts";
 import { logRecoveredMembership, VersionMonitor } from "./membership/version-monitor.ts";
@@ -42,6 +45,7 @@ import { WatchPacer } from "./watch-pacer.ts";
 export type MemberParts = Omit<ReplicaParts, "onCorruption"> & {
   readonly digest: Digest;
   readonly random: (bound: number) => number;
+  readonly lineage: { readonly file: LineageFile; readonly known: Lineage } | undefined;
   readonly skippedEntries: readonly SkippedEntry[];
   readonly passwords: Passwords;
   readonly signedTokens: SignedTokens | undefined;
@@ -63,6 +67,7 @@ export class Member implements EngineEvents {
   readonly corruptionCheck: CorruptionCheck;
   readonly watchPacer: WatchPacer;
   readonly fullDevice: FullDevice;
+  readonly lineage: LineageGuard | undefined;
   /**
    * A batch was applied and its replies are written: the server flushes its sockets before the next flush of
    * the log starts.
@@ -97,6 +102,7 @@ export class Member implements EngineEvents {
     this.random = parts.random;
     this.callers = new Callers({ replica, digest: parts.digest, signedTokens: parts.signedTokens });
     this.#departure = new Departure(replica, () => this.wasRemoved.emit());
+    this.lineage = parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known);
     this.alarms = new AlarmRaiser(replica);
     this.fullDevice = new FullDevice(replica, this.alarms);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
@@ -183,6 +189,7 @@ export class Member implements EngineEvents {
     const stopped = this.#stop();
     await this.replica.network.transport.close();
     await stopped;
+    await this.lineage?.saved;
     await this.#departure.close(() => this.housekeeping.checkpointNow());
     await this.#departure.close(() => this.replica.log.close());
   }

@@ -12,6 +12,7 @@ import { OpCounts } from "../core/apply/op-counts.ts";
 import { AccessControl } from "../core/auth/access-control.ts";
 import { Alarms } from "../core/cluster/alarms.ts";
 import { hexId } from "../core/cluster/ids.ts";
+import { newLineage, Origin } from "../core/cluster/lineage.ts";
 import { type ClusterMember, Membership } from "../core/cluster/membership.ts";
 import { Lessor } from "../core/lease/lessor.ts";
 import { Restorer } from "../core/mvcc/restorer.ts";
@@ -32,8 +33,11 @@ import { RaftEngine } from "./consensus/raft-engine.ts";
 import { newReceiver } from "./consensus/receiver.ts";
 import { eventEncoder } from "./event-encoder.ts";
 import { Member, type MemberParts } from "./member.ts";
-import { forceNewCluster } from "./membership/force-new-cluster.ts";
+import { rejoiningOf } from "./membership/advice.ts";
+import { forceNewCluster, votersBeforeForce } from "./membership/force-new-cluster.ts";
 import { type InitialCluster, newCluster } from "./membership/initial-cluster.ts";
+import { hasNeverHadLeader, initialLineage, LineageFile } from "./membership/lineage-file.ts";
+import { refuseSecondCluster, refuseUnrestoredEtcd } from "./membership/running-peers.ts";
 import { checkVersion } from "./membership/version-monitor.ts";
 import { LONE_NETWORK } from "./network/network.ts";
 import { entryLimits, leaseSecondsMin, type MemberOptions, requestTimeoutMillis } from "./options.ts";
@@ -111,6 +115,11 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     state.membership.expect(initial.members);
   }
   await log.start(identity);
+  const lineage = await checkHistory(
+    { log, directory, state, start: fresh ? initial.kind : "restart" },
+    options,
+    world,
+  );
   if (!fresh) prepareRestart(log, state, options, directory, logger);
   const random = (bound: number): number => world.random.below(bound);
   const hub = new WatchHub(state.store, eventEncoder(state.store, log.values), newSlotList());
@@ -125,6 +134,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     metrics: world.metrics ?? silentMetrics,
     onFatal: world.onFatal,
     skippedEntries,
+    lineage,
     passwords: world.passwords,
     signedTokens: world.signedTokens,
     ...partsOf(state, options, log),
@@ -132,10 +142,40 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   const engine = newEngine(member, state, options, world);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(member.replica, engine, directory, world);
-  const receiver = newReceiver(member.replica, engine, snapshots);
+  const receiver = newReceiver(member.replica, engine, snapshots, member.lineage);
   const network = world.connect?.(receiver, new MemberPeerService(member)) ?? LONE_NETWORK;
   member.start(engine, network, snapshots, initial.members);
   return member;
+}
+
+type Opened = {
+  readonly log: Log;
+  readonly directory: string;
+  readonly state: RecoveredState;
+  readonly start: InitialCluster["kind"] | "restart";
+};
+
+/** Refuses to begin a second history beside a running one. Returns the lineage, which is durable by then. */
+async function checkHistory(
+  { log, directory, state, start }: Opened,
+  options: MemberOptions,
+  { peers, disk, digest, random }: World,
+): Promise<MemberParts["lineage"]> {
+  if (peers === undefined) return undefined;
+  const { membership } = state;
+  const asker = { peers, membership, self: rejoiningOf({ membership, options }) };
+  if (start === "restart" && options.forceNewCluster === true)
+    await refuseSecondCluster(asker, votersBeforeForce(log, state));
+  const file = new LineageFile(directory, disk, digest);
+  const stored = await file.read();
+  if (stored !== undefined) return { file, known: stored };
+  if (start === "restart") {
+    if (!hasNeverHadLeader(log)) return { file, known: newLineage(Origin.Inherited) };
+    await refuseUnrestoredEtcd(asker);
+  }
+  const known = start === "join" ? newLineage(Origin.Unknown) : initialLineage(log, state, digest, random);
+  await file.write(known);
+  return { file, known };
 }
 
 /** Logs a restart in etcd's words. With --force-new-cluster changes the log first. */

@@ -8,6 +8,7 @@ import type { Metrics } from "../ports/metrics.ts";
 import type { Random } from "../ports/random.ts";
 import type { LogLimits } from "../storage/log/disk-budget.ts";
 import type { Connect } from "./network/network.ts";
+import type { PeerClient } from "./network/transport.ts";
 
 export type World = {
   readonly disk: Disk;
@@ -30,4 +31,6 @@ export type World = {
   readonly logLimits?: LogLimits;
   /** Ends the process, because continuing could break a guarantee. */
   readonly onFatal: (error: Error) => void;
+  /** Asks other members before this one is open. Without it, histories are not compared. */
+  readonly peers?: PeerClient;
 };

@@ -3,7 +3,7 @@
 import { brokenInvariant, LostEntriesError } from "../../base/assert.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { advice, CannotGoOnError, rejoiningOf, rejoinSteps } from "../membership/advice.ts";
-import type { TransportReceiver } from "../network/transport.ts";
+import type { LineageCheck, TransportReceiver } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import type { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { RaftEngine } from "./raft-engine.ts";
@@ -12,12 +12,14 @@ export function newReceiver(
   replica: Replica,
   engine: RaftEngine,
   snapshots: PeerSnapshots,
+  lineage?: LineageCheck,
 ): TransportReceiver {
   const { membership } = replica;
   return {
     clusterId: membership.clusterId,
     localId: membership.localId,
     serverVersion: replica.options.serverVersion,
+    lineage,
     isRemoved: (id) => membership.isRemoved(id),
     receive: (message: Message) => {
       if (membership.isRemoved(message.from)) return "removed";

@@ -51,6 +51,19 @@ export function returnSteps(member: Rejoining): string[] {
   ];
 }
 
+/** Steps for members that have the same ids but different histories. */
+export function otherHistorySteps(member: Rejoining): string[] {
+  return [
+    `run "cairn inspect ${member.dataDirectory}" here and on the other members, and decide which data to keep`,
+    `to keep the data of a running majority, stop each other member and run there: ${healStep(member)}`,
+    "otherwise stop all members, restore the same snapshot on every one, and only then start them",
+  ];
+}
+
+export function healStep(member: Rejoining): string {
+  return `cairn heal --data-dir ${member.dataDirectory} --endpoints ${endpointsOf(member)}`;
+}
+
 function addStep(member: Rejoining): string {
   return `etcdctl --endpoints=${endpointsOf(member)} member add ${member.name || "NAME"} --peer-urls=${member.peerUrls.join(",")}`;
 }

@@ -1,7 +1,7 @@
 // --force-new-cluster: turns the data of this member into a single-member cluster, for when a quorum is lost
 // for good. As in etcd, uncommitted entries are discarded, and appended committed entries remove the other
-// members, so that each removal has its usual effects. It runs before raft starts. Using it on two members of
-// one cluster splits the cluster.
+// members, so that each removal has its usual effects. It runs before raft starts. Using it on two members that
+// cannot reach each other splits the cluster.
 import { type Index, memberId, type Term } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -13,7 +13,7 @@ import type { Logger } from "../../ports/logger.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import type { Log } from "../../storage/log/log.ts";
-import { memberChangeEntry } from "./member-change.ts";
+import { memberChangeEntry, memberWithUrls } from "./member-change.ts";
 
 /** etcd's default, for a member whose peer URLs are unknown. */
 const PEER_URL_DEFAULT = "http://localhost:2380";
@@ -77,13 +77,29 @@ function membersAt(log: Log, { confState, applied }: ForcedState, commit: Index)
   const members = new Map<bigint, Role>();
   for (const id of [...confState.voters, ...confState.votersOutgoing]) members.set(id, "voter");
   for (const id of [...confState.learners, ...confState.learnersNext]) members.set(id, "learner");
+  for (const data of changesBetween(log, applied, commit)) applyChange(members, data);
+  return members;
+}
+
+/** The voters that a forced start would leave behind, and this member if it is one. */
+export function votersBeforeForce(log: Log, state: ForcedState): ClusterMember[] {
+  const commit = Math.max(log.hardState?.commit ?? 0, state.applied) as Index;
+  const known = new Map(state.membership.members().map((member) => [member.id, member]));
+  for (const data of changesBetween(log, state.applied, commit)) {
+    const named = memberWithUrls(data);
+    if (named !== undefined) known.set(named.id, named);
+  }
+  const roles = membersAt(log, state, commit);
+  return [...known.values()].filter(({ id }) => roles.get(id) === "voter");
+}
+
+function* changesBetween(log: Log, applied: Index, commit: Index): Generator<Uint8Array> {
   for (let from: number = applied + 1; from <= commit; ) {
     const entries = log.raft.entries(from as Index, (commit + 1) as Index, READ_BYTES);
     if (typeof entries === "string") break;
-    for (const entry of entries) if (entry.type === EntryType.ConfChange) applyChange(members, entry.data);
+    for (const entry of entries) if (entry.type === EntryType.ConfChange) yield entry.data;
     from += entries.length;
   }
-  return members;
 }
 
 /**

@@ -80,6 +80,19 @@ function encodeMemberChange(change: MemberChange, id: RequestId): ConfChange {
   }
 }
 
+/** The member that this entry adds or gives new peer URLs; undefined for other or undecodable changes. */
+export function memberWithUrls(data: Uint8Array): ClusterMember | undefined {
+  const change = decodeConfChange(data);
+  if (change === undefined || change.type === ConfChangeType.RemoveNode) return undefined;
+  try {
+    const { member } = decodeConfChangeContext(utf8FromBytes(change.context));
+    return member.peerUrls.length > 0 ? member : undefined;
+  } catch (error) {
+    if (error instanceof FormatError) return undefined;
+    throw error;
+  }
+}
+
 /** A change that affects no member. raft gets it in place of a refused change. */
 export const NO_CHANGE: ConfChange = {
   version: 1,

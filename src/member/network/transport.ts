@@ -48,12 +48,21 @@ export interface SnapshotBody {
   close(): void;
 }
 
+/** Compares histories before two members exchange raft messages (core/cluster/lineage.ts). */
+export interface LineageCheck {
+  /** This member's current lineage. */
+  readonly text: string;
+  /** False when no message may pass. `text` is the other member's lineage; empty if it sent none. */
+  admits(id: MemberId, text: string): boolean;
+}
+
 /** Incoming messages and reports. */
 export interface TransportReceiver {
   readonly clusterId: ClusterId;
   readonly localId: MemberId;
   /** `X.Y.Z`, of this program. */
   readonly serverVersion: string;
+  readonly lineage?: LineageCheck | undefined;
   /** True for a removed member: the network answers 410 and closes the connection. */
   isRemoved(id: MemberId): boolean;
   /**

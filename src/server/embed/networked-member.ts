@@ -45,7 +45,7 @@ export async function openNetworkedMember(
 ): Promise<Member> {
   try {
     const cluster = await initialCluster(config, logger, network.client, here);
-    const world = { ...here, connect: network.connect };
+    const world = { ...here, connect: network.connect, peers: network.client };
     const known = cluster === undefined;
     const member = await open(config, cluster, world).catch(async (error: unknown) => {
       // An interrupted first start leaves only an empty directory, so the initial cluster must be determined

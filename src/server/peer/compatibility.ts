@@ -4,10 +4,12 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import type { ClusterId, MemberId } from "../../base/brand.ts";
 import { MIN_CLUSTER_VERSION } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import type { LineageCheck } from "../../member/network/transport.ts";
 import type { Logger } from "../../ports/logger.ts";
 
 export const INCOMPATIBLE_VERSION = "incompatible version";
 export const CLUSTER_ID_MISMATCH = "cluster ID mismatch";
+export const HISTORY_MISMATCH = "the members have different histories";
 
 /** This member's identity, for headers and log lines. */
 export type Introduction = {
@@ -16,6 +18,7 @@ export type Introduction = {
   readonly serverVersion: string;
   /** This member's peer URLs. A member that does not know us yet responds to these. */
   readonly peerUrls: readonly string[];
+  readonly lineage?: LineageCheck | undefined;
 };
 
 /** The headers of every request to /raft. */
@@ -28,7 +31,13 @@ export function introductionHeaders(introduction: Introduction): OutgoingHttpHea
     "X-Etcd-Cluster-ID": hexId(clusterId),
   };
   if (peerUrls.length > 0) headers["X-PeerURLs"] = peerUrls.join(",");
+  if (introduction.lineage !== undefined) headers[CAIRN_LINEAGE_HEADER] = introduction.lineage.text;
   return headers;
+}
+
+/** False when the headers of this member of our cluster show that it has another history. */
+export function sharesHistory(local: Introduction, remote: MemberId, headers: IncomingHttpHeaders): boolean {
+  return local.lineage?.admits(remote, headerText(headers, CAIRN_LINEAGE_HEADER)) ?? true;
 }
 
 export function headerText(headers: IncomingHttpHeaders, name: string): string {
@@ -79,13 +88,18 @@ export function incompatibility(
     return INCOMPATIBLE_VERSION;
   }
   const cluster = headerText(headers, "x-etcd-cluster-id");
-  if (cluster === hexId(local.clusterId)) return undefined;
+  if (cluster === hexId(local.clusterId)) {
+    const remote = idFromHex(name);
+    return remote === undefined || sharesHistory(local, remote, headers) ? undefined : HISTORY_MISMATCH;
+  }
   logger.warn("request cluster ID mismatch", { ...fields, "remote-peer-cluster-id": cluster });
   return CLUSTER_ID_MISMATCH;
 }
 
 /** Headers that only members of Cairn exchange; etcd ignores them. */
 export const CAIRN_VERSION_HEADER = "x-cairn-version";
+/** On requests to /raft and their responses: the sender's lineage. */
+export const CAIRN_LINEAGE_HEADER = "x-cairn-lineage";
 /** "full": this member's device has no free space. */
 export const CAIRN_DEVICE_HEADER = "x-cairn-device";
 /** On a stream response: the maximum interval of its heartbeats, in milliseconds. */
@@ -134,6 +148,8 @@ export function postFailure(
         "local-member-cluster-id": hexId(request.local.clusterId),
       });
       return CLUSTER_ID_MISMATCH;
+    case HISTORY_MISMATCH:
+      return HISTORY_MISMATCH;
     default:
       return `unhandled error ${JSON.stringify(text)} when precondition failed`;
   }

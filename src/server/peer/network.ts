@@ -143,6 +143,7 @@ export class PeerNetwork {
       localId: receiver.localId,
       serverVersion: receiver.serverVersion,
       peerUrls,
+      lineage: receiver.lineage,
     };
     const metrics = new PeerMetrics(this.#options.metrics, receiver.localId);
     const onLimit = limitReporter(logger, this.#options.metrics);

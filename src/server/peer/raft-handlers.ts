@@ -5,7 +5,13 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { Message } from "../../core/raft/message.ts";
 import { sendError } from "../../node/http-reply.ts";
 import { remoteHostPort } from "../../node/socket-address.ts";
-import { CAIRN_HEARTBEAT_HEADER, headerText, idFromHex, incompatibility } from "./compatibility.ts";
+import {
+  CAIRN_HEARTBEAT_HEADER,
+  CAIRN_LINEAGE_HEADER,
+  headerText,
+  idFromHex,
+  incompatibility,
+} from "./compatibility.ts";
 import { StreamError } from "./frame-buffer.ts";
 import { PIPELINE_MESSAGE_BYTES_MAX } from "./limits.ts";
 import { parseMessage } from "./message-codec.ts";
@@ -31,6 +37,8 @@ export function checkCompatibility(
 ): boolean {
   setClusterId(host, response);
   const refusal = incompatibility(request.headers, host.introduction, host.logger);
+  const { lineage } = host.introduction;
+  if (lineage !== undefined) response.setHeader(CAIRN_LINEAGE_HEADER, lineage.text);
   if (refusal === undefined) return true;
   sendError(response, 412, refusal);
   return false;

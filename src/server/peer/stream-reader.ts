@@ -10,11 +10,13 @@ import {
   CAIRN_HEARTBEAT_HEADER,
   CLUSTER_ID_MISMATCH,
   compareVersions,
+  HISTORY_MISMATCH,
   headerText,
   INCOMPATIBLE_VERSION,
   type Introduction,
   introductionHeaders,
   MEMBER_REMOVED,
+  sharesHistory,
 } from "./compatibility.ts";
 import { BodyTooLarge, type Dialer } from "./dialer.ts";
 import { StreamError } from "./frame-buffer.ts";
@@ -115,7 +117,9 @@ export class StreamReader {
     const { remote, introduction } = this.#options;
     switch (head.status) {
       case 200:
-        return this.#read(head);
+        if (sharesHistory(introduction, remote, head.headers)) return this.#read(head);
+        this.#refused(url, HISTORY_MISMATCH);
+        return undefined;
       case 410:
         this.#refused(url, MEMBER_REMOVED);
         this.#options.onRemoved();
@@ -151,6 +155,7 @@ export class StreamReader {
       logger.warn(line, { ...ids, error: text });
       return text;
     }
+    if (text === HISTORY_MISMATCH && !sharesHistory(introduction, remote, head.headers)) return text;
     if (text !== CLUSTER_ID_MISMATCH) {
       return `unhandled error ${JSON.stringify(body)} when precondition failed`;
     }

@@ -1,0 +1,88 @@
+// What a member knows about the beginning of its history, and when two such records contradict each other.
+// Raft cannot see that: a restore keeps the ids and counts terms and indexes from 1 again (decision 160).
+// Missing knowledge must never count as a contradiction.
+
+export const Origin = {
+  /** A member that joined, and has not met a member that knows. */
+  Unknown: "unknown",
+  /** The data was in use before, under etcd or a version that kept no lineage. */
+  Inherited: "inherited",
+  /** The cluster began without data. */
+  Empty: "empty",
+} as const;
+
+export type Lineage = {
+  /** One of Origin, or the result of restoredOrigin. */
+  readonly origin: string;
+  /** Members without a lineage took part in this restored history, so inherited data may belong to it. */
+  readonly mixed: boolean;
+  /** The random id of each initial member's data directory, by member id; both hexadecimal. */
+  readonly directories: ReadonlyMap<string, string>;
+};
+
+/** Far more than a cluster has initial members. Further directories are not remembered. */
+const DIRECTORIES_MAX = 64;
+const TEXT =
+  /^(unknown|inherited|empty|revision-\d{1,16}-[0-9a-f]{1,16})( mixed)?((?: [0-9a-f]{1,16}=[0-9a-f]{1,16})*)$/;
+
+export function newLineage(origin: string): Lineage {
+  return { origin, mixed: false, directories: new Map() };
+}
+
+export function restoredOrigin(revision: number, fingerprint: string): string {
+  return `revision-${revision}-${fingerprint}`;
+}
+
+export function isRestored({ origin }: Lineage): boolean {
+  return origin.startsWith("revision-");
+}
+
+export function formatLineage({ origin, mixed, directories }: Lineage): string {
+  const pairs = [...directories].map(([member, directory]) => `${member}=${directory}`);
+  return [origin, ...(mixed ? ["mixed"] : []), ...pairs].join(" ");
+}
+
+export function parseLineage(text: string): Lineage | undefined {
+  const match = TEXT.exec(text);
+  if (match === null) return undefined;
+  const pairs = match[3]!.split(" ").slice(1, 1 + DIRECTORIES_MAX);
+  const directories = new Map(pairs.map((pair) => pair.split("=") as [string, string]));
+  return { origin: match[1]!, mixed: match[2] !== undefined, directories };
+}
+
+/** Why the two cannot belong to one history, or undefined. Both sides reach the same verdict. */
+export function contradiction(own: Lineage, other: Lineage): string | undefined {
+  if (excludes(own, other) || excludes(other, own))
+    return `this member's data ${describe(own)}, and the other's ${describe(other)}`;
+  for (const [member, directory] of own.directories) {
+    if ((other.directories.get(member) ?? directory) === directory) continue;
+    return `member ${member} was restored or wiped, and one side has data from before that`;
+  }
+  return undefined;
+}
+
+function excludes(restored: Lineage, { origin }: Lineage): boolean {
+  if (!isRestored(restored) || origin === Origin.Unknown) return false;
+  return origin === Origin.Inherited ? !restored.mixed : origin !== restored.origin;
+}
+
+function describe(lineage: Lineage): string {
+  if (isRestored(lineage)) return `was restored from a snapshot (${lineage.origin})`;
+  return "does not come from that restore";
+}
+
+/** All that two compatible members know. `other` is undefined for a member that keeps no lineage. */
+export function merged(own: Lineage, other: Lineage | undefined): Lineage {
+  if (other === undefined) return { ...own, mixed: isRestored(own) };
+  const directories = [...new Map([...own.directories, ...other.directories])];
+  return {
+    origin: precision(other) > precision(own) ? other.origin : own.origin,
+    mixed: own.mixed || other.mixed,
+    directories: new Map(directories.slice(0, DIRECTORIES_MAX)),
+  };
+}
+
+function precision({ origin }: Lineage): number {
+  if (origin === Origin.Unknown) return 0;
+  return origin === Origin.Inherited ? 1 : 2;
+}

@@ -1,0 +1,89 @@
+// Keeps members with another history away from raft, and ends this member when they are the majority
+// (decision 160). It never changes data: only the operator knows which history is wanted.
+import type { MemberId } from "../../base/brand.ts";
+import { errorText } from "../../base/error-text.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import {
+  contradiction,
+  formatLineage,
+  type Lineage,
+  merged,
+  parseLineage,
+} from "../../core/cluster/lineage.ts";
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import type { LineageCheck } from "../network/transport.ts";
+import type { Replica } from "../replica.ts";
+import { advice, CannotGoOnError, otherHistorySteps, rejoiningOf } from "./advice.ts";
+import type { LineageFile } from "./lineage-file.ts";
+
+/** A refused member dials several times per second. After this silence it counts as stopped. */
+const REFUSAL_MILLIS = 2000;
+
+type Guarded = Pick<Replica, "membership" | "options" | "logger" | "clock" | "stopped" | "fatal">;
+
+export class LineageGuard implements LineageCheck {
+  readonly #replica: Guarded;
+  readonly #file: LineageFile;
+  /** When each member of the configuration was last refused. */
+  readonly #refused = new Map<MemberId, number>();
+  #lineage: Lineage;
+  /** A lineage only grows, up to its limit, which also limits this chain of writes. */
+  #saved: Promise<void> = Promise.resolve();
+
+  constructor(replica: Guarded, file: LineageFile, lineage: Lineage) {
+    this.#replica = replica;
+    this.#file = file;
+    this.#lineage = lineage;
+  }
+
+  get text(): string {
+    return formatLineage(this.#lineage);
+  }
+
+  /** Resolves when no write is under way. */
+  get saved(): Promise<void> {
+    return this.#saved;
+  }
+
+  admits(id: MemberId, text: string): boolean {
+    const other = parseLineage(text);
+    const why = other === undefined ? undefined : contradiction(this.#lineage, other);
+    if (this.#replica.stopped) return why === undefined;
+    if (why !== undefined) {
+      this.#refuse(id, why);
+      return false;
+    }
+    this.#refused.delete(id);
+    this.#learn(merged(this.#lineage, other));
+    return true;
+  }
+
+  #learn(lineage: Lineage): void {
+    if (formatLineage(lineage) === this.text) return;
+    this.#lineage = lineage;
+    this.#saved = this.#saved
+      .then(() => (lineage === this.#lineage ? this.#file.write(lineage) : undefined))
+      // The peers repeat it after the next start, so a full device need not stop the member.
+      .catch((error: unknown) =>
+        this.#replica.logger.warn("failed to save the lineage", { error: errorText(error) }),
+      );
+  }
+
+  #refuse(id: MemberId, why: string): void {
+    const { membership, logger, clock } = this.#replica;
+    if (membership.member(id) === undefined) return;
+    const now = clock.now();
+    for (const [each, at] of this.#refused) if (now - at > REFUSAL_MILLIS) this.#refused.delete(each);
+    const fields = {
+      "remote-peer-id": hexId(id),
+      ...advice(why, otherHistorySteps(rejoiningOf(this.#replica))),
+    };
+    if (!this.#refused.has(id)) logger.error("refused a member with a different history", fields);
+    this.#refused.set(id, now);
+    const voters = membership.members().filter(({ isLearner }) => !isLearner);
+    if (voters.filter((voter) => this.#refused.has(voter.id)).length < quorumOf(voters.length)) return;
+    this.#replica.fatal(
+      new CannotGoOnError("this member's history differs from that of most members", fields),
+    );
+  }
+}
