@@ -1,18 +1,15 @@
 // `cairn restore` on the directories of real members: under a kube-apiserver and a client-go informer that both
 // keep running, and with kill -9 while it writes.
-import { once } from "node:events";
-import { watch, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { alsoOnEtcd, type BackupProcess, memberFlags, PROMPT, withBackup } from "../lib/backup.ts";
-import { withBackupLoad } from "../lib/backup-load.ts";
-import { type Case, check, equal, match, type Settings } from "../lib/case.ts";
+import { type Case, check, equal, match } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
-import { runCommand } from "../lib/command.ts";
+import { mustRun, runCommand } from "../lib/command.ts";
 import { Kubernetes } from "../lib/kubernetes.ts";
-import { random } from "../lib/random.ts";
+import { Server } from "../lib/server.ts";
 import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
@@ -109,55 +106,106 @@ async function underKubernetes(
   await backup.must(["backup", "verify"]);
 }
 
-/** Kills the restore `millis` after its first change in the directory. Returns for how long it wrote. */
-async function killRestore(cluster: Cluster, backup: BackupProcess, millis: number): Promise<number> {
-  const { server } = cluster.members[0]!;
-  const watcher = watch(server.options.dataDir);
-  const restore = backup.spawn(["restore", ...memberFlags(cluster, server), "--apply"]);
-  const ended = once(restore, "exit");
-  await Promise.race([once(watcher, "change"), ended]);
-  watcher.close();
-  const began = Date.now();
-  await Promise.race([delay(millis, undefined, { ref: false }), ended]);
-  restore.kill("SIGKILL");
-  await ended;
-  equal(restore.exitCode ?? 0, 0, "the exit code of the restore");
-  return Date.now() - began;
+/** Makes a Node program kill itself after its nth rename. */
+function killAfterRename(n: number): Record<string, string> {
+  const code = `import fs from "node:fs"; import { syncBuiltinESMExports } from "node:module";
+    const rename = fs.renameSync; let left = ${n};
+    fs.renameSync = (...paths) => { rename(...paths); if (--left === 0) process.kill(process.pid, "SIGKILL"); };
+    syncBuiltinESMExports();`;
+  return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(code)}` };
 }
 
-async function killedRestores(
+async function killedRestores(server: Server, backup: BackupProcess): Promise<void> {
+  const etcdctl = async (...words: string[]) =>
+    mustRun([await peer("etcdctl"), ...server.clientFlags, ...words]);
+  await etcdctl("put", "state", "restored");
+  await backup.must(["backup", "run", "--once", ...server.clientFlags, ...PROMPT]);
+  const restore = ["restore", `--data-dir=${server.options.dataDir}`];
+  const wal = server.options.extra!;
+  for (let step = 1; ; step++) {
+    await etcdctl("put", "state", "accident");
+    await server.kill();
+    const apply = match(
+      await backup.must([...restore, ...wal]),
+      /--apply --plan \S+/,
+      "the dry run",
+    )[0].split(" ");
+    const { stdout, stderr } = await backup.run([...restore, ...wal, ...apply], {
+      env: killAfterRename(step),
+    });
+    if (stdout.includes("Restored to")) {
+      check(step > 3, "the kills did not happen");
+      return console.log(`        refused and finished after each of ${step - 1} renames`);
+    }
+    const logged = server.log().length;
+    server.spawn();
+    check((await server.ended()) !== 0, `the start after rename ${step}: ${stderr}`);
+    match(server.log().slice(logged), /cairn restore|member and proxy|v2 http proxy/, "the refusal");
+    // The second attempt must remember the log's place.
+    await backup.must([...restore, ...apply]);
+    await server.restart();
+    equal(await etcdctl("get", "state", "--print-value-only"), "restored\n", `the data after rename ${step}`);
+  }
+}
+
+async function deletedNamespace(
   cluster: Cluster,
   backup: BackupProcess,
-  { seed, rounds }: Settings,
+  kubernetes: Kubernetes,
 ): Promise<void> {
-  const { server } = cluster.members[0]!;
-  const next = random(seed);
-  await withBackupLoad(cluster.endpoints, seed, async (load) => void (await load.advance(20)));
-  await cluster.etcdctl(["put", "state", "restored"]);
-  await backup.must(["backup", "run", "--once", ...cluster.clientFlags, ...PROMPT]);
-  await server.kill();
-  const wholeMillis = await killRestore(cluster, backup, 60_000);
-  await server.restart();
-  let old = 0;
-  let round = 0;
-  // The old data proves that a kill came before the end. Extra rounds kill at once.
-  for (; round < rounds || old === 0; round++) {
-    check(round < rounds + 20, "no kill interrupted a restore");
-    await cluster.etcdctl(["put", "state", `round ${round}`]);
-    const before = await cluster.status(cluster.members[0]!);
-    await server.kill();
-    await killRestore(cluster, backup, round < rounds ? next() * wholeMillis : 0);
-    await server.restart();
-    const state = await cluster.etcdctl(["get", "state", "--print-value-only"]);
-    if (state === `round ${round}\n`) old++;
-    else equal(state, "restored\n", "the data after a killed restore");
-    const after = await cluster.status(cluster.members[0]!);
-    check(
-      after!.revision >= before!.revision,
-      `the revision fell from ${before!.revision} to ${after!.revision}`,
-    );
-  }
-  console.log(`        ${old} kills left the old data, ${round - old} the restored`);
+  const call = async (method: string, path: string, body?: unknown) => {
+    const { status, text } = await kubernetes.call(method, path, body);
+    check(status >= 200 && status < 300, `${method} ${path}: ${status} ${text}`);
+    return JSON.parse(text);
+  };
+  const shop = "/api/v1/namespaces/shop";
+  const [maps, services, carts] = [
+    `${shop}/configmaps`,
+    `${shop}/services`,
+    "/apis/example.com/v1/namespaces/shop/carts",
+  ];
+  const objects = async () =>
+    (await Promise.all([maps, services, carts].map((path) => call("GET", path))))
+      .flatMap(({ items }) => items)
+      .map((item) => ({ ...item, metadata: { ...item.metadata, resourceVersion: "" } }));
+  const versions = [
+    { name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } },
+  ];
+  await call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+    metadata: { name: "carts.example.com" },
+    spec: { group: "example.com", scope: "Namespaced", names: { plural: "carts", kind: "Cart" }, versions },
+  });
+  await call("POST", "/api/v1/namespaces", { metadata: { name: "shop" } });
+  for (let n = 0; n < 998; n++)
+    await call("POST", maps, { metadata: { name: `m${n}` }, data: { v: `${n}` } });
+  await call("POST", services, { metadata: { name: "web" }, spec: { ports: [{ port: 80 }] } });
+  await until(async () => (await kubernetes.call("GET", carts)).status === 200, "the custom resource");
+  const cart = { apiVersion: "example.com/v1", kind: "Cart" };
+  const { uid } = (await call("POST", carts, { ...cart, metadata: { name: "owner" } })).metadata;
+  await call("PUT", `${maps}/m0`, {
+    metadata: { name: "m0", ownerReferences: [{ ...cart, name: "owner", uid }] },
+  });
+  const before = await objects();
+  await call("POST", maps, { metadata: { name: "leaving", finalizers: ["example.com/hold"] } });
+  await call("DELETE", `${maps}/leaving`);
+
+  // The steps of the namespace controller, which does not run here.
+  const terminating = await call("DELETE", shop);
+  await call("PUT", `${maps}/leaving`, { metadata: { name: "leaving" } });
+  for (const path of [maps, services, carts]) await call("DELETE", path);
+  await call("PUT", `${shop}/finalize`, { ...terminating, spec: { finalizers: [] } });
+  equal([(await kubernetes.call("GET", shop)).status, await objects()], [404, []], "the deleted namespace");
+  await backup.reaches(await write(kubernetes, "POST", "later", "stays"));
+
+  const restore = ["restore", "--namespace=shop", ...cluster.clientFlags, "--apply"];
+  const began = Date.now();
+  match(await backup.must(restore), /shop\/owner".*shop\/m0".*Restored 1001 keys/s, "the restore");
+  console.log(`        ${before.length} objects came back in ${Date.now() - began} ms`);
+  equal(await objects(), before, "the objects");
+  equal((await call("GET", shop)).status.phase, "Active", "the namespace");
+  equal((await call("GET", `${MAPS}/later`)).data, { v: "stays" }, "the later write");
+  await call("PUT", `${maps}/m1`, { metadata: { name: "m1" }, data: { v: "new" } });
+  match(await backup.must(restore), /nothing to write/, "the second restore");
 }
 
 export const backupRestoreCases: readonly Case[] = [
@@ -177,12 +225,29 @@ export const backupRestoreCases: readonly Case[] = [
       ),
   }),
   ...alsoOnEtcd({
-    name: "backup: a killed restore leaves the old data or the new",
+    name: "backup: a deleted namespace with 1,000 objects comes back under kube-apiserver",
+    limitMs: 600_000,
+    run: ({ subject }) =>
+      withCluster([subject], (cluster) =>
+        withBackup([], async (backup) => {
+          backup.start([...cluster.clientFlags, ...PROMPT]);
+          await backup.prints(/test restore passed/);
+          const kubernetes = await Kubernetes.start([cluster.members[0]!.server], backup.dir);
+          await deletedNamespace(cluster, backup, kubernetes).finally(() => kubernetes.stop());
+        }),
+      ),
+  }),
+  ...alsoOnEtcd({
+    name: "backup: after a killed restore the member refuses to start, and the same plan finishes it",
     limitMs: 600_000,
     repeats: true,
-    run: (settings) =>
-      withCluster([settings.subject], (cluster) =>
-        withBackup([], (backup) => killedRestores(cluster, backup, settings)),
-      ),
+    run: async ({ subject }) => {
+      for (const hasWal of [false, true])
+        await withBackup([], async (backup) => {
+          const extra = hasWal ? [`--wal-dir=${join(backup.dir, "wal")}`] : [];
+          const server = await Server.start(subject, { dataDir: join(backup.dir, "data"), extra });
+          await killedRestores(server, backup).finally(() => server.kill());
+        });
+    },
   }),
 ];

@@ -131,8 +131,8 @@ export class BackupProcess {
     await until(isPrinted, `the output ${pattern}`, WAIT_MILLIS);
   }
 
-  run(args: readonly string[]): Promise<CommandResult> {
-    return cairn([...args, ...this.#storeFlags]);
+  run(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
+    return cairn([...args, ...this.#storeFlags], options);
   }
 
   must(args: readonly string[]): Promise<string> {

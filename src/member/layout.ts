@@ -20,6 +20,11 @@ export const NOTICE_NAME = "WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt"
 export const NOTICE_HEAD = "Cairn runs on this data directory and keeps its data in\n  ";
 /** A directory that exists while `etcdutl snapshot restore` runs. */
 export const RESTORE_UNFINISHED = `${MARKER}/snapshot-restore-is-unfinished`;
+/**
+ * A file that exists while `cairn restore` runs (decision 155). etcd refuses a data directory with an entry of this
+ * name (etcdmain/etcd.go, 3.7).
+ */
+export const RESTORE_FENCE = "proxy";
 /** Of the log's directory, while an import builds it. */
 export const IMPORT_SUFFIX = ".import";
 

@@ -13,6 +13,7 @@ import {
   lastLogDirectory,
   MARKER,
   namesIn,
+  RESTORE_FENCE,
   RESTORE_UNFINISHED,
 } from "./layout.ts";
 import { ticketPath } from "./upkeep/heal-ticket.ts";
@@ -32,8 +33,9 @@ function folders(data: string, wal: string): string {
 }
 
 async function unfinishedRestore(disk: Disk, data: string, wal: string): Promise<string | undefined> {
-  if (await disk.exists(`${data}/member.restoring`))
-    return `a restore into ${data} has not finished (${data}/member.restoring exists): run the same cairn restore again`;
+  for (const name of ["member.restoring", RESTORE_FENCE])
+    if (await disk.exists(`${data}/${name}`))
+      return `a restore into ${data} has not finished (${data}/${name} exists): run the same cairn restore again`;
   if ((await isMarked(disk, data)) && (await disk.exists(`${data}/${RESTORE_UNFINISHED}`)))
     return `a restore into ${data} has not finished: move ${folders(data, wal)} away, and run etcdutl snapshot restore again`;
   return undefined;

@@ -89,13 +89,13 @@ test("a restore needs --apply and a stopped member, keeps the old data, and the 
     /1 keys[\s\S]*dry run[\s\S]*--apply --plan b1-r2-n2000000000/,
   );
   assert.match((await rig.command(...restore, "--apply")).text, /is in use/);
-  const two = ["--initial-cluster", "default=http://localhost:2380,b=http://localhost:2390"];
-  assert.match((await rig.command(...restore, ...two, "--apply")).text, /give each the --plan/);
   assert.deepEqual(
     readdirSync(data).filter((name) => name.startsWith("member")),
     ["member"],
   );
   await old.stop();
+  const two = ["--initial-cluster", "default=http://localhost:2380,b=http://localhost:2390"];
+  assert.match((await rig.command(...restore, ...two, "--apply")).text, /give each the --plan/);
   const { text } = await rig.command(...restore, "--apply");
   assert.ok(existsSync(`${/old data is now in (.*)\./.exec(text)?.[1]}/cairn`), text);
   const restored = await start();

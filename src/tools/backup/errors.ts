@@ -1,6 +1,7 @@
 // The errors of backup and restore that are not faults of the program. Each message ends with the next step.
 import { errors } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
+import { DirectoryRefusal } from "../../node/data-directory/guards.ts";
 import { StoreError } from "./store/store.ts";
 
 export class BackupError extends Error {
@@ -14,7 +15,12 @@ export class DamageError extends BackupError {}
 export class TimelineEnded extends BackupError {}
 
 export function isExpected(error: unknown): error is Error {
-  return error instanceof BackupError || error instanceof StoreError || error instanceof RpcError;
+  return (
+    error instanceof BackupError ||
+    error instanceof DirectoryRefusal ||
+    error instanceof StoreError ||
+    error instanceof RpcError
+  );
 }
 
 export function isStoreError(error: unknown, kind: StoreError["kind"]): boolean {

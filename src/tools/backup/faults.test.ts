@@ -180,7 +180,7 @@ test("a second restore raises the revision again, also if the store has no note 
   const rig = new Rig(context);
   await rig.once(await rig.cluster());
   const restore = ["restore", "--data-dir", join(rig.directory, "data")];
-  const apply = [...restore, "--apply", "--plan", "b1-r1-n2000000000"];
+  const apply = [...restore, "--apply", await rig.plan(...restore)];
   assert.equal((await rig.command(...apply)).code, 0);
   rmSync(join(rig.store.url, "restores"), { recursive: true });
   assert.match((await rig.command(...apply)).text, /already restored since this plan/);

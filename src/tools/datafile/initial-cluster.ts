@@ -50,7 +50,7 @@ function orFail<T>(result: Parsed<T>): T {
 }
 
 /** Throws an ExitError with etcd's text if the flags are inconsistent. */
-export async function initialCluster(flags: FlagSet): Promise<InitialCluster> {
+export async function initialCluster(flags: Pick<FlagSet, "string">): Promise<InitialCluster> {
   const name = flags.string("name");
   const advertisePeerUrls = orFail(parseUrls(flags.string("initial-advertise-peer-urls").split(",")));
   const members = orFail(parseInitialCluster(flags.string("initial-cluster")));

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { inspectDirectory } from "../../../node/data-directory/inspect.ts";
 import { HOUR, Rig } from "../testing/rig.ts";
 
 test("a log directory inside the member's stays with the new data, and one around it is refused", async (context) => {
@@ -29,9 +30,55 @@ test("an empty or impossible point, or the plan of a later one, restores nothing
   }
   const restore = (...words: string[]) =>
     rig.command("restore", "--data-dir", join(rig.directory, "data"), ...words);
+  const dryRun = ["restore", "--data-dir", join(rig.directory, "data")];
   const time = "--time=1970-01-01T11:00:00Z";
-  assert.match((await restore(time, "--plan=b2-r3-n2000000000")).text, /--plan is not/);
-  assert.equal((await restore(time, "--plan=b1-r2-n2000000000")).code, 0);
+  assert.match((await restore(time, await rig.plan(...dryRun))).text, /--plan is not/);
+  assert.equal((await restore(time, await rig.plan(...dryRun, time))).code, 0);
+  assert.match((await restore(time)).text, /gap from \S+T10:00:00Z until \S+T12:00:00Z/);
   for (const wrong of ["", "2026-02-30T00:00:00Z"])
     assert.match((await restore("--time", wrong)).text, /--time needs/);
+});
+
+test("a restore names the writes and users that it changes, and stops at writes since the dry run", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  const client = cairn.client();
+  await client.auth.userAdd("former", "", true);
+  await rig.once(cairn);
+  const restore = ["restore", "--data-dir", join(rig.directory, "data")];
+  const apply = [...restore, "--apply", await rig.plan(...restore)];
+  await client.put("late", "");
+  await client.auth.userDelete("former");
+  await rig.once(cairn);
+  assert.match((await rig.command(...apply)).text, /Error: 1 newer revisions.*add --revision 1/);
+  assert.match(
+    (await rig.command(...apply, "--revision=1")).text,
+    /put "late".*after the dry run.*come back.*former.*roles changed.*Restored to/s,
+  );
+  assert.match((await rig.command(...restore)).text, /newer writes in .* at revision 2000000000/);
+});
+
+test("a plan fixes the cluster's id and members, and a directory keeps its member and its log's place", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  await cairn.client().put("a", "");
+  await rig.once(cairn);
+  const members = "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2";
+  const at = (name: string) => ["restore", "--data-dir", join(rig.directory, name)];
+  const apply = async (name: string, ...words: string[]) =>
+    (await rig.command(...at(name), "--apply", ...words)).text;
+  const idOf = async (name: string) =>
+    (await inspectDirectory({ dataDirectory: join(rig.directory, name), walDirectory: "" })).clusterId;
+  const first = await rig.plan(...at("a"), "--name=a", members);
+  assert.match(await apply("a", first), /--plan is not for/);
+  for (const name of ["a", "b"]) assert.match(await apply(name, first, members, "--name", name), /Restored/);
+  assert.equal(await idOf("a"), await idOf("b"));
+  const second = await rig.plan(...at("a"));
+  assert.match(await apply("b", second, "--name=a"), /belongs to member b/);
+  assert.match(await apply("b", second), /this member is b.*Restored/s);
+  assert.notEqual(await idOf("a"), await idOf("b"));
+  assert.match(await apply("c", "--wal-dir", join(rig.directory, "log")), /Restored/);
+  assert.match(await apply("c"), /Error: .*--wal-dir/);
+  rmSync(join(rig.store.url, "restores"), { recursive: true });
+  assert.match(await apply("a", second), /Error: .*--adopt/);
 });

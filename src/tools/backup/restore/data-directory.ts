@@ -1,13 +1,18 @@
 // Puts a rebuilt database into a data directory. The old data is renamed, never deleted, and only after the new
 // directory is complete and has been read back.
+
+import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
-import { join, relative, sep } from "node:path";
+import { dirname, join, relative, sep } from "node:path";
+import { errorText } from "../../../base/error-text.ts";
 import { finish, UNPACED } from "../../../base/pace.ts";
 import { fileCall } from "../../../cli/exit.ts";
 import { NOTICE_NAME } from "../../../member/layout.ts";
 import type { InitialCluster } from "../../../member/membership/initial-cluster.ts";
 import { SKIP_NOTE_NAME } from "../../../member/skipped-entries.ts";
 import { ticketPath } from "../../../member/upkeep/heal-ticket.ts";
+import type { DataPlace, Owner } from "../../../node/data-directory/facts.ts";
+import { handOver } from "../../../node/data-directory/guards.ts";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { lockFile } from "../../../node/disk-lock.ts";
 import { readText } from "../../../node/read-text.ts";
@@ -20,26 +25,20 @@ import { hashKvSteps } from "../../datafile/hash-kv.ts";
 import { writeMember } from "../../datafile/write-member.ts";
 import { BackupError } from "../errors.ts";
 import { timeText } from "../format/records.ts";
+import { type Attempt, raiseFence, readFence, removeFence } from "./fence.ts";
 import type { Rebuilt } from "./rebuild.ts";
-
-export type Destination = {
-  readonly dataDirectory: string;
-  /** Empty if the log is in the data directory. */
-  readonly walDirectory: string;
-  readonly cluster: InitialCluster;
-};
 
 /** In the member's directory, so that it comes and goes with the data. The store may have no note of a restore. */
 const RESTORED_NAME = "restored-revision";
 
 /** The revision at which an earlier restore let the present data continue; 0 if there was none. */
-export function restoredRevision({ dataDirectory }: Destination): number {
+export function restoredRevision({ dataDirectory }: DataPlace): number {
   return Number(readText(join(dataDirectory, "member", RESTORED_NAME))) || 0;
 }
 
 /** Runs `use` while no member of etcd or Cairn can start on the directory. Rejects if one runs. */
-export async function whileStopped<T>(
-  { dataDirectory, walDirectory }: Destination,
+async function whileStopped<T>(
+  { dataDirectory, walDirectory }: DataPlace,
   use: () => Promise<T>,
 ): Promise<T> {
   const inUse = new BackupError(`${dataDirectory} is in use: stop all members of the cluster first`);
@@ -64,52 +63,75 @@ export function isWithin(directory: string, path: string): boolean {
   return relative(directory, path).split(sep)[0] !== "..";
 }
 
-/** The directories that a restore replaces. A log inside the member's directory is replaced with it. */
-export function replacedBy({ dataDirectory, walDirectory }: Destination): string[] {
-  const member = join(dataDirectory, "member");
-  return walDirectory === "" || isWithin(member, walDirectory) ? [member] : [walDirectory, member];
+/** A log inside the member's directory is replaced with it. */
+function hasOwnLogDirectory({ dataDirectory, walDirectory }: DataPlace): boolean {
+  return walDirectory !== "" && !isWithin(join(dataDirectory, "member"), walDirectory);
 }
 
-/** Returns where the old data now is. */
-export async function install(
-  destination: Destination,
+/** A --wal-dir is often a mount point or a link, so its files are replaced, and not the directory itself. */
+function staged(place: DataPlace): { member: string; log: string } {
+  const { dataDirectory, walDirectory } = place;
+  const member = join(dataDirectory, "member.restoring");
+  if (hasOwnLogDirectory(place)) return { member, log: join(walDirectory, "restoring") };
+  const inside = walDirectory === "" ? "wal" : relative(join(dataDirectory, "member"), walDirectory);
+  return { member, log: join(member, inside) };
+}
+
+function discardStaged(place: DataPlace): void {
+  for (const path of Object.values(staged(place)))
+    fileCall("remove", path, () => fs.rmSync(path, { recursive: true, force: true }));
+}
+
+/** Writes the new data beside the old, and reads it back. */
+export async function stage(
+  place: DataPlace,
+  cluster: InitialCluster,
   { snapshot, hashKv }: Rebuilt,
   newRevision: number,
-): Promise<string[]> {
-  const { dataDirectory, walDirectory, cluster } = destination;
-  const paths = replacedBy(destination);
-  const member = staged(join(dataDirectory, "member"));
+): Promise<void> {
+  const { member, log } = staged(place);
   const snapDirectory = join(member, "snap");
-  const discard = (): void => {
-    for (const path of paths)
-      fileCall("remove", path, () => fs.rmSync(staged(path), { recursive: true, force: true }));
-  };
-  discard();
-  try {
-    const inside = walDirectory === "" ? "wal" : relative(join(dataDirectory, "member"), walDirectory);
-    const target = {
-      snapDirectory,
-      walDirectory: paths.includes(walDirectory) ? staged(walDirectory) : join(member, inside),
-    };
-    writeMember(new BoltFile(snapshot), { ...target, cluster, bump: 0 }, () => {});
-    const note = join(member, RESTORED_NAME);
-    fileCall("write", note, () => fs.writeFileSync(note, `${newRevision}\n`, { flush: true }));
-    syncDirectory(member);
-    await readBack(join(snapDirectory, "db"), hashKv);
-  } catch (error) {
-    discard();
-    throw error;
-  }
-  const suffix = `.before-restore-${timeText(Date.now()).replaceAll(":", "")}-${process.pid}`;
-  // These notes are about the old log and the old member.
-  for (const note of [ticketPath(dataDirectory), join(dataDirectory, SKIP_NOTE_NAME)])
-    if (fs.existsSync(note)) fileCall("rename", note, () => fs.renameSync(note, note + suffix));
-  fs.rmSync(join(dataDirectory, NOTICE_NAME), { force: true });
-  return paths.flatMap((path) => fileCall("rename", path, () => replace(path, suffix)));
+  writeMember(new BoltFile(snapshot), { snapDirectory, walDirectory: log, cluster, bump: 0 }, () => {});
+  const note = join(member, RESTORED_NAME);
+  fileCall("write", note, () => fs.writeFileSync(note, `${newRevision}\n`, { flush: true }));
+  syncDirectory(member);
+  await readBack(join(snapDirectory, "db"), hashKv);
 }
 
-function staged(path: string): string {
-  return `${path}.restoring`;
+/** Raises the fence, runs `prepare`, which calls `stage`, and swaps the data. Returns where the old data now is. */
+export function replaceData(
+  dataDirectory: string,
+  attempt: Attempt,
+  prepare: () => Promise<void>,
+): Promise<string[]> {
+  const { walDirectory, owner } = attempt;
+  const place = { dataDirectory, walDirectory };
+  return whileStopped(place, async () => {
+    const earlier = readFence(dataDirectory);
+    createDirectory(dataDirectory, owner);
+    raiseFence(dataDirectory, attempt);
+    try {
+      if (hasOwnLogDirectory(place)) createDirectory(walDirectory, owner);
+      discardStaged(place);
+      await prepare();
+      handOver(owner, Object.values(staged(place)));
+    } catch (error) {
+      discardStaged(place);
+      if (earlier === undefined) removeFence(dataDirectory);
+      else raiseFence(dataDirectory, earlier);
+      throw error;
+    }
+    const kept = swap(place, owner);
+    removeFence(dataDirectory);
+    return kept;
+  });
+}
+
+function createDirectory(path: string, owner: Owner | undefined): void {
+  const first = fileCall("mkdir", path, () => fs.mkdirSync(path, { recursive: true, mode: 0o700 }));
+  if (first === undefined) return;
+  handOver(owner, [first]);
+  for (let each = path; isWithin(first, each); each = dirname(each)) syncDirectory(dirname(each));
 }
 
 async function readBack(path: string, hashKv: number): Promise<void> {
@@ -121,17 +143,44 @@ async function readBack(path: string, hashKv: number): Promise<void> {
   });
 }
 
-function replace(path: string, suffix: string): string[] {
-  const parent = join(path, "..");
-  const exists = fs.existsSync(path);
-  if (process.getuid?.() === 0) {
-    // The member may run as another user than the restore.
-    const { uid, gid } = fs.statSync(exists ? path : parent);
-    const names = fs.readdirSync(staged(path), { recursive: true, encoding: "utf8" });
-    for (const name of [...names, ""]) fs.lchownSync(join(staged(path), name), uid, gid);
+function move(from: string, to: string): void {
+  try {
+    fs.renameSync(from, to);
+  } catch (error) {
+    throw new BackupError(
+      `${errorText(error)}. The member refuses to start until you remove the cause and run this command again`,
+    );
   }
-  if (exists) fs.renameSync(path, path + suffix);
-  fs.renameSync(staged(path), path);
-  syncDirectory(parent);
-  return exists ? [path + suffix] : [];
+}
+
+function swap(place: DataPlace, owner: Owner | undefined): string[] {
+  const { dataDirectory, walDirectory } = place;
+  const fresh = staged(place);
+  const label = `before-restore-${timeText(Date.now()).replaceAll(":", "")}-${randomBytes(3).toString("hex")}`;
+  const kept: string[] = [];
+  // These notes are about the old log and the old member.
+  for (const note of [ticketPath(dataDirectory), join(dataDirectory, SKIP_NOTE_NAME)])
+    if (fs.existsSync(note)) move(note, `${note}.${label}`);
+  fs.rmSync(join(dataDirectory, NOTICE_NAME), { force: true });
+  const member = join(dataDirectory, "member");
+  if (fs.existsSync(member)) {
+    move(member, `${member}.${label}`);
+    kept.push(`${member}.${label}`);
+  }
+  if (hasOwnLogDirectory(place)) {
+    const names = fs.readdirSync(walDirectory).filter((name) => /^cairn(\.import)?$|\.wal(\.|$)/.test(name));
+    if (names.length > 0) {
+      const old = join(walDirectory, label);
+      createDirectory(old, owner);
+      for (const name of names) move(join(walDirectory, name), join(old, name));
+      syncDirectory(old);
+      kept.push(old);
+    }
+    for (const name of fs.readdirSync(fresh.log)) move(join(fresh.log, name), join(walDirectory, name));
+    fs.rmdirSync(fresh.log);
+    syncDirectory(walDirectory);
+  }
+  move(fresh.member, member);
+  syncDirectory(dataDirectory);
+  return kept;
 }

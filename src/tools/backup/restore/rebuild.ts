@@ -1,7 +1,7 @@
 // Builds etcd's database file for one revision from a base and the log behind it. The same input must give the same
 // file, because each member of a cluster is restored on its own.
 import { createHash } from "node:crypto";
-import { EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
+import { EMPTY, latin1FromBytes, utf8FromBytes } from "../../../base/bytes.ts";
 import type { Pace, Steps } from "../../../base/pace.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { BoltFile, type ByteSource, bucketName } from "../../../storage/bbolt/reader.ts";
@@ -38,10 +38,12 @@ export type Rebuilt = {
   readonly time: number;
   /** The cluster's members when the base was taken. */
   readonly members: readonly ClusterMember[];
+  readonly users: readonly string[];
+  readonly authEnabled: boolean;
 };
 
 /** For a lease that ended before the backup could ask for its time to live. */
-const UNKNOWN_TTL_SECONDS = 60;
+export const UNKNOWN_TTL_SECONDS = 60;
 
 /** The result is valid while `use` runs. */
 export function rebuild<T>(
@@ -71,7 +73,7 @@ async function merge(
   target: Point & Shape,
   files: Record<"base" | "log" | "out", ScratchFile>,
   work: Work,
-): Promise<Pick<Rebuilt, "keys" | "time" | "members">> {
+): Promise<Omit<Rebuilt, "snapshot" | "hashKv">> {
   const { base, revision, newRevision } = target;
   await catalog.repository.readSnapshot(base, (bytes) => files.base.append(bytes), work);
   const file = new BoltFile(files.base.content());
@@ -107,7 +109,13 @@ async function merge(
   };
   const buckets = backendBuckets({ ...tables, ...changes }, () => cursorOfRows(kept()));
   await paced(work, (pace) => writeSnapshot(buckets, files.out, work, pace));
-  return { keys: live.size, time, members: tables.members };
+  return {
+    keys: live.size,
+    time,
+    members: tables.members,
+    users: tables.users.map(({ name }) => utf8FromBytes(name)),
+    authEnabled: tables.authEnabled === true,
+  };
 }
 
 /** Adds the log's leases. One that had already ended has no keys, and expires again. Returns the point's time. */

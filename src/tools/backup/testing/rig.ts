@@ -3,6 +3,7 @@ import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { must } from "../../../base/assert.ts";
 import { commandTree, execute } from "../../../cli/execute.ts";
 import { Condition } from "../../../client/background.ts";
 import { type Cairn, startCairn } from "../../../testkit/index.ts";
@@ -113,6 +114,12 @@ export class Rig {
   async hashAt(revision: number, compactRevision: number): Promise<number> {
     const target = { ...(await this.point({ revision })), compactRevision };
     return rebuild(await Catalog.load(this.repository), target, WORK, ({ hashKv }) => hashKv);
+  }
+
+  /** The --plan that a dry run prints. */
+  async plan(...words: string[]): Promise<string> {
+    const { text } = await this.command(...words);
+    return `--plan=${must(/--apply --plan (\S+)/.exec(text)?.[1], text)}`;
   }
 
   /** Runs a command line with this store. */

@@ -1,0 +1,85 @@
+// Finds out which member a restore replaces: from the command line, the directory, and the member's own settings.
+// It must not change the directory.
+import { join, resolve } from "node:path";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import type { ClusterMember } from "../../../core/cluster/membership.ts";
+import type { InitialCluster } from "../../../member/membership/initial-cluster.ts";
+import type { DirectoryFacts } from "../../../node/data-directory/facts.ts";
+import {
+  type Located,
+  locate,
+  requireLogPlace,
+  requireOwner,
+  requireStopped,
+} from "../../../node/data-directory/guards.ts";
+import { inspectDirectory } from "../../../node/data-directory/inspect.ts";
+import { initialCluster } from "../../datafile/initial-cluster.ts";
+import { BackupError } from "../errors.ts";
+import { isWithin } from "./data-directory.ts";
+import { type Attempt, readFence } from "./fence.ts";
+
+export type Destination = DirectoryFacts & Located & { readonly unfinished: Attempt | undefined };
+
+export async function destinationOf(flags: FlagSet): Promise<Destination> {
+  const dataDirectory = resolve(flags.string("data-dir"));
+  const unfinished = readFence(dataDirectory);
+  const wal = flags.string("wal-dir") || (unfinished?.walDirectory ?? "");
+  const located = await locate({ dataDirectory, walDirectory: wal && resolve(wal) });
+  if (located.walDirectory !== "" && isWithin(located.walDirectory, join(dataDirectory, "member")))
+    throw new BackupError("--wal-dir holds the member's other data too: give it a directory of its own");
+  const found = await inspectDirectory(located);
+  const facts = { ...found, owner: unfinished?.owner ?? found.owner };
+  if (flags.bool("apply")) {
+    requireStopped(facts);
+    requireOwner(facts);
+  }
+  // An unfinished restore may have moved the log itself.
+  if (unfinished?.walDirectory !== facts.walDirectory) requireLogPlace(facts);
+  return { ...located, ...facts, unfinished };
+}
+
+/** In the form of --initial-cluster. A member that has never started has no name, and is left out. */
+export function listed(members: readonly ClusterMember[]): string {
+  return members
+    .flatMap(({ name, peerUrls }) => (name === "" ? [] : peerUrls.map((url) => `${name}=${url}`)))
+    .sort()
+    .join(",");
+}
+
+/** The settings' --initial-cluster counts last: under kubeadm it has only the members that had joined until then. */
+export async function clusterOf(
+  flags: FlagSet,
+  destination: Destination,
+  token: string,
+): Promise<InitialCluster> {
+  const { settings, unfinished, members = [], memberId, dataDirectory } = destination;
+  const choose = (flag: string, found: string | undefined): string =>
+    (!flags.changed(flag) && found) || flags.string(flag);
+  const configured = (flag: string): string | undefined => settings?.flags[flag];
+  const ownName = configured("name") ?? unfinished?.name ?? members.find(({ id }) => id === memberId)?.name;
+  const name = choose("name", ownName);
+  const all = choose(
+    "initial-cluster",
+    unfinished?.members || listed(members) || configured("initial-cluster"),
+  );
+  const urlsOf = (member: string): string =>
+    all
+      .split(",")
+      .flatMap((each) => (each.startsWith(`${member}=`) ? [each.slice(member.length + 1)] : []))
+      .join(",");
+  if (ownName !== undefined && name !== ownName && urlsOf(ownName) !== "")
+    throw new BackupError(
+      `nothing was changed: ${dataDirectory} belongs to member ${ownName}, not ${name}. Run this command with --name ${ownName} and its peer URLs, or with another --data-dir`,
+    );
+  if (urlsOf(name) === "")
+    throw new BackupError(
+      `${name} is not among the members ${all}: give this member's --name, and --initial-cluster with all members`,
+    );
+  const values: Record<string, string> = {
+    name,
+    "initial-cluster": all,
+    "initial-advertise-peer-urls": choose("initial-advertise-peer-urls", urlsOf(name)),
+    "initial-cluster-token": token,
+  };
+  return await initialCluster({ string: (flag) => values[flag]! });
+}

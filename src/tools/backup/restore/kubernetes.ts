@@ -1,0 +1,114 @@
+// What a partial restore must know of Kubernetes: which keys belong to a namespace, who owns an object, and whether it
+// is being deleted. It reads values and must never change one.
+import { EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
+import { DecodeError } from "../../../wire/decode-error.ts";
+import { Reader } from "../../../wire/reader.ts";
+
+export type Metadata = {
+  readonly uid: string;
+  readonly owners: readonly string[];
+  readonly isTerminating: boolean;
+};
+
+/** The layout of keys below kube-apiserver's --etcd-prefix. */
+export class Registry {
+  readonly root: string;
+
+  constructor(prefix: string) {
+    this.root = `/${prefix}/`.replace(/\/+/g, "/");
+  }
+
+  namespaceKey(name: string): string {
+    return `${this.root}namespaces/${name}`;
+  }
+
+  /** The key of the namespace that holds this object. Undefined for one of the whole cluster. */
+  namespaceOf(key: string): string | undefined {
+    const parts = this.#parts(key);
+    // Custom resources begin with their group, which has a dot. Services have "specs" and "endpoints".
+    const at = parts[0] === "services" || parts[0]?.includes(".") ? 2 : 1;
+    return parts.length === at + 2 ? this.namespaceKey(parts[at]!) : undefined;
+  }
+
+  /** The key of the CustomResourceDefinition that this object needs. */
+  definitionOf(key: string): string | undefined {
+    const [group = "", plural] = this.#parts(key);
+    if (!group.includes(".") || /^api(extensions|registration)\.k8s\.io$/.test(group)) return undefined;
+    return `${this.root}apiextensions.k8s.io/customresourcedefinitions/${plural}.${group}`;
+  }
+
+  #parts(key: string): string[] {
+    return key.startsWith(this.root) ? key.slice(this.root.length).split("/") : [];
+  }
+}
+
+/** Undefined unless the value is an object in protobuf or JSON; it may be encrypted. */
+export function metadataOf(value: Uint8Array): Metadata | undefined {
+  try {
+    return latin1FromBytes(value.subarray(0, 4)) === "k8s\0"
+      ? fromProtobuf(value.subarray(4))
+      : fromJson(value);
+  } catch (error) {
+    if (error instanceof DecodeError || error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+function fromJson(value: Uint8Array): Metadata | undefined {
+  const { metadata } = Object(JSON.parse(latin1FromBytes(value)));
+  const { uid, ownerReferences, deletionTimestamp } = Object(metadata);
+  if (typeof uid !== "string") return undefined;
+  const owners = Array.isArray(ownerReferences) ? ownerReferences.map((owner) => Object(owner).uid) : [];
+  return { uid, owners, isTerminating: Boolean(deletionTimestamp) };
+}
+
+/** Field numbers of runtime.Unknown, any object, ObjectMeta and OwnerReference in k8s.io/apimachinery. */
+const FIELD = { raw: 2, metadata: 1, uid: 5, deletionTimestamp: 9, ownerReferences: 13, ownerUid: 4 };
+
+function fromProtobuf(envelope: Uint8Array): Metadata {
+  const first = (message: Uint8Array, number: number): Uint8Array => fields(message, number)[0] ?? EMPTY;
+  const metadata = first(first(envelope, FIELD.raw), FIELD.metadata);
+  return {
+    uid: latin1FromBytes(first(metadata, FIELD.uid)),
+    owners: fields(metadata, FIELD.ownerReferences).map((owner) =>
+      latin1FromBytes(first(owner, FIELD.ownerUid)),
+    ),
+    isTerminating: first(metadata, FIELD.deletionTimestamp).length > 0,
+  };
+}
+
+/** The length-delimited fields with this number. */
+function fields(message: Uint8Array, number: number): Uint8Array[] {
+  const found = [];
+  for (const reader = new Reader(message, 0, message.length); reader.at < reader.end; ) {
+    const tag = reader.tag();
+    if (tag === ((number << 3) | 2)) found.push(reader.bytesField());
+    else reader.skip(tag);
+  }
+  return found;
+}
+
+/** Longer than any real chain of owners; it bounds the recursion. */
+const OWNER_DEPTH_MAX = 100;
+
+/**
+ * Owners come before what they own, which the garbage collector would otherwise delete. Namespaces come last: until
+ * then the API server refuses the replacements that controllers create, such as a new, empty volume claim.
+ */
+export function inWritingOrder<T extends { key: string; metadata: Metadata | undefined }>(
+  objects: readonly T[],
+  registry: Registry,
+): T[] {
+  const byUid = new Map(objects.map((object) => [object.metadata?.uid, object]));
+  const seen = new Set<T>();
+  const ordered: T[] = [];
+  const add = (object: T | undefined, depth: number): void => {
+    if (object === undefined || seen.has(object) || depth > OWNER_DEPTH_MAX) return;
+    seen.add(object);
+    for (const uid of object.metadata?.owners ?? []) add(byUid.get(uid), depth + 1);
+    ordered.push(object);
+  };
+  for (const object of objects) if (!object.key.startsWith(registry.namespaceKey(""))) add(object, 0);
+  for (const object of objects) add(object, 0);
+  return ordered;
+}

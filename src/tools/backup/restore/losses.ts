@@ -1,0 +1,106 @@
+// Says which point a restore has chosen, and what is lost by going back to it. It must never print a value, and damage
+// behind the point must not stop the restore.
+import { goQuoteBytes } from "../../../base/go/quote.ts";
+import type { DirectoryFacts } from "../../../node/data-directory/facts.ts";
+import { bytesSource } from "../../../storage/bbolt/reader.ts";
+import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
+import { decodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+import type { Catalog } from "../catalog.ts";
+import { DamageError } from "../errors.ts";
+import { decodeRows, timeOf } from "../format/piece.ts";
+import { timeText } from "../format/records.ts";
+import type { Wish } from "./point.ts";
+import type { Point, Rebuilt } from "./rebuild.ts";
+
+const CHANGES_SHOWN_MAX = 5;
+/** A longer silence may be an outage of the backup; the store cannot tell that from an idle cluster. */
+const SILENCE_MILLIS = 5000;
+
+function unlessDamaged(error: unknown): undefined {
+  if (!(error instanceof DamageError)) throw error;
+}
+
+/** The last revision that the store is known to have of a timeline. */
+export async function lastStored(catalog: Catalog, timeline: number): Promise<number> {
+  const piece = await catalog.lastPiece(timeline).catch(unlessDamaged);
+  return Math.max(catalog.witnessed(timeline), piece?.last ?? 0);
+}
+
+async function nextChanges(
+  catalog: Catalog,
+  { base, revision }: Point,
+): Promise<{ time: number; text: string }[]> {
+  const changes: { time: number; text: string }[] = [];
+  if (!catalog.hasLog(base)) return changes;
+  try {
+    for await (const piece of catalog.log(base.timeline, revision))
+      for (const row of decodeRows(bytesSource(piece.rows), revision + 1, piece.last)) {
+        const { main, tombstone } = decodeRevision(row.key);
+        const text = `revision ${main} ${tombstone ? "delete" : "put"} ${goQuoteBytes(decodeKeyValue(row.value).key)}`;
+        if (changes.push({ time: timeOf(piece, main), text }) === CHANGES_SHOWN_MAX) return changes;
+      }
+  } catch (error) {
+    unlessDamaged(error);
+  }
+  return changes;
+}
+
+export async function describePoint(
+  catalog: Catalog,
+  point: Point,
+  { time }: Rebuilt,
+  wish: Wish,
+): Promise<string> {
+  const { base, revision } = point;
+  const timelines = new Set(catalog.records.bases.map(({ timeline }) => timeline)).size;
+  const others = timelines > 1 ? ` (one of ${timelines}: see cairn backup status)` : "";
+  const log = catalog.hasLog(base)
+    ? `${revision - base.revision} revisions of the log`
+    : "no log: it is older than the window";
+  const text = `Point     revision ${revision}, received ${timeText(time)}, of timeline ${base.timeline}${others}\nFrom      base ${base.number} and ${log}`;
+  if (wish.time === 0) return text;
+  const [next] = await nextChanges(catalog, point);
+  if (next !== undefined && next.time - time <= SILENCE_MILLIS) return text;
+  const end = (next ?? catalog.records.bases.find((each) => each.time > wish.time))?.time;
+  return `${text}\nWarning: the backup has a gap from ${timeText(time)} until ${end === undefined ? "now" : timeText(end)}. Unless the cluster was idle, writes from before ${timeText(wish.time)} are missing.`;
+}
+
+/** `seen`: the store's last revision at the dry run. */
+export async function* losses(
+  catalog: Catalog,
+  point: Point,
+  rebuilt: Rebuilt,
+  old: DirectoryFacts,
+  seen: number,
+): AsyncGenerator<string> {
+  const { base, revision } = point;
+  const { bases } = catalog.records;
+  const last = await lastStored(catalog, base.timeline);
+  if (last > revision) {
+    yield `Lost      ${last - revision} newer revisions in the store, up to ${last}; cairn backup changes lists all`;
+    for (const { time, text } of await nextChanges(catalog, point))
+      yield `            ${timeText(time)} ${text}`;
+  }
+  if (last > seen) yield `Warning: ${last - seen} of these revisions arrived after the dry run.`;
+  let stored = last;
+  for (const timeline of new Set(bases.map((each) => each.timeline))) {
+    if (timeline <= base.timeline) continue;
+    stored = await lastStored(catalog, timeline);
+    yield `Lost      all writes of the newer timeline ${timeline}, up to revision ${stored}`;
+  }
+  const held = old.revision ?? 0;
+  if (held > revision)
+    yield `Lost      newer writes in ${old.dataDirectory}, which has ${old.keys ?? "its"} keys at revision ${held}`;
+  if (held > stored)
+    yield `Warning: the backup ends at revision ${stored}. Only the members' old data has the later writes: keep it.`;
+  if (old.problem !== undefined)
+    yield `Warning: ${old.dataDirectory} may hold newer writes that could not be read: ${old.problem}`;
+  const back = rebuilt.users.filter((user) => !old.users?.includes(user));
+  const gone = (old.users ?? []).filter((user) => !rebuilt.users.includes(user));
+  if (back.length > 0) yield `Users     come back, with their old passwords: ${back.join(", ")}`;
+  if (gone.length > 0) yield `Users     are lost: ${gone.join(", ")}`;
+  if (bases.at(-1)!.authState !== base.authState)
+    yield `Warning: users, passwords or roles changed after ${timeText(base.time)}. Make these changes again.`;
+  if (!rebuilt.authEnabled && (gone.length > 0 || bases.at(-1)!.authState.startsWith("true")))
+    yield "Warning: authentication is off in the restored data. etcdctl auth enable turns it on.";
+}

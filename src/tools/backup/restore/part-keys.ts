@@ -1,0 +1,105 @@
+// The keys of a partial restore: read from a rebuilt database, compared with the running cluster, and written to it.
+// A write must never replace anything but the revision of the key that the comparison saw.
+import { equalBytes, latin1FromBytes, latin1ToBytes } from "../../../base/bytes.ts";
+import { errors } from "../../../base/errors.ts";
+import { RpcError } from "../../../client/errors.ts";
+import { compare, op } from "../../../client/services/kv.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import type { BoltFile } from "../../../storage/bbolt/reader.ts";
+import { decodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+import type { ScratchFile } from "../scratch-file.ts";
+import { type Metadata, metadataOf, type Registry } from "./kubernetes.ts";
+import { keyRows } from "./rebuild.ts";
+
+export type PastKey = {
+  /** In latin1. */
+  readonly key: string;
+  readonly lease: bigint;
+  readonly size: number;
+  readonly metadata: Metadata | undefined;
+  value(): Uint8Array;
+};
+
+export type ComparedKey = PastKey & {
+  readonly state: "missing" | "same" | "different";
+  /** In the cluster; 0 if it is missing. */
+  readonly modRevision: number;
+};
+
+/** Well below etcd's defaults for --max-txn-ops and --max-request-bytes. */
+const BATCH_KEYS_MAX = 64;
+const BATCH_BYTES_MAX = 512 << 10;
+
+/** In the order of their creation. `file` has no history. The values wait in `scratch`, not in memory. */
+export function pastKeys(
+  file: BoltFile,
+  isWanted: (key: string) => boolean,
+  registry: Registry,
+  scratch: ScratchFile,
+): PastKey[] {
+  const found = [];
+  let at = 0;
+  for (const row of keyRows(file)) {
+    const { key: bytes, value, lease, createRevision } = decodeKeyValue(row.value);
+    const key = latin1FromBytes(bytes);
+    if (key === "" || !isWanted(key)) continue;
+    const metadata = key.startsWith(registry.root) ? metadataOf(value) : undefined;
+    found.push({ key, lease, createRevision, metadata, at, size: value.length });
+    scratch.append(value);
+    at += value.length;
+  }
+  const values = scratch.content();
+  return found
+    .sort((a, b) => a.createRevision - b.createRevision)
+    .map((each) => ({ ...each, value: () => values.read(each.at, each.size) }));
+}
+
+export function* batches<T extends PastKey>(keys: readonly T[]): Generator<T[]> {
+  let batch: T[] = [];
+  let bytes = 0;
+  for (const each of keys) {
+    const size = 2 * each.key.length + each.size;
+    if (batch.length === BATCH_KEYS_MAX || (batch.length > 0 && bytes + size > BATCH_BYTES_MAX)) {
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(each);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+export async function compareKey({ kv }: ServiceClient, past: PastKey): Promise<ComparedKey> {
+  const [now] = (await kv.get(latin1ToBytes(past.key))).kvs;
+  if (now === undefined) return { ...past, state: "missing", modRevision: 0 };
+  return {
+    ...past,
+    state: equalBytes(now.value, past.value()) ? "same" : "different",
+    modRevision: now.modRevision,
+  };
+}
+
+/** Returns the keys that were not written, because they have changed since the comparison. */
+export async function writeBatch(
+  client: ServiceClient,
+  batch: readonly ComparedKey[],
+): Promise<ComparedKey[]> {
+  try {
+    const { succeeded } = await client.kv.txn({
+      compare: batch.map(({ key, modRevision }) => compare.modRevision(latin1ToBytes(key), "=", modRevision)),
+      success: batch.map(({ key, value, lease }) => op.put(latin1ToBytes(key), value(), { lease })),
+    });
+    if (succeeded) return [];
+    if (batch.length === 1) return [...batch];
+  } catch (error) {
+    const isTooLarge =
+      error instanceof RpcError && (error.is(errors.tooManyOps) || error.is(errors.requestTooLarge));
+    if (!isTooLarge || batch.length === 1) throw error;
+  }
+  const half = batch.length >> 1;
+  return [
+    ...(await writeBatch(client, batch.slice(0, half))),
+    ...(await writeBatch(client, batch.slice(half))),
+  ];
+}

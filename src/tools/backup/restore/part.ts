@@ -1,0 +1,275 @@
+// `cairn restore --prefix` and `--namespace`: puts keys of a past moment into the running cluster. It must never delete
+// a key, and without --apply it only prints the difference.
+import { latin1FromBytes, latin1ToBytes, utf8ToBytes } from "../../../base/bytes.ts";
+import { goQuoteBytes } from "../../../base/go/quote.ts";
+import { openContext } from "../../../cli/connection/context.ts";
+import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
+import type { FlagSpec } from "../../../cli/flag.ts";
+import { bool, string } from "../../../cli/specs.ts";
+import { RpcError } from "../../../client/errors.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
+import { hexId } from "../../../core/cluster/ids.ts";
+import { BoltFile, bytesSource } from "../../../storage/bbolt/reader.ts";
+import { readTables } from "../../../storage/etcdfile/backend.ts";
+import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
+import { decodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+import type { Catalog } from "../catalog.ts";
+import { BackupError } from "../errors.ts";
+import type { Task } from "../flags.ts";
+import { decodeRows } from "../format/piece.ts";
+import { ScratchFile } from "../scratch-file.ts";
+import { inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
+import { describePoint } from "./losses.ts";
+import { batches, type ComparedKey, compareKey, type PastKey, pastKeys, writeBatch } from "./part-keys.ts";
+import { findPoint, type Wish } from "./point.ts";
+import { type Point, rebuild, UNKNOWN_TTL_SECONDS } from "./rebuild.ts";
+
+export const PART_FLAGS: readonly FlagSpec[] = [
+  {
+    name: "prefix",
+    kind: "stringArray",
+    usage: "put the keys with this prefix into the running cluster; repeatable",
+  },
+  {
+    name: "namespace",
+    short: "n",
+    kind: "stringArray",
+    usage: "the same for a Kubernetes namespace and its objects; repeatable",
+  },
+  string("etcd-prefix", "kube-apiserver's flag of this name", "/registry"),
+  bool("overwrite", "also replace keys that now have another value"),
+  bool("with-leased", "also restore keys that had a lease, such as locks and events"),
+  ...GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: ["write-out", "hex", "debug"].includes(flag.name) })),
+];
+
+/** What happens to a key, as the difference prints it. */
+const OUTCOMES = {
+  create: "missing now",
+  replace: "with another value now, which is lost",
+  same: "already there",
+  keep: "with another value now, which stays; --overwrite replaces it",
+  leased: "left out, because they had a lease; --with-leased restores them",
+  deleting: "left out, because they were Terminating; an earlier --time has them",
+};
+type Outcome = keyof typeof OUTCOMES;
+
+const FIND_POINT =
+  "cairn backup changes --deletions shows when keys were deleted: give a --revision or --time before that";
+
+function quoted(key: string): string {
+  return goQuoteBytes(latin1ToBytes(key));
+}
+
+export async function restorePart(task: Task, catalog: Catalog, wish: Wish): Promise<void> {
+  const { flags } = task;
+  if ([...flags.strings("prefix"), ...flags.strings("namespace")].includes(""))
+    throw new BackupError(
+      "--prefix or --namespace is empty: name one, or restore everything with --data-dir",
+    );
+  const { options, timeoutMillis } = await openContext(
+    task,
+    GLOBAL_FLAGS.map(({ name }) => flags.lookup(name)!),
+  );
+  const client = new ServiceClient({ ...options, timeoutMillis, plainErrors: true });
+  try {
+    await new PartialRestore(task, catalog, client).run(wish);
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    throw new BackupError(
+      `${error.message}. The restore is not complete: check the cluster at --endpoints and your permissions, and run it again`,
+    );
+  } finally {
+    client.close();
+  }
+}
+
+class PartialRestore {
+  readonly #task: Task;
+  readonly #catalog: Catalog;
+  readonly #client: ServiceClient;
+  readonly #registry: Registry;
+  readonly #prefixes: readonly string[];
+  /** Their keys. */
+  readonly #namespaces: readonly string[];
+
+  constructor(task: Task, catalog: Catalog, client: ServiceClient) {
+    this.#task = task;
+    this.#catalog = catalog;
+    this.#client = client;
+    this.#registry = new Registry(task.flags.string("etcd-prefix"));
+    this.#prefixes = task.flags.strings("prefix").map((prefix) => latin1FromBytes(utf8ToBytes(prefix)));
+    this.#namespaces = task.flags.strings("namespace").map((name) => this.#registry.namespaceKey(name));
+  }
+
+  async run(wish: Wish): Promise<void> {
+    const { flags, print, work } = this.#task;
+    await this.#checkCluster();
+    const point = await this.#point(wish);
+    // With a new revision, the database has one row for each key.
+    const target = { ...point, compactRevision: point.revision, newRevision: point.revision + 1 };
+    await rebuild(this.#catalog, target, work, (rebuilt) =>
+      ScratchFile.with(async (scratch) => {
+        print(await describePoint(this.#catalog, point, rebuilt, wish));
+        const file = new BoltFile(rebuilt.snapshot);
+        const past = pastKeys(file, (key) => this.#isWanted(key), this.#registry, scratch);
+        this.#checkPast(past);
+        const writes = await this.#difference(inWritingOrder(past, this.#registry));
+        await this.#checkKubernetes(writes);
+        if (writes.length === 0) print("There is nothing to write.");
+        else if (flags.bool("apply")) await this.#write(writes, file);
+        else
+          print(`This was a dry run. To write ${writes.length} keys, run this command again with --apply.`);
+      }),
+    );
+  }
+
+  #isWanted(key: string): boolean {
+    return (
+      this.#prefixes.some((prefix) => key.startsWith(prefix)) ||
+      this.#namespaces.includes(this.#registry.namespaceOf(key) ?? key)
+    );
+  }
+
+  async #checkCluster(): Promise<void> {
+    const { header } = await this.#client.kv.get(latin1ToBytes(this.#prefixes[0] ?? this.#namespaces[0]!));
+    const id = hexId(header!.clusterId);
+    const { timelines, restores } = this.#catalog.records;
+    if (
+      this.#task.flags.bool("adopt") ||
+      [...timelines, ...restores].some(({ clusterId }) => clusterId === id)
+    )
+      return;
+    throw new BackupError(
+      `this backup is not from cluster ${id}: check --endpoints and --store, or add --adopt to copy the keys there`,
+    );
+  }
+
+  /** Without a revision or time: just before the namespaces' last deletions began, or else the newest point. */
+  async #point(wish: Wish): Promise<Point> {
+    const point = await findPoint(this.#catalog, wish);
+    const { timeline } = point.base;
+    const start = this.#catalog.windowStarts.find((base) => base.timeline === timeline);
+    if (wish.revision !== 0 || wish.time !== 0 || this.#namespaces.length === 0 || start === undefined)
+      return point;
+    const began = new Map<string, number>();
+    const deleting = new Set<string>();
+    for await (const piece of this.#catalog.log(timeline, start.revision)) {
+      this.#task.work.progress(
+        "looking for the deletion",
+        piece.first - start.revision,
+        point.revision - start.revision,
+      );
+      for (const row of decodeRows(bytesSource(piece.rows), start.revision + 1, piece.last)) {
+        const kv = decodeKeyValue(row.value);
+        const key = latin1FromBytes(kv.key);
+        if (!this.#namespaces.includes(key)) continue;
+        const { main, tombstone } = decodeRevision(row.key);
+        const isDeleting = tombstone || metadataOf(kv.value)?.isTerminating;
+        if (isDeleting === undefined)
+          throw new BackupError(`${key} is encrypted or in an unknown format; ${FIND_POINT}`);
+        if (isDeleting && !deleting.has(key)) began.set(key, main);
+        if (isDeleting) deleting.add(key);
+        else deleting.delete(key);
+      }
+    }
+    if (began.size === 0) return point;
+    for (const [key, revision] of began)
+      this.#task.print(`Deletion  of ${key} began at revision ${revision}`);
+    return findPoint(this.#catalog, { ...wish, timeline, revision: Math.min(...began.values()) - 1 });
+  }
+
+  #checkPast(past: readonly PastKey[]): void {
+    for (const prefix of this.#prefixes)
+      if (!past.some(({ key }) => key.startsWith(prefix)))
+        throw new BackupError(`no key began with ${quoted(prefix)} at that point; ${FIND_POINT}`);
+    for (const namespace of this.#namespaces) {
+      const found = past.find(({ key }) => key === namespace);
+      if (found === undefined)
+        throw new BackupError(`${namespace} did not exist at that point; ${FIND_POINT}`);
+      if (found.metadata?.isTerminating)
+        throw new BackupError(
+          `${namespace} was already Terminating at that point, and may have lost objects. Give an earlier --revision or --time; with neither, the log is searched for the moment before`,
+        );
+    }
+  }
+
+  #outcome({ state, lease, metadata }: ComparedKey): Outcome {
+    const { flags } = this.#task;
+    if (state === "same") return "same";
+    if (metadata?.isTerminating) return "deleting";
+    if (lease !== 0n && !flags.bool("with-leased")) return "leased";
+    if (state === "missing") return "create";
+    return flags.bool("overwrite") ? "replace" : "keep";
+  }
+
+  /** Prints keys, never values. Returns those to write. */
+  async #difference(past: readonly PastKey[]): Promise<ComparedKey[]> {
+    const { print } = this.#task;
+    const counts = new Map<Outcome, number>();
+    const writes: ComparedKey[] = [];
+    for (const batch of batches(past))
+      for (const each of await Promise.all(batch.map((key) => compareKey(this.#client, key)))) {
+        const outcome = this.#outcome(each);
+        counts.set(outcome, (counts.get(outcome) ?? 0) + 1);
+        if (outcome !== "same") print(`  ${outcome.padEnd(8)} ${quoted(each.key)}`);
+        if (outcome === "create" || outcome === "replace") writes.push(each);
+      }
+    for (const [outcome, count] of counts) print(`${outcome.padEnd(9)} ${count} keys ${OUTCOMES[outcome]}`);
+    return writes;
+  }
+
+  async #checkKubernetes(writes: readonly ComparedKey[]): Promise<void> {
+    const { print } = this.#task;
+    const registry = this.#registry;
+    const objects = writes.filter(
+      ({ key, metadata }) =>
+        metadata !== undefined || (this.#namespaces.length > 0 && key.startsWith(registry.root)),
+    );
+    const needed = objects.flatMap(({ key }) => [registry.namespaceOf(key), registry.definitionOf(key)]);
+    for (const key of new Set([...this.#namespaces, ...needed])) {
+      if (key === undefined) continue;
+      const [now] = (await this.#client.kv.get(latin1ToBytes(key))).kvs;
+      if (now !== undefined && metadataOf(now.value)?.isTerminating)
+        throw new BackupError(
+          `nothing was written: ${key} is still Terminating, and Kubernetes would delete the objects again. Run this command again when it is gone`,
+        );
+      if (now === undefined && !writes.some((each) => each.key === key))
+        print(`Warning: some objects need a key that is gone. Add --prefix ${key}`);
+    }
+    const unread = objects.filter(({ metadata }) => metadata === undefined).length;
+    if (unread > 0)
+      print(
+        `Warning: ${unread} objects are encrypted or in an unknown format. They come back even if they were Terminating, and the API server needs the encryption key of that time.`,
+      );
+    if (objects.some(({ key }) => key.startsWith(`${registry.root}persistentvolumeclaims/`)))
+      print("Warning: volume claims come back, but not deleted volumes or their data. Check kubectl get pv.");
+  }
+
+  async #write(writes: readonly ComparedKey[], file: BoltFile): Promise<void> {
+    const { print, work } = this.#task;
+    const { lease } = this.#client;
+    const ttls = new Map(readTables(file).leases.map(({ id, ttl }) => [id, ttl]));
+    const leases = new Map([[0n, 0n]]);
+    let written = 0;
+    for (const batch of batches(writes)) {
+      for (const { lease: id } of batch) {
+        if (leases.has(id)) continue;
+        // An ended lease gets another id: its holder must not find it alive again.
+        const hasEnded = (await lease.timeToLive(id)).ttl < 0;
+        leases.set(id, hasEnded ? (await lease.grant(ttls.get(id) ?? UNKNOWN_TTL_SECONDS)).id : id);
+      }
+      const changed = await writeBatch(
+        this.#client,
+        batch.map((each) => ({ ...each, lease: leases.get(each.lease)! })),
+      );
+      for (const { key } of changed) print(`  changed  ${quoted(key)}`);
+      written += batch.length - changed.length;
+      work.progress("writing keys", written, writes.length);
+    }
+    print(`Restored ${written} keys.`);
+    if (written < writes.length)
+      throw new BackupError(
+        `${writes.length - written} keys changed meanwhile and were left alone: run the command again without --apply to see them`,
+      );
+  }
+}
