@@ -49,6 +49,7 @@ const { metafile } = await build({
     restore: "dist/src/tools/backup/main.js",
     heal: "dist/src/tools/repair/heal.js",
     inspect: "dist/src/tools/repair/inspect.js",
+    export: "dist/src/tools/repair/export.js",
     entry: "dist/src/tools/repair/entry.js",
     dashboard: "dist/src/tools/dashboard/main.js",
     doctor: "dist/src/tools/doctor/main.js",

@@ -94,6 +94,7 @@ const ENTRIES: ReadonlySet<string> = new Set([
   "src/tools/dashboard/page/app.tsx",
   "src/tools/doctor/main.ts",
   "src/tools/repair/entry.ts",
+  "src/tools/repair/export.ts",
   "src/tools/repair/heal.ts",
   "src/tools/repair/inspect.ts",
   "src/tools/lab/main.ts",

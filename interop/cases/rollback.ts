@@ -7,6 +7,7 @@ import type { Cluster } from "../lib/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
 import { fillMixed, hashKv } from "../lib/fill.ts";
+import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { realEtcd, Server, type ServerCommand } from "../lib/server.ts";
 import { until } from "../lib/until.ts";
@@ -125,7 +126,7 @@ async function inTurns(subject: ServerCommand, etcd: ServerCommand): Promise<voi
 }
 
 /** The way back that the refusal recommends: save a snapshot, and restore it in the same directory. */
-async function bySnapshot(subject: ServerCommand): Promise<void> {
+async function bySnapshot(subject: ServerCommand, how: "save" | "export"): Promise<void> {
   const dir = makeRunDir("back");
   const dataDir = join(dir, "data");
   try {
@@ -133,8 +134,10 @@ async function bySnapshot(subject: ServerCommand): Promise<void> {
     await fillMixed(server);
     const before = await hashKv(server);
     const backup = join(dir, "backup.db");
-    await mustRun([await peer("etcdctl"), ...server.clientFlags, "snapshot", "save", backup]);
-    await server.stop();
+    if (how === "save")
+      await mustRun([await peer("etcdctl"), ...server.clientFlags, "snapshot", "save", backup]);
+    await server.kill();
+    if (how === "export") await mustRun([ownProgram("cairn"), "export", "--data-dir", dataDir, backup]);
     renameSync(dataDir, join(dir, "away"));
     const place = ["--name", "default", "--initial-advertise-peer-urls", server.peerUrl];
     const cluster = ["--initial-cluster", `default=${server.peerUrl}`];
@@ -159,7 +162,11 @@ export const rollbackCases: readonly Case[] = [
   })),
   {
     name: "rollback: etcd serves a snapshot of Cairn in the same directory",
-    run: ({ subject }) => bySnapshot(subject),
+    run: ({ subject }) => bySnapshot(subject, "save"),
+  },
+  {
+    name: "rollback: etcd serves the export of a killed member",
+    run: ({ subject }) => bySnapshot(subject, subject.label === "cairn" ? "export" : "save"),
   },
   {
     name: "rollback: a cluster of version 3.7 is downgraded and replaced by etcd 3.6, under load",

@@ -8,6 +8,7 @@ import type { ValueReader } from "../../core/mvcc/contract.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
 import type { KeyValueHash } from "../../core/mvcc/key-value-hash.ts";
 import type { StoredRows } from "../../core/mvcc/stored-rows.ts";
+import { type ConfState, EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import type { BucketSource, RowCursor } from "../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { type BackendTables, BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
@@ -15,6 +16,7 @@ import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { REVISION_BYTES, TOMBSTONE_REVISION_BYTES, writeRevision } from "../../storage/etcdfile/key-row.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
 import type { Replica } from "../replica.ts";
+import type { Tables } from "../tables.ts";
 
 export type Backup = {
   readonly writer: BoltWriter;
@@ -41,7 +43,46 @@ export function openBackup(replica: Replica, chunkBytes: number, reader = replic
   };
 }
 
-function backendTables(replica: Replica): BackendTables {
+/** The state of a stopped member after the last entry of its log. */
+export type StoppedState = Pick<Replica, "store"> & {
+  readonly tables: Tables;
+  readonly reader: ValueReader;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+};
+
+export function stoppedBuckets({
+  store,
+  tables,
+  reader,
+  lastIndex,
+  lastTerm,
+}: StoppedState): readonly BucketSource[] {
+  const ids = (learners: boolean) =>
+    tables.membership
+      .members()
+      .filter(({ isLearner }) => isLearner === learners)
+      .map(({ id }) => id);
+  // Never released: nothing compacts this store.
+  store.hold();
+  const confState = { ...EMPTY_CONF_STATE, voters: ids(false), learners: ids(true) };
+  const engine = { confState, appliedIndex: lastIndex, appliedTerm: lastTerm };
+  return backendBuckets(
+    backendTables({ ...tables, store, engine, applyContext: tables }),
+    () => new StoreRows(store.storedRows(store.currentRevision), reader),
+  );
+}
+
+type TableSource = Pick<Replica, "membership" | "lessor" | "store"> & {
+  readonly applyContext: Pick<Tables, "access" | "alarms">;
+  readonly engine: {
+    readonly confState: ConfState;
+    readonly appliedIndex: number;
+    readonly appliedTerm: number;
+  };
+};
+
+function backendTables(replica: TableSource): BackendTables {
   const { membership, lessor, applyContext, engine, store } = replica;
   const { autoLeave } = engine.confState;
   const auth = applyContext.access.store.state;

@@ -195,9 +195,9 @@ function noticeText(data: string, log: string): string {
 A member of etcd would not see that data. So that nothing is lost unnoticed, etcd refuses to start here as long as this directory exists:
   ${data}/${MARKER}
 
-To go back to etcd with all data, while Cairn runs:
-  etcdctl snapshot save backup.db
-then stop Cairn, move ${data} away, and make a new one for etcd:
+To go back to etcd with all data, stop Cairn and run
+  cairn export --data-dir ${data} backup.db
+then move ${data} away, and make a new one for etcd:
   etcdutl snapshot restore backup.db --data-dir ${data} --name NAME \\
     --initial-cluster NAME=PEER-URL --initial-advertise-peer-urls PEER-URL
 In a cluster, replace one member at a time instead: member remove, member add, and start etcd on an empty directory.

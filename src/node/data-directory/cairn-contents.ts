@@ -8,6 +8,7 @@ import { Restorer } from "../../core/mvcc/restorer.ts";
 import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import { Store } from "../../core/mvcc/store.ts";
 import { isSkipped, readSkipped } from "../../member/skipped-entries.ts";
+import type { StoppedState } from "../../member/snapshot/backup.ts";
 import { attachLeases, newSmallTables } from "../../member/snapshot/small-tables.ts";
 import { restoreTables, type Tables } from "../../member/tables.ts";
 import { silentLogger } from "../../ports/logger.ts";
@@ -41,7 +42,12 @@ export function openLogForReading(directory: string): Promise<Log> {
   });
 }
 
-export async function readCairn(directory: string, reading: Reading): Promise<"whole" | "empty"> {
+/** `use` gets the state of a whole log, while its values can be read. */
+export async function readCairn(
+  directory: string,
+  reading: Reading,
+  use?: (state: StoppedState) => void,
+): Promise<"whole" | "empty"> {
   const log = await openLogForReading(directory).catch(async (error: unknown) => {
     await salvage(directory, reading).catch(() => undefined);
     throw error;
@@ -60,6 +66,7 @@ export async function readCairn(directory: string, reading: Reading): Promise<"w
     const store = await readStore(log, directory);
     await replay(log, tables, store, reading).finally(() => reading.note(stateContents(tables, store)));
     verifyValues(log, store);
+    use?.({ store, tables, reader: log.values, lastIndex, lastTerm });
     return "whole";
   } finally {
     await log.close();

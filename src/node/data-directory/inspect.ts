@@ -48,12 +48,14 @@ export function ownerOf({ dataDirectory, walDirectory }: DataPlace): Owner | und
   return owners.find(({ uid }) => uid !== 0) ?? owners[0];
 }
 
+export function learnersMaxOf(settings: MemberSettings | undefined): number {
+  return Number(settings?.flags["max-learners"] ?? settings?.flags["experimental-max-learners"] ?? 1);
+}
+
 async function read({ dataDirectory, walDirectory, settings }: Place): Promise<Found> {
   const found: Found = { dataDirectory, walDirectory, condition: "unreadable", isLogMissing: false };
   const note: Note = (facts) => void Object.assign(found, facts);
-  const learnersMax = Number(
-    settings?.flags["max-learners"] ?? settings?.flags["experimental-max-learners"] ?? 1,
-  );
+  const learnersMax = learnersMaxOf(settings);
   try {
     note({ condition: await readLayout({ dataDirectory, walDirectory, learnersMax, note }, note) });
   } catch (error) {

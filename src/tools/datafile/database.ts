@@ -1,5 +1,6 @@
 // Opens and writes etcd's database files. Files are opened read-only under bbolt's file lock. New files are
 // written beside the old one and then renamed, so that a crash leaves one of the two intact.
+import type { Hash } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { FormatError } from "../../base/format-error.ts";
@@ -93,14 +94,18 @@ export async function withDatabase<T>(
   }
 }
 
-/** Writes these buckets to a new file, and flushes it. */
-export function writeDatabase(path: string, buckets: readonly BucketSource[]): void {
+/** Writes these buckets to a new file, and flushes it. With `hash`, the file ends in its checksum, like a snapshot. */
+export function writeDatabase(path: string, buckets: readonly BucketSource[], hash?: Hash): void {
   const writer = new BoltWriter(buckets, { chunkBytes: 1 << 20 });
   while (!writer.plan(PLAN_ROWS));
   const fd = fileCall("open", path, () => fs.openSync(path, "wx", FILE_MODE));
   try {
     fileCall("write", path, () => {
-      for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) writeAll(fd, chunk);
+      for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) {
+        hash?.update(chunk);
+        writeAll(fd, chunk);
+      }
+      if (hash !== undefined) writeAll(fd, hash.digest());
       fs.fsyncSync(fd);
     });
   } finally {

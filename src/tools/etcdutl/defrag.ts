@@ -1,24 +1,23 @@
 // `etcdutl defrag`: rewrites the database of a stopped etcd member without free pages. For a data directory
 // of Cairn it does nothing and succeeds, so that existing scripts keep working.
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { formatDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
-import { logDirectory } from "../../storage/log/files/paths.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
+import { isCairnDirectory } from "../datafile/export.ts";
 
 const CALLER = "tools/etcdutl/defrag.ts";
 
 export async function defrag({ flags, output }: Invocation): Promise<void> {
   const directory = flags.string("data-dir");
-  const log = logDirectory(directory, "");
-  if (existsSync(log)) {
+  if (isCairnDirectory(directory)) {
     consoleLog(output)("info", CALLER, "finished defragmenting directory", {
-      path: log,
+      path: directory,
       reason: "nothing to do: a running member frees space by itself",
     });
     return;

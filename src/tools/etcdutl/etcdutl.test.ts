@@ -368,7 +368,7 @@ test("defrag keeps every row", async () => {
 
 test("defrag does nothing in a data directory of Cairn, even beside an imported database", async () => {
   const root = dataDirectory("ours");
-  mkdirSync(join(root, "member", "cairn"));
+  mkdirSync(join(root, "member", "snap", ".touch"));
   const before = readFileSync(join(root, "member", "snap", "db"));
   assert.equal((await etcdutl("defrag", "--data-dir", root)).code, 0);
   assert.match(logged, /finished defragmenting directory.*nothing to do/);

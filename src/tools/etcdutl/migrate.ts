@@ -28,6 +28,7 @@ import { EntryType } from "../../wire/generated/raftpb.ts";
 import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
 import { copyBuckets } from "../datafile/copy-buckets.ts";
 import { openDatabase, replaceDatabase, withDatabase } from "../datafile/database.ts";
+import { isCairnDirectory } from "../datafile/export.ts";
 
 const CALLER = "tools/etcdutl/migrate.ts";
 
@@ -162,6 +163,11 @@ function withVersion(rows: readonly Row[], version: Version): Row[] {
 export async function migrate({ flags, output }: Invocation): Promise<void> {
   const target = parseTarget(flags.string("target-version"));
   const directory = flags.string("data-dir");
+  if (isCairnDirectory(directory))
+    throw new ExitError(
+      Exit.Error,
+      `${directory} has Cairn's format: run cairn export, restore that snapshot, and migrate the new directory`,
+    );
   const path = join(directory, "member", "snap", "db");
   const log = consoleLog(output);
   fileCall("stat", path, () => statSync(path));

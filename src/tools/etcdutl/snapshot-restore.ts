@@ -9,6 +9,7 @@ import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { RESTORE_UNFINISHED } from "../../member/layout.ts";
 import { type ConsoleLog, consoleLog } from "../datafile/console-log.ts";
 import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
+import { openCurrent } from "../datafile/export.ts";
 import { initialCluster } from "../datafile/initial-cluster.ts";
 import { type Target, writeMember } from "../datafile/write-member.ts";
 
@@ -126,8 +127,10 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   const made = makeDirectories(unfinished);
   let database: OpenDatabase;
   try {
-    verifySnapshot(path, flags.bool("skip-hash-check"), log);
-    database = await openDatabase(path, "shared", flags.durationMillis("timeout"), Exit.Panic);
+    database = await openCurrent(path, log, (file) => {
+      verifySnapshot(file, flags.bool("skip-hash-check"), log);
+      return openDatabase(file, "shared", flags.durationMillis("timeout"), Exit.Panic);
+    });
   } catch (error) {
     removeDirectories(made);
     throw error;

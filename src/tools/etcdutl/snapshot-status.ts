@@ -11,7 +11,9 @@ import { type BoltFile, type Bucket, type BucketCursor, bucketName } from "../..
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
+import { consoleLog } from "../datafile/console-log.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
 
 type Counted = { hash: number; revision: number; readonly alive: Set<string>; version: string };
@@ -64,9 +66,11 @@ export async function snapshotStatus({ args, flags, output }: Invocation): Promi
   if (path === undefined || args.length !== 1) {
     throw new ExitError(Exit.BadArgs, "snapshot status requires exactly one argument");
   }
-  fileCall("stat", path, () => statSync(path));
+  if (cairnDirectoryOf(path) === undefined) fileCall("stat", path, () => statSync(path));
   const printer = printerOf(flags.string("write-out"), output);
-  const database = await openDatabase(path, "shared", flags.durationMillis("timeout"));
+  const database = await openCurrent(path, consoleLog(output), (file) =>
+    openDatabase(file, "shared", flags.durationMillis("timeout")),
+  );
   const status = await withDatabase(database, ({ file, source }) => {
     const findings = checkFile(file, source);
     if (findings.length > 0) {

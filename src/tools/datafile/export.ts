@@ -1,0 +1,95 @@
+// Writes a stopped Cairn member's data as a snapshot of etcd (decision 154). It never changes the data directory.
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import { errorText } from "../../base/error-text.ts";
+import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
+import { DATABASE, isMarked, lastLogDirectory, MARKER } from "../../member/layout.ts";
+import { stoppedBuckets } from "../../member/snapshot/backup.ts";
+import { refuseIncomplete } from "../../member/start-check.ts";
+import { readCairn } from "../../node/data-directory/cairn-contents.ts";
+import type { Contents, DataPlace } from "../../node/data-directory/facts.ts";
+import { locate } from "../../node/data-directory/guards.ts";
+import { learnersMaxOf } from "../../node/data-directory/inspect.ts";
+import { readOnlyDisk } from "../../node/data-directory/read-only-disk.ts";
+import { useOf } from "../../node/data-directory/use.ts";
+import { logDirectory } from "../../storage/log/files/paths.ts";
+import type { ConsoleLog } from "./console-log.ts";
+import { type OpenDatabase, writeDatabase } from "./database.ts";
+
+const CALLER = "tools/datafile/export.ts";
+
+/** Whether Cairn has opened this data directory, wherever its log is. */
+export function isCairnDirectory(directory: string): boolean {
+  // The slash excludes a file that etcd left under the marker's name.
+  return (
+    fs.existsSync(`${directory}/${MARKER}/`) ||
+    (fs.existsSync(logDirectory(directory, "")) && !fs.existsSync(join(directory, DATABASE)))
+  );
+}
+
+/** The data directory, if `path` is where etcd's database would be in a directory of Cairn. */
+export function cairnDirectoryOf(path: string): string | undefined {
+  const directory = resolve(path, "../../..");
+  return join(directory, DATABASE) === resolve(path) && isCairnDirectory(directory) ? directory : undefined;
+}
+
+/** The --wal-dir of the last start, where it cannot be mistaken. */
+async function lastWalDirectory(dataDirectory: string): Promise<string> {
+  if (fs.existsSync(logDirectory(dataDirectory, ""))) return "";
+  const last = (await lastLogDirectory(readOnlyDisk(), dataDirectory)) ?? "";
+  return isAbsolute(last) && !last.endsWith(logDirectory("", "")) ? dirname(last) : "";
+}
+
+/** Creates the file `path`. The caller removes it after a failure. */
+export async function exportSnapshot(typed: DataPlace, path: string): Promise<Contents> {
+  const { dataDirectory } = typed;
+  try {
+    const located = await locate(typed);
+    const walDirectory = located.walDirectory || (await lastWalDirectory(dataDirectory));
+    const place = { dataDirectory, walDirectory };
+    if ((await useOf(place)).state === "in-use")
+      fail(Exit.Error, `${dataDirectory} is in use: stop the member, or use etcdctl snapshot save`);
+    const log = logDirectory(dataDirectory, walDirectory);
+    if (!fs.existsSync(log)) await refuseIncomplete(readOnlyDisk(), dataDirectory, walDirectory);
+    const database = join(dataDirectory, DATABASE);
+    const none = `${log} holds no data of Cairn: check --data-dir and --wal-dir. A member of etcd has its data in ${database}`;
+    if (!fs.existsSync(log)) fail(Exit.Error, none);
+    if (fs.existsSync(database) && !(await isMarked(readOnlyDisk(), dataDirectory)))
+      fail(
+        Exit.Error,
+        `${database} may be newer than ${log}: to export Cairn's data, move that file away first`,
+      );
+    const contents: Contents = {};
+    const note = (facts: Contents): void => void Object.assign(contents, facts);
+    const found = await readCairn(
+      log,
+      { ...place, learnersMax: learnersMaxOf(located.settings), note },
+      (state) => writeDatabase(path, stoppedBuckets(state), createHash("sha256")),
+    );
+    if (found === "empty") fail(Exit.Error, none);
+    return contents;
+  } catch (error) {
+    throw error instanceof ExitError ? error : new ExitError(Exit.Error, errorText(error));
+  }
+}
+
+/** Calls `open` with `path`, or with a temporary export if `path` stands for the data of a Cairn member. */
+export async function openCurrent(
+  path: string,
+  log: ConsoleLog,
+  open: (path: string) => Promise<OpenDatabase>,
+): Promise<OpenDatabase> {
+  const dataDirectory = cairnDirectoryOf(path);
+  if (dataDirectory === undefined) return open(path);
+  const folder = fileCall("mkdir", tmpdir(), () => fs.mkdtempSync(join(tmpdir(), "cairn-export-")));
+  try {
+    log("info", CALLER, "reading Cairn's log in place of this file, through a copy in TMPDIR", { path });
+    await exportSnapshot({ dataDirectory, walDirectory: "" }, join(folder, "db"));
+    return await open(join(folder, "db"));
+  } finally {
+    // The open file stays readable.
+    fs.rmSync(folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,60 @@
+// Goal: the tools give a stopped member's newest data or refuse, and no member starts on half a restore.
+// Method: the real programs on real directories.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { refuseIncomplete } from "../../member/start-check.ts";
+import { fill, newDisk, open } from "../../member/testing/snapshots.ts";
+import { nodeDisk } from "../../node/disk.ts";
+import { replaceFile } from "../../storage/log/files/replace-file.ts";
+
+const root = mkdtempSync(join(tmpdir(), "cairn-export-test-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+
+function run(line: string, expected = 0): string {
+  const [name, ...words] = line.split(" ");
+  const program = fileURLToPath(new URL(`../../../../bin/${name}`, import.meta.url));
+  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...words], {
+    cwd: root,
+    encoding: "utf8",
+  });
+  assert.equal(status, expected, stderr);
+  return expected === 0 ? stdout : stderr;
+}
+
+test("export and etcdutl read the log of a killed member, also in its --wal-dir", async () => {
+  const [simulated, disk, wal] = [newDisk(), nodeDisk(), join(root, "wal")];
+  const member = await open(simulated, wal);
+  await fill(member, "k", 5);
+  const revision = member.replica.store.currentRevision;
+  for (const from of [`${wal}/cairn`, "/data/member/snap/.touch"]) {
+    const to = from.startsWith(wal) ? from : root + from;
+    const files = (await simulated.list(from)).map((name) => ({
+      name,
+      bytes: simulated.bytesOf(`${from}/${name}`),
+    }));
+    await disk.makeDirectory(to);
+    for (const { name, bytes } of files) await replaceFile(disk, to, name, bytes);
+  }
+  await member.close();
+
+  assert.match(run("cairn export --data-dir data out.db"), new RegExp(`revision ${revision},`));
+  assert.match(run("cairn export --data-dir data out.db", 1), /out.db exists/);
+  assert.equal(JSON.parse(run("etcdutl snapshot status data/member/snap/db -w json")).revision, revision);
+  run("etcdutl snapshot restore data/member/snap/db --data-dir new");
+  assert.equal(run("etcdutl hashkv new/member/snap/db"), run("etcdutl hashkv data/member/snap/db"));
+  assert.match(run("etcdutl migrate --data-dir data --target-version 3.6", 1), /cairn export/);
+
+  // The log's directory cannot be created below a file.
+  run("etcdutl snapshot restore out.db --data-dir half --wal-dir out.db/wal", 1);
+  await assert.rejects(refuseIncomplete(disk, join(root, "half"), ""), /restore .* has not finished/);
+  assert.equal(existsSync(join(root, "new/member/snap/.touch")), false);
+
+  renameSync(wal, `${wal}.away`);
+  assert.match(run("cairn export --data-dir data none.db", 1), /is missing or empty/);
+  assert.doesNotMatch(readdirSync(root).join(), /none/);
+});
