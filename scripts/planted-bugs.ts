@@ -30,9 +30,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "a vote is not saved",
-    file: "core/raft/storage-messages.js",
-    from: "message.vote = hardState.vote;",
-    to: "message.vote = 0n;",
+    file: "core/raft/outbox.js",
+    from: "job.vote = raft.vote;",
+    to: "job.vote = 0n;",
   },
   {
     name: "a vote goes to a candidate whose log is behind",
@@ -43,14 +43,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "a leader answers a read without asking a quorum",
     file: "core/raft/read-index.js",
-    from: "if (raft.readOnlyOption === ReadOnlyOption.LeaseBased) {",
-    to: "if (raft.readOnlyOption !== undefined) {",
+    from: "return raft.readOnlyOption === ReadOnlyOption.LeaseBased;",
+    to: "return true;",
   },
   {
     name: "a new leader answers reads before it has committed an entry of its own term",
     file: "core/raft/read-index.js",
-    from: "if (!committedEntryInCurrentTerm(raft)) {\n        if (raft.pending",
-    to: "if (raft.id === NONE) {\n        if (raft.pending",
+    from: "Math.max(raft.log.committed, raft.termStart)",
+    to: "raft.log.committed",
   },
   {
     name: "a follower does not wait until it has applied the read index",

@@ -54,8 +54,6 @@ export type Config = {
    * always sends heartbeats first.
    */
   readonly readIndexCountsAsAck?: boolean;
-  /** Followers drop proposals instead of forwarding them to the leader. */
-  readonly disableProposalForwarding?: boolean;
   /** Skips the validation of membership changes. The application must then allow only one at a time. */
   readonly disableConfChangeValidation?: boolean;
   /** A leader steps down when it is removed or demoted to learner. */

@@ -65,13 +65,9 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
 /** Passes a request on to the leader, which responds to its first sender. Returns false if it is dropped. */
 export function forward(raft: Raft, message: Message, what: string): boolean {
   const { lead } = raft;
-  const passes = lead !== NONE && !(raft.disableProposalForwarding && message.type === MessageType.MsgProp);
-  if (passes) send(raft, { ...message, to: lead });
-  else {
-    const why = lead === NONE ? "no leader" : `not forwarding to leader ${lead.toString(16)}`;
-    raft.logger.info(`${raft.name} ${why} at term ${raft.term}; dropping ${what}`);
-  }
-  return passes;
+  if (lead === NONE) raft.logger.info(`${raft.name} no leader at term ${raft.term}; dropping ${what}`);
+  else send(raft, { ...message, to: lead });
+  return lead !== NONE;
 }
 
 /** Forgets the leader before the election timeout, so that this member may vote for another one. */

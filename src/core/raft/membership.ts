@@ -15,7 +15,7 @@ import { panic } from "./errors.ts";
 import { type ConfState, NONE } from "./message.ts";
 import { jointHas } from "./quorum/joint.ts";
 import { type Raft, StateType } from "./raft.ts";
-import { broadcastAppend, maybeCommit, maybeSendAppend } from "./replication.ts";
+import { broadcastAppend, hasBacklog, maybeCommit, sendAppend } from "./replication.ts";
 import { abortLeaderTransfer, becomeFollower } from "./role.ts";
 import type { ProgressMap } from "./tracker/progress.ts";
 import { describeConfig, EMPTY_CONFIG, type TrackerConfig } from "./tracker/tracker.ts";
@@ -85,7 +85,7 @@ function commitWithNewConfig(raft: Raft): void {
     return;
   }
   for (const member of raft.tracker.members) {
-    if (member.id !== raft.id) maybeSendAppend(raft, member, false);
+    if (member.id !== raft.id && hasBacklog(raft, member)) sendAppend(raft, member);
   }
 }
 

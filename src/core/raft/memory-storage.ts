@@ -1,14 +1,7 @@
 // A Storage in memory, for tests and simulations. It checks its input like the real log, but never flushes.
 import { assert } from "../../base/assert.ts";
 import type { Index, Term } from "../../base/brand.ts";
-import {
-  type ConfState,
-  EMPTY_SNAPSHOT,
-  type Entry,
-  type HardState,
-  newSnapshot,
-  type Snapshot,
-} from "./message.ts";
+import { type ConfState, EMPTY_SNAPSHOT, type Entry, type HardState, type Snapshot } from "./message.ts";
 import { countWithin } from "./sizes.ts";
 import type { Storage, StorageError } from "./storage.ts";
 
@@ -67,15 +60,6 @@ export class MemoryStorage implements Storage {
     return true;
   }
 
-  /** Creates a snapshot at the applied index `index`. Returns undefined if the current one is as new. */
-  createSnapshot(index: number, confState: ConfState | undefined, data: Uint8Array): Snapshot | undefined {
-    if (index <= this.#snapshot.metadata.index) return undefined;
-    const term = this.term(index as Index);
-    assert(typeof term === "number", "a snapshot ends at an entry of the log");
-    this.#snapshot = newSnapshot(index, term, confState ?? this.#snapshot.metadata.confState, data);
-    return this.#snapshot;
-  }
-
   /**
    * Deletes the entries up to `index`, which must be applied. Returns false when they are already deleted.
    */
@@ -91,13 +75,11 @@ export class MemoryStorage implements Storage {
 
   /** Appends entries. If they overlap the end of the log, they replace it from there on. */
   append(entries: readonly Entry[]): void {
-    const first = entries[0];
-    if (first === undefined) return;
-    const skip = Math.max(0, this.firstIndex() - first.index);
-    if (skip >= entries.length) return;
-    const keep = first.index + skip - this.#offset - 1;
-    assert(keep <= this.#entries.length, "missing log entry");
-    if (keep < this.#entries.length) this.#entries = this.#entries.slice(0, keep);
-    for (let i = skip; i < entries.length; i++) this.#entries.push(entries[i]!);
+    for (const entry of entries) {
+      if (entry.index <= this.#offset) continue;
+      assert(entry.index <= this.lastIndex() + 1, "missing log entry");
+      this.#entries.length = entry.index - this.firstIndex();
+      this.#entries.push(entry);
+    }
   }
 }

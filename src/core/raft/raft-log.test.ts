@@ -82,12 +82,11 @@ class LogModel {
   commitAndApply(): void {
     if (this.log.unstable.snapshot !== undefined) return;
     this.log.commitTo(this.log.committed + this.random(this.last + 1 - this.log.committed));
-    const entries = this.log.nextCommittedEntries(false);
+    const entries = this.log.takeCommitted(false);
     const last = entries.at(-1);
     if (last === undefined) return;
     const from = entries[0]!.index - this.offset - 1;
     assert.deepEqual(entries, this.entries.slice(from, from + entries.length));
-    this.log.acceptApplying(last.index, entriesSize(entries), false);
     this.log.appliedTo(last.index, entriesSize(entries));
   }
 
@@ -217,15 +216,14 @@ test("committed entries are handed out up to the byte limit, and again after an 
   disk.append(logOf(1, 1, 1, 1, 1));
   const log = new RaftLog(disk, silent, 20);
   log.commitTo(5);
-  const first = log.nextCommittedEntries(true);
+  const first = log.takeCommitted(true);
   assert.deepEqual(
     first.map((entry) => entry.index),
     [1, 2],
   );
-  log.acceptApplying(2, entriesSize(first), true);
-  assert.equal(log.hasNextCommittedEntries(true), false);
+  assert.equal(log.canApply(true), false);
   log.appliedTo(2, entriesSize(first));
-  assert.equal(log.nextCommittedEntries(true)[0]?.index, 3);
+  assert.equal(log.takeCommitted(true)[0]?.index, 3);
 });
 
 test("an acknowledgement of replaced entries leaves the new ones unstable", () => {

@@ -23,7 +23,8 @@ export class RaftLog {
   /** Maximum bytes of entries handed out for applying but not yet acknowledged. */
   readonly applyingBytesMax: number;
   #applyingBytes = 0;
-  #applyingPaused = false;
+  /** The end of the last batch that reached the limit. No other is handed out until it is applied. */
+  #barrier = 0;
 
   constructor(storage: Storage, logger: RaftLogger, applyingBytesMax: number) {
     this.storage = storage;
@@ -153,59 +154,37 @@ export class RaftLog {
     this.committed = index;
   }
 
-  /**
-   * Commits up to `index` if its entry has the leader's term: a leader never commits entries of earlier terms
-   * by counting copies (Raft, section 5.4.2).
-   */
-  maybeCommit(index: number, term: number): boolean {
-    if (term === 0 || index <= this.committed || !this.matches(index, term)) return false;
-    this.commitTo(index);
-    return true;
-  }
-
+  /** A snapshot may overtake a batch, whose report then only returns its bytes. */
   appliedTo(index: number, bytes: number): void {
-    if (this.committed < index || index < this.applied) {
+    if (index > this.committed)
       panic(
         this.#logger,
         `applied(${index}) is out of range [prevApplied(${this.applied}), committed(${this.committed})]`,
       );
-    }
-    this.applied = index;
-    this.#recent.dropApplied(index);
-    if (this.applying < index) this.applying = index;
+    this.applied = Math.max(this.applied, index);
+    this.applying = Math.max(this.applying, index);
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
-    this.#applyingPaused = this.#applyingBytes >= this.applyingBytesMax;
+    this.#recent.dropApplied(index);
   }
 
-  /**
-   * Records that entries up to `index` were handed out for applying. Pauses when the byte limit is reached,
-   * or when it shortened the list.
-   */
-  acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
-    if (this.committed < index) {
-      panic(
-        this.#logger,
-        `applying(${index}) is out of range [prevApplying(${this.applying}), committed(${this.committed})]`,
-      );
-    }
-    this.applying = index;
+  /** Entries wait for a received snapshot, since they build on it. */
+  canApply(allowUnstable: boolean): boolean {
+    const isFree = this.applied >= this.#barrier && this.unstable.snapshot === undefined;
+    return isFree && this.applying < this.#appliableIndex(allowUnstable);
+  }
+
+  /** Hands out the next batch for the state machine, which answers with appliedTo(). */
+  takeCommitted(allowUnstable: boolean): readonly Entry[] {
+    if (!this.canApply(allowUnstable)) return NO_ENTRIES;
+    const end = this.#appliableIndex(allowUnstable);
+    const room = Math.max(0, this.applyingBytesMax - this.#applyingBytes);
+    const batch = this.slice(this.applying + 1, end + 1, room);
+    assert(batch !== "compacted", "only applied entries are compacted");
+    const bytes = entriesSize(batch);
+    this.applying += batch.length;
     this.#applyingBytes += bytes;
-    this.#applyingPaused =
-      this.#applyingBytes >= this.applyingBytesMax || index < this.#appliableIndex(allowUnstable);
-  }
-
-  hasNextCommittedEntries(allowUnstable: boolean): boolean {
-    // A snapshot is applied on its own, so that its order relative to entries is never in question.
-    if (this.#applyingPaused || this.unstable.snapshot !== undefined) return false;
-    return this.applying < this.#appliableIndex(allowUnstable);
-  }
-
-  nextCommittedEntries(allowUnstable: boolean): readonly Entry[] {
-    if (!this.hasNextCommittedEntries(allowUnstable)) return NO_ENTRIES;
-    const room = this.applyingBytesMax - this.#applyingBytes;
-    const entries = this.slice(this.applying + 1, this.#appliableIndex(allowUnstable) + 1, room);
-    if (entries === "compacted") panic(this.#logger, "unexpected error when getting unapplied entries");
-    return entries;
+    if (this.applying < end || bytes >= room) this.#barrier = this.applying;
+    return batch;
   }
 
   #appliableIndex(allowUnstable: boolean): number {

@@ -5,7 +5,7 @@ import { type Config, orNoLimit, ReadOnlyOption } from "./config.ts";
 import type { RaftLogger } from "./errors.ts";
 import { type HardState, type Message, NONE, newHardState } from "./message.ts";
 import { RaftLog } from "./raft-log.ts";
-import { ReadOnly, type ReadState } from "./read-only.ts";
+import { ReadQueue, type ReadState } from "./read-queue.ts";
 import { ProgressTracker } from "./tracker/tracker.ts";
 
 export const StateType = { Follower: 0, Candidate: 1, Leader: 2, PreCandidate: 3 } as const;
@@ -43,9 +43,9 @@ export class Raft {
    */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
-  readOnly = new ReadOnly();
-  /** Reads that wait for the first commit of this leader's term: only then it knows the commit index. */
-  pendingReadIndexMessages: Message[] = [];
+  reads: ReadQueue;
+  /** Leader: the index of its first entry in this term. */
+  termStart = 0;
 
   /**
    * Follower: ticks since the leader was last heard from. Leader: since the last election timeout. Candidate:
@@ -62,7 +62,7 @@ export class Raft {
    * A membership change may be proposed only when this index is applied, so that at most one is in progress.
    */
   pendingConfIndex = 0;
-  /** Payload bytes of entries appended but not applied. An estimate that is never too high. */
+  /** Leader: payload bytes of this term's entries that are not applied yet. */
   uncommittedSize = 0;
 
   readonly electionTimeout: number;
@@ -77,7 +77,6 @@ export class Raft {
   readonly readOnlyOption: ReadOnlyOption;
   readonly readIndexCountsAsAck: boolean;
   readonly asyncStorageWrites: boolean;
-  readonly disableProposalForwarding: boolean;
   readonly disableConfChangeValidation: boolean;
   readonly stepDownOnRemoval: boolean;
 
@@ -85,6 +84,7 @@ export class Raft {
     this.id = config.id;
     this.name = config.id.toString(16);
     this.logger = config.logger;
+    this.reads = new ReadQueue(config.id);
     this.random = config.random;
     this.log = new RaftLog(
       config.storage,
@@ -105,7 +105,6 @@ export class Raft {
     this.readOnlyOption = config.readOnlyOption ?? ReadOnlyOption.Safe;
     this.readIndexCountsAsAck = config.readIndexCountsAsAck ?? false;
     this.asyncStorageWrites = config.asyncStorageWrites ?? false;
-    this.disableProposalForwarding = config.disableProposalForwarding ?? false;
     this.disableConfChangeValidation = config.disableConfChangeValidation ?? false;
     this.stepDownOnRemoval = config.stepDownOnRemoval ?? false;
   }

@@ -148,15 +148,23 @@ test("proposals beyond the limit of uncommitted bytes are dropped until some are
   assert.equal(node.raw.propose(new Uint8Array(8)), undefined);
 });
 
-test("proposals are dropped without a leader; a follower forwards them unless that is disabled", () => {
+test("a membership change that the byte limit drops does not block the next one", () => {
+  const node = newLeader({ maxUncommittedEntriesSize: 50 });
+  node.step(T.MsgAppResp, 2, { term: 1, index: 1 });
+  node.propose("x");
+  const change = { version: 1, id: 0n, type: 0, nodeId: id(9), context: EMPTY } as const;
+  assert.equal(node.raw.proposeConfChange({ ...change, context: new Uint8Array(99) }), PROPOSAL_DROPPED);
+  assert.equal(node.raw.proposeConfChange(change), undefined);
+  node.pump();
+  assert.ok(node.readies.flatMap((ready) => ready.entries).at(-1)!.data.length > 1);
+});
+
+test("proposals are dropped without a leader; a follower forwards them", () => {
   const node = new LoneNode(1, { voters: [1, 2] });
   assert.equal(node.raw.propose(EMPTY), PROPOSAL_DROPPED);
   node.step(T.MsgHeartbeat, 2, { term: 1 });
   const [forwarded] = node.propose("x");
   assert.deepEqual([forwarded?.to, forwarded?.from, forwarded?.term], [id(2), id(1), 0]);
-  const other = new LoneNode(1, { voters: [1, 2], disableProposalForwarding: true });
-  other.step(T.MsgHeartbeat, 2, { term: 1 });
-  assert.equal(other.raw.propose(EMPTY), PROPOSAL_DROPPED);
 });
 
 test("a MsgApp respects maxSizePerMsg but contains at least one entry", () => {

@@ -7,16 +7,12 @@ import { bootstrap, type Peer } from "./bootstrap.ts";
 import { type ConfChange, type ConfChangeV2, confChangeAsV2 } from "./conf-change.ts";
 import { encodeConfChange } from "./conf-change-codec.ts";
 import type { Config } from "./config.ts";
-import { panic, type RaftError, STEP_LOCAL_MESSAGE, STEP_PEER_NOT_FOUND } from "./errors.ts";
+import { type RaftError, STEP_LOCAL_MESSAGE, STEP_PEER_NOT_FOUND } from "./errors.ts";
 import { applyConfChange } from "./membership.ts";
 import {
   type ConfState,
-  EMPTY_HARD_STATE,
   type Entry,
   EntryType,
-  type HardState,
-  isEmptyHardState,
-  isEmptySnapshot,
   isLocalMessage,
   isLocalTarget,
   isResponseMessage,
@@ -25,47 +21,30 @@ import {
   NONE,
   newEntry,
   newMessage,
-  type Snapshot,
 } from "./message.ts";
-import { type Raft, type SoftState, StateType } from "./raft.ts";
-import { messagesAfterWrite, mustSync, NO_READ_STATES, type Ready } from "./ready.ts";
+import { Outbox } from "./outbox.ts";
+import { type Raft, StateType } from "./raft.ts";
+import type { Ready } from "./ready.ts";
 import { becomeFollower } from "./role.ts";
-import { entriesSize } from "./sizes.ts";
 import { startRaft } from "./start.ts";
 import { type Status, statusOf } from "./status.ts";
 import { step } from "./step.ts";
-import { proposeData } from "./step-leader/propose.ts";
-import {
-  needsStorageAppendResponse,
-  newStorageAppend,
-  newStorageAppendResponse,
-  newStorageApply,
-  newStorageApplyResponse,
-} from "./storage-messages.ts";
+import { proposeOne } from "./step-leader/propose.ts";
 import { tick } from "./tick.ts";
 
 export class RawNode {
   readonly #raft: Raft;
-  readonly #asyncStorageWrites: boolean;
-  #previousSoftState: SoftState;
-  #previousHardState: HardState;
-  /** Messages to this node itself, to be stepped when the current Ready is done. */
-  #stepsOnAdvance: Message[] = [];
+  readonly #outbox: Outbox;
 
   /** Fails an assertion when configProblem() reports a problem. */
   constructor(config: Config) {
     this.#raft = startRaft(config);
-    this.#asyncStorageWrites = this.#raft.asyncStorageWrites;
-    this.#previousSoftState = this.#raft.softState();
-    this.#previousHardState = this.#raft.hardState();
+    this.#outbox = new Outbox(this.#raft);
   }
 
   /** Bootstraps a new cluster on an empty storage. Returns an error text, or undefined. */
   bootstrap(peers: readonly Peer[]): string | undefined {
-    const problem = bootstrap(this.#raft, peers);
-    // Makes the first Ready include the hard state.
-    if (problem === undefined) this.#previousHardState = EMPTY_HARD_STATE;
-    return problem;
+    return bootstrap(this.#raft, peers);
   }
 
   /** Advances raft's logical clock by one tick. */
@@ -94,7 +73,7 @@ export class RawNode {
 
   /** Proposes one entry. Raft keeps `data` without copying it: do not change it afterwards. */
   propose(data: Uint8Array): RaftError | undefined {
-    if (this.#raft.state === StateType.Leader) return proposeData(this.#raft, data);
+    if (this.#raft.state === StateType.Leader) return proposeOne(this.#raft, EntryType.Normal, data);
     return this.proposeAll([newEntry(0, 0, EntryType.Normal, data)]);
   }
 
@@ -135,96 +114,17 @@ export class RawNode {
   }
 
   hasReady(): boolean {
-    const raft = this.#raft;
-    const { log } = raft;
-    return (
-      log.unstable.hasNextEntries() ||
-      raft.messages.length > 0 ||
-      raft.messagesAfterAppend.length > 0 ||
-      log.hasNextCommittedEntries(!this.#asyncStorageWrites) ||
-      raft.readStates.length > 0 ||
-      this.#softStateChanged() ||
-      this.#hardStateChanged() ||
-      log.unstable.nextSnapshot() !== undefined
-    );
+    return this.#outbox.hasWork;
   }
 
   /** Returns all pending work. Process it all and, without asynchronous storage, call advance() then. */
   ready(): Ready {
-    const raft = this.#raft;
-    const { log } = raft;
-    const applyUnstable = !this.#asyncStorageWrites;
-    const entries = log.unstable.nextEntries();
-    const committedEntries = log.nextCommittedEntries(applyUnstable);
-    const snapshot = log.unstable.nextSnapshot();
-    const hardState = this.#hardStateChanged() ? raft.hardState() : undefined;
-    const softState = this.#softStateChanged() ? raft.softState() : undefined;
-    const sync = mustSync(hardState ?? this.#previousHardState, this.#previousHardState, entries.length);
-    const messages = this.#asyncStorageWrites
-      ? this.#withStorageMessages(entries, committedEntries, hardState, snapshot)
-      : this.#queueOwnResponses(committedEntries, snapshot);
-    const readStates = raft.readStates.length > 0 ? raft.readStates : NO_READ_STATES;
-
-    if (raft.readStates.length > 0) raft.readStates = [];
-    if (softState !== undefined) this.#previousSoftState = softState;
-    if (hardState !== undefined && !isEmptyHardState(hardState)) this.#previousHardState = hardState;
-    raft.messages = [];
-    raft.messagesAfterAppend = [];
-    log.unstable.acceptInProgress();
-    const last = committedEntries.at(-1);
-    if (last !== undefined) log.acceptApplying(last.index, entriesSize(committedEntries), applyUnstable);
-    return {
-      softState,
-      hardState,
-      readStates,
-      entries,
-      snapshot,
-      committedEntries,
-      messages,
-      mustSync: sync,
-    };
-  }
-
-  #withStorageMessages(
-    entries: readonly Entry[],
-    committedEntries: readonly Entry[],
-    hardState: HardState | undefined,
-    snapshot: Snapshot | undefined,
-  ): Message[] {
-    const raft = this.#raft;
-    const messages = raft.messages;
-    if (
-      entries.length > 0 ||
-      !isEmptyHardState(hardState) ||
-      !isEmptySnapshot(snapshot) ||
-      raft.messagesAfterAppend.length > 0
-    ) {
-      messages.push(newStorageAppend(raft, entries, hardState, snapshot));
-    }
-    if (committedEntries.length > 0) messages.push(newStorageApply(raft, committedEntries));
-    return messages;
-  }
-
-  #queueOwnResponses(committedEntries: readonly Entry[], snapshot: Snapshot | undefined): Message[] {
-    const raft = this.#raft;
-    const steps = this.#stepsOnAdvance;
-    if (steps.length > 0) {
-      panic(raft.logger, "two accepted Ready structs without call to Advance");
-    }
-    for (const message of raft.messagesAfterAppend) if (message.to === raft.id) steps.push(message);
-    if (needsStorageAppendResponse(raft, snapshot)) steps.push(newStorageAppendResponse(raft, snapshot));
-    if (committedEntries.length > 0) steps.push(newStorageApplyResponse(raft, committedEntries));
-    return messagesAfterWrite(raft);
+    return this.#outbox.take();
   }
 
   /** Confirms that the last Ready was written and applied. Not used with asynchronous storage. */
   advance(): void {
-    if (this.#asyncStorageWrites) {
-      panic(this.#raft.logger, "Advance must not be called when using AsyncStorageWrites");
-    }
-    const steps = this.#stepsOnAdvance;
-    this.#stepsOnAdvance = [];
-    for (const message of steps) step(this.#raft, message);
+    this.#outbox.advance();
   }
 
   /** Requests a read index. It arrives as a read state with this context, or never: then request again. */
@@ -309,18 +209,5 @@ export class RawNode {
   /** For tests that need a certain order of timeouts. The next change of state replaces the value. */
   setRandomizedElectionTimeout(ticks: number): void {
     this.#raft.randomizedElectionTimeout = ticks;
-  }
-
-  #softStateChanged(): boolean {
-    const previous = this.#previousSoftState;
-    return this.#raft.lead !== previous.lead || this.#raft.state !== previous.state;
-  }
-
-  #hardStateChanged(): boolean {
-    const previous = this.#previousHardState;
-    const raft = this.#raft;
-    return (
-      raft.term !== previous.term || raft.vote !== previous.vote || raft.log.committed !== previous.commit
-    );
   }
 }

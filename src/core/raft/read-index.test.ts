@@ -93,11 +93,14 @@ test("responses of a minority, duplicates and responses with another context con
   assert.deepEqual(answers(node), ["a@1"]);
 });
 
-test("a context number above the newest read releases only the reads that exist", () => {
+test("a context that the leader never sent confirms no read, now or later", () => {
   const node = leader(true);
-  read(node, "a");
-  node.step(T.MsgHeartbeatResp, 2, { term: 1, context: new Uint8Array(8).fill(0xff) });
-  node.step(T.MsgHeartbeatResp, 3, { term: 1, context: new Uint8Array(8).fill(0xff) });
+  const [heartbeat] = heartbeats(read(node, "a"));
+  for (const from of [2, 3])
+    node.step(T.MsgHeartbeatResp, from, { term: 1, context: new Uint8Array(8).fill(0xff) });
+  assert.deepEqual(answers(node), []);
+  read(node, "b");
+  confirm(node, 2, heartbeat!);
   assert.deepEqual(answers(node), ["a@1"]);
 });
 

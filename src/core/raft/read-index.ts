@@ -6,7 +6,7 @@ import { PENDING_READS_MAX } from "./limits.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
 import { isQuorum } from "./quorum/joint.ts";
 import type { Raft } from "./raft.ts";
-import { broadcastHeartbeat, committedEntryInCurrentTerm } from "./replication.ts";
+import { broadcastHeartbeat } from "./replication.ts";
 import { send } from "./send.ts";
 
 /** Handles MsgReadIndex on the leader. */
@@ -23,17 +23,22 @@ export function handleReadIndexOnLeader(raft: Raft, message: Message): void {
     answerRead(raft, message, raft.log.committed);
     return;
   }
-  if (!committedEntryInCurrentTerm(raft)) {
-    if (raft.pendingReadIndexMessages.length < PENDING_READS_MAX) {
-      raft.pendingReadIndexMessages.push(message);
-    } else {
-      raft.logger.warn(`${raft.name} too many reads wait for the first commit; dropping index reading msg`);
-    }
-    return;
-  }
-  if (raft.readIndexCountsAsAck && formsQuorumWith(raft, message.from))
-    answerRead(raft, message, raft.log.committed);
-  else confirmLeadership(raft, message);
+  // Whatever earlier leaders have committed lies before this term's first entry.
+  const index = Math.max(raft.log.committed, raft.termStart);
+  const isCommitted = index === raft.log.committed;
+  if (isCommitted && needsNoWitness(raft, message)) answerRead(raft, message, index);
+  else if (raft.reads.waiting.length < PENDING_READS_MAX) {
+    raft.reads.add(message, index);
+    if (isCommitted) broadcastHeartbeat(raft);
+  } else raft.logger.warn(`${raft.name} too many reads wait for a quorum; dropping index reading msg`);
+}
+
+function needsNoWitness(raft: Raft, { from }: Message): boolean {
+  return trustsLease(raft) || (raft.readIndexCountsAsAck && formsQuorumWith(raft, from));
+}
+
+function trustsLease(raft: Raft): boolean {
+  return raft.readOnlyOption === ReadOnlyOption.LeaseBased;
 }
 
 /**
@@ -47,38 +52,20 @@ function formsQuorumWith(raft: Raft, requester: MemberId): boolean {
   return isQuorum(raft.tracker.config.voters, (id) => id === raft.id || id === requester);
 }
 
-/** Call this when the commit index advances: a term's first commit releases the reads waiting for it. */
-export function releasePendingReads(raft: Raft): void {
-  if (raft.pendingReadIndexMessages.length === 0) return;
-  if (!committedEntryInCurrentTerm(raft)) {
-    raft.logger.error("pending MsgReadIndex should be released only after first commit in current term");
-    return;
-  }
-  const messages = raft.pendingReadIndexMessages;
-  raft.pendingReadIndexMessages = [];
-  for (const message of messages) confirmLeadership(raft, message);
+/** The term's first entry is committed. One round of heartbeats serves all reads that came before. */
+export function resumeReads(raft: Raft): void {
+  const { waiting } = raft.reads;
+  if (trustsLease(raft)) for (const { request, index } of waiting.splice(0)) answerRead(raft, request, index);
+  if (waiting.length > 0) broadcastHeartbeat(raft);
 }
 
-function confirmLeadership(raft: Raft, message: Message): void {
-  if (raft.readOnlyOption === ReadOnlyOption.LeaseBased) {
-    answerRead(raft, message, raft.log.committed);
-    return;
-  }
-  if (raft.readOnly.full) {
-    raft.logger.warn(`${raft.name} too many reads wait for a quorum; dropping index reading msg`);
-    return;
-  }
-  raft.readOnly.add(message, raft.log.committed);
-  raft.readOnly.receiveAck(raft.id, raft.readOnly.heartbeatContext());
-  broadcastHeartbeat(raft);
-}
-
-/** Counts a voter's heartbeat response and answers the reads that a quorum has now confirmed. */
-export function confirmReads(raft: Raft, message: Message): void {
-  raft.readOnly.receiveAck(message.from, message.context);
-  for (const read of raft.readOnly.advance(raft.tracker.config.voters)) {
+/** Counts a heartbeat response, and answers the reads that it proves. */
+export function confirmReads(raft: Raft, { from, context }: Message): void {
+  const { reads } = raft;
+  const { voters } = raft.tracker.config;
+  reads.echoed(from, context);
+  for (let read = reads.takeProven(voters); read !== undefined; read = reads.takeProven(voters))
     answerRead(raft, read.request, read.index);
-  }
 }
 
 /**

@@ -15,8 +15,8 @@ import {
   type Message,
   type Snapshot,
 } from "./message.ts";
-import { describeState, type Raft, type SoftState } from "./raft.ts";
-import type { ReadState } from "./read-only.ts";
+import { describeState, type SoftState } from "./raft.ts";
+import type { ReadState } from "./read-queue.ts";
 
 /**
  * Without asynchronous storage, process a Ready in this order: write hardState, entries and snapshot (flush
@@ -43,25 +43,6 @@ export type Ready = {
 };
 
 export const NO_READ_STATES: readonly ReadState[] = [];
-
-/**
- * Term, vote and entries must be stored before raft responds. A change of the commit index alone may be lost.
- */
-export function mustSync(state: HardState, previous: HardState, entries: number): boolean {
-  return entries !== 0 || state.vote !== previous.vote || state.term !== previous.term;
-}
-
-/**
- * The messages of a Ready without asynchronous storage, including those that must wait for the write.
- * Messages to this node itself are excluded.
- */
-export function messagesAfterWrite(raft: Raft): Message[] {
-  const messages = raft.messages;
-  for (const message of raft.messagesAfterAppend) {
-    if (message.to !== raft.id) messages.push(message);
-  }
-  return messages;
-}
 
 export function describeSoftState(state: SoftState): string {
   return `Lead:${state.lead} State:${describeState(state.state)}`;

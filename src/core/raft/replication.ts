@@ -2,41 +2,31 @@
 // calculation of the commit index. It never changes a term or a role.
 import type { MemberId } from "../../base/brand.ts";
 import { panic } from "./errors.ts";
-import { type Entry, isEmptySnapshot, MessageType, NO_ENTRIES, newMessage } from "./message.ts";
+import { isEmptySnapshot, MessageType, NO_ENTRIES, newMessage } from "./message.ts";
 import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
 import { payloadsSize } from "./sizes.ts";
-import { type Progress, ProgressState } from "./tracker/progress.ts";
+import type { Progress } from "./tracker/progress.ts";
 import { NO_TERM } from "./unstable.ts";
 
-/**
- * Sends the entries that the member lacks, or an empty MsgApp with the commit index. Does nothing while the
- * member is paused.
- */
-export function sendAppend(raft: Raft, to: Progress): void {
-  maybeSendAppend(raft, to, true);
+/** Whether the member lacks entries that may be sent now. */
+export function hasBacklog(raft: Raft, to: Progress): boolean {
+  return to.next <= raft.log.lastIndex() && !to.paused && !to.inflights.full;
 }
 
-/** Sends a message without entries only if `sendIfEmpty`. Returns whether a message was sent. */
-export function maybeSendAppend(raft: Raft, to: Progress, sendIfEmpty: boolean): boolean {
+/**
+ * Sends the one message that continues the member's log, if it may. Without a backlog that is an empty MsgApp,
+ * which carries the commit index, and whose answer shows whether earlier ones were lost.
+ */
+export function sendAppend(raft: Raft, to: Progress): boolean {
   if (to.paused) return false;
-  const log = raft.log;
-  const previous = to.next - 1;
-  const previousTerm = log.term(previous);
-  if (previousTerm === NO_TERM) return maybeSendSnapshot(raft, to);
-
-  let entries: readonly Entry[] | "compacted" = NO_ENTRIES;
-  // With a full window, only an empty MsgApp is sent. If all messages in the window were lost, its response
-  // restarts the flow.
-  if (to.state !== ProgressState.Replicate || !to.inflights.full) {
-    entries = log.entriesFrom(to.next, raft.messageBytesMax);
-  }
-  if (entries === "compacted") return sendIfEmpty && maybeSendSnapshot(raft, to);
-  if (entries.length === 0 && !sendIfEmpty) return false;
-
+  const { log } = raft;
+  const logTerm = log.term(to.next - 1);
+  const entries = hasBacklog(raft, to) ? log.entriesFrom(to.next, raft.messageBytesMax) : NO_ENTRIES;
+  if (logTerm === NO_TERM || entries === "compacted") return maybeSendSnapshot(raft, to);
   const message = newMessage(MessageType.MsgApp, to.id);
-  message.index = previous;
-  message.logTerm = previousTerm;
+  message.index = to.next - 1;
+  message.logTerm = logTerm;
   message.entries = entries;
   message.commit = log.committed;
   send(raft, message);
@@ -75,13 +65,13 @@ export function broadcastAppend(raft: Raft): void {
   const members = raft.tracker.members;
   for (let i = 0; i < members.length; i++) {
     const member = members[i]!;
-    if (member.id !== raft.id) maybeSendAppend(raft, member, true);
+    if (member.id !== raft.id) sendAppend(raft, member);
   }
 }
 
 /** Includes the number of the newest waiting read, so that a quorum of responses confirms it. */
 export function broadcastHeartbeat(raft: Raft): void {
-  const context = raft.readOnly.heartbeatContext();
+  const context = raft.reads.challenge(raft.log.committed);
   for (const member of raft.tracker.members) {
     if (member.id !== raft.id) sendHeartbeat(raft, member, context);
   }
@@ -102,12 +92,11 @@ function sendHeartbeat(raft: Raft, to: Progress, context: Uint8Array): void {
  * should be informed.
  */
 export function maybeCommit(raft: Raft): boolean {
-  return raft.log.maybeCommit(raft.tracker.committed(), raft.term);
-}
-
-/** Whether this leader has committed an entry in its term, and so knows all earlier commits. */
-export function committedEntryInCurrentTerm(raft: Raft): boolean {
-  return raft.log.termOrZero(raft.log.committed) === raft.term;
+  const stored = raft.tracker.committed();
+  // Copies of an inherited entry prove nothing (section 5.4.2), nor does a claim to have more than the leader.
+  const advances = stored >= raft.termStart && stored > raft.log.committed && stored <= raft.log.lastIndex();
+  if (advances) raft.log.commitTo(stored);
+  return advances;
 }
 
 export function sendTimeoutNow(raft: Raft, to: MemberId): void {

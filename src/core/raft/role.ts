@@ -1,51 +1,79 @@
-// The transitions between follower, pre-candidate, candidate and leader, one function each, and the reset at
-// each change of state. A new leader appends its first entry; nothing else is sent here.
+// The roles of figure 4 of the Raft paper, and the pre-candidate (thesis 9.6). As in figure 2, a leader's state
+// is set up when it is elected and means nothing in other roles.
 import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../base/brand.ts";
-import { appendEmpty } from "./append-entry.ts";
-import { NONE } from "./message.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { appendOwn, awaitOwnDisk } from "./append-entry.ts";
+import { EntryType, NONE } from "./message.ts";
 import { type Raft, StateType } from "./raft.ts";
-import { ReadOnly } from "./read-only.ts";
+import { ReadQueue } from "./read-queue.ts";
 import { Inflights } from "./tracker/inflights.ts";
 
-export function becomeFollower(raft: Raft, term: number, lead: MemberId): void {
-  reset(raft, term);
+const { Follower, PreCandidate, Candidate, Leader } = StateType;
+
+/** Each role's name in the log, and the roles that lead to it. */
+const ROLES: Record<StateType, { readonly name: string; readonly after: readonly StateType[] }> = {
+  [Follower]: { name: "follower", after: [Follower, PreCandidate, Candidate, Leader] },
+  [PreCandidate]: { name: "pre-candidate", after: [Follower, PreCandidate, Candidate] },
+  [Candidate]: { name: "candidate", after: [Follower, PreCandidate, Candidate] },
+  [Leader]: { name: "leader", after: [Candidate] },
+};
+
+function enter(raft: Raft, role: StateType, term: number, lead: MemberId): void {
+  const { name, after } = ROLES[role];
+  assert(after.includes(raft.state), "a role follows one that leads to it");
+  if (raft.state === Leader) {
+    abortLeaderTransfer(raft);
+    raft.reads = new ReadQueue(raft.id);
+  }
+  if (term !== raft.term) raft.vote = role === Candidate ? raft.id : NONE;
+  raft.term = term;
+  raft.state = role;
   raft.lead = lead;
-  raft.state = StateType.Follower;
-  raft.logger.info(`${raft.name} became follower at term ${raft.term}`);
+  raft.tracker.resetVotes();
+  // A pre-vote is only a question, and leaves the timer alone.
+  if (role !== PreCandidate) {
+    raft.electionElapsed = 0;
+    raft.randomizedElectionTimeout = raft.electionTimeout + drawDelay(raft);
+  }
+  raft.logger.info(`${raft.name} became ${name} at term ${term}`);
 }
 
-/** Starts a pre-vote. Term and vote stay unchanged. */
+export function becomeFollower(raft: Raft, term: number, lead: MemberId): void {
+  enter(raft, Follower, term, lead);
+}
+
 export function becomePreCandidate(raft: Raft): void {
-  assert(raft.state !== StateType.Leader, "invalid transition [leader -> pre-candidate]");
-  raft.tracker.resetVotes();
-  raft.lead = NONE;
-  raft.state = StateType.PreCandidate;
-  raft.logger.info(`${raft.name} became pre-candidate at term ${raft.term}`);
+  enter(raft, PreCandidate, raft.term, NONE);
 }
 
 export function becomeCandidate(raft: Raft): void {
-  assert(raft.state !== StateType.Leader, "invalid transition [leader -> candidate]");
-  reset(raft, raft.term + 1);
-  raft.vote = raft.id;
-  raft.state = StateType.Candidate;
-  raft.logger.info(`${raft.name} became candidate at term ${raft.term}`);
+  enter(raft, Candidate, raft.term + 1, NONE);
 }
 
 export function becomeLeader(raft: Raft): void {
-  assert(raft.state !== StateType.Follower, "invalid transition [follower -> leader]");
-  reset(raft, raft.term);
-  raft.lead = raft.id;
-  raft.state = StateType.Leader;
-  const own = raft.tracker.progress.get(raft.id);
-  assert(own !== undefined, "a leader is a member");
-  own.becomeReplicate();
-  own.recentActive = true;
-  // The log may end in a membership change that is not applied yet. Instead of searching for it, wait until
-  // the whole log is applied.
-  raft.pendingConfIndex = raft.log.lastIndex();
-  assert(appendEmpty(raft), "empty entry was dropped");
-  raft.logger.info(`${raft.name} became leader at term ${raft.term}`);
+  const { members, progress, inflightMessagesMax, inflightBytesMax } = raft.tracker;
+  assert(progress.has(raft.id), "a leader is a member");
+  enter(raft, Leader, raft.term, raft.id);
+  const inherited = raft.log.lastIndex();
+  raft.termStart = inherited + 1;
+  // Any inherited entry may be a membership change.
+  raft.pendingConfIndex = inherited;
+  raft.uncommittedSize = 0;
+  raft.heartbeatElapsed = 0;
+  for (const member of members) {
+    const isSelf = member.id === raft.id;
+    member.restart(
+      isSelf ? inherited : 0,
+      raft.termStart,
+      new Inflights(inflightMessagesMax, inflightBytesMax),
+    );
+    member.recentActive = isSelf;
+    if (isSelf) member.becomeReplicate();
+  }
+  // The no-op of section 8, with which the inherited entries are committed.
+  appendOwn(raft, EntryType.Normal, EMPTY);
+  awaitOwnDisk(raft);
 }
 
 export function abortLeaderTransfer(raft: Raft): void {
@@ -62,26 +90,4 @@ export function retryElectionSoon(raft: Raft): void {
 
 function drawDelay({ electionDelay: { from, below }, random }: Raft): number {
   return from + random(below - from);
-}
-
-function reset(raft: Raft, term: number): void {
-  if (raft.term !== term) {
-    raft.term = term;
-    raft.vote = NONE;
-  }
-  raft.lead = NONE;
-  raft.electionElapsed = 0;
-  raft.heartbeatElapsed = 0;
-  raft.randomizedElectionTimeout = raft.electionTimeout + drawDelay(raft);
-  abortLeaderTransfer(raft);
-  raft.tracker.resetVotes();
-  const last = raft.log.lastIndex();
-  const { inflightMessagesMax, inflightBytesMax } = raft.tracker;
-  for (const member of raft.tracker.members) {
-    const inflights = new Inflights(inflightMessagesMax, inflightBytesMax);
-    member.restart(member.id === raft.id ? last : 0, last + 1, inflights);
-  }
-  raft.pendingConfIndex = 0;
-  raft.uncommittedSize = 0;
-  raft.readOnly = new ReadOnly();
 }

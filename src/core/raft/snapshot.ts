@@ -3,53 +3,34 @@
 import type { MemberId } from "../../base/brand.ts";
 import { describeConfStateProto } from "./describe.ts";
 import { restoreConfState } from "./membership.ts";
-import {
-  type ConfState,
-  EMPTY_SNAPSHOT,
-  type Message,
-  MessageType,
-  newMessage,
-  type Snapshot,
-} from "./message.ts";
+import { type ConfState, EMPTY_SNAPSHOT, type Message, MessageType, newMessage } from "./message.ts";
 import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
 
-export function handleSnapshot(raft: Raft, message: Message): void {
-  const { log, logger, name } = raft;
-  const snapshot = message.snapshot ?? EMPTY_SNAPSHOT;
-  const { index, term } = snapshot.metadata;
-  const response = newMessage(MessageType.MsgAppResp, message.from);
-  const restored = restore(raft, snapshot);
-  logger.info(
-    `${name} [commit: ${log.committed}] ${restored ? "restored" : "ignored"} snapshot [index: ${index}, term: ${term}]`,
-  );
-  response.index = restored ? log.lastIndex() : log.committed;
-  send(raft, response);
-}
-
-/** Returns false when the snapshot is not needed or not meant for this member. */
-function restore(raft: Raft, snapshot: Snapshot): boolean {
+/** Whatever becomes of the snapshot, the answer is the commit index: up to there, all logs agree. */
+export function handleSnapshot(raft: Raft, { from, snapshot = EMPTY_SNAPSHOT }: Message): void {
   const { log, logger, name } = raft;
   const { index, term, confState } = snapshot.metadata;
-  if (index <= log.committed) return false;
-  if (!isMember(confState, raft.id)) {
+  const what = `snapshot [index: ${index}, term: ${term}]`;
+  const isNews = index > log.committed;
+  const counts = isNews && isMember(confState, raft.id);
+  // Figure 13, steps 6 and 7: a log that has the snapshot's last entry is kept, any other is discarded.
+  const replaces = counts && !log.matches(index, term);
+  if (replaces) {
+    log.restore(snapshot);
+    restoreConfState(raft, confState);
+  }
+  if (counts) {
+    logger.info(`${describeRestored(raft)} ${replaces ? "restored" : "fast-forwarded commit to"} ${what}`);
+    log.commitTo(index);
+  } else if (isNews)
     logger.warn(
       `${name} attempted to restore snapshot but it is not in the ConfState ${describeConfStateProto(confState)}; should never happen`,
     );
-    return false;
-  }
-  if (log.matches(index, term)) {
-    // The log already contains everything up to the snapshot; only the commit index was behind.
-    logger.info(
-      `${describeRestored(raft)} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`,
-    );
-    log.commitTo(index);
-    return false;
-  }
-  log.restore(snapshot);
-  restoreConfState(raft, confState);
-  logger.info(`${describeRestored(raft)} restored snapshot [index: ${index}, term: ${term}]`);
-  return true;
+  logger.info(`${name} [commit: ${log.committed}] ${replaces ? "restored" : "ignored"} ${what}`);
+  const response = newMessage(MessageType.MsgAppResp, from);
+  response.index = log.committed;
+  send(raft, response);
 }
 
 function describeRestored(raft: Raft): string {

@@ -14,7 +14,9 @@ export function startRaft(config: Config): Raft {
   const { hardState, confState } = config.storage.initialState();
   restoreConfState(raft, confState);
   if (hardState !== undefined && !isEmptyHardState(hardState)) loadHardState(raft, hardState);
-  if (config.applied !== undefined && config.applied > 0) raft.log.appliedTo(config.applied, 0);
+  const resumesAt = config.applied || raft.log.applied;
+  assert(resumesAt >= raft.log.applied, "the log reaches back to the applied index");
+  raft.log.appliedTo(resumesAt, 0);
   becomeFollower(raft, raft.term, NONE);
   const peers = raft.tracker.voterIds().map((id) => id.toString(16));
   const { committed, applied } = raft.log;

@@ -1,19 +1,10 @@
 // Handles MsgStorageAppendResp and MsgStorageApplyResp: state was stored, or entries were applied. Used with
 // asynchronous storage and by advance().
 import { EMPTY } from "../../base/bytes.ts";
-import { reduceUncommittedSize } from "./append-entry.ts";
-import {
-  EntryType,
-  type Message,
-  MessageType,
-  NONE,
-  newEntry,
-  newMessage,
-  type Snapshot,
-} from "./message.ts";
+import { EntryType, type Message } from "./message.ts";
 import { type Raft, StateType } from "./raft.ts";
-import { entriesSize, payloadsSize } from "./sizes.ts";
-import { handlePropose } from "./step-leader/propose.ts";
+import { entriesSize } from "./sizes.ts";
+import { proposeOne } from "./step-leader/propose.ts";
 import { describeConfig } from "./tracker/tracker.ts";
 
 /**
@@ -29,44 +20,24 @@ export function handleStorageAppendResponse(raft: Raft, message: Message): void 
       `${raft.name} [term: ${raft.term}] ignored entry appends from a MsgStorageAppendResp message with lower term [term: ${message.term}]`,
     );
   }
-  if (message.snapshot !== undefined) appliedSnapshot(raft, message.snapshot);
-}
-
-export function handleStorageApplyResponse(raft: Raft, message: Message): void {
-  const last = message.entries.at(-1);
-  if (last === undefined) return;
-  appliedTo(raft, last.index, entriesSize(message.entries));
-  reduceUncommittedSize(raft, payloadsSize(message.entries));
-}
-
-function appliedSnapshot(raft: Raft, snapshot: Snapshot): void {
-  const index = snapshot.metadata.index;
+  if (message.snapshot === undefined) return;
+  const { index } = message.snapshot.metadata;
   raft.log.unstable.stableSnapshotTo(index);
-  appliedTo(raft, index, 0);
+  raft.log.appliedTo(index, 0);
 }
 
-function appliedTo(raft: Raft, index: number, bytes: number): void {
-  const applied = Math.max(index, raft.log.applied);
-  raft.log.appliedTo(applied, bytes);
-  if (raft.tracker.config.autoLeave && applied >= raft.pendingConfIndex && raft.state === StateType.Leader) {
-    leaveJointAutomatically(raft);
-  }
-}
-
-/**
- * Proposes to leave the joint configuration. During a leadership transfer the proposal is dropped, and
- * repeated when the next entries are applied.
- */
-function leaveJointAutomatically(raft: Raft): void {
-  const config = describeConfig(raft.tracker.config);
-  const message = newMessage(MessageType.MsgProp, NONE);
-  message.entries = [newEntry(0, 0, EntryType.ConfChangeV2, EMPTY)];
-  const dropped = handlePropose(raft, message);
-  if (dropped !== undefined) {
-    raft.logger.debug(
-      `not initiating automatic transition out of joint configuration ${config}: ${dropped.message}`,
-    );
-  } else {
-    raft.logger.info(`initiating automatic transition out of joint configuration ${config}`);
-  }
+export function handleStorageApplyResponse(raft: Raft, { entries }: Message): void {
+  const { log, tracker } = raft;
+  log.appliedTo(entries.at(-1)?.index ?? 0, entriesSize(entries));
+  if (raft.state !== StateType.Leader) return;
+  // Inherited entries were never counted.
+  for (let i = entries.length - 1; i >= 0 && entries[i]!.index >= raft.termStart; i--)
+    raft.uncommittedSize -= entries[i]!.data.length;
+  // The second half of a joint change (section 6). If it is refused, the next applied entry brings us here again.
+  const isDue = tracker.config.autoLeave && log.applied >= raft.pendingConfIndex;
+  if (!isDue) return;
+  const refusal = proposeOne(raft, EntryType.ConfChangeV2, EMPTY);
+  const what = `initiating automatic transition out of joint configuration ${describeConfig(tracker.config)}`;
+  if (refusal === undefined) raft.logger.info(what);
+  else raft.logger.debug(`not ${what}: ${refusal.message}`);
 }

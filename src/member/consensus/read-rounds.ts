@@ -6,7 +6,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import { NONE } from "../../core/raft/message.ts";
-import type { ReadState } from "../../core/raft/read-only.ts";
+import type { ReadState } from "../../core/raft/read-queue.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 

@@ -3,8 +3,8 @@
 // acknowledgement.
 import type { Message } from "../message.ts";
 import type { Raft } from "../raft.ts";
-import { releasePendingReads } from "../read-index.ts";
-import { broadcastAppend, maybeCommit, maybeSendAppend, sendAppend, sendTimeoutNow } from "../replication.ts";
+import { resumeReads } from "../read-index.ts";
+import { broadcastAppend, hasBacklog, maybeCommit, sendAppend, sendTimeoutNow } from "../replication.ts";
 import { type Progress, ProgressState } from "../tracker/progress.ts";
 
 export function handleAppendResponse(raft: Raft, message: Message, progress: Progress): void {
@@ -45,15 +45,16 @@ function handleAcknowledgement(raft: Raft, message: Message, progress: Progress)
   if (!isNew && !endsProbe) return;
   advanceState(raft, message, progress);
   const isOther = message.from !== raft.id;
+  const isFirst = raft.log.committed < raft.termStart;
   if (maybeCommit(raft)) {
-    releasePendingReads(raft);
+    if (isFirst) resumeReads(raft);
     broadcastAppend(raft);
   } else if (isOther && progress.canBumpCommit(raft.log.committed)) {
     sendAppend(raft, progress);
   }
   if (isOther) {
     // The response may have freed room in the window or ended a probe, so several messages may be due.
-    while (maybeSendAppend(raft, progress, false));
+    while (hasBacklog(raft, progress) && sendAppend(raft, progress));
   }
   if (message.from === raft.leadTransferee && progress.match === raft.log.lastIndex()) {
     raft.logger.info(

@@ -1,6 +1,5 @@
 // Handles MsgHeartbeatResp on the leader: the member is alive. Resumes replication to it, and counts the
 // response for waiting reads.
-import { ReadOnlyOption } from "../config.ts";
 import type { Message } from "../message.ts";
 import type { Raft } from "../raft.ts";
 import { confirmReads } from "../read-index.ts";
@@ -15,7 +14,7 @@ export function handleHeartbeatResponse(raft: Raft, message: Message, progress: 
   if (progress.match < raft.log.lastIndex() || progress.state === ProgressState.Probe) {
     sendAppend(raft, progress);
   }
-  if (raft.readOnlyOption === ReadOnlyOption.Safe && message.context.length > 0) {
+  if (message.context.length > 0) {
     confirmReads(raft, message);
   }
 }

@@ -2,73 +2,78 @@
 // hot path of every write. A proposal that cannot be accepted is dropped with an error, never queued.
 
 import { EMPTY } from "../../../base/bytes.ts";
-import { appendData, appendEntries } from "../append-entry.ts";
+import { appendOwn, awaitOwnDisk } from "../append-entry.ts";
 import { type ConfChange, type ConfChangeV2, confChangeAsV2 } from "../conf-change.ts";
 import { decodeConfChangeEntry } from "../conf-change-codec.ts";
 import { describeConfChange } from "../describe.ts";
 import { PROPOSAL_DROPPED, type RaftError } from "../errors.ts";
-import { type Entry, EntryType, type Message, NONE, newEntry } from "../message.ts";
+import { type Entry, EntryType, type Message, NONE } from "../message.ts";
 import { isJoint } from "../quorum/joint.ts";
 import type { Raft } from "../raft.ts";
 import { broadcastAppend } from "../replication.ts";
+import { payloadsSize } from "../sizes.ts";
 import { describeConfig } from "../tracker/tracker.ts";
 
-/** Proposes one normal entry without allocating a message. */
-export function proposeData(raft: Raft, data: Uint8Array): RaftError | undefined {
-  if (!acceptsProposals(raft)) return PROPOSAL_DROPPED;
-  if (!appendData(raft, data)) return PROPOSAL_DROPPED;
-  broadcastAppend(raft);
-  return undefined;
+/** Proposes one entry, which must be well-formed, without allocating a message. */
+export function proposeOne(raft: Raft, type: EntryType, data: Uint8Array): RaftError | undefined {
+  if (!admits(raft, data.length)) return PROPOSAL_DROPPED;
+  append(raft, type, data);
+  return publish(raft);
 }
 
-export function handlePropose(raft: Raft, message: Message): RaftError | undefined {
-  if (message.entries.length === 0) {
-    raft.logger.error(`${raft.name} stepped empty MsgProp`);
+/** All or nothing: every reason to refuse is checked before any state changes. */
+export function handlePropose(raft: Raft, { entries }: Message): RaftError | undefined {
+  if (entries.length === 0 || entries.some(isMalformed)) {
+    const what =
+      entries.length === 0 ? "stepped empty MsgProp" : "dropping a conf change that cannot be decoded";
+    raft.logger.error(`${raft.name} ${what}`);
     return PROPOSAL_DROPPED;
   }
-  if (!acceptsProposals(raft)) return PROPOSAL_DROPPED;
-  const entries = checkConfChanges(raft, message.entries);
-  if (entries === undefined || !appendEntries(raft, entries)) return PROPOSAL_DROPPED;
-  broadcastAppend(raft);
-  return undefined;
+  if (!admits(raft, payloadsSize(entries))) return PROPOSAL_DROPPED;
+  for (let i = 0; i < entries.length; i++) append(raft, entries[i]!.type, entries[i]!.data);
+  return publish(raft);
 }
 
-/** A leader that was removed, or is transferring its leadership, accepts no proposals. */
-function acceptsProposals(raft: Raft): boolean {
-  if (!raft.tracker.progress.has(raft.id)) return false;
-  if (raft.leadTransferee === NONE) return true;
-  raft.logger.debug(
-    `${raft.name} [term ${raft.term}] transfer leadership to ${raft.leadTransferee.toString(16)} is in progress; dropping proposal`,
-  );
+function isMalformed({ type, data }: Entry): boolean {
+  return type !== EntryType.Normal && decodeConfChangeEntry(type, data) === undefined;
+}
+
+/** The limit on bytes never refuses an empty proposal, nor a large one that has the log to itself. */
+function admits(raft: Raft, bytes: number): boolean {
+  const { logger, name, leadTransferee, uncommittedSize } = raft;
+  const room = uncommittedSize === 0 ? bytes : Math.max(0, raft.uncommittedBytesMax - uncommittedSize);
+  if (leadTransferee !== NONE)
+    logger.debug(
+      `${name} [term ${raft.term}] transfer leadership to ${leadTransferee.toString(16)} is in progress; dropping proposal`,
+    );
+  else if (bytes > room)
+    logger.warn(
+      `${name} appending new entries to log would exceed uncommitted entry size limit; dropping proposal`,
+    );
+  else return raft.tracker.progress.has(raft.id);
   return false;
 }
 
-/**
- * Returns the entries to append. An invalid membership change is replaced by an empty entry, so that its
- * proposer sees it fail. Returns undefined when a change cannot be decoded.
- */
-function checkConfChanges(raft: Raft, proposed: readonly Entry[]): readonly Entry[] | undefined {
-  let replaced: Entry[] | undefined;
-  for (let i = 0; i < proposed.length; i++) {
-    const entry = proposed[i]!;
-    if (entry.type === EntryType.Normal) continue;
-    const change = decodeConfChangeEntry(entry.type, entry.data);
-    if (change === undefined) {
-      raft.logger.error(`${raft.name} dropping a conf change that cannot be decoded`);
-      return undefined;
-    }
-    const problem = confChangeProblem(raft, change);
-    if (problem !== undefined && !raft.disableConfChangeValidation) {
-      raft.logger.info(
-        `${raft.name} ignoring conf change ${describeConfChange(change)} at config ${describeConfig(raft.tracker.config)}: ${problem}`,
-      );
-      replaced ??= proposed.slice();
-      replaced[i] = newEntry(0, 0, EntryType.Normal, EMPTY);
-    } else {
-      raft.pendingConfIndex = raft.log.lastIndex() + i + 1;
-    }
-  }
-  return replaced ?? proposed;
+/** A membership change that is out of turn leaves a no-op in its place. */
+function append(raft: Raft, type: EntryType, data: Uint8Array): void {
+  const change = decodeConfChangeEntry(type, data);
+  if (change === undefined) appendOwn(raft, type, data);
+  else if (isInTurn(raft, change)) raft.pendingConfIndex = appendOwn(raft, type, data);
+  else appendOwn(raft, EntryType.Normal, EMPTY);
+}
+
+function publish(raft: Raft): undefined {
+  awaitOwnDisk(raft);
+  broadcastAppend(raft);
+}
+
+function isInTurn(raft: Raft, change: ConfChange | ConfChangeV2): boolean {
+  const problem = raft.disableConfChangeValidation ? undefined : confChangeProblem(raft, change);
+  if (problem === undefined) return true;
+  raft.logger.info(
+    `${raft.name} ignoring conf change ${describeConfChange(change)} at config ${describeConfig(raft.tracker.config)}: ${problem}`,
+  );
+  return false;
 }
 
 /**
@@ -80,9 +85,9 @@ function confChangeProblem(raft: Raft, change: ConfChange | ConfChangeV2): strin
   if (raft.pendingConfIndex > applied) {
     return `possible unapplied conf change at index ${raft.pendingConfIndex} (applied to ${applied})`;
   }
-  const joint = isJoint(raft.tracker.config.voters);
-  const wantsLeaveJoint = confChangeAsV2(change).changes.length === 0;
-  if (joint && !wantsLeaveJoint) return "must transition out of joint config first";
-  if (!joint && wantsLeaveJoint) return "not in joint state; refusing empty conf change";
-  return undefined;
+  const leaves = confChangeAsV2(change).changes.length === 0;
+  if (leaves === isJoint(raft.tracker.config.voters)) return undefined;
+  return leaves
+    ? "not in joint state; refusing empty conf change"
+    : "must transition out of joint config first";
 }

@@ -128,7 +128,6 @@ export class Simulation {
       preVote: this.#chance(50),
       checkQuorum: this.#chance(50),
       stepDownOnRemoval: this.#chance(50),
-      disableProposalForwarding: this.#chance(20),
     };
   }
 

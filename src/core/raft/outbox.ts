@@ -1,0 +1,138 @@
+// Turns what raft has decided since the last Ready into work: messages for peers, at most one job for the disk,
+// and at most one for the state machine. A job lists the messages that become true when it is done.
+import type { MemberId } from "../../base/brand.ts";
+import { panic } from "./errors.ts";
+import {
+  type Entry,
+  type HardState,
+  LOCAL_APPEND_THREAD,
+  LOCAL_APPLY_THREAD,
+  type Message,
+  MessageType,
+  NO_ENTRIES,
+  newMessage,
+} from "./message.ts";
+import type { Raft, SoftState } from "./raft.ts";
+import { NO_READ_STATES, type Ready } from "./ready.ts";
+import { step } from "./step.ts";
+
+export class Outbox {
+  readonly #raft: Raft;
+  /** What the application knows. */
+  #role: SoftState;
+  #saved: HardState;
+  /** Without asynchronous storage: the responses that advance() delivers. */
+  readonly #held: Message[] = [];
+
+  constructor(raft: Raft) {
+    this.#raft = raft;
+    this.#role = raft.softState();
+    this.#saved = raft.hardState();
+  }
+
+  get hasWork(): boolean {
+    const { messages, readStates, log, asyncStorageWrites } = this.#raft;
+    const hasNews = messages.length + readStates.length > 0 || this.#hasNewRole();
+    return hasNews || this.#needsDisk() || log.canApply(!asyncStorageWrites);
+  }
+
+  take(): Ready {
+    const raft = this.#raft;
+    if (this.#held.length > 0) panic(raft.logger, "two accepted Ready structs without call to Advance");
+    const role = this.#role;
+    const saved = this.#saved;
+    const mustSync = this.#hasNewBallot() || raft.log.unstable.hasNextEntries();
+    if (this.#hasNewRole()) this.#role = raft.softState();
+    const write = this.#needsDisk() ? this.#write() : undefined;
+    const committedEntries = raft.log.takeCommitted(!raft.asyncStorageWrites);
+    if (write !== undefined) this.#issue(write);
+    if (committedEntries.length > 0) this.#issue(this.#apply(committedEntries));
+    const { messages, readStates } = raft;
+    raft.messages = [];
+    return {
+      softState: this.#role === role ? undefined : this.#role,
+      hardState: this.#saved === saved ? undefined : this.#saved,
+      readStates: readStates.length > 0 ? readStates.splice(0) : NO_READ_STATES,
+      entries: write?.entries ?? NO_ENTRIES,
+      snapshot: write?.snapshot,
+      committedEntries,
+      messages,
+      mustSync,
+    };
+  }
+
+  advance(): void {
+    const raft = this.#raft;
+    if (raft.asyncStorageWrites)
+      panic(raft.logger, "Advance must not be called when using AsyncStorageWrites");
+    for (const response of this.#held.splice(0)) step(raft, response);
+  }
+
+  /** A synchronous application does the job before it sends or advances, so it needs only the responses. */
+  #issue(job: Message): void {
+    const { id, messages, asyncStorageWrites } = this.#raft;
+    if (asyncStorageWrites) messages.push(job);
+    else for (const response of job.responses) (response.to === id ? this.#held : messages).push(response);
+  }
+
+  /** A write without responses does not have to be durable. */
+  #write(): Message {
+    const raft = this.#raft;
+    const { unstable } = raft.log;
+    const job = between(raft.id, LOCAL_APPEND_THREAD, MessageType.MsgStorageAppend, unstable.nextEntries());
+    job.snapshot = unstable.nextSnapshot();
+    unstable.acceptInProgress();
+    if (this.#hasNewHardState()) {
+      this.#saved = raft.hardState();
+      job.term = raft.term;
+      job.vote = raft.vote;
+      job.commit = raft.log.committed;
+    }
+    // The disk works in order, so this write also vouches for earlier ones, whose reports may have expired with
+    // their term. The report is the last response: the others still find their entries in memory.
+    const newest = unstable.entries.at(-1);
+    if (newest !== undefined || job.snapshot !== undefined) {
+      const report = between(job.to, job.from, MessageType.MsgStorageAppendResp, NO_ENTRIES);
+      report.term = raft.term;
+      report.index = newest?.index ?? 0;
+      report.logTerm = newest?.term ?? 0;
+      report.snapshot = job.snapshot;
+      raft.messagesAfterAppend.push(report);
+    }
+    job.responses = raft.messagesAfterAppend;
+    raft.messagesAfterAppend = [];
+    return job;
+  }
+
+  #apply(entries: readonly Entry[]): Message {
+    const job = between(this.#raft.id, LOCAL_APPLY_THREAD, MessageType.MsgStorageApply, entries);
+    job.responses = [between(job.to, job.from, MessageType.MsgStorageApplyResp, entries)];
+    return job;
+  }
+
+  #needsDisk(): boolean {
+    const { log, messagesAfterAppend } = this.#raft;
+    const hasData = log.unstable.hasNextEntries() || log.unstable.nextSnapshot() !== undefined;
+    return hasData || messagesAfterAppend.length > 0 || this.#hasNewHardState();
+  }
+
+  #hasNewRole(): boolean {
+    return this.#raft.lead !== this.#role.lead || this.#raft.state !== this.#role.state;
+  }
+
+  /** A crash must not take back a term or a vote. The commit index can be learned again. */
+  #hasNewBallot(): boolean {
+    return this.#raft.term !== this.#saved.term || this.#raft.vote !== this.#saved.vote;
+  }
+
+  #hasNewHardState(): boolean {
+    return this.#hasNewBallot() || this.#raft.log.committed !== this.#saved.commit;
+  }
+}
+
+function between(from: MemberId, to: MemberId, type: MessageType, entries: readonly Entry[]): Message {
+  const message = newMessage(type, to);
+  message.from = from;
+  message.entries = entries;
+  return message;
+}
