@@ -17,25 +17,25 @@ function useLine(command: Command): string {
   return visible(command.localFlags) || visible(command.inheritedFlags) ? `${line} [flags]` : line;
 }
 
-function commandLines(command: Command, chosen: (child: Command) => boolean): string {
-  const width = Math.max(NAME_COLUMN_MIN, ...command.commands.map((child) => child.name.length));
-  return [...command.commands]
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .filter((child) => child.available && chosen(child))
-    .map((child) => `\n  ${child.name.padEnd(width)} ${child.spec.short ?? ""}`)
-    .join("");
+/** A heading and its lines. Without lines it is left out. */
+type Section = readonly [heading: string, lines: readonly string[]];
+
+function commandSections({ commands, spec: { groups = [] } }: Command): Section[] {
+  const width = Math.max(NAME_COLUMN_MIN, ...commands.map(({ name }) => name.length));
+  const listed = commands.filter((child) => child.available).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const rest = groups.length > 0 ? "Additional Commands:" : "Available Commands:";
+  const headingOf = (child: Command): string =>
+    groups.find(({ id }) => id === child.spec.group)?.title ?? rest;
+  return [...groups.map(({ title }) => title), rest].map((heading) => [
+    heading,
+    listed
+      .filter((child) => headingOf(child) === heading)
+      .map(({ name, spec }) => `  ${name.padEnd(width)} ${spec.short ?? ""}`),
+  ]);
 }
 
-function commandsBlock(command: Command): string {
-  const groups = command.spec.groups ?? [];
-  if (groups.length === 0) return `\n\nAvailable Commands:${commandLines(command, () => true)}`;
-  let text = "";
-  for (const { id, title } of groups) {
-    text += `\n\n${title}${commandLines(command, (child) => child.spec.group === id)}`;
-  }
-  const lost = command.commands.some((child) => child.available && child.spec.group === undefined);
-  if (!lost) return text;
-  return `${text}\n\nAdditional Commands:${commandLines(command, (child) => child.spec.group === undefined)}`;
+function flagLines(flags: readonly Flag[]): string[] {
+  return visible(flags) ? [flagUsages(flags).trimEnd()] : [];
 }
 
 /**
@@ -47,19 +47,20 @@ export function usageText(command: Command, helpFlag = true): string {
   const localFlags = helpFlag
     ? command.localFlags
     : command.localFlags.filter((flag) => flag.spec.name !== "help");
-  const parents = command.commands.some((child) => child.available);
-  let text = "Usage:";
-  if (command.runnable) text += `\n  ${useLine(command)}`;
-  if (parents) text += `\n  ${command.path()} [command]`;
-  if (spec.aliases !== undefined) text += `\n\nAliases:\n  ${[command.name, ...spec.aliases].join(", ")}`;
-  if (spec.example !== undefined) text += `\n\nExamples:\n${spec.example}`;
-  if (parents) text += commandsBlock(command);
-  if (visible(localFlags)) text += `\n\nFlags:\n${flagUsages(localFlags).trimEnd()}`;
-  if (visible(command.inheritedFlags)) {
-    text += `\n\nGlobal Flags:\n${flagUsages(command.inheritedFlags).trimEnd()}`;
-  }
-  if (parents) text += `\n\nUse "${command.path()} [command] --help" for more information about a command.`;
-  return `${text}\n`;
+  const nested = command.commands.some((child) => child.available) ? [`${command.path()} [command]`] : [];
+  const sections: Section[] = [
+    ["Aliases:", spec.aliases === undefined ? [] : [`  ${[command.name, ...spec.aliases].join(", ")}`]],
+    ["Examples:", spec.example === undefined ? [] : [spec.example]],
+    ...commandSections(command),
+    ["Flags:", flagLines(localFlags)],
+    ["Global Flags:", flagLines(command.inheritedFlags)],
+  ];
+  const paragraphs = [
+    ["Usage:", ...(command.runnable ? [useLine(command)] : []), ...nested].join("\n  "),
+    ...sections.filter(([, lines]) => lines.length > 0).map((section) => section.flat().join("\n")),
+    ...nested.map((form) => `Use "${form} --help" for more information about a command.`),
+  ];
+  return `${paragraphs.join("\n\n")}\n`;
 }
 
 /** Returns the text of `--help` and `help COMMAND`. */

@@ -3,9 +3,9 @@ const UNITS = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
 
 export function humanBytes(size: number): string {
   if (size < 10) return `${size} B`;
-  const exponent = Math.min(UNITS.length - 1, Math.floor(Math.log(size) / Math.log(1000) + 1e-12));
-  const value = Math.floor((size / 1000 ** exponent) * 10 + 0.5) / 10;
-  return `${value < 10 ? value.toFixed(1) : roundHalfEven(value)} ${UNITS[exponent]}`;
+  const unit = UNITS.findLastIndex((_, power) => size >= 1000 ** power);
+  const tenths = Math.round((size / 1000 ** unit) * 10);
+  return `${tenths < 100 ? (tenths / 10).toFixed(1) : roundHalfEven(tenths / 10)} ${UNITS[unit]}`;
 }
 
 /** Go's %.0f rounds halves to the even neighbor: 20.5 kB is printed as 20 kB. */

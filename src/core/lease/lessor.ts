@@ -209,7 +209,7 @@ export class Lessor {
       this.#refresh(lease, now, extendMillis);
       this.#scheduleCheckpoint(lease, now);
     }
-    this.#spread(now);
+    this.#spread();
   }
 
   demote(): void {
@@ -260,24 +260,16 @@ export class Lessor {
     for (const lease of this.#leases.values()) this.#due.push({ at: lease.expiry, id: lease.id });
   }
 
-  /** As in etcd's Promote, at most 3/4 of the revoke rate may expire per second. */
-  #spread(now: Millis): void {
+  /**
+   * As in etcd, at most 3/4 of the revoke rate may expire per second: each lease ends at least a second after
+   * the one that many places ahead of it.
+   */
+  #spread(): void {
     if (this.#leases.size < REVOKES_PER_SECOND) return;
     const perSecond = (3 * REVOKES_PER_SECOND) / 4;
-    const byExpiry = this.leases();
-    let windowStart: number = now;
-    let inWindow = 0;
-    for (const lease of byExpiry) {
-      if (lease.expiry >= windowStart + 1000) {
-        windowStart = lease.expiry;
-        inWindow = 0;
-      }
-      if (++inWindow > perSecond) {
-        windowStart += 1000;
-        inWindow = 1;
-      }
-      if (lease.expiry < windowStart) lease.expiry = windowStart;
-    }
+    const queue = this.leases();
+    for (let i = perSecond; i < queue.length; i++)
+      queue[i]!.expiry = Math.max(queue[i]!.expiry, queue[i - perSecond]!.expiry + 1000);
   }
 }
 

@@ -1,25 +1,23 @@
-// Chooses which of a member's peer URLs is used: the one that worked last, or the next one after a failure
-// (urlpick.go).
+// A member's peer URLs as a queue: the first is used until it fails, and then goes to the back.
 
 export class UrlPicker {
-  #urls: readonly string[];
-  #picked = 0;
+  #queue: readonly string[];
 
   /** `urls` must not be empty. */
   constructor(urls: readonly string[]) {
-    this.#urls = urls;
+    this.#queue = urls;
   }
 
   update(urls: readonly string[]): void {
-    this.#urls = urls;
-    this.#picked = 0;
+    this.#queue = urls;
   }
 
   pick(): string {
-    return this.#urls[this.#picked]!;
+    return this.#queue[0]!;
   }
 
+  /** Several connections may report the same failure. */
   unreachable(url: string): void {
-    if (url === this.#urls[this.#picked]) this.#picked = (this.#picked + 1) % this.#urls.length;
+    if (url === this.pick()) this.#queue = [...this.#queue.slice(1), url];
   }
 }
