@@ -51,7 +51,7 @@ function splitFlag(text: string): { name: string; value: string | undefined } {
 }
 
 /** "switch": the flag may stand without a value. Undefined: there is no such flag. */
-export function flagKind(name: string): "switch" | "value" | undefined {
+function flagKind(name: string): "switch" | "value" | undefined {
   if (IGNORED_FLAGS.includes(name)) return "switch";
   const old = experimentalFlag(name);
   if (old?.gate !== undefined) return "switch";

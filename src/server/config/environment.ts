@@ -3,7 +3,7 @@
 
 import { goQuote } from "../../base/go/quote.ts";
 import { byteOrder } from "../../node/metrics/format.ts";
-import { flagKind, storeFlag } from "./command-line.ts";
+import { storeFlag } from "./command-line.ts";
 import { experimentalNames } from "./experimental-flags.ts";
 import { FLAGS, IGNORED_FLAGS } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
@@ -11,6 +11,9 @@ import type { LogLine } from "./log-line.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
+const SHADOWED =
+  "conflicting environment variable is shadowed by corresponding command-line flag " +
+  "(either unset environment variable or disable flag))";
 const CALLER = "server/config/environment.ts";
 
 export function environmentName(flag: string): string {
@@ -36,50 +39,35 @@ export function readEnvironment(
       line("warn", "cannot set special environment variable", { key: "ETCD_VERSION", value: special }),
     );
   }
-  const taken = new Set([...values.set, ...experimental.keys()].map(environmentName));
-  const used = new Set<string>(["ETCD_VERSION"]);
-  let problem: string | undefined;
-  for (const flag of allFlags()) {
-    const variable = environmentName(flag);
-    const value = environment[variable];
-    if (value === undefined || value === "" || taken.has(variable) || variable === "ETCD_VERSION") continue;
-    used.add(variable);
-    const complaint = storeFlag(flag, value, values, experimental);
-    if (complaint !== undefined) {
-      const wrong = flagKind(flag) === "switch" && complaint === "parse error" ? "parse error" : complaint;
-      problem = `invalid value ${goQuote(value)} for ${variable}: ${wrong}`;
-      continue;
-    }
-    const fields = { "variable-name": variable, "variable-value": value };
-    lines.push(line("info", "recognized and used environment variable", fields));
-  }
-  return { problem, conflict: findConflict(environment, used, taken, lines) };
-}
-
-function findConflict(
-  environment: Environment,
-  used: ReadonlySet<string>,
-  taken: ReadonlySet<string>,
-  lines: LogLine[],
-): boolean {
+  const flagOf = new Map(allFlags().map((flag) => [environmentName(flag), flag]));
+  const settings: { flag: string; variable: string; value: string }[] = [];
+  const complaints: LogLine[] = [];
   for (const [variable, value] of Object.entries(environment)) {
-    if (value === undefined || used.has(variable)) continue;
-    if (taken.has(variable)) {
-      const how = "(either unset environment variable or disable flag))";
-      const message = `conflicting environment variable is shadowed by corresponding command-line flag ${how}`;
-      lines.push(line("fatal", message, { "environment-variable": variable }));
-      return true;
-    }
-    if (variable.startsWith("ETCD_")) {
-      const fields = { "environment-variable": `${variable}=${value}` };
-      lines.push(line("warn", "unrecognized environment variable", fields));
-    }
+    if (value === undefined || !variable.startsWith("ETCD_") || variable === "ETCD_VERSION") continue;
+    const flag = flagOf.get(variable);
+    if (flag !== undefined && (values.set.has(flag) || experimental.has(flag)))
+      complaints.push(line("fatal", SHADOWED, { "environment-variable": variable }));
+    else if (flag !== undefined && value !== "") settings.push({ flag, variable, value });
+    else
+      complaints.push(
+        line("warn", "unrecognized environment variable", { "environment-variable": `${variable}=${value}` }),
+      );
   }
-  return false;
+  let problem: string | undefined;
+  for (const { flag, variable, value } of settings.sort((a, b) => byteOrder(a.flag, b.flag))) {
+    const wrong = storeFlag(flag, value, values, experimental);
+    const fields = { "variable-name": variable, "variable-value": value };
+    if (wrong === undefined) lines.push(line("info", "recognized and used environment variable", fields));
+    else problem = `invalid value ${goQuote(value)} for ${variable}: ${wrong}`;
+  }
+  // Nothing is logged after a fatal line.
+  const fatal = complaints.findIndex(({ level }) => level === "fatal");
+  lines.push(...(fatal < 0 ? complaints : complaints.slice(0, fatal + 1)));
+  return { problem, conflict: fatal >= 0 };
 }
 
 function allFlags(): string[] {
-  return [...FLAGS.map((flag) => flag.name), ...IGNORED_FLAGS, ...experimentalNames()].sort(byteOrder);
+  return [...FLAGS.map((flag) => flag.name), ...IGNORED_FLAGS, ...experimentalNames()];
 }
 
 function line(level: LogLine["level"], message: string, fields: LogLine["fields"]): LogLine {
