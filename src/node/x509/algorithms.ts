@@ -59,7 +59,9 @@ export function readIdentifier(value: Value): {
   readonly parameters: Value | undefined;
 } {
   const fields = value.fields();
-  return { id: fields.next().oid(), parameters: fields.optional() };
+  const identifier = { id: fields.next().oid(), parameters: fields.optional() };
+  fields.end();
+  return identifier;
 }
 
 /** Reads a SubjectPublicKeyInfo. Throws a FormatError for an invalid key of a known type. */
@@ -68,6 +70,7 @@ export function readPublicKey(info: Value): PublicKey {
   const fields = info.fields();
   const { id, parameters } = readIdentifier(fields.next());
   const { bytes, unused } = fields.next().bits();
+  fields.end();
   if (unused !== 0) malformed(0, "x509: malformed subjectPublicKey");
   if (id === "1.2.840.113549.1.1.1") {
     if (parameters?.tag !== Tag.Null) malformed(0, "x509: RSA key missing NULL parameters");

@@ -4,6 +4,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { FormatError } from "../../base/format-error.ts";
+import { readPublicKey } from "./algorithms.ts";
+import { Value } from "./asn1.ts";
 import { certificatesInPem } from "./certificate.ts";
 import { pemBlocks } from "./pem.ts";
 import { CLIENT_USAGE, SERVER_USAGE, Verifier, type VerifyOptions } from "./verifier.ts";
@@ -35,4 +38,11 @@ for (const kind of kinds) {
 
 test("the table has trusted and untrusted certificates", () => {
   assert.ok(kinds.some(({ client }) => client === "") && kinds.some(({ client }) => client !== ""));
+});
+
+test("a key with a surplus field, which OpenSSL cannot load, is malformed", () => {
+  const read = (hex: string) => readPublicKey(Value.decode(Buffer.from(hex, "hex"), "malformed"));
+  const fields = `300506032b6570032100${"01".repeat(32)}`;
+  assert.equal(read(`302a${fields}`).type, "Ed25519");
+  assert.throws(() => read(`302c${fields}0500`), FormatError);
 });
