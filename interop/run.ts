@@ -35,6 +35,7 @@ import { framingCases } from "./cases/framing.ts";
 import { garbageCases } from "./cases/garbage.ts";
 import { gatewayCases } from "./cases/gateway.ts";
 import { importCases } from "./cases/import.ts";
+import { inspectCases } from "./cases/inspect.ts";
 import { installCases } from "./cases/install.ts";
 import { labCases } from "./cases/lab.ts";
 import { memberRecoveryCases } from "./cases/member-recovery.ts";
@@ -92,6 +93,7 @@ const all: readonly Case[] = [
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
+  ...inspectCases,
   ...memberRecoveryCases,
   ...corruptionCases,
   ...etcdFilesCases,

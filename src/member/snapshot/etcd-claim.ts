@@ -42,7 +42,10 @@ const NO_DATA: EtcdEnd = { transaction: 0, index: 0, term: 0 };
 
 type Place = { readonly log: string; readonly data: string; readonly wal: string };
 
-function placeOf(log: string, options: MemberOptions): Place {
+type Reader = Pick<World, "disk" | "digest" | "lockDatabase">;
+type Directories = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
+
+function placeOf(log: string, options: Directories): Place {
   const { dataDirectory: data, walDirectory } = options;
   return { log, data, wal: walDirectory === "" ? `${data}/member/wal` : walDirectory };
 }
@@ -73,8 +76,15 @@ export async function claimFromEtcd(log: string, options: MemberOptions, world: 
   }
 }
 
+/** The refusal of claimFromEtcd alone. It changes nothing. */
+export async function refuseTwoHistories(log: string, options: Directories, reader: Reader): Promise<void> {
+  const place = placeOf(log, options);
+  if (!(await reader.disk.exists(databasePath(place)))) return;
+  if (!(await isImported(place, await readRecord(reader, log), reader))) throw twoHistories(place);
+}
+
 /** Whether the database is the one from which the log was built. */
-async function isImported(place: Place, recorded: EtcdEnd | undefined, world: World): Promise<boolean> {
+async function isImported(place: Place, recorded: EtcdEnd | undefined, world: Reader): Promise<boolean> {
   if (recorded === undefined || recorded.transaction === 0) return false;
   // All restored directories end at the same entry. Only the missing marker shows that one replaced another.
   if (!(await isMarked(world.disk, place.data))) return false;
@@ -125,7 +135,7 @@ async function readTransaction(disk: Disk, place: Place): Promise<number> {
   }
 }
 
-async function readEnd(place: Place, world: World): Promise<EtcdEnd> {
+async function readEnd(place: Place, world: Reader): Promise<EtcdEnd> {
   const { disk } = world;
   const data = await readEtcdDataDir(disk, place.data, { walDirectory: place.wal, lock: world.lockDatabase });
   try {
@@ -155,7 +165,7 @@ async function endOf(data: EtcdData, disk: Disk, place: Place): Promise<EtcdEnd>
 const RECORD = /^cairn-etcd 1 ([0-9a-f]+) (transaction (\d+) index (\d+) term (\d+))\n$/;
 
 /** Undefined when there is no valid record. No data that is served depends on it. */
-async function readRecord({ disk, digest }: World, log: string): Promise<EtcdEnd | undefined> {
+async function readRecord({ disk, digest }: Reader, log: string): Promise<EtcdEnd | undefined> {
   const bytes = await readWholeFile(disk, `${log}/${RECORD_NAME}`);
   const match = bytes === undefined ? null : RECORD.exec(utf8FromBytes(bytes));
   if (match === null || match[1] !== checksum(digest, match[2]!)) return undefined;

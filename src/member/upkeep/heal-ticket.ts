@@ -28,6 +28,9 @@ export type HealTicket = {
   readonly wasLearner: boolean;
   /** Peer URLs of the other members, from which the new member gets the membership. */
   readonly others: readonly string[];
+  /** For a repeated run, which may find the old data moved away. */
+  readonly walDirectory: string;
+  readonly isEtcd: boolean;
 };
 
 export function ticketPath(dataDirectory: string): string {
@@ -51,13 +54,13 @@ export async function removeTicket(disk: Disk, dataDirectory: string): Promise<v
 }
 
 function encode(ticket: HealTicket): string {
-  const { step, peerUrls, wasLearner, others } = ticket;
+  const { step, peerUrls, wasLearner, others, walDirectory, isEtcd } = ticket;
   const ids = {
     clusterId: hexId(ticket.clusterId),
     oldId: hexId(ticket.oldId),
     newId: hexId(ticket.newId),
   };
-  return `${formatBigJson({ format: FORMAT, step, ...ids, peerUrls: [...peerUrls], wasLearner, others: [...others] })}\n`;
+  return `${formatBigJson({ format: FORMAT, step, ...ids, peerUrls: [...peerUrls], wasLearner, others: [...others], walDirectory, isEtcd })}\n`;
 }
 
 function decode(text: string, path: string): HealTicket {
@@ -76,6 +79,8 @@ function decode(text: string, path: string): HealTicket {
       peerUrls: texts("peerUrls"),
       wasLearner: jsonBool(json["wasLearner"], "wasLearner"),
       others: texts("others"),
+      walDirectory: jsonText(json["walDirectory"] ?? "", "walDirectory"),
+      isEtcd: json["isEtcd"] === true,
     };
   } catch (error) {
     const reason = errorText(error);

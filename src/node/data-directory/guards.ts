@@ -31,7 +31,10 @@ export async function locate(typed: DataPlace, root = ""): Promise<Located> {
 }
 
 /** Locates and reads a directory, and makes all checks below. Continue with the result's `walDirectory`. */
-export async function inspectBeforeChange(typed: DataPlace): Promise<DirectoryFacts & Located> {
+export async function inspectBeforeChange(
+  typed: DataPlace,
+  { mayLackLog }: { mayLackLog?: boolean } = {},
+): Promise<DirectoryFacts & Located> {
   const located = await locate(typed);
   // A member whose files were moved away under it holds no lock here.
   const pid = located.settings?.pid;
@@ -39,7 +42,7 @@ export async function inspectBeforeChange(typed: DataPlace): Promise<DirectoryFa
   const facts = await inspectDirectory(located);
   requireStopped(facts);
   requireOwner(facts);
-  requireLogPlace(facts);
+  if (mayLackLog !== true) requireLogPlace(facts);
   return { ...located, ...facts };
 }
 
@@ -56,7 +59,9 @@ export function requireOwner({ dataDirectory, owner, condition, problem }: Direc
   if (owner !== undefined && uid !== 0 && owner.uid !== uid && (owner.uid !== 0 || condition !== "empty"))
     refuse(`${dataDirectory} belongs to user ${owner.uid}: run this command as that user, or with sudo`);
   if (condition === "unreadable")
-    refuse(`${dataDirectory} may hold the newest data, but cannot be read: ${problem}`);
+    refuse(
+      `${dataDirectory} may hold the newest data, but cannot be read: ${problem}. Check --data-dir and its disk, or use sudo`,
+    );
 }
 
 /** A log that a command overlooks would be replayed over its result. */

@@ -1,14 +1,20 @@
 // The one reader of a data directory, ours or etcd's, in use or not (decision 150). It never changes a file, and
 // never throws for what it finds there.
-import { readdirSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
+import { DATABASE, IMPORT_SUFFIX, isMarked, namesIn, RESTORE_UNFINISHED } from "../../member/layout.ts";
+import { refuseTwoHistories } from "../../member/snapshot/etcd-claim.ts";
+import { refuseIncomplete } from "../../member/start-check.ts";
+import { DiskError } from "../../ports/disk.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";
-import { isDiskErrorCode, LogOpenError } from "../../storage/log/errors.ts";
+import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
+import { nodeDigest } from "../digest.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { readCairn } from "./cairn-contents.ts";
 import { readEtcd } from "./etcd-contents.ts";
 import type { Condition, DataPlace, DirectoryFacts, Owner } from "./facts.ts";
+import { readOnlyDisk } from "./read-only-disk.ts";
 import type { Reading } from "./replay.ts";
 import { useOf } from "./use.ts";
 
@@ -57,7 +63,12 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
   const note: Note = (facts) => void Object.assign(found, facts);
   const learnersMax = learnersMaxOf(settings);
   try {
-    note({ condition: await readLayout({ dataDirectory, walDirectory, learnersMax, note }, note) });
+    try {
+      note({ condition: await readLayout({ dataDirectory, walDirectory, learnersMax, note }, note) });
+    } finally {
+      // A start's own check explains a missing part best, so its error wins.
+      await refuseIncomplete(readOnlyDisk(), dataDirectory, walDirectory);
+    }
   } catch (error) {
     note({
       condition: conditionOf(error),
@@ -69,44 +80,43 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
 
 async function readLayout(reading: Reading, note: Note): Promise<Condition> {
   const { dataDirectory, walDirectory } = reading;
-  const exists = namesIn(dataDirectory) !== undefined;
+  const disk = readOnlyDisk();
+  const exists = await disk.exists(dataDirectory);
+  // Fails for a file, and without permission.
+  if (exists) await disk.list(dataDirectory);
+  const names = async (path: string): Promise<string[]> => (await namesIn(disk, path)) ?? [];
   const log = logDirectory(dataDirectory, walDirectory);
-  if (namesIn(log) !== undefined) {
+  if ((await names(log)).length > 0) {
     note({ format: "cairn", logDirectory: log });
-    return await readCairn(log, reading);
+    const condition = await readCairn(log, reading);
+    await refuseTwoHistories(log, reading, { disk, digest: nodeDigest(), lockDatabase: disk.lock });
+    if (condition === "whole") return condition;
+    note({ problem: `${log} holds no entry: its member never got any, or the log was cut off` });
+    return "incomplete";
   }
-  const snap = namesIn(`${dataDirectory}/member/snap`) ?? [];
-  if (snap.includes(".touch") && statSync(`${dataDirectory}/member/snap/.touch`).isDirectory()) {
-    note({ format: "cairn", logDirectory: log, isLogMissing: true, problem: missingLog(log) });
+  // An interrupted import or restore leaves the marker beside etcd's files.
+  const isUnfinished =
+    (await disk.exists(log + IMPORT_SUFFIX)) || (await disk.exists(`${dataDirectory}/${RESTORE_UNFINISHED}`));
+  if (!isUnfinished && (await isMarked(disk, dataDirectory))) {
+    note({ format: "cairn", logDirectory: log, isLogMissing: true });
     return "incomplete";
   }
   const wal = walDirectory || `${dataDirectory}/member/wal`;
-  const hasLog = namesIn(wal)?.some((name) => name.endsWith(".wal")) === true;
+  const hasLog = (await names(wal)).some((name) => name.endsWith(".wal"));
+  const snap = await names(`${dataDirectory}/member/snap`);
   if (!hasLog && !snap.some((name) => /(^|\.)(db|snap)$/.test(name))) return exists ? "empty" : "absent";
-  note({ format: "etcd", logDirectory: wal, isLogMissing: !hasLog });
+  note({ format: "etcd", logDirectory: wal, isLogMissing: !hasLog && !isUnfinished });
   return await readEtcd(wal, reading).catch((error: unknown) => {
     if (hasLog && snap.includes("db")) throw error;
-    note({ problem: hasLog ? `${dataDirectory}/member/snap/db is missing` : missingLog(wal) });
+    note({ problem: hasLog ? `${dataDirectory}/${DATABASE} is missing` : `${wal} holds no log` });
     return "incomplete";
   });
 }
 
-function missingLog(directory: string): string {
-  return `there is no log in ${directory}; if it is kept elsewhere, name it with --wal-dir`;
-}
-
-/** Undefined only if the directory certainly does not exist. */
-function namesIn(directory: string): string[] | undefined {
-  try {
-    return readdirSync(directory);
-  } catch (error) {
-    if (isDiskErrorCode(error, "ENOENT")) return undefined;
-    throw error;
-  }
-}
-
 function conditionOf(error: unknown): Condition {
-  if (error instanceof EtcdDataError || error instanceof LogOpenError)
-    return error.kind === "corrupt" ? "damaged" : error.kind === "incomplete" ? "incomplete" : "unreadable";
-  return error instanceof Error && "code" in error ? "unreadable" : "damaged";
+  if (error instanceof EtcdDataError || error instanceof LogOpenError) {
+    if (error.kind === "corrupt" || error.kind === "written-by-etcd") return "damaged";
+    return error.kind === "incomplete" ? "incomplete" : "unreadable";
+  }
+  return error instanceof DiskError ? "unreadable" : "damaged";
 }

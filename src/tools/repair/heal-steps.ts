@@ -1,16 +1,26 @@
 // The steps of `cairn heal`: write a note, remove the member, add it again as a learner (which does not count
-// towards the quorum), and move its old directory away. Each step can be repeated after a crash.
+// towards the quorum), and move its old directory away. Each step can be repeated after a crash. etcd reads no
+// note, so it gets an empty log under its new id (decision 151).
 
-import type { ClusterId } from "../../base/brand.ts";
-import { type MemberId, memberId } from "../../base/brand.ts";
-import { utf8FromBytes } from "../../base/bytes.ts";
+import type { ClusterId, MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
-import { type HealTicket, readTicket, ticketPath, writeTicket } from "../../member/upkeep/heal-ticket.ts";
+import { lastLogDirectory, namesIn } from "../../member/layout.ts";
+import {
+  type HealTicket,
+  readTicket,
+  removeTicket,
+  TICKET_NAME,
+  ticketPath,
+  writeTicket,
+} from "../../member/upkeep/heal-ticket.ts";
+import type { DirectoryFacts } from "../../node/data-directory/facts.ts";
 import type { Disk } from "../../ports/disk.ts";
+import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
+import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
-import { MANIFEST_NAME } from "../../storage/log/files/manifest.ts";
 import { LOCK_NAME, logDirectory } from "../../storage/log/files/paths.ts";
+import { replaceFile } from "../../storage/log/files/replace-file.ts";
 
 export type HealMember = {
   readonly id: MemberId;
@@ -27,8 +37,11 @@ export interface HealCluster {
   corrupt(): Promise<readonly bigint[]>;
   /** True if the member answers at its client URLs and has a leader. */
   isHealthy(member: HealMember): Promise<boolean>;
+  /** True if the member itself answers, with or without a leader. */
+  isRunning(member: HealMember): Promise<boolean>;
+  revision(): Promise<number>;
   remove(id: MemberId): Promise<void>;
-  addLearner(peerUrls: readonly string[]): Promise<MemberId>;
+  add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberId>;
 }
 
 export type HealOptions = {
@@ -36,6 +49,12 @@ export type HealOptions = {
   readonly walDirectory: string;
   /** From --member-id; undefined takes the id from the data directory. */
   readonly memberId: MemberId | undefined;
+  /** The program that will be started; undefined = the one that wrote the directory. */
+  readonly server: "cairn" | "etcd" | undefined;
+  readonly stored: Pick<
+    DirectoryFacts,
+    "clusterId" | "memberId" | "members" | "revision" | "format" | "isLogMissing"
+  >;
 };
 
 /** The repair was refused or could not continue. */
@@ -50,7 +69,7 @@ export async function heal(
   print: (line: string) => void,
 ): Promise<void> {
   const { dataDirectory } = options;
-  const found = await readTicket(disk, dataDirectory);
+  const found = await currentTicket(options, disk);
   if (found?.step === "ready") {
     print(
       `Already done: member ${hexId(found.oldId)} is ${hexId(found.newId)} now. Start it with its usual flags to finish the repair.`,
@@ -62,7 +81,13 @@ export async function heal(
   try {
     const ticket = found ?? (await begin(options, cluster, disk, print));
     const newId = await replace(ticket, cluster, print);
-    await moveAway(options, ticket.oldId, disk, print);
+    await moveAway(
+      { ...options, walDirectory: ticket.walDirectory || options.walDirectory },
+      ticket.oldId,
+      disk,
+      print,
+    );
+    if (ticket.isEtcd) return await prepareEtcd(dataDirectory, { ...ticket, newId }, disk, print);
     const { members } = await cluster.members();
     const others = members.filter(({ id }) => id !== newId).flatMap(({ peerUrls }) => peerUrls);
     await writeTicket(disk, dataDirectory, { ...ticket, step: "ready", newId, others });
@@ -70,9 +95,48 @@ export async function heal(
       `Member ${hexId(newId)} replaces ${hexId(ticket.oldId)}. Start it now with its usual flags: it catches up with the`,
     );
     print("cluster, becomes a voter again if it was one, and clears its CORRUPT alarm.");
+    if ((options.server ?? options.stored.format) === undefined)
+      print(
+        `If this member is run by etcd, first repeat this command with --server etcd --member-id ${hexId(newId)}.`,
+      );
   } finally {
     await lock?.unlock();
   }
+}
+
+/** The note of an earlier run, unless the directory or the operator has moved on since. */
+async function currentTicket(
+  { dataDirectory, stored, server }: HealOptions,
+  disk: Disk,
+): Promise<HealTicket | undefined> {
+  const ticket = await readTicket(disk, dataDirectory);
+  if (ticket?.step === "ready") return server === "etcd" ? undefined : ticket;
+  const hasNewLog =
+    ticket?.isEtcd && stored.clusterId === ticket.clusterId && stored.memberId !== ticket.oldId;
+  return hasNewLog ? undefined : ticket;
+}
+
+/** Leaves what etcd has just after it has joined. With a log it ignores its --initial-cluster flags. */
+async function prepareEtcd(
+  dataDirectory: string,
+  ticket: HealTicket,
+  disk: Disk,
+  print: (line: string) => void,
+): Promise<void> {
+  const { clusterId, oldId, newId } = ticket;
+  const wal = new WalEncoder({ nodeId: newId, clusterId });
+  wal.snapshot({ index: 0, term: 0, confState: undefined });
+  const directory = ticket.walDirectory || `${dataDirectory}/member/wal`;
+  for (const each of [`${dataDirectory}/member`, directory]) await disk.makeDirectory(each);
+  await replaceFile(disk, directory, walName(0, 0), wal.bytes());
+  await removeTicket(disk, dataDirectory);
+  print(
+    `Member ${hexId(newId)} replaces ${hexId(oldId)}. Start etcd now with its usual flags: it catches up with the cluster.`,
+  );
+  if (ticket.wasLearner)
+    print(`It is a learner. To make it a voter, then run: etcdctl member promote ${hexId(newId)}`);
+  print("If it had a CORRUPT alarm, then run: etcdctl alarm disarm");
+  print("(To start Cairn here instead, first repeat this command with --server cairn.)");
 }
 
 /** Makes all checks, then writes the note. Changes nothing before that. */
@@ -82,15 +146,22 @@ async function begin(
   disk: Disk,
   print: (line: string) => void,
 ): Promise<HealTicket> {
-  const oldId = options.memberId ?? (await identityOf(options, disk));
+  await refuseOverlookedLog(options, disk);
   const { clusterId, members } = await cluster.members();
-  const own = members.find(({ id }) => id === oldId);
-  if (own === undefined)
-    throw new HealError(
-      `the cluster has no member ${hexId(oldId)}; if it was removed, add it again with an empty directory`,
+  const own = ownMember(options, clusterId, members);
+  const oldId = own.id;
+  // The directory may be a copy, or --member-id that of another machine.
+  if (await cluster.isRunning(own))
+    refuse(
+      `member ${hexId(oldId)} (${own.name}) answers at ${own.clientUrls.join(",")}: check --data-dir and --member-id, or stop this member first`,
     );
   await refuseWithoutQuorum(own, members, cluster);
-  const { peerUrls, isLearner } = own;
+  const isRemoved = !members.includes(own);
+  if (isRemoved) await refuseReturn(options, own, members, cluster);
+  const { peerUrls } = own;
+  const isEtcd = (options.server ?? options.stored.format) === "etcd";
+  // One voter more that does not run yet could cost the quorum.
+  const isLearner = own.isLearner || (isEtcd && isRemoved);
   const ticket: HealTicket = {
     step: "begun",
     clusterId,
@@ -99,10 +170,12 @@ async function begin(
     peerUrls,
     wasLearner: isLearner,
     others: [],
+    walDirectory: options.walDirectory,
+    isEtcd,
   };
   await writeTicket(disk, options.dataDirectory, ticket);
   print(
-    `Healing member ${hexId(oldId)} (${own.name}) of cluster ${hexId(clusterId)} from ${members.length - 1} other members.`,
+    `Healing member ${hexId(oldId)} (${own.name}) of cluster ${hexId(clusterId)} from ${members.length - (isRemoved ? 0 : 1)} other members.`,
   );
   return ticket;
 }
@@ -140,8 +213,15 @@ async function replace(
   print: (line: string) => void,
 ): Promise<MemberId> {
   const { oldId, peerUrls } = ticket;
-  let { members } = await cluster.members();
-  if (members.some(({ id }) => id === oldId)) {
+  let { clusterId, members } = await cluster.members();
+  if (clusterId !== ticket.clusterId)
+    refuse(
+      `this repair began in cluster ${hexId(ticket.clusterId)}, but --endpoints lead to ${hexId(clusterId)}: correct them, or delete ${TICKET_NAME} in the data directory`,
+    );
+  const own = members.find(({ id }) => id === oldId);
+  if (own !== undefined) {
+    // An interrupted run may have checked this long ago.
+    await refuseWithoutQuorum(own, members, cluster);
     await cluster.remove(oldId);
     print(`Removed member ${hexId(oldId)}.`);
     ({ members } = await cluster.members());
@@ -150,8 +230,10 @@ async function replace(
   const added = members.find((each) => [...each.peerUrls].sort().join() === wanted);
   if (added?.name) throw new HealError(`member ${hexId(added.id)} (${added.name}) already runs at ${wanted}`);
   if (added !== undefined) return added.id;
-  const id = await cluster.addLearner(peerUrls);
-  print(`Added member ${hexId(id)} at ${peerUrls.join(",")} as a learner.`);
+  // etcd does not promote itself. The others are a quorum without this voter, as they were before.
+  const isLearner = !ticket.isEtcd || ticket.wasLearner;
+  const id = await cluster.add(peerUrls, isLearner);
+  print(`Added member ${hexId(id)} at ${peerUrls.join(",")} as a ${isLearner ? "learner" : "voter"}.`);
   return id;
 }
 
@@ -174,6 +256,15 @@ async function moveAway(
     await disk.syncDirectory(parent!);
     print(`Moved the old data to ${to}.`);
   }
+  // File by file, because a --wal-dir is often a mount point.
+  const names = walDirectory === "" ? [] : ((await namesIn(disk, walDirectory)) ?? []);
+  const segments = names.filter((name) => name.endsWith(".wal"));
+  if (segments.length === 0) return;
+  const to = await freeName(disk, `${walDirectory}/wal.healed-${hexId(oldId)}`);
+  await disk.makeDirectory(to);
+  for (const name of segments) await disk.rename(`${walDirectory}/${name}`, `${to}/${name}`);
+  for (const directory of [to, walDirectory]) await disk.syncDirectory(directory);
+  print(`Moved etcd's old log to ${to}.`);
 }
 
 async function freeName(disk: Disk, name: string): Promise<string> {
@@ -188,7 +279,8 @@ async function lockStopped(
   { dataDirectory, walDirectory }: HealOptions,
   disk: Disk,
 ): Promise<{ unlock(): Promise<void> } | undefined> {
-  if (!(await disk.exists(dataDirectory))) throw new HealError(`${dataDirectory} does not exist`);
+  if (!(await disk.exists(dataDirectory)))
+    throw new HealError(`${dataDirectory} does not exist: check --data-dir`);
   const directory = logDirectory(dataDirectory, walDirectory);
   if (!(await disk.exists(directory))) return undefined;
   try {
@@ -199,21 +291,70 @@ async function lockStopped(
   }
 }
 
-/**
- * Reads the member id from the manifest without checking its checksum. A wrong id is safe: it matches no
- * member, or one whose name is shown to the operator.
- */
-async function identityOf({ dataDirectory, walDirectory }: HealOptions, disk: Disk): Promise<MemberId> {
-  const path = `${logDirectory(dataDirectory, walDirectory)}/${MANIFEST_NAME}`;
-  try {
-    const file = await disk.open(path, "read");
-    const bytes = new Uint8Array(file.sizeSync());
-    await file.read(bytes, 0);
-    await file.close();
-    const match = /"memberId":"(?:0x)?([0-9a-f]{1,16})"/.exec(utf8FromBytes(bytes));
-    if (match !== null) return memberId(BigInt(`0x${match[1]}`));
-  } catch (error) {
-    if (!(error instanceof Error)) throw error;
-  }
-  throw new HealError(`${path} contains no member id; give it with --member-id (see etcdctl member list)`);
+/** A lost log is a reason to heal. One that lies elsewhere would be started again. */
+async function refuseOverlookedLog(
+  { dataDirectory, stored, memberId }: HealOptions,
+  disk: Disk,
+): Promise<void> {
+  if (!stored.isLogMissing) return;
+  const last = await lastLogDirectory(disk, dataDirectory);
+  if (last !== undefined && ((await namesIn(disk, last)) ?? []).length > 0)
+    refuse(`this member's log is in ${last}: give the same --wal-dir as the member has, if any`);
+  if (memberId === undefined)
+    refuse(
+      `the log of ${dataDirectory} was not found: give the member's --wal-dir, if it has one. If the log is lost, also give --member-id (see etcdctl member list)`,
+    );
+}
+
+/** A removed member may have been replaced, or have been a better survivor than the chosen one. */
+async function refuseReturn(
+  { dataDirectory, stored, memberId }: HealOptions,
+  own: HealMember,
+  members: readonly HealMember[],
+  cluster: HealCluster,
+): Promise<void> {
+  const successor = members.find(
+    ({ name, peerUrls }) => name !== "" && peerUrls.some((url) => own.peerUrls.includes(url)),
+  );
+  if (successor !== undefined)
+    refuse(
+      `member ${hexId(successor.id)} has replaced ${hexId(own.id)}: check --data-dir, or give --member-id ${hexId(successor.id)}`,
+    );
+  const revision = await cluster.revision();
+  if (memberId === undefined && (stored.revision ?? 0) > revision)
+    refuse(
+      `${dataDirectory} has revision ${stored.revision}, the cluster only ${revision}: stop the cluster and start this member with ` +
+        `--force-new-cluster. To give up its newer writes instead, add --member-id ${hexId(own.id)}`,
+    );
+}
+
+function ownMember(
+  { dataDirectory, stored, memberId }: HealOptions,
+  clusterId: ClusterId,
+  members: readonly HealMember[],
+): HealMember {
+  const id = memberId ?? stored.memberId;
+  if (id === undefined)
+    refuse(`${dataDirectory} contains no member id; give it with --member-id (see etcdctl member list)`);
+  const storedCluster = stored.clusterId ?? clusterId;
+  if (storedCluster !== clusterId && memberId === undefined)
+    refuse(
+      `${dataDirectory} belongs to cluster ${hexId(storedCluster)}, but --endpoints lead to ${hexId(clusterId)}: check both. ` +
+        "To replace its data by that cluster's all the same, give --member-id (see etcdctl member list)",
+    );
+  const holder = members.find((each) => each.id === stored.memberId);
+  if (holder !== undefined && holder.id !== id)
+    refuse(
+      `${dataDirectory} belongs to member ${hexId(holder.id)} (${holder.name}), not ${hexId(id)}: check --data-dir and --member-id`,
+    );
+  return (
+    members.find((each) => each.id === id) ??
+    // It was removed, as by --force-new-cluster on another member.
+    stored.members?.find((each) => each.id === id && id === stored.memberId) ??
+    refuse(`the cluster has no member ${hexId(id)}; if it was removed, add it again with an empty directory`)
+  );
+}
+
+function refuse(reason: string): never {
+  throw new HealError(`${reason}. Nothing was changed`);
 }

@@ -7,10 +7,17 @@ import { clusterId, type MemberId, memberId } from "../../base/brand.ts";
 import { readTicket } from "../../member/upkeep/heal-ticket.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { type HealCluster, HealError, type HealMember, heal } from "./heal-steps.ts";
+import { type HealCluster, HealError, type HealMember, type HealOptions, heal } from "./heal-steps.ts";
 
-const OPTIONS = { dataDirectory: "/data", walDirectory: "", memberId: undefined };
 const BAD = memberId(0xbadn);
+const STORED = { clusterId: clusterId(7n), memberId: BAD, format: "cairn", isLogMissing: false } as const;
+const OPTIONS: HealOptions = {
+  dataDirectory: "/data",
+  walDirectory: "",
+  memberId: undefined,
+  server: undefined,
+  stored: STORED,
+};
 
 class FakeCluster implements HealCluster {
   list: HealMember[] = [1n, 2n, 0xbadn].map((id) => ({
@@ -27,6 +34,9 @@ class FakeCluster implements HealCluster {
   members() {
     return Promise.resolve({ clusterId: clusterId(7n), members: this.list });
   }
+  revision() {
+    return Promise.resolve(10);
+  }
   corrupt() {
     return Promise.resolve(this.named);
   }
@@ -38,9 +48,12 @@ class FakeCluster implements HealCluster {
     this.list = this.list.filter((each) => each.id !== id);
     return Promise.resolve();
   }
-  addLearner(peerUrls: readonly string[]) {
+  isRunning({ id }: HealMember) {
+    return Promise.resolve(id !== BAD);
+  }
+  add(peerUrls: readonly string[], isLearner: boolean) {
     const id = memberId(this.#next++);
-    this.list = [...this.list, { id, name: "", peerUrls, clientUrls: [], isLearner: true }];
+    this.list = [...this.list, { id, name: "", peerUrls, clientUrls: [], isLearner }];
     return Promise.resolve(id);
   }
 }
@@ -109,11 +122,15 @@ test("after a power loss at any disk operation a second run gives the same resul
 });
 
 test("without a healthy quorum, or with the directory of another cluster, nothing is changed", async () => {
-  const refused = async (change: (cluster: FakeCluster) => void, text: RegExp): Promise<void> => {
+  const refused = async (
+    change: (cluster: FakeCluster) => void,
+    text: RegExp,
+    options: Partial<HealOptions> = {},
+  ): Promise<void> => {
     const [cluster, disk] = [new FakeCluster(), newDisk()];
     change(cluster);
     const before = [...cluster.list];
-    await assert.rejects(heal(OPTIONS, cluster, disk.attach(), silent), (error) => {
+    await assert.rejects(heal({ ...OPTIONS, ...options }, cluster, disk.attach(), silent), (error) => {
       assert(error instanceof HealError);
       assert.match(error.message, text);
       return true;
@@ -130,6 +147,10 @@ test("without a healthy quorum, or with the directory of another cluster, nothin
   await refused((cluster) => {
     cluster.list = cluster.list.slice(0, 2);
   }, /the cluster has no member bad/);
+  await refused(silent, /belongs to cluster 8/, { stored: { ...STORED, clusterId: clusterId(8n) } });
+  await refused(silent, /belongs to member bad/, { memberId: memberId(1n) });
+  await refused(silent, /member 1 \(m1\) answers/, { stored: { ...STORED, memberId: memberId(1n) } });
+  await refused(silent, /give the member's --wal-dir/, { stored: { isLogMissing: true } });
 });
 
 test("a running member is refused", async () => {
@@ -140,4 +161,43 @@ test("a running member is refused", async () => {
     /is in use: stop this member first/,
   );
   await lock.unlock();
+});
+
+test("a repeated run remembers the --wal-dir and the program of the first", async () => {
+  const [cluster, disk] = [new FakeCluster(), newDisk()];
+  disk.place("/wal/old.wal", Buffer.from("x"));
+  const failing = Object.assign(new FakeCluster(), { add: () => Promise.reject(new Error("cut off")) });
+  await assert.rejects(
+    heal({ ...OPTIONS, walDirectory: "/wal", server: "etcd" }, failing, disk.attach(), silent),
+    /cut off/,
+  );
+  cluster.list = failing.list;
+  await heal({ ...OPTIONS, stored: { isLogMissing: true } }, cluster, disk.attach(), silent);
+  assert.ok(await disk.exists("/wal/wal.healed-bad/old.wal"));
+  assert.ok(await disk.exists("/wal/0000000000000000-0000000000000000.wal"));
+  assert.deepEqual(
+    cluster.list.map(({ isLearner }) => isLearner),
+    [false, false, false],
+  );
+});
+
+test("a removed member returns as a learner, unless it is ahead of the cluster", async () => {
+  for (const server of ["cairn", "etcd"] as const) {
+    const cluster = new FakeCluster();
+    const members = cluster.list;
+    cluster.list = members.slice(0, 1);
+    const run = (revision: number) =>
+      heal(
+        { ...OPTIONS, server, stored: { ...STORED, members, revision } },
+        cluster,
+        newDisk().attach(),
+        silent,
+      );
+    await assert.rejects(run(11), /has revision 11, the cluster only 10/);
+    await run(10);
+    assert.deepEqual(
+      cluster.list.map(({ isLearner }) => isLearner),
+      [false, true],
+    );
+  }
 });

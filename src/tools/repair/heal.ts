@@ -1,6 +1,7 @@
 // `cairn heal`: the command line for heal-steps.ts. Endpoints, TLS and authentication take etcdctl's flags
 // and variables.
 
+import { resolve } from "node:path";
 import { clusterId, memberId } from "../../base/brand.ts";
 import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { type Context, connect, openContext } from "../../cli/connection/context.ts";
@@ -10,9 +11,10 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { string } from "../../cli/specs.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
-import { nodeDisk } from "../../node/disk.ts";
+import { DirectoryRefusal, inspectBeforeChange, ownedDisk } from "../../node/data-directory/guards.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
-import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
+import { DiskError } from "../../ports/disk.ts";
+import { AlarmType, type StatusResponse } from "../../wire/generated/etcdserverpb.ts";
 import { type HealCluster, HealError, type HealMember, heal } from "./heal-steps.ts";
 
 const LONG = `
@@ -25,12 +27,17 @@ learner, and renames <data-dir>/member to <data-dir>/member.healed-<old id>; not
 deleted. After its start the member receives its data from the leader, is promoted and compared
 with the others, and clears its CORRUPT alarm.
 
-The command refuses if the other voters have no quorum without this member. If it is
-interrupted, run it again with the same flags.`;
+A member that was removed, as by --force-new-cluster on another, is brought back.
+A voter of etcd is replaced by a voter at once; clear its alarm with "etcdctl alarm disarm".
+
+The command refuses if the member runs, if the directory is another cluster's, or if the other
+voters have no quorum without this member. If it is interrupted, run it again.`;
 
 /** etcd refuses membership changes until the members have been connected for some seconds. */
 const UNHEALTHY_LIMIT_MILLIS = 30_000;
 const RETRY_MILLIS = 1000;
+/** The wait for a member that should be stopped. */
+const PROBE_MILLIS = 1000;
 
 const HEAL: CommandSpec = {
   use: "heal --data-dir DIR --endpoints URLS",
@@ -39,7 +46,8 @@ const HEAL: CommandSpec = {
   example: "  cairn heal --data-dir /var/lib/etcd --endpoints https://10.0.0.2:2379,https://10.0.0.3:2379",
   flags: [
     string("data-dir", "the stopped member's data directory"),
-    string("wal-dir", "the member's --wal-dir, if it has one"),
+    string("wal-dir", "the member's --wal-dir (default: from its manifest, unit or configuration file)"),
+    string("server", "cairn or etcd: what will be started (default: what wrote the directory, else cairn)"),
     string("member-id", "the member's id in hexadecimal, if its directory does not contain it"),
   ],
   run,
@@ -64,21 +72,34 @@ async function run(invocation: Invocation): Promise<void> {
   const id = flags.string("member-id").replace(/^0x/, "");
   if (id !== "" && !/^[0-9a-fA-F]{1,16}$/.test(id))
     throw new ExitError(Exit.BadArgs, "--member-id is a hexadecimal number; etcdctl member list shows it");
+  const server = flags.string("server") || undefined;
+  if (server !== undefined && server !== "cairn" && server !== "etcd")
+    throw new ExitError(Exit.BadArgs, "--server is cairn or etcd");
   const context = await openContext(invocation);
   const client = await connect(context).catch((error: unknown) => {
     if (!(error instanceof ExitError)) throw error;
     throw new ExitError(error.code, `${error.message}; check --endpoints and --user`);
   });
-  const options = {
-    dataDirectory,
-    walDirectory: flags.string("wal-dir"),
-    memberId: id === "" ? undefined : memberId(BigInt(`0x${id}`)),
-  };
   try {
-    await heal(options, clusterOf(client, context), nodeDisk(), (line) => output.out(`${line}\n`));
+    const stored = await inspectBeforeChange(
+      { dataDirectory, walDirectory: flags.string("wal-dir") },
+      { mayLackLog: true },
+    );
+    if (stored.settings !== undefined) output.out(`Using the settings in ${stored.settings.source}.\n`);
+    const options = {
+      dataDirectory,
+      walDirectory: stored.walDirectory && resolve(stored.walDirectory),
+      memberId: id === "" ? undefined : memberId(BigInt(`0x${id}`)),
+      server,
+      stored,
+    } as const;
+    await heal(options, clusterOf(client, context), ownedDisk(stored.owner), (line) =>
+      output.out(`${line}\n`),
+    );
   } catch (error) {
-    if (!(error instanceof HealError) && !(error instanceof RpcError)) throw error;
-    const again = error instanceof RpcError ? "; run cairn heal again with the same flags" : "";
+    const isInterrupted = error instanceof RpcError || error instanceof DiskError;
+    if (!isInterrupted && !(error instanceof HealError) && !(error instanceof DirectoryRefusal)) throw error;
+    const again = isInterrupted ? "; run cairn heal again with the same flags" : "";
     throw new ExitError(Exit.Error, `${error.message}${again}`);
   } finally {
     client.close();
@@ -96,12 +117,15 @@ function clusterOf(client: ServiceClient, context: Context): HealCluster {
       const { alarms } = await client.maintenance.alarmList({ timeoutMillis });
       return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map(({ memberId: named }) => named);
     },
-    isHealthy: (member) => isHealthy(context, member),
+    isHealthy: (member) => answers(context, member, timeoutMillis, ({ leader }) => leader !== 0n),
+    isRunning: (member) =>
+      answers(context, member, PROBE_MILLIS, ({ header }) => header?.memberId === member.id),
+    revision: async () => Number((await client.maintenance.status({ timeoutMillis })).header!.revision),
     remove: async (id) =>
       void (await retryWhileUnhealthy(() => client.cluster.memberRemove(id, { timeoutMillis }))),
-    addLearner: async (peerUrls) => {
+    add: async (peerUrls, isLearner) => {
       const added = await retryWhileUnhealthy(() =>
-        client.cluster.memberAdd(peerUrls, { isLearner: true, timeoutMillis }),
+        client.cluster.memberAdd(peerUrls, { isLearner, timeoutMillis }),
       );
       return memberId(added.member!.id);
     },
@@ -119,16 +143,21 @@ function memberOf(member: {
   return { id: memberId(member.id), name, peerUrls, clientUrls, isLearner };
 }
 
-async function isHealthy(context: Context, { clientUrls }: HealMember): Promise<boolean> {
+async function answers(
+  context: Context,
+  { clientUrls }: HealMember,
+  timeoutMillis: number,
+  isWanted: (status: StatusResponse) => boolean,
+): Promise<boolean> {
   for (const url of clientUrls) {
-    const client = await connect(context, url);
+    let client: ServiceClient | undefined;
     try {
-      const { leader } = await client.maintenance.status({ timeoutMillis: context.timeoutMillis });
-      if (leader !== 0n) return true;
+      client = await connect(context, url);
+      if (isWanted(await client.maintenance.status({ timeoutMillis }))) return true;
     } catch (error) {
-      if (!(error instanceof RpcError)) throw error;
+      if (!(error instanceof RpcError) && !(error instanceof ExitError)) throw error;
     } finally {
-      client.close();
+      client?.close();
     }
   }
   return false;
@@ -141,7 +170,8 @@ async function retryWhileUnhealthy<T>(change: () => Promise<T>): Promise<T> {
       return await change();
     } catch (error) {
       const isTemporary =
-        error instanceof RpcError && /unhealthy cluster|not enough started members/.test(error.message);
+        error instanceof RpcError &&
+        /unhealthy cluster|not enough started members|too many learner/.test(error.message);
       if (!isTemporary || Date.now() > end) throw error;
       await new Promise((resolve) => setTimeout(resolve, RETRY_MILLIS));
     }

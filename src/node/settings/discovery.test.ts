@@ -1,0 +1,72 @@
+// Goal: a member's settings are those that its supervisor would give it. Method: the files of a machine in a
+// temporary root.
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+import { locate } from "../data-directory/guards.ts";
+import { findMembers, settingsOf } from "./discovery.ts";
+import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "./static-pods.ts";
+
+const top = mkdtempSync(join(tmpdir(), "cairn-settings-"));
+after(() => rmSync(top, { recursive: true }));
+
+function machine(files: Record<string, string>): string {
+  const root = mkdtempSync(join(top, "root"));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(root + path), { recursive: true });
+    writeFileSync(root + path, text);
+  }
+  return root;
+}
+
+test("a unit with drop-ins and an environment file", async () => {
+  const root = machine({
+    "/lib/systemd/system/kv.service":
+      '[Service]\nUser=etcd\nEnvironment="ETCD_NAME=old" D=%S/kv\nEnvironmentFile=-/etc/default/%p\nExecStart=/bin/etcd --gone',
+    "/lib/systemd/system/kv.service.d/a.conf": "[Service]\nUser=hidden",
+    "/etc/systemd/system/kv.service.d/a.conf": `[Service]\nExecStart=\nExecStart=/bin/etcd \\\n# --no \\\n --data-dir \${D} $MORE`,
+    "/etc/default/kv": '#ETCD_DEBUG=true\nETCD_NAME="a"\nMORE=--wal-dir /wal',
+  });
+  const dataDirectory = `${root}/var/lib/kv`;
+  const { settings, walDirectory } = await locate({ dataDirectory, walDirectory: "" }, root);
+  assert.deepEqual(settings?.flags, { name: "a", "data-dir": "/var/lib/kv", "wal-dir": "/wal" });
+  assert.deepEqual([settings.user, walDirectory], ["etcd", `${root}/wal`]);
+  await assert.rejects(
+    locate({ dataDirectory, walDirectory: "/other" }, root),
+    /kv.service gives this member/,
+  );
+  assert.equal(await settingsOf(`${root}/another`, root), undefined);
+});
+
+test("a configuration file replaces the flags, and a broken manifest costs one line", async () => {
+  const root = machine({
+    "/etc/systemd/system/etcd.service":
+      'ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /bin/etcd --wal-dir=/no --config-file=\\"/etc/e.yml\\""',
+    "/etc/e.yml": "data-dir: /data\nwal-dir:\npeer-transport-security:\n  cert-file: /p.crt",
+    [KUBEADM_MANIFEST]: "spec: [",
+  });
+  assert.deepEqual((await settingsOf(`${root}/data`, root))?.flags, {
+    "data-dir": "/data",
+    "peer-cert-file": "/p.crt",
+    "config-file": "/etc/e.yml",
+  });
+  assert.equal(
+    (await findMembers(root)).problems.filter((line) => line.startsWith(KUBEADM_MANIFEST)).length,
+    1,
+  );
+});
+
+test("a static pod's paths lead through its volumes, also while its manifest is moved away", async () => {
+  const pod = `spec:
+  containers:
+  - command: [etcd, --data-dir=/var/lib/etcd, --wal-dir, /var/lib/etcd/fast/wal]
+    volumeMounts: [{name: a, mountPath: /var/lib/etcd}, {name: b, mountPath: /var/lib/etcd/fast}]
+  volumes: [{name: a, hostPath: {path: /restored}}, {name: b, hostPath: {path: /ssd}}]`;
+  for (const path of [KUBEADM_MANIFEST, KUBEADM_ASIDE]) {
+    const root = machine({ [path]: pod });
+    assert.equal((await settingsOf(`${root}/restored`, root))?.walDirectory, `${root}/ssd/wal`);
+    assert.equal(await settingsOf(`${root}/var/lib/etcd`, root), undefined);
+  }
+});
