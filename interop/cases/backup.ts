@@ -1,8 +1,10 @@
 // `cairn backup` beside real members under load: kill -9 of each part, flipped bits, a store that is full or
 // read-only, TLS and authentication. What is restored is compared with the HashKV that the live cluster gave.
+
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { Catalog } from "../../src/tools/backup/catalog.ts";
 import { Repository } from "../../src/tools/backup/repository.ts";
@@ -23,11 +25,13 @@ import { makeCertificates } from "../lib/certificates.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
+import { projectRoot } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { random } from "../lib/random.ts";
 import type { Server } from "../lib/server.ts";
 import { until } from "../lib/until.ts";
 import { withVolume } from "../lib/volume.ts";
+import { peer } from "../peers.ts";
 
 type Scene = {
   readonly cluster: Cluster;
@@ -78,7 +82,7 @@ async function watchRecovery({ backup, load }: Scene): Promise<number> {
 /** Returns the seconds of acknowledged writes that the store lacked. */
 async function killRound(scene: Scene, victim: Victim): Promise<number> {
   const { backup, load, next } = scene;
-  await backup.prints(/base \d+ stored/);
+  await backup.prints(/full snapshot \d+ stored/);
   await delay(next() * 2500);
   const servers = await serversOf(scene, victim);
   const killsBackup = victim === "everything" || victim === "the backup";
@@ -119,7 +123,8 @@ async function flipBits({ backup, next }: Scene, count: number): Promise<void> {
 
 async function kills(scene: Scene, { quick, rounds }: Settings): Promise<void> {
   const { cluster, backup, load, next } = scene;
-  const flags = [...cluster.clientFlags, `--window=${quick ? 4 : 30}s`];
+  // The load deletes prefixes at random, which may hold most of its first keys.
+  const flags = [...cluster.clientFlags, "--vanished-keys-percent=100", `--window=${quick ? 4 : 30}s`];
   backup.start([...flags, ...BRISK]);
   const worst = new Map<Victim, number>();
   for (let round = 0; round < (quick ? 2 : rounds); round++) {
@@ -198,7 +203,7 @@ async function secured(cluster: Cluster, backup: BackupProcess): Promise<void> {
   await server.kill();
   await server.restart();
   await root("put k confidential");
-  await backup.prints(/base \d+ stored: revision 2[\s\S]*test restore passed: revision 2/);
+  await backup.prints(/full snapshot \d+ stored: revision 2[\s\S]*test restore passed: revision 2/);
   await backup.stop();
   equal((await runCommand(["grep", "-r", "confidential", backup.dir])).code, 1, "plain text in the store");
   await server.kill();
@@ -218,7 +223,68 @@ async function secured(cluster: Cluster, backup: BackupProcess): Promise<void> {
   );
 }
 
+/** Runs the commands of docs/backup.md as printed. */
+async function opensWithoutCairn(cluster: Cluster, backup: BackupProcess): Promise<void> {
+  await cluster.etcdctl(["put", "k", randomBytes(60_000).toString("hex")]);
+  await cluster.etcdctl(["put", "l", randomBytes(60_000).toString("hex")]);
+  const output = await backup.must([
+    "backup",
+    "run",
+    "--once",
+    ...cluster.clientFlags,
+    ...PROMPT,
+    ...makeKey(backup.dir),
+  ]);
+  const [printed] = match(
+    readFileSync(join(projectRoot, "docs/backup.md"), "utf8"),
+    /^age --decrypt[^`]+/m,
+    "the commands",
+  );
+  const etcdutl = await peer("etcdutl");
+  const script = `cd "$0"; PATH="$1:$PATH"; FILE=$(ls store/snapshots/*)\n${printed}age -d -i backup.key store/bases/000001 | gunzip`;
+  match(
+    await mustRun(["bash", "-eo", "pipefail", "-c", script, backup.dir, dirname(etcdutl)]),
+    /"revision":3/,
+    "the record",
+  );
+  const { hash } = JSON.parse(
+    await mustRun([etcdutl, "hashkv", join(backup.dir, "snapshot.db"), "-w", "json"]),
+  );
+  equal(hash, Number(match(output, /cluster's HashKV (\d+)/, "the test restore")[1]), "the HashKV");
+}
+
+async function outlivesToken(cluster: Cluster, backup: BackupProcess): Promise<void> {
+  const { server } = cluster.members[0]!;
+  // The token must name an index that the restored member does not reach.
+  for (let n = 0; n < 100; n++)
+    await (
+      await fetch(`http://${server.endpoint}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}' })
+    ).text();
+  for (const words of ["user add root:secret", "user grant-role root root", "auth enable"])
+    await cluster.etcdctl([...PATIENT, ...words.split(" ")]);
+  backup.start([...cluster.clientFlags, ...PROMPT, "--user=root:secret", "--dial-timeout=10s"]);
+  await backup.prints(/test restore passed/);
+  await server.kill();
+  await backup.must(["restore", ...memberFlags(cluster, server), "--apply"]);
+  await server.restart();
+  await backup.prints(/timeline 2 begins[\s\S]*test restore passed/);
+  check(!backup.log.includes("ALARM accident"), "a restore counts as an accident");
+}
+
 export const backupCases: readonly Case[] = [
+  ...alsoOnEtcd({
+    name: "backup: a full snapshot opens with age, gunzip and etcdutl",
+    run: ({ subject }) =>
+      withCluster([subject], (cluster) => withBackup([], (backup) => opensWithoutCairn(cluster, backup))),
+  }),
+  ...alsoOnEtcd({
+    name: "backup: with a password, it goes on after a restore",
+    repeats: true,
+    run: ({ subject }) =>
+      withCluster([subject], (cluster) => withBackup([], (backup) => outlivesToken(cluster, backup)), {
+        extra: ["--bcrypt-cost=4"],
+      }),
+  }),
   ...alsoOnEtcd({
     name: "backup: after kill -9 of any part, random points restore and flipped bits are found",
     limitMs: 1_800_000,

@@ -1,7 +1,6 @@
 // `cairn backup` and `cairn restore` of this checkout as processes, on one store. Only their command lines are
 // used, as a user would.
-import { type ChildProcess, spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +19,7 @@ import { until } from "./until.ts";
 
 const WAIT_MILLIS = 90_000;
 /** Bases, test restores and clean-ups follow each other without a pause, so that faults hit them. */
-export const BRISK = ["--base-interval=2s", "--prove-interval=2s"];
+export const BRISK = ["--full-snapshot-interval=2s", "--verify-interval=2s"];
 export const PROMPT = ["--flush-interval=200ms"];
 
 export function cairn(args: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
@@ -30,7 +29,7 @@ export function cairn(args: readonly string[], options: CommandOptions = {}): Pr
 /** Returns the flags for a new encryption key. */
 export function makeKey(dir: string): string[] {
   const path = join(dir, "backup.key");
-  writeFileSync(path, randomBytes(32).toString("hex"));
+  writeFileSync(path, execFileSync("age-keygen", { stdio: "pipe" }));
   return ["--encryption-key-file", path];
 }
 

@@ -1,5 +1,6 @@
 // Uses each part of the programs that is loaded on demand: commands, worker threads and libraries. Each step must
 // check output that only the loaded part can produce.
+
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -7,6 +8,7 @@ import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server as Listener } from "node:net";
 import { join } from "node:path";
 import { WebSocket } from "ws";
+import { makeKey, PROMPT } from "./backup.ts";
 import { check, equal, match, withServer } from "./case.ts";
 import { mustRun, runCommand } from "./command.ts";
 import { makeRunDir } from "./paths.ts";
@@ -50,6 +52,10 @@ async function clients(program: Programs, server: Server, dir: string): Promise<
   const file = join(dir, "backup.db");
   await etcdctl("snapshot", "save", file);
   await mustRun(program("etcdutl", "snapshot", "restore", file, "--data-dir", join(dir, "restored")));
+  const store = ["--store", join(dir, "encrypted"), ...makeKey(dir)];
+  await mustRun(
+    program("cairn", "backup", "run", "--once", ...store, ...PROMPT, ...server.clientFlags, ...PATIENT),
+  );
   await etcdctl("user", "add", "root:secret");
   await etcdctl("auth", "enable");
   equal(await etcdctl("--user=root:secret", "get", "greeting"), "greeting\nhello\n", "a read with a JWT");

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { generateIdentity } from "age-encryption";
 import { Client, CompactedError, op } from "../../client/index.ts";
 import { shown, take } from "../../client/testing/behaviours.ts";
 import { embed } from "../../server/embed/embed.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { Catalog } from "./catalog.ts";
-import { snapshotCipher } from "./format/envelope.ts";
 import { prune, windowOf } from "./retention.ts";
 import { HOUR, Rig, WORK } from "./testing/rig.ts";
 
@@ -116,27 +116,22 @@ test("an encrypted backup shows no value, and a wrong or missing key fails at th
   const rig = new Rig(context);
   const cairn = await rig.cluster();
   await cairn.client().put("a", "a secret");
-  const [right, wrong, short] = ["1".repeat(64), "2".repeat(64), "password"].map((key) => {
-    writeFileSync(join(rig.directory, key), `${key}\n`);
-    return `--encryption-key-file=${join(rig.directory, key)}`;
-  }) as [string, string, string];
+  const [right, wrong, short] = [await generateIdentity(), await generateIdentity(), "1".repeat(64)].map(
+    (key) => {
+      writeFileSync(join(rig.directory, key), `${key}\n`);
+      return `--encryption-key-file=${join(rig.directory, key)}`;
+    },
+  ) as [string, string, string];
   const run = ["backup", "run", "--endpoints", cairn.endpoint, "--flush-interval", "10ms"];
   assert.equal((await rig.command(...run, "--once", right)).code, 0);
   for (const { name } of await rig.store.list())
-    assert.doesNotMatch(readFileSync(join(rig.store.url, name), "latin1"), /a secret|revision/);
+    assert.match(readFileSync(join(rig.store.url, name), "latin1"), /^age-encryption.org/);
   assert.match((await rig.command(...run, wrong)).text, /the key does not open/);
   assert.match((await rig.command(...run, short)).text, /is not a key/);
   assert.match((await rig.command(...run)).text, /is encrypted/);
   const file = join(rig.directory, "out.db");
   assert.equal((await rig.command("restore", "--snapshot-out", file, right)).code, 0);
   assert.ok(readFileSync(file).includes("a secret"));
-});
-
-test("a snapshot decrypts however it is cut", () => {
-  const cipher = snapshotCipher("name", Buffer.alloc(32, 1));
-  const plain = Buffer.alloc(70, "abc");
-  const encrypted = cipher(plain, 0);
-  for (let at = 0; at < 70; at++) assert.deepEqual(cipher(encrypted.subarray(at), at), plain.subarray(at));
 });
 
 test("a time gives the last revision before it, unless the clock went back over it", async (context) => {

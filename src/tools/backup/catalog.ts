@@ -1,10 +1,11 @@
 // What a store holds at one moment: its records, and the pieces of each timeline's log. A damaged record is noted and
 // left out, so that everything else can still be restored.
-import { BackupError, DamageError, isStoreError } from "./errors.ts";
+import { BackupError, DamageError, isStoreError, KeyError } from "./errors.ts";
 import {
   type Base,
   type Kind,
   PIECE_NAME,
+  type Pin,
   pieceName,
   RECORD_NAME,
   type Records,
@@ -25,6 +26,8 @@ export class Catalog {
     windows: [],
     proofs: [],
     restores: [],
+    pins: [],
+    releases: [],
   };
   /** Of all objects, by name. */
   readonly sizes = new Map<string, number>();
@@ -32,6 +35,7 @@ export class Catalog {
   /** The first revision of each piece, ascending, by timeline. */
   readonly pieces = new Map<number, number[]>();
   readonly #highest = new Map<Kind, number>();
+  #hasKeyError = false;
 
   private constructor(repository: Repository) {
     this.repository = repository;
@@ -44,6 +48,10 @@ export class Catalog {
     for (let at = 0; at < objects.length; at += PARALLEL_MAX)
       await Promise.all(
         objects.slice(at, at + PARALLEL_MAX).map(({ name, size }) => catalog.#add(name, size)),
+      );
+    if (catalog.#hasKeyError && Object.values(catalog.records).flat().length === 0)
+      throw new BackupError(
+        `the key does not open ${repository.store.url}: use the --encryption-key-file that made this backup`,
       );
     for (const records of Object.values(catalog.records)) records.sort((a, b) => a.number - b.number);
     for (const firsts of catalog.pieces.values()) firsts.sort((a, b) => a - b);
@@ -70,6 +78,42 @@ export class Catalog {
   /** False for a base that is only kept by the grid. */
   hasLog(base: Stored<Base>): boolean {
     return base.number >= (this.records.windows.at(-1)?.from ?? 0);
+  }
+
+  /** Those that are not released. */
+  get pins(): Stored<Pin>[] {
+    return this.records.pins.filter(({ number }) => !this.isReleased(number));
+  }
+
+  isReleased(pin: number): boolean {
+    return this.sizes.has(recordName("releases", pin));
+  }
+
+  /** The last revision that a base restores once it has left the window. */
+  keptUntil(base: Stored<Base>): number {
+    return Math.max(
+      base.revision,
+      ...this.pins
+        .filter((pin) => pin.timeline === base.timeline && pin.base <= base.number)
+        .map(({ until }) => until),
+    );
+  }
+
+  /** Reads the log behind a base. Returns the last point before its end, or before damage. */
+  async reach(base: Stored<Base>): Promise<{ revision: number; time: number; damage?: string }> {
+    let { revision, time } = base;
+    try {
+      for await (const piece of this.log(
+        base.timeline,
+        base.revision,
+        this.hasLog(base) ? undefined : this.keptUntil(base),
+      ))
+        if (piece.last > revision) [revision, time] = [piece.last, piece.times.at(-1)![1]];
+    } catch (error) {
+      if (!(error instanceof DamageError)) throw error;
+      return { revision, time, damage: error.message };
+    }
+    return { revision, time };
   }
 
   basesOf(timeline: number): Stored<Base>[] {
@@ -153,6 +197,7 @@ export class Catalog {
     try {
       this.records[kind].push(await this.repository.readRecord(kind, number));
     } catch (error) {
+      this.#hasKeyError ||= error instanceof KeyError;
       if (error instanceof DamageError) this.damage.push(error.message);
       // A clean-up may have deleted it since the listing.
       else if (!isStoreError(error, "missing")) throw error;

@@ -21,7 +21,7 @@ export async function* changeLines(
   for (const { timeline, revision } of catalog.windowStarts) {
     const total = catalog.witnessed(timeline) - revision;
     for await (const piece of catalog.log(timeline, revision)) {
-      work.progress(`reading the log of timeline ${timeline}`, piece.first - revision, total);
+      work.progress(`reading the deltas of timeline ${timeline}`, piece.first - revision, total);
       for (const row of decodeRows(bytesSource(piece.rows), revision + 1, piece.last)) {
         const { main, tombstone } = decodeRevision(row.key);
         const { key } = decodeKeyValue(row.value);

@@ -11,8 +11,14 @@ export class BackupError extends Error {
 /** An object of the store is changed, missing, or does not belong where it is. */
 export class DamageError extends BackupError {}
 
+/** age cannot tell a damaged header from a wrong key. */
+export class KeyError extends DamageError {}
+
 /** The cluster's history does not continue the timeline's. */
 export class TimelineEnded extends BackupError {}
+
+/** The cluster has lost revisions that the backup has. */
+export class HistoryRewound extends TimelineEnded {}
 
 export function isExpected(error: unknown): error is Error {
   return (

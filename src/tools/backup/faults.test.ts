@@ -1,16 +1,21 @@
 // Goal: damage is found, failures of store and cluster lose nothing and raise an alarm that clears, and no backup is
 // mixed with another history. Method: a member in this process, and a directory whose calls and files are tampered with.
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
+import { generateIdentity } from "age-encryption";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import type { Cairn } from "../../testkit/index.ts";
 import { Catalog } from "./catalog.ts";
-import { seal, unseal } from "./format/envelope.ts";
+import { BackupError, DamageError } from "./errors.ts";
+import { parseKey } from "./format/key.ts";
+import { pack, unpack } from "./format/packing.ts";
 import { pieceName } from "./format/records.ts";
+import { Repository } from "./repository.ts";
 import { prune } from "./retention.ts";
 import { Rig, WORK } from "./testing/rig.ts";
 
@@ -27,13 +32,51 @@ async function threeRounds(rig: Rig): Promise<Cairn> {
 const flipped = (bytes: Buffer, at: number): Buffer =>
   Buffer.from(bytes.map((byte, n) => (n === at ? byte ^ 1 : byte)));
 
-test("each flipped byte of an object is damage, and not a wrong key", () => {
-  for (const key of [undefined, Buffer.alloc(32)]) {
-    const object = seal("a", Buffer.from("content"), key);
+test("each flipped byte of an object is damage, and the old envelope is refused by name", async () => {
+  for (const key of [undefined, await parseKey("", await generateIdentity())]) {
+    const object = Buffer.from(await pack("a", Buffer.from("content"), key));
+    assert.equal(`${await unpack("a", object, key)}`, "content");
     for (let at = 0; at < object.length; at++)
-      assert.throws(() => unseal("a", flipped(object, at), key), /checksum/);
-    assert.throws(() => unseal("b", object, key), /checksum/);
+      await assert.rejects(unpack("a", flipped(object, at), key), DamageError);
+    await assert.rejects(unpack("b", object, key), /checksum/);
+    await assert.rejects(unpack("a", Buffer.from("CAIRNB1p{}"), key), /format CAIRNB1/);
   }
+});
+
+test("an encrypted snapshot opens after a change of keys, and damage is told from other failures", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await rig.cluster();
+  await cairn.client().put("a", randomBytes(600_000));
+  const old = await generateIdentity();
+  rig.repository = new Repository(rig.store, await parseKey("", old));
+  await rig.once(cairn);
+  rig.repository = new Repository(
+    rig.store,
+    await parseKey("", `# new\n${await generateIdentity()}\n${old}`),
+  );
+  const { base } = await rig.point();
+  const read = (take = () => {}) => rig.repository.readSnapshot(base, take, WORK);
+  await read();
+  const full = new BackupError("no space");
+  await assert.rejects(
+    read(() => {
+      throw full;
+    }),
+    full,
+  );
+  const path = join(rig.store.url, base.snapshot);
+  const good = readFileSync(path);
+  for (const bad of [
+    flipped(good, 40),
+    flipped(good, 100_000),
+    good.subarray(0, -1),
+    Buffer.concat([good, good]),
+  ]) {
+    writeFileSync(path, bad);
+    await assert.rejects(read(), DamageError);
+  }
+  rmSync(path);
+  await assert.rejects(read(), /is missing/);
 });
 
 test("verify names each object that is changed, cut, missing or of another backup", async (context) => {
@@ -63,14 +106,20 @@ test("damage stops a restore and a clean-up, and the points around it still rest
   const cairn = await threeRounds(rig);
   writeFileSync(join(rig.store.url, (await rig.point()).base.snapshot), "");
   const restore = ["restore", "--data-dir", join(rig.directory, "data")];
-  assert.match((await rig.command(...restore, "--apply")).text, /Nothing was changed. Try an older --base/);
+  assert.match(
+    (await rig.command(...restore, "--apply")).text,
+    /Nothing was changed. Try an older --full-snapshot/,
+  );
   await assert.rejects(
     prune(await Catalog.load(rig.repository), { windowMillis: 0, hourly: 0, daily: 0, weekly: 0 }, WORK),
     /has 0 bytes/,
   );
-  assert.match((await rig.command(...restore, "--base", "2")).text, /revision 4.*\nFrom +base 2 and 1 rev/);
+  assert.match(
+    (await rig.command(...restore, "--full-snapshot", "2")).text,
+    /revision 4.*\nFrom +full snapshot 2 and 1 rev/,
+  );
   writeFileSync(join(rig.store.url, pieceName(1, 4)), "");
-  assert.match((await rig.command(...restore, "--base", "2")).text, /Try --revision 3/);
+  assert.match((await rig.command(...restore, "--full-snapshot", "2")).text, /Try --revision 3/);
   assert.equal((await rig.command(...restore, "--revision", "3")).code, 0);
   await rig.once(cairn);
   await rig.line(/timeline 2 begins.*checksum/);
@@ -172,7 +221,7 @@ test("a change of users starts a base", async (context) => {
   await rig.once(cairn);
   await cairn.client().auth.roleAdd("new");
   const backup = rig.start(cairn);
-  await rig.line(/base 2 stored/);
+  await rig.line(/full snapshot 2 stored/);
   await backup.stop();
 });
 

@@ -1,4 +1,5 @@
 // The flags that the commands of backup and restore share, and the repository that they name.
+
 import { readFileSync } from "node:fs";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
@@ -6,6 +7,7 @@ import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { type Run, string } from "../../cli/specs.ts";
 import { BackupError, isExpected, withAdvice } from "./errors.ts";
+import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
 import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
@@ -27,7 +29,7 @@ export function duration(name: string, usage: string, seconds: number): FlagSpec
 
 export const STORE_FLAGS: readonly FlagSpec[] = [
   string("store", "a directory, or s3://BUCKET/PREFIX"),
-  string("encryption-key-file", "a file with 64 hexadecimal digits: openssl rand -hex 32"),
+  string("encryption-key-file", "a file with an age identity: age-keygen -o FILE"),
   string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
   string("s3-region", "the bucket's region (default: from AWS's settings)"),
   string("s3-cacert", "the certificate authority of the S3 server"),
@@ -35,9 +37,9 @@ export const STORE_FLAGS: readonly FlagSpec[] = [
 
 export const RETENTION_FLAGS: readonly FlagSpec[] = [
   duration("window", "how far back every revision can be restored", 24 * 3600),
-  count("keep-hourly", "hours of which the last base is kept", 24),
-  count("keep-daily", "days of which the last base is kept", 7),
-  count("keep-weekly", "weeks of which the last base is kept", 4),
+  count("keep-hourly", "hours of which the last full snapshot is kept", 24),
+  count("keep-daily", "days of which the last full snapshot is kept", 7),
+  count("keep-weekly", "weeks of which the last full snapshot is kept", 4),
 ];
 
 export function retentionOf(flags: FlagSet): Retention {
@@ -50,10 +52,11 @@ export function retentionOf(flags: FlagSet): Retention {
   };
 }
 
-function keyIn(path: string): Uint8Array {
-  const text = fileCall("open", path, () => readFileSync(path, "latin1")).trim();
-  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, "hex");
-  throw new BackupError(`${path} is not a key of 64 hexadecimal digits; openssl rand -hex 32 makes one`);
+function keyIn(path: string): Promise<Key> {
+  return parseKey(
+    path,
+    fileCall("open", path, () => readFileSync(path, "latin1")),
+  );
 }
 
 /** Opens the repository for a command, and turns its errors into exit code 1. */
@@ -68,7 +71,7 @@ export function withRepository(run: (task: Task) => Promise<void>): Run {
     try {
       // An empty path, as from an unset variable, must not mean "without encryption".
       const key = flags.changed("encryption-key-file")
-        ? keyIn(flags.string("encryption-key-file"))
+        ? await keyIn(flags.string("encryption-key-file"))
         : undefined;
       const s3 = {
         endpoint: flags.string("s3-endpoint"),

@@ -10,7 +10,8 @@ import { reportUnexpected } from "../../node/unexpected.ts";
 import { Catalog } from "./catalog.ts";
 import { changeLines } from "./changes.ts";
 import { BackupError } from "./errors.ts";
-import { RETENTION_FLAGS, retentionOf, STORE_FLAGS, withRepository } from "./flags.ts";
+import { count, RETENTION_FLAGS, retentionOf, STORE_FLAGS, withRepository } from "./flags.ts";
+import { releasePin } from "./pins.ts";
 import { RESTORE } from "./restore/command.ts";
 import { prune } from "./retention.ts";
 import { statusOf, statusText } from "./status.ts";
@@ -19,15 +20,15 @@ import { verify } from "./verify.ts";
 
 const STATUS: CommandSpec = {
   use: "status --store STORE",
-  short: "Shows what can be restored, and when that was last proven",
+  short: "Shows what can be restored, and when that was last verified",
   args: args.none,
   flags: [bool("json", "print JSON")],
   run: withRepository(async ({ repository, flags, print }) => {
     const status = await statusOf(await Catalog.existing(repository));
     print(flags.bool("json") ? JSON.stringify(status) : statusText(status));
-    if (status.problems.length > 0)
+    if (status.alarms.length > 0)
       throw new BackupError(
-        `${status.problems.join("; ")}. See the output of cairn backup run, and run cairn backup verify`,
+        `${status.alarms.join("; ")}. See the output of cairn backup run, and run cairn backup verify`,
       );
   }),
 };
@@ -52,11 +53,11 @@ const VERIFY: CommandSpec = {
     for (const problem of problems) print(problem);
     if (problems.length > 0)
       throw new BackupError(
-        "the backup is not whole. Points that need none of these objects still restore. Check the store's disk, and take a new base: cairn backup run --once",
+        "the backup is not whole. Points that need none of these objects still restore. Check the store's disk, and take a new full snapshot: cairn backup run --once",
       );
     const pieces = [...catalog.pieces.values()].flat().length;
     print(
-      `The backup is whole: ${catalog.records.bases.length} bases and ${pieces} pieces of the log are unchanged, and none is missing.`,
+      `The backup is whole: ${catalog.records.bases.length} full snapshots and ${pieces} deltas are unchanged, and none is missing.`,
     );
   }),
 };
@@ -71,6 +72,19 @@ const PRUNE: CommandSpec = {
   }),
 };
 
+const RELEASE: CommandSpec = {
+  use: "release --store STORE --pin NUMBER",
+  short: "Ends the alarm after an accident, and lets its pinned point expire",
+  args: args.none,
+  flags: [count("pin", "the number that cairn backup status shows")],
+  run: withRepository(async ({ repository, flags, print }) => {
+    await releasePin(await Catalog.existing(repository), flags.number("pin"));
+    print(
+      `Pin ${flags.number("pin")} is released. A clean-up deletes its point once that is outside the window.`,
+    );
+  }),
+};
+
 export const ROOT: CommandSpec = {
   use: "cairn",
   commands: [
@@ -79,7 +93,7 @@ export const ROOT: CommandSpec = {
       short: "Continuous backup of Cairn or etcd to a directory or to S3. cairn restore restores it",
       args: args.none,
       persistentFlags: STORE_FLAGS,
-      commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE],
+      commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, RELEASE],
       // Help with exit code 0 would look like a backup to a script that forgot the subcommand.
       run: ({ command }) => fail(Exit.BadArgs, `a subcommand is needed\n${usageText(command)}`),
     },

@@ -1,21 +1,27 @@
 // Reads and writes the objects of a backup in a store. It must never return bytes as good that it has not checked.
+
 import { createHash, randomBytes } from "node:crypto";
+import { errorText } from "../../base/error-text.ts";
 import { bytesSource } from "../../storage/bbolt/reader.ts";
-import { BackupError, DamageError, isStoreError } from "./errors.ts";
-import { seal, sha256, snapshotCipher, unseal } from "./format/envelope.ts";
+import { BackupError, DamageError, isExpected, isStoreError } from "./errors.ts";
+import type { Key } from "./format/key.ts";
+import { pack, packStream, sha256, unpack, unpackStream } from "./format/packing.ts";
 import { decodePiece, encodePiece, type Piece } from "./format/piece.ts";
 import { type Base, type Kind, pieceName, type Records, recordName, type Stored } from "./format/records.ts";
 import type { Work } from "./progress.ts";
+import { ScratchFile } from "./scratch-file.ts";
 import type { Body, Store } from "./store/store.ts";
 
 export type HashedPiece = Piece & { readonly sha256: string };
 
+const CHUNK_BYTES = 1 << 20;
+
 export class Repository {
   readonly store: Store;
-  readonly #key: Uint8Array | undefined;
+  readonly #key: Key | undefined;
 
   /** `key`: undefined for no encryption. */
-  constructor(store: Store, key: Uint8Array | undefined) {
+  constructor(store: Store, key: Key | undefined) {
     this.store = store;
     this.#key = key;
   }
@@ -32,64 +38,99 @@ export class Repository {
   async readPiece(timeline: number, first: number): Promise<HashedPiece> {
     const name = pieceName(timeline, first);
     const content = await this.#read(name).catch((error: unknown) => missingIsDamage(name, error));
-    return { ...(await decodePiece(content)), sha256: sha256(content) };
+    return { ...decodePiece(content), sha256: sha256(content) };
   }
 
   /** Returns the hash for the next piece. May be repeated with the same piece. */
   async writePiece(timeline: number, piece: Piece): Promise<string> {
-    const content = await encodePiece(piece);
+    const content = encodePiece(piece);
     await this.#write(pieceName(timeline, piece.first), content);
     return sha256(content);
   }
 
-  /** Returns its name. */
-  async writeSnapshot(number: number, body: Body, { signal, progress }: Work): Promise<string> {
-    const ending = this.#key === undefined ? "db" : "db.encrypted";
-    const name = `${recordName("snapshots", number)}-${randomBytes(16).toString("hex")}.${ending}`;
-    const encrypt = snapshotCipher(name, this.#key);
-    const read = (offset: number, length: number): Uint8Array => {
-      progress(`storing base ${number}`, offset, body.size);
-      return encrypt(body.read(offset, length), offset);
-    };
-    await this.store.create(name, { size: body.size, read }, signal).catch((error: unknown) => {
-      // Nobody else knows the name, so only the answer to an earlier attempt was lost.
-      if (!isStoreError(error, "exists")) throw error;
+  writeSnapshot(
+    number: number,
+    body: Body,
+    { signal, progress }: Work,
+  ): Promise<Pick<Base, "snapshot" | "size" | "sha256">> {
+    const ending = this.#key === undefined ? "db.gz" : "db.gz.age";
+    const snapshot = `${recordName("snapshots", number)}-${randomBytes(16).toString("hex")}.${ending}`;
+    function* chunks(): Generator<Uint8Array> {
+      for (let at = 0; at < body.size; at += CHUNK_BYTES) {
+        signal.throwIfAborted();
+        progress(`compressing full snapshot ${number}`, at, body.size);
+        yield Buffer.from(body.read(at, Math.min(CHUNK_BYTES, body.size - at)));
+      }
+    }
+    // A store needs the size in advance, and the same bytes for each attempt.
+    return ScratchFile.with(async (file) => {
+      const hash = createHash("sha256");
+      await packStream(chunks(), this.#key, (bytes) => {
+        hash.update(bytes);
+        file.append(bytes);
+      });
+      const packed = file.content();
+      const read = (offset: number, length: number): Uint8Array => {
+        progress(`storing full snapshot ${number}`, offset, packed.size);
+        return packed.read(offset, length);
+      };
+      await this.store.create(snapshot, { size: packed.size, read }, signal).catch((error: unknown) => {
+        // Nobody else knows the name, so only the answer to an earlier attempt was lost.
+        if (!isStoreError(error, "exists")) throw error;
+      });
+      return { snapshot, size: packed.size, sha256: hash.digest("hex") };
     });
-    return name;
   }
 
   /** The bytes are good only once this has resolved. */
   async readSnapshot(base: Stored<Base>, take: (bytes: Uint8Array) => void, work: Work): Promise<void> {
-    const decrypt = snapshotCipher(base.snapshot, this.#key);
+    let isChecked = false;
+    const chunks = this.#checkedChunks(base, work, () => {
+      isChecked = true;
+    });
+    try {
+      await unpackStream(chunks, this.#key, take);
+      // gunzip may end early in a replaced object.
+      if (!isChecked) throw new DamageError(`${base.snapshot} does not match its checksum`);
+    } catch (error) {
+      work.signal.throwIfAborted();
+      if (isExpected(error)) missingIsDamage(base.snapshot, error);
+      throw new DamageError(`${base.snapshot} does not open: ${errorText(error)}`);
+    } finally {
+      await chunks.return(undefined);
+    }
+  }
+
+  async *#checkedChunks(base: Stored<Base>, work: Work, passed: () => void): AsyncGenerator<Uint8Array> {
     const hash = createHash("sha256");
     let size = 0;
-    try {
-      for await (const chunk of this.store.read(base.snapshot)) {
-        work.signal.throwIfAborted();
-        const bytes = decrypt(chunk, size);
-        hash.update(bytes);
-        take(bytes);
-        size += bytes.length;
-        work.progress(`reading base ${base.number}`, size, base.size);
-      }
-    } catch (error) {
-      missingIsDamage(base.snapshot, error);
+    // Held back until the checks have passed, because gunzip ends with its last byte and waits for nothing after it.
+    let last: Uint8Array | undefined;
+    for await (const chunk of this.store.read(base.snapshot)) {
+      work.signal.throwIfAborted();
+      hash.update(chunk);
+      size += chunk.length;
+      work.progress(`reading full snapshot ${base.number}`, size, base.size);
+      if (size < base.size) yield chunk;
+      else last ??= chunk;
     }
     if (size !== base.size)
       throw new DamageError(`${base.snapshot} has ${size} bytes instead of ${base.size}`);
     if (hash.digest("hex") !== base.sha256)
       throw new DamageError(`${base.snapshot} does not match its checksum`);
+    passed();
+    yield last!;
   }
 
   async #read(name: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.store.read(name)) chunks.push(chunk);
-    return unseal(name, Buffer.concat(chunks), this.#key);
+    return unpack(name, Buffer.concat(chunks), this.#key);
   }
 
   async #write(name: string, content: Buffer): Promise<void> {
     try {
-      await this.store.create(name, bytesSource(seal(name, content, this.#key)));
+      await this.store.create(name, bytesSource(await pack(name, content, this.#key)));
     } catch (error) {
       if (!isStoreError(error, "exists")) throw error;
       if (!content.equals(await this.#read(name)))

@@ -7,6 +7,7 @@ import {
   type Kind,
   pieceName,
   RECORD_NAME,
+  recordName,
   SNAPSHOT_NAME,
   type Stored,
   type Window,
@@ -70,7 +71,18 @@ async function deleteSurplus(catalog: Catalog, retention: Retention, work: Work)
   const { repository, records } = catalog;
   const { store } = repository;
   if (records.bases.length === 0) return 0;
-  const window = windowOf(records.bases, retention, records.windows.at(-1)?.from ?? 0);
+  const [unread] = recordNames(
+    catalog,
+    "pins",
+    (number) => !catalog.isReleased(number) && !records.pins.some((pin) => pin.number === number),
+  );
+  if (unread !== undefined)
+    throw new DamageError(
+      `${unread} is damaged, so nothing is deleted until cairn backup release ends that pin`,
+    );
+  const { from, kept } = windowOf(records.bases, retention, records.windows.at(-1)?.from ?? 0);
+  const pinned = catalog.pins.map(({ base }) => base).filter((number) => number < from);
+  const window = { from, kept: [...new Set([...kept, ...pinned])] };
   const start = records.bases.find(({ number }) => number >= window.from) ?? records.bases.at(-1)!;
   const isSurplus = (number: number): boolean => number < window.from && !window.kept.includes(number);
   const bases = recordNames(catalog, "bases", isSurplus);
@@ -111,14 +123,27 @@ function surplusSnapshots({ sizes, records }: Catalog, isSurplus: (number: numbe
 }
 
 /** A timeline in the window keeps its last piece, which the next one is chained to. */
-function surplusPieces({ pieces }: Catalog, start: Stored<Base>): string[] {
+function surplusPieces({ pieces, pins, records }: Catalog, start: Stored<Base>): string[] {
   return [...pieces].flatMap(([timeline, firsts]) => {
     if (timeline > start.timeline) return [];
     const needed =
       timeline < start.timeline
         ? firsts.length
         : firsts.findLastIndex((first) => first <= start.revision + 1);
-    return firsts.slice(0, Math.max(0, needed)).map((first) => pieceName(timeline, first));
+    const spans = pins
+      .filter((pin) => pin.timeline === timeline)
+      .map(({ base, until }) => ({
+        after: records.bases.find(({ number }) => number === base)?.revision ?? 0,
+        until,
+      }));
+    const isFree = (first: number, at: number): boolean =>
+      spans.every(
+        ({ after, until }) => first > until || (firsts[at + 1] ?? Number.POSITIVE_INFINITY) <= after + 1,
+      );
+    return firsts
+      .slice(0, Math.max(0, needed))
+      .filter(isFree)
+      .map((first) => pieceName(timeline, first));
   });
 }
 
@@ -134,6 +159,13 @@ function oldRecords(catalog: Catalog, start: Stored<Base>): string[] {
     ...recordNames(catalog, "proofs", (number) => number < proven),
     ...recordNames(catalog, "windows", (number) => number < (windows.at(-1)?.number ?? 0)),
     ...recordNames(catalog, "restores", (number) => number < catalog.nextNumber("restores") - RESTORES_KEPT),
+    // The last pin stays, so that no number is used twice. A release outlasts its pin.
+    ...recordNames(
+      catalog,
+      "pins",
+      (number) => catalog.isReleased(number) && number < catalog.nextNumber("pins") - 1,
+    ),
+    ...recordNames(catalog, "releases", (number) => !catalog.sizes.has(recordName("pins", number))),
   ];
 }
 

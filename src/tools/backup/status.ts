@@ -1,10 +1,12 @@
-// `cairn backup status`: what a store can restore, from its records and last pieces alone.
+// The state of a store: what it can restore now, its alarms and its pins. It only reads, and needs no cluster.
+
 import { goDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { drawTable } from "../../cli/table.ts";
 import type { Catalog } from "./catalog.ts";
 import { DamageError } from "./errors.ts";
 import { type Base, type Stored, timeText } from "./format/records.ts";
+import { pinText } from "./pins.ts";
 
 type Moment = { readonly revision: number; readonly time: string };
 /** Every revision of a timeline between two moments. */
@@ -18,9 +20,19 @@ type Range = {
 export type Status = {
   readonly bytes: number;
   readonly ranges: readonly Range[];
-  readonly bases: readonly (Moment & { number: number; timeline: number; bytes: number; hasLog: boolean })[];
-  readonly lastProvenRestore: Moment | null;
-  readonly problems: readonly string[];
+  /** Its snapshot has the right size, and all deltas behind that were read. Null if nothing restores. */
+  readonly newest: (Moment & { readonly timeline: number }) | null;
+  /** `time` is that of the alarm. */
+  readonly pins: readonly (Moment & { number: number; timeline: number; reason: string })[];
+  readonly fullSnapshots: readonly (Moment & {
+    number: number;
+    timeline: number;
+    bytes: number;
+    hasDeltas: boolean;
+  })[];
+  readonly lastVerified: Moment | null;
+  /** Empty if all is well. Each pin is one. */
+  readonly alarms: readonly string[];
 };
 
 const momentOf = ({ revision, time }: { revision: number; time: number }): Moment => ({
@@ -38,21 +50,41 @@ export async function statusOf(catalog: Catalog): Promise<Status> {
       failure === undefined ? "no test restore has run yet" : `the last test restore failed: ${failure}`,
     );
   const newest = catalog.nextNumber("timelines") - 1;
-  if (catalog.basesOf(newest).length === 0) problems.push(`timeline ${newest} has no base yet`);
+  if (catalog.basesOf(newest).length === 0) problems.push(`timeline ${newest} has no full snapshot yet`);
   const proven = proofs.findLast((proof) => proof.failure === "");
   return {
     bytes: [...catalog.sizes.values()].reduce((sum, size) => sum + size, 0),
     ranges,
-    bases: bases.map((base) => ({
+    newest: await newestOf(catalog, problems),
+    pins: catalog.pins.map((pin) => ({
+      ...momentOf(pin),
+      number: pin.number,
+      timeline: pin.timeline,
+      reason: pin.reason,
+    })),
+    fullSnapshots: bases.map((base) => ({
       ...momentOf(base),
       number: base.number,
       timeline: base.timeline,
       bytes: base.size,
-      hasLog: catalog.hasLog(base),
+      hasDeltas: catalog.hasLog(base),
     })),
-    lastProvenRestore: proven === undefined ? null : momentOf(proven),
-    problems,
+    lastVerified: proven === undefined ? null : momentOf(proven),
+    alarms: [...catalog.pins.map(pinText), ...new Set(problems)],
   };
+}
+
+async function newestOf(catalog: Catalog, problems: string[]): Promise<Status["newest"]> {
+  for (const base of catalog.records.bases.toReversed()) {
+    const size = catalog.sizes.get(base.snapshot);
+    if (size === base.size) {
+      const end = await catalog.reach(base);
+      if (end.damage !== undefined) problems.push(end.damage);
+      return { ...momentOf(end), timeline: base.timeline };
+    }
+    if (size !== undefined) problems.push(`${base.snapshot} has the wrong size`);
+  }
+  return null;
 }
 
 async function rangeOf(catalog: Catalog, start: Stored<Base>, problems: string[]): Promise<Range> {
@@ -70,27 +102,30 @@ async function rangeOf(catalog: Catalog, start: Stored<Base>, problems: string[]
   return { timeline, reason, from: momentOf(start), to: momentOf(end) };
 }
 
-export function statusText({ bytes, ranges, bases, lastProvenRestore }: Status): string {
+export function statusText({ bytes, ranges, fullSnapshots, newest, pins, lastVerified }: Status): string {
   const at = ({ revision, time }: Moment): string => `${revision} at ${timeText(Date.parse(time))}`;
   const ago = (moment: Moment | null | undefined): string =>
     moment
       ? `revision ${at(moment)}, ${goDuration(Math.round((Date.now() - Date.parse(moment.time)) / 1000) * 1000)} ago`
       : "none";
-  const rows = bases.map((base) => [
+  const rows = fullSnapshots.map((base) => [
     `${base.number}`,
     `${base.timeline}`,
     at(base),
     humanBytes(base.bytes),
-    base.hasLog ? "yes" : "no",
+    base.hasDeltas ? "yes" : "no",
   ]);
   return [
-    `Last stored change   ${ago(ranges.at(-1)?.to)}`,
-    `Last proven restore  ${ago(lastProvenRestore)}`,
-    `Size                 ${humanBytes(bytes)}\n`,
+    `Newest point   ${ago(newest)}`,
+    `Last verified  ${ago(lastVerified)}`,
+    ...pins.map(
+      (pin) => `${`Pin ${pin.number}`.padEnd(15)}revision ${pin.revision} of timeline ${pin.timeline}`,
+    ),
+    `Size           ${humanBytes(bytes)}\n`,
     ...ranges.map(
       ({ timeline, reason, from, to }) =>
         `Timeline ${timeline} (${reason})\n  every revision from ${at(from)} to ${at(to)}\n`,
     ),
-    drawTable(["BASE", "TIMELINE", "REVISION", "SIZE", "WITH LOG"], rows).trimEnd(),
+    drawTable(["FULL SNAPSHOT", "TIMELINE", "REVISION", "SIZE", "WITH DELTAS"], rows).trimEnd(),
   ].join("\n");
 }

@@ -32,15 +32,17 @@ export async function windowProblems(
   seen = new Set<string>(),
 ): Promise<string[]> {
   const problems = [...catalog.damage, ...catalog.missing().map((name) => `${name} is missing`)];
-  const follow = async ({ timeline, revision }: Stored<Base>): Promise<void> => {
-    const end = catalog.witnessed(timeline);
-    for await (const { first } of catalog.log(timeline, revision)) {
+  const follow = async ({ timeline, revision }: Stored<Base>, until?: number): Promise<void> => {
+    const end = until ?? catalog.witnessed(timeline);
+    for await (const { first } of catalog.log(timeline, revision, until)) {
       work.signal.throwIfAborted();
-      work.progress(`checking the log of timeline ${timeline}`, first - revision, end - revision);
+      work.progress(`checking the deltas of timeline ${timeline}`, first - revision, end - revision);
       seen.add(pieceName(timeline, first));
     }
   };
   for (const base of catalog.windowStarts) await follow(base).catch(noteIn(problems));
+  for (const base of catalog.records.bases.filter((each) => !catalog.hasLog(each)))
+    await follow(base, catalog.keptUntil(base)).catch(noteIn(problems));
   return problems;
 }
 
@@ -48,7 +50,7 @@ async function allProblems(catalog: Catalog, work: Work): Promise<string[]> {
   const { repository, records } = catalog;
   const seen = new Set<string>();
   const problems = await windowProblems(catalog, work, seen);
-  if (records.bases.length === 0) problems.push("there is no base, so nothing can be restored");
+  if (records.bases.length === 0) problems.push("there is no full snapshot, so nothing can be restored");
   for (const base of records.bases)
     await repository.readSnapshot(base, () => {}, work).catch(noteIn(problems));
   for (const [timeline, firsts] of catalog.pieces) {

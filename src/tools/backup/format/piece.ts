@@ -1,11 +1,20 @@
-// A piece of the log: whole revisions without a gap, as the rows that etcd's database has for them. It is one line of
-// JSON and the rows, compressed. A row is the lengths of key (1 byte) and value (4), then both.
-import { promisify } from "node:util";
-import { deflateRaw, inflateRaw } from "node:zlib";
+// A piece of the log, a "delta" to users: whole revisions without a gap, as the rows that etcd's database has for them. It is one line of
+// JSON and the rows. A row is the lengths of key (1 byte) and value (4), then both.
 import type { ByteSource } from "../../../storage/bbolt/reader.ts";
 import type { Row } from "../../../storage/bbolt/rows.ts";
 import { decodeRevision, encodeRevision } from "../../../storage/etcdfile/key-row.ts";
 import { createKeyValue, type Event, EventType, encodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+
+/** The number of keys, and the decline that it is in. Stored, so that a restart of the backup hides no accident. */
+export type KeyCount = {
+  readonly keys: number;
+  /** Before the decline. */
+  readonly peak: number;
+  readonly peakRevision: number;
+  readonly low: number;
+  readonly lowTime: number;
+  readonly isReported: boolean;
+};
 
 export type Piece = {
   readonly first: number;
@@ -16,18 +25,19 @@ export type Piece = {
   readonly times: readonly (readonly [revision: number, time: number])[];
   /** The time to live of each lease in the rows, in seconds, by decimal id; 0 if it could not be learnt. */
   readonly leases: Readonly<Record<string, number>>;
+  /** After the last revision. */
+  readonly count: KeyCount;
   readonly rows: Uint8Array;
 };
 
 const LENGTHS_BYTES = 5;
 
-export function encodePiece({ rows, ...head }: Piece): Promise<Buffer> {
-  return promisify(deflateRaw)(Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), rows]), { level: 1 });
+export function encodePiece({ rows, ...head }: Piece): Buffer {
+  return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), rows]);
 }
 
-/** The envelope has checked the bytes. */
-export async function decodePiece(content: Uint8Array): Promise<Piece> {
-  const bytes = await promisify(inflateRaw)(content);
+/** `unpack` has checked the bytes. */
+export function decodePiece(bytes: Buffer): Piece {
   const end = bytes.indexOf("\n");
   return { ...JSON.parse(bytes.toString("utf8", 0, end)), rows: bytes.subarray(end + 1) };
 }

@@ -1,4 +1,4 @@
-// The records of a backup, and the names of its objects. A record is JSON in an envelope, named by its kind and a
+// The records of a backup, and the names of its objects. A record is JSON, named by its kind and a
 // number that rises. Times are milliseconds since 1970 on the backup's machine; nothing is ordered by them.
 
 /** One unbroken history of one cluster. */
@@ -7,18 +7,20 @@ export type Timeline = {
   readonly clusterId: string;
   /** Its log begins after this revision. */
   readonly revision: number;
+  /** How many existed at that revision. */
+  readonly keys: number;
   /** Random. The first piece names it as its predecessor. */
   readonly origin: string;
   readonly reason: string;
 };
 
-/** A snapshot. The record is written after it, and after the log up to its revision. */
+/** A "full snapshot" to users. The record is written after it, and after the log up to its revision. */
 export type Base = {
   readonly timeline: number;
   readonly revision: number;
   readonly snapshot: string;
+  /** Like the hash, of the object as it is stored. */
   readonly size: number;
-  /** Of the snapshot before encryption. */
   readonly sha256: string;
   /** Of the rows of its last revision, as a piece encodes them. */
   readonly lastRowsSha256: string;
@@ -50,13 +52,31 @@ export type Proof = {
 /** A restore. The backup accepts its cluster, and later restores raise the revision further. */
 export type Restore = { readonly clusterId: string; readonly revision: number };
 
-export type Records = { timelines: Timeline; bases: Base; windows: Window; proofs: Proof; restores: Restore };
+/** The last good point before an accident. A release with the same number ends it. */
+export type Pin = {
+  readonly timeline: number;
+  readonly revision: number;
+  /** This base is kept, with its log up to `until`: the last revision before the alarm. */
+  readonly base: number;
+  readonly until: number;
+  readonly reason: string;
+};
+
+export type Records = {
+  timelines: Timeline;
+  bases: Base;
+  windows: Window;
+  proofs: Proof;
+  restores: Restore;
+  pins: Pin;
+  releases: object;
+};
 export type Kind = keyof Records;
 export type Stored<T> = T & { readonly number: number; readonly time: number };
 
-export const RECORD_NAME = /^(timelines|bases|windows|proofs|restores)\/(\d+)$/;
+export const RECORD_NAME = /^(timelines|bases|windows|proofs|restores|pins|releases)\/(\d+)$/;
 export const PIECE_NAME = /^log\/(\d+)\/(\d+)$/;
-export const SNAPSHOT_NAME = /^snapshots\/(\d+)-[0-9a-f]+\.db(\.encrypted)?$/;
+export const SNAPSHOT_NAME = /^snapshots\/(\d+)-[0-9a-f]+\.db\.gz(\.age)?$/;
 
 export function recordName(kind: Kind | "log" | "snapshots", number: number): string {
   return `${kind}/${`${number}`.padStart(6, "0")}`;

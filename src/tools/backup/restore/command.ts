@@ -11,6 +11,7 @@ import { Catalog } from "../catalog.ts";
 import { BackupError, DamageError } from "../errors.ts";
 import { count, STORE_FLAGS, type Task, withRepository } from "../flags.ts";
 import { timeText } from "../format/records.ts";
+import { refuseIfPinned } from "../pins.ts";
 import { createFile } from "../store/directory.ts";
 import { describePoint } from "./losses.ts";
 import { restoreMember } from "./member.ts";
@@ -47,7 +48,7 @@ Keys that exist stay as they are. A namespace comes from just before its deletio
     count("revision", "the revision to restore (default: the newest)"),
     string("time", "the time to restore, with its zone: 2026-03-01T09:30:00Z"),
     count("timeline", "the timeline, where several have that revision (default: the newest)"),
-    count("base", "the base to start from (default: the nearest)"),
+    count("full-snapshot", "the full snapshot to start from (default: the nearest)"),
     bool("apply", "write the data directory, or the keys"),
     string("plan", "as the dry run prints it; gives all members of a cluster the same data"),
     string("snapshot-out", "write a snapshot file for etcdutl instead, with the original revisions"),
@@ -65,7 +66,7 @@ function refuse(message: string): never {
 function adviseAround(error: unknown): never {
   if (!(error instanceof DamageError)) throw error;
   const first = /^log\/\d+\/(\d+)/.exec(error.message)?.[1];
-  const way = first === undefined ? "an older --base" : `--revision ${Number(first) - 1}`;
+  const way = first === undefined ? "an older --full-snapshot" : `--revision ${Number(first) - 1}`;
   throw new BackupError(
     `${error.message}. Nothing was changed. Try ${way}; cairn backup verify lists all damage`,
   );
@@ -82,7 +83,7 @@ function wishOf(flags: FlagSet): Wish & { readonly plan?: Plan } {
   const wish = {
     time,
     timeline: flags.number("timeline"),
-    base: flags.number("base"),
+    base: flags.number("full-snapshot"),
     revision: flags.number("revision"),
   };
   if (time !== 0 && wish.revision !== 0) refuse("give --revision or --time, not both");
@@ -95,6 +96,7 @@ function wishOf(flags: FlagSet): Wish & { readonly plan?: Plan } {
 
 /** A plan fixes the revision, but must not bring back changes from after --time. */
 async function pointOf(catalog: Catalog, wish: Wish): Promise<Point> {
+  if (wish.timeline + wish.base + wish.revision + wish.time === 0) refuseIfPinned(catalog);
   const point = await findPoint(catalog, wish);
   if (wish.time === 0 || wish.revision === 0) return point;
   if (

@@ -54,10 +54,11 @@ export async function describePoint(
   const { base, revision } = point;
   const timelines = new Set(catalog.records.bases.map(({ timeline }) => timeline)).size;
   const others = timelines > 1 ? ` (one of ${timelines}: see cairn backup status)` : "";
-  const log = catalog.hasLog(base)
-    ? `${revision - base.revision} revisions of the log`
-    : "no log: it is older than the window";
-  const text = `Point     revision ${revision}, received ${timeText(time)}, of timeline ${base.timeline}${others}\nFrom      base ${base.number} and ${log}`;
+  const log =
+    catalog.hasLog(base) || revision > base.revision
+      ? `${revision - base.revision} revisions from deltas`
+      : "no deltas: it is older than the window";
+  const text = `Point     revision ${revision}, received ${timeText(time)}, of timeline ${base.timeline}${others}\nFrom      full snapshot ${base.number} and ${log}`;
   if (wish.time === 0) return text;
   const [next] = await nextChanges(catalog, point);
   if (next !== undefined && next.time - time <= SILENCE_MILLIS) return text;

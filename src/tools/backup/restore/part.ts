@@ -188,7 +188,7 @@ class PartialRestore {
         throw new BackupError(`${namespace} did not exist at that point; ${FIND_POINT}`);
       if (found.metadata?.isTerminating)
         throw new BackupError(
-          `${namespace} was already Terminating at that point, and may have lost objects. Give an earlier --revision or --time; with neither, the log is searched for the moment before`,
+          `${namespace} was already Terminating at that point, and may have lost objects. Give an earlier --revision or --time; with neither, the deltas are searched for the moment before`,
         );
     }
   }

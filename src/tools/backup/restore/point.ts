@@ -23,7 +23,8 @@ export async function findPoint(catalog: Catalog, wish: Wish): Promise<Point> {
     ({ timeline, number }) => [0, timeline].includes(wish.timeline) && [0, number].includes(wish.base),
   );
   const newest = bases.at(-1);
-  if (newest === undefined) throw new BackupError(`there is no such base or timeline; ${SEE_STATUS}`);
+  if (newest === undefined)
+    throw new BackupError(`there is no such full snapshot or timeline; ${SEE_STATUS}`);
   if (wish.revision !== 0) return atRevision(catalog, bases, wish.revision);
   if (wish.time !== 0) return atTime(catalog, bases, wish.time);
   return { base: newest, revision: await lastRevision(catalog, newest) };
@@ -42,7 +43,7 @@ export function raisedRevision(catalog: Catalog, restoredBefore: number): number
 }
 
 async function lastRevision(catalog: Catalog, base: Stored<Base>): Promise<number> {
-  if (!catalog.hasLog(base)) return base.revision;
+  if (!catalog.hasLog(base)) return catalog.keptUntil(base);
   return Math.max(catalog.witnessed(base.timeline), (await catalog.lastPiece(base.timeline))?.last ?? 0);
 }
 
@@ -78,12 +79,12 @@ async function atTime(catalog: Catalog, bases: readonly Stored<Base>[], time: nu
     `the backup's clock went back over ${timeText(time)}: use --revision; ${SEE_STATUS}`,
   );
   if (bases.slice(0, at).some((each) => each.time > time + CLOCK_STEP_MILLIS)) throw jumped;
-  if (!catalog.hasLog(base)) return { base, revision: base.revision };
-  const until = bases.slice(at + 1).find(({ timeline }) => timeline === base.timeline)?.revision;
+  const next = bases.slice(at + 1).find(({ timeline }) => timeline === base.timeline)?.revision;
+  const kept = catalog.hasLog(base) ? undefined : catalog.keptUntil(base);
   let before: number | undefined;
   let last = base.revision;
   let latest = 0;
-  for await (const piece of catalog.log(base.timeline, base.revision, until)) {
+  for await (const piece of catalog.log(base.timeline, base.revision, kept ?? next)) {
     for (const [revision, arrived] of piece.times) {
       if (arrived > time) before ??= revision - 1;
       else if (latest > time + CLOCK_STEP_MILLIS) throw jumped;
@@ -91,5 +92,5 @@ async function atTime(catalog: Catalog, bases: readonly Stored<Base>[], time: nu
     }
     last = piece.last;
   }
-  return { base, revision: Math.max(base.revision, before ?? last) };
+  return { base, revision: Math.max(base.revision, Math.min(before ?? last, kept ?? last)) };
 }

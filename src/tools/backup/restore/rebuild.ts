@@ -128,7 +128,7 @@ async function copyLog(
   let { time } = base;
   for await (const piece of catalog.log(base.timeline, base.revision, revision)) {
     work.signal.throwIfAborted();
-    work.progress("reading the log", piece.last - base.revision, revision - base.revision);
+    work.progress("reading the deltas", piece.last - base.revision, revision - base.revision);
     file.append(piece.rows);
     time = timeOf(piece, revision);
     for (const [text, ttl] of Object.entries(piece.leases)) {

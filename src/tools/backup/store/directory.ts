@@ -20,11 +20,18 @@ const ADVICE: Readonly<Record<string, string>> = {
   ENOTDIR: "--store must be a directory",
 };
 
+type Owner = { readonly uid: number; readonly gid: number };
+
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? "";
 
 /** For what another process may delete meanwhile. */
 function unlessMissing(error: unknown): undefined {
   if (codeOf(error) !== "ENOENT") throw error;
+}
+
+/** Root cannot change owners on NFS with root_squash, or in a container without capabilities. */
+function unlessDenied(error: unknown): void {
+  if (!["EPERM", "EINVAL", "ENOTSUP"].includes(codeOf(error))) throw error;
 }
 
 export class DirectoryStore implements Store {
@@ -34,9 +41,12 @@ export class DirectoryStore implements Store {
     this.url = resolve(path);
   }
 
-  create(name: string, body: Body, signal?: AbortSignal): Promise<void> {
+  async create(name: string, body: Body, signal?: AbortSignal): Promise<void> {
+    // A release or a restore under sudo must leave records that the backup's user can read.
+    const stats = process.geteuid?.() === 0 ? await fs.stat(this.url).catch(() => undefined) : undefined;
+    const owner = stats?.uid === 0 ? undefined : stats;
     const temporary = join(this.url, UNFINISHED, randomBytes(8).toString("hex"));
-    return createFile(join(this.url, name), temporary, body, signal);
+    return createFile(join(this.url, name), temporary, body, signal, owner);
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array> {
@@ -101,12 +111,14 @@ export async function createFile(
   temporary: string,
   body: Body,
   signal?: AbortSignal,
+  owner?: Owner,
 ): Promise<void> {
   try {
-    await makeDirectory(dirname(temporary));
-    await makeDirectory(dirname(path));
+    await makeDirectory(dirname(temporary), owner);
+    await makeDirectory(dirname(path), owner);
     const file = await fs.open(temporary, "wx", 0o600);
     try {
+      if (owner !== undefined) await file.chown(owner.uid, owner.gid).catch(unlessDenied);
       await fs.writeFile(file, chunksOf(body), { signal });
       await file.sync();
     } finally {
@@ -130,10 +142,13 @@ function failure(action: string, path: string, error: unknown): StoreError {
   );
 }
 
-async function makeDirectory(path: string): Promise<void> {
+async function makeDirectory(path: string, owner: Owner | undefined): Promise<void> {
   const first = await fs.mkdir(path, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
-  for (let made = path; made.length >= first.length; made = dirname(made)) await flush(dirname(made));
+  for (let made = path; made.length >= first.length; made = dirname(made)) {
+    if (owner !== undefined) await fs.lchown(made, owner.uid, owner.gid).catch(unlessDenied);
+    await flush(dirname(made));
+  }
 }
 
 async function flush(directory: string): Promise<void> {

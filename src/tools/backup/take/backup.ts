@@ -1,18 +1,23 @@
 // A running backup: one timeline after the other. It must never add one cluster's data to another's backup. What is
 // wrong at the start ends it; later failures raise an alarm and are tried again.
+
 import { randomBytes } from "node:crypto";
 import { pause } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
 import { Catalog } from "../catalog.ts";
-import { BackupError, DamageError, isExpected, TimelineEnded } from "../errors.ts";
+import { BackupError, DamageError, HistoryRewound, isExpected, TimelineEnded } from "../errors.ts";
+import { PIECE_NAME, SNAPSHOT_NAME } from "../format/records.ts";
+import { addPin } from "../pins.ts";
 import { progressLines } from "../progress.ts";
 import type { Repository } from "../repository.ts";
+import { accidentBefore } from "./accidents.ts";
 import { Health } from "./health.ts";
 import { LeaseTimes } from "./lease-times.ts";
-import { LogWriter } from "./log-writer.ts";
+import { type AccidentPolicy, LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
 import { Shipper, together } from "./shipper.ts";
 import type { Head, Source } from "./source.ts";
+import { StoreCheck } from "./store-check.ts";
 import { Upkeep } from "./upkeep.ts";
 
 export class Backup {
@@ -22,7 +27,9 @@ export class Backup {
   readonly #settings: BackupSettings;
   /** Undefined until the start has succeeded. */
   #upkeep: Upkeep | undefined;
-  #ended: { readonly timeline: number; readonly reason: string } | undefined;
+  #ended: { readonly timeline: number; readonly error: TimelineEnded } | undefined;
+  /** Stands in for the records, if the store loses them. */
+  #clusterId: string | undefined;
 
   constructor(repository: Repository, source: Source, settings: BackupSettings) {
     this.#repository = repository;
@@ -55,7 +62,7 @@ export class Backup {
   #failed(error: unknown): void {
     if (!isExpected(error) || this.#upkeep === undefined) throw error;
     if (error instanceof TimelineEnded && !(this.#settings.once && this.#ended !== undefined)) {
-      this.#ended = { timeline: this.health.timeline, reason: error.message };
+      this.#ended = { timeline: this.health.timeline, error };
       this.health.hasBase = false;
     } else this.health.failed("timeline", error);
   }
@@ -63,8 +70,10 @@ export class Backup {
   async #open(signal: AbortSignal): Promise<LogWriter> {
     const catalog = await Catalog.load(this.#repository);
     await this.#source.choose(signal);
-    const head = await this.#source.head(signal);
+    const head = await this.#source.countedHead(signal);
     this.#checkOwner(catalog, head);
+    this.#clusterId = head.clusterId;
+    this.health.setPins(catalog.pins);
     const log = await this.#logFor(catalog, head);
     this.health.timeline = log.timeline.number;
     this.health.hasBase = catalog.basesOf(log.timeline.number).length > 0;
@@ -75,32 +84,47 @@ export class Backup {
 
   #checkOwner({ isBackup, sizes, records }: Catalog, { clusterId }: Head): void {
     const { url } = this.#repository.store;
-    const [other] = sizes.keys();
+    const other = [...sizes.keys()].find((name) => !SNAPSHOT_NAME.test(name));
     if (!isBackup && other !== undefined)
       throw new BackupError(
         `${url} holds other files, such as ${other}: choose an empty directory or prefix`,
       );
     if (!isBackup || (this.#settings.adopt && this.#upkeep === undefined)) return;
     const owner = records.timelines.at(-1);
+    // Pieces that were written after the store was emptied restore nothing, and have no owner.
+    const hasOnlyPieces = [...sizes.keys()].every((name) => PIECE_NAME.test(name));
+    if (owner === undefined && (hasOnlyPieces || clusterId === this.#clusterId)) return;
     if ([owner, ...records.restores].some((each) => each?.clusterId === clusterId)) return;
     throw new BackupError(
       `${url} holds the backup of cluster ${owner?.clusterId ?? "(unknown)"}, but the endpoints belong to ${clusterId}. Choose another --store; or, if this cluster replaces that one, start once with --adopt`,
     );
   }
 
-  async #logFor(catalog: Catalog, head: Head): Promise<LogWriter> {
-    const { print } = this.#settings;
+  async #logFor(catalog: Catalog, head: Head & { readonly keys: number }): Promise<LogWriter> {
+    const { print, vanishedPercent } = this.#settings;
+    const policy: AccidentPolicy = {
+      vanishedPercent,
+      pin: async (timeline, accident) =>
+        this.health.setPins(
+          await addPin(
+            await Catalog.load(this.#repository),
+            { ...accident, timeline },
+            this.health.wallTime(),
+          ),
+        ),
+    };
     const leases = new LeaseTimes(this.#source);
-    const number = catalog.nextNumber("timelines");
+    // An emptied store may get its content back, so no number is used twice.
+    const number = Math.max(catalog.nextNumber("timelines"), this.health.timeline + 1);
     const last = catalog.records.timelines.find((each) => each.number === number - 1);
     let reason: string;
     if (last === undefined)
       reason = number === 1 ? "the first backup" : "the record of the last timeline is lost";
     else if (last.clusterId !== head.clusterId) reason = `the cluster's id is now ${head.clusterId}`;
-    else if (last.number === this.#ended?.timeline) reason = this.#ended.reason;
+    else if (last.number === this.#ended?.timeline) reason = this.#ended.error.message;
     else {
       try {
-        const log = await new LogWriter(this.#repository, last, leases).resume(catalog);
+        const log = await new LogWriter(this.#repository, last, leases, policy).resume(catalog);
         print(`timeline ${last.number} continues after revision ${log.stored}`);
         return log;
       } catch (error) {
@@ -108,6 +132,9 @@ export class Backup {
         reason = error.message;
       }
     }
+    const isRewound = this.#ended?.timeline === last?.number && this.#ended?.error instanceof HistoryRewound;
+    const accident = await accidentBefore(catalog, head, isRewound ? reason : undefined, vanishedPercent);
+    if (accident !== undefined) await policy.pin(accident.timeline, accident);
     const origin = randomBytes(32).toString("hex");
     const timeline = await this.#repository.writeRecord("timelines", {
       ...head,
@@ -117,7 +144,7 @@ export class Backup {
       time: this.health.wallTime(),
     });
     print(`timeline ${number} begins at revision ${head.revision}: ${reason}`);
-    return new LogWriter(this.#repository, timeline, leases);
+    return new LogWriter(this.#repository, timeline, leases, policy);
   }
 
   #follow(log: LogWriter, stop: AbortSignal): Promise<void> {
@@ -126,7 +153,8 @@ export class Backup {
     return together(stop, [
       (signal) => shipper.receive(signal),
       (signal) => shipper.store(signal, stop),
-      (signal) => this.#upkeep!.run({ signal, progress, shipper, timeline: log.timeline.number }),
+      (signal) => new StoreCheck(this.#repository, log, this.health).run(this.#settings.checkMillis, signal),
+      (signal) => this.#upkeep!.run({ signal, progress, shipper, log, timeline: log.timeline.number }),
     ]);
   }
 }

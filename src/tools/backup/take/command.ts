@@ -1,4 +1,5 @@
 // `cairn backup run`: its flags, signals and metrics endpoint.
+
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { errorText } from "../../../base/error-text.ts";
@@ -13,16 +14,19 @@ import { MetricsRegistry } from "../../../node/metrics/registry.ts";
 import { BackupError } from "../errors.ts";
 import { count, duration, RETENTION_FLAGS, retentionOf, type Task, withRepository } from "../flags.ts";
 import { timeText } from "../format/records.ts";
+import { pinText } from "../pins.ts";
 import { Backup } from "./backup.ts";
 import type { Health } from "./health.ts";
 import type { BackupSettings } from "./settings.ts";
 import { Source } from "./source.ts";
 
+const CHECK_MILLIS = 10_000;
+
 export const RUN: CommandSpec = {
   use: "run --store STORE --endpoints URLS",
   short: "Backs up a cluster of Cairn or etcd continuously",
   long: `
-Stores a snapshot (a base) at intervals and every change behind it, until it is stopped. It reads
+Stores a full snapshot at intervals and every change in deltas, until it is stopped. It reads
 from a follower among the endpoints, and continues where the store ends. At intervals it restores
 the backup into a temporary file (in TMPDIR) and compares its HashKV with the cluster's; only then
 does it delete what is too old. The connection flags and ETCDCTL_ variables are etcdctl's.`,
@@ -32,12 +36,13 @@ does it delete what is too old. The connection flags and ETCDCTL_ variables are 
     ...GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: ["write-out", "hex", "debug"].includes(flag.name) })),
     ...RETENTION_FLAGS,
     duration("flush-interval", "how often new changes are stored", 2),
-    duration("base-interval", "how often a base is taken", 3600),
-    duration("prove-interval", "how often a test restore and a clean-up run", 3600),
+    duration("full-snapshot-interval", "how often a full snapshot is taken", 3600),
+    duration("verify-interval", "how often a test restore and a clean-up run", 3600),
     count("snapshot-rate", "MiB per second at which snapshots are read; 0 for no limit", 50),
+    count("vanished-keys-percent", "alarm and pin when more of the keys vanish; 100 for never", 50),
     bool("prune", "delete what is too old; false for stores that forbid deletion", true),
     bool("adopt", "continue the backup of a cluster with another id, on a new timeline"),
-    bool("once", "take one base, prove it, clean up and exit; 0 only if all of it worked"),
+    bool("once", "take one full snapshot, verify it, clean up and exit; 0 only if all of it worked"),
     string("listen-metrics", "HOST:PORT for /metrics and /health"),
   ],
   run: withRepository(run),
@@ -52,8 +57,10 @@ function settingsOf({ flags, print }: Task): BackupSettings {
     print: (line) => print(`${timeText(Date.now())} ${line}`),
     wallTime: Date.now,
     flushMillis: interval("flush-interval"),
-    baseMillis: interval("base-interval"),
-    proveMillis: interval("prove-interval"),
+    baseMillis: interval("full-snapshot-interval"),
+    proveMillis: interval("verify-interval"),
+    checkMillis: CHECK_MILLIS,
+    vanishedPercent: flags.number("vanished-keys-percent"),
     bytesPerSecond: flags.number("snapshot-rate") * 2 ** 20,
     retention: flags.bool("prune") ? retentionOf(flags) : undefined,
     adopt: flags.bool("adopt"),
@@ -77,6 +84,8 @@ async function run(task: Task): Promise<void> {
   try {
     settings.print(`backing up ${options.endpoints.join(", ")} to ${task.repository.store.url}`);
     await backup.run(stop.signal);
+    if (settings.once && backup.health.pins.length > 0)
+      throw new BackupError(`the backup is stored, but ${backup.health.pins.map(pinText).join("; ")}`);
     settings.print(settings.once ? "done" : "stopped; everything that had arrived is stored");
   } finally {
     process.off("SIGINT", abort).off("SIGTERM", abort);

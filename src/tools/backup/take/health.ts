@@ -1,11 +1,23 @@
 // What a running backup knows about itself: its alarms, its log lines and its metrics. It must never report a recovery
 // point that cannot be restored, and every alarm must be able to clear.
+
 import { goDuration } from "../../../base/go/duration.ts";
 import { systemClock } from "../../../client/clock.ts";
 import type { Metrics } from "../../../ports/metrics.ts";
 import { withAdvice } from "../errors.ts";
+import type { Pin, Stored } from "../format/records.ts";
+import { pinText } from "../pins.ts";
 
-const PARTS = ["cluster", "store", "timeline", "base", "test_restore", "clean_up"] as const;
+const PARTS = [
+  "cluster",
+  "store",
+  "timeline",
+  "contents",
+  "accident",
+  "full_snapshot",
+  "test_restore",
+  "clean_up",
+] as const;
 export type Part = (typeof PARTS)[number];
 
 const REPEAT_MILLIS = 60_000;
@@ -30,6 +42,7 @@ export class Health {
   provenTime = 0;
   readonly #options: HealthOptions;
   readonly #alarms = new Map<Part, { text: string; printedAt: number }>();
+  #pins: readonly Stored<Pin>[] = [];
   #revision = 0;
   #safeAt = Number.NEGATIVE_INFINITY;
   #clockOffset: number;
@@ -42,9 +55,23 @@ export class Health {
   /** Empty if the backup is healthy. */
   get problems(): string[] {
     const alarms = [...this.#alarms].map(([part, { text }]) => `${part}: ${text}`);
-    if (!this.hasBase) return [...alarms, "the timeline has no base yet"];
+    if (!this.hasBase) return [...alarms, "the timeline has no full snapshot yet"];
     const isBehind = this.#lagMillis > this.#options.flushMillis + LAG_MILLIS_MAX;
     return isBehind ? [...alarms, "the backup has not caught up with the cluster"] : alarms;
+  }
+
+  get pins(): readonly Stored<Pin>[] {
+    return this.#pins;
+  }
+
+  /** Their alarm lasts until the last one is released. */
+  setPins(pins: readonly Stored<Pin>[]): void {
+    for (const pin of pins)
+      if (!this.#pins.some(({ number }) => number === pin.number))
+        this.#options.print(`ALARM accident: ${pinText(pin)}`);
+    this.#pins = pins;
+    if (pins.length === 0) this.passed("accident");
+    else this.#alarms.set("accident", { text: pins.map(pinText).join("; "), printedAt: systemClock.now() });
   }
 
   wallTime(): number {
@@ -92,9 +119,13 @@ export class Health {
       () => this.#lagMillis / 1000,
     );
     gauge("recovery_point_revision", "The newest revision that can be restored.", () => this.#revision);
-    gauge("last_base_timestamp_seconds", "When the newest base was taken.", () => this.baseTime / 1000);
     gauge(
-      "last_proven_restore_timestamp_seconds",
+      "last_full_snapshot_timestamp_seconds",
+      "When the newest full snapshot was taken.",
+      () => this.baseTime / 1000,
+    );
+    gauge(
+      "last_verified_timestamp_seconds",
       "When a test restore last had the cluster's HashKV.",
       () => this.provenTime / 1000,
     );

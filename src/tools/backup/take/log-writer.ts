@@ -1,22 +1,35 @@
 // Collects the revisions of one timeline and writes them as pieces. A piece whose write has failed is repeated
 // unchanged, because the store may have it after all.
+
 import { bytesSource } from "../../../storage/bbolt/reader.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
 import type { Catalog } from "../catalog.ts";
-import { DamageError, TimelineEnded } from "../errors.ts";
-import { sha256 } from "../format/envelope.ts";
-import { decodeRows, encodeRows, type Piece, rowOfEvent } from "../format/piece.ts";
-import { pieceName, type Stored, type Timeline } from "../format/records.ts";
+import { DamageError, HistoryRewound, TimelineEnded } from "../errors.ts";
+import { sha256 } from "../format/packing.ts";
+import { decodeRows, encodeRows, type KeyCount, type Piece, rowOfEvent } from "../format/piece.ts";
+import { type Base, pieceName, type Stored, type Timeline } from "../format/records.ts";
 import type { Repository } from "../repository.ts";
+import { type Accident, countKeys, steadyCount } from "./accidents.ts";
 import type { LeaseTimes } from "./lease-times.ts";
 
 const PIECE_BYTES = 8 << 20;
 /** While the store is slow or away. Beyond this, the cluster's history is the buffer. */
 const WAITING_BYTES_MAX = 128 << 20;
 /** Approximate memory of a waiting revision beside its rows. */
-const REVISION_BYTES = 256;
+const REVISION_BYTES = 384;
 
-type Waiting = { readonly rows: Buffer; readonly time: number; readonly leases: readonly bigint[] };
+type Waiting = {
+  readonly rows: Buffer;
+  readonly time: number;
+  readonly leases: readonly bigint[];
+  readonly count: KeyCount;
+  readonly accident: Accident | undefined;
+};
+
+export type AccidentPolicy = {
+  readonly vanishedPercent: number;
+  pin(timeline: number, accident: Accident): Promise<void>;
+};
 
 export class LogWriter {
   readonly timeline: Stored<Timeline>;
@@ -24,6 +37,14 @@ export class LogWriter {
   received: number;
   /** The last revision that is in the store. */
   stored: number;
+  /** The newest base of the timeline. */
+  base: Stored<Base> | undefined;
+  /** The first revisions of the pieces behind it. */
+  neededPieces: number[] = [];
+  readonly #policy: AccidentPolicy;
+  #count: KeyCount;
+  /** That of the unwritten piece, until it is pinned. */
+  #accident: Accident | undefined;
   readonly #repository: Repository;
   readonly #leases: LeaseTimes;
   readonly #waiting: Waiting[] = [];
@@ -33,7 +54,14 @@ export class LogWriter {
   #lastRows: Buffer | string | undefined;
   #unwritten: Piece | undefined;
 
-  constructor(repository: Repository, timeline: Stored<Timeline>, leases: LeaseTimes) {
+  constructor(
+    repository: Repository,
+    timeline: Stored<Timeline>,
+    leases: LeaseTimes,
+    policy: AccidentPolicy,
+  ) {
+    this.#policy = policy;
+    this.#count = steadyCount(timeline.keys, timeline.revision);
     this.#repository = repository;
     this.#leases = leases;
     this.timeline = timeline;
@@ -49,11 +77,27 @@ export class LogWriter {
     else {
       this.received = this.stored = piece.last;
       this.#previous = piece.sha256;
+      this.#count = piece.count;
       this.#lastRows = encodeRows([...decodeRows(bytesSource(piece.rows), piece.last, piece.last)]);
     }
     if (this.stored < catalog.witnessed(number))
       throw new DamageError(`${pieceName(number, this.stored + 1)} is missing`);
+    const base = catalog.basesOf(number).at(-1);
+    if (base === undefined) return this;
+    if (catalog.sizes.get(base.snapshot) !== base.size)
+      throw new DamageError(`${base.snapshot} is missing or has the wrong size`);
+    const { damage } = await catalog.reach(base);
+    if (damage !== undefined) throw new DamageError(damage);
+    this.neededPieces = catalog.pieces.get(number) ?? [];
+    this.setBase(base);
     return this;
+  }
+
+  setBase(base: Stored<Base>): void {
+    this.base = base;
+    this.neededPieces = this.neededPieces.filter(
+      (_, at, all) => (all[at + 1] ?? this.stored + 1) > base.revision + 1,
+    );
   }
 
   get isFull(): boolean {
@@ -70,13 +114,15 @@ export class LogWriter {
     if (revision === this.received) {
       const known = this.#lastRows ?? rows;
       if (typeof known === "string" ? known !== sha256(rows) : !known.equals(rows))
-        throw new TimelineEnded(
+        throw new HistoryRewound(
           `revision ${revision} of the cluster differs from the backup's: it was restored`,
         );
     } else if (revision === this.received + 1) {
       const leases = events.map(({ kv }) => kv!.lease).filter((id) => id !== 0n);
       for (const id of leases) this.#leases.expect(id);
-      this.#waiting.push({ rows, time, leases });
+      const { count, accident } = countKeys(this.#count, events, time, this.#policy.vanishedPercent);
+      this.#count = count;
+      this.#waiting.push({ rows, time, leases, count, accident });
       this.#waitingBytes += rows.length + REVISION_BYTES;
     } else throw new TimelineEnded(`the cluster's revision went from ${this.received} to ${revision}`);
     this.received = revision;
@@ -87,7 +133,13 @@ export class LogWriter {
   async flush(): Promise<void> {
     for (const end = this.received; this.stored < end; ) {
       this.#unwritten ??= await this.#nextPiece();
+      if (this.#accident !== undefined) {
+        // Before the piece: after a crash between the two, nothing would notice the accident again.
+        await this.#policy.pin(this.timeline.number, this.#accident);
+        this.#accident = undefined;
+      }
       this.#previous = await this.#repository.writePiece(this.timeline.number, this.#unwritten);
+      this.neededPieces.push(this.#unwritten.first);
       this.stored = this.#unwritten.last;
       this.#unwritten = undefined;
     }
@@ -96,10 +148,14 @@ export class LogWriter {
   async #nextPiece(): Promise<Piece> {
     let count = 0;
     let bytes = 0;
-    while (count < this.#waiting.length && bytes < PIECE_BYTES)
+    while (count < this.#waiting.length && bytes < PIECE_BYTES) {
+      // An accident begins a piece, so that its pin names only stored revisions.
+      if (count > 0 && this.#waiting[count]!.accident !== undefined) break;
       bytes += this.#waiting[count++]!.rows.length + REVISION_BYTES;
+    }
     const taken = this.#waiting.splice(0, count);
     this.#waitingBytes -= bytes;
+    this.#accident = taken[0]!.accident;
     const first = this.stored + 1;
     return {
       first,
@@ -109,6 +165,7 @@ export class LogWriter {
         time === taken[at - 1]?.time ? [] : [[first + at, time] as const],
       ),
       leases: await this.#leases.of([...new Set(taken.flatMap(({ leases }) => leases))]),
+      count: taken.at(-1)!.count,
       rows: Buffer.concat(taken.map(({ rows }) => rows)),
     };
   }

@@ -5,6 +5,10 @@ import type { HealthOptions } from "./health.ts";
 export type BackupSettings = HealthOptions & {
   readonly baseMillis: number;
   readonly proveMillis: number;
+  /** Between looks at the store. */
+  readonly checkMillis: number;
+  /** It is an accident if more of the keys vanish. */
+  readonly vanishedPercent: number;
   /** For snapshots; 0 for no limit. */
   readonly bytesPerSecond: number;
   /** Undefined: nothing is ever deleted. */

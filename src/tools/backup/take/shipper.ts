@@ -5,7 +5,7 @@ import { Condition, pause, whenAborted } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
-import { TimelineEnded } from "../errors.ts";
+import { HistoryRewound, TimelineEnded } from "../errors.ts";
 import { StoreError } from "../store/store.ts";
 import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
@@ -129,7 +129,7 @@ export class Shipper {
     const { clusterId, revision } = await this.#source.head(signal);
     if (clusterId !== timeline.clusterId) throw new TimelineEnded(`the cluster's id is now ${clusterId}`);
     if (revision < received)
-      throw new TimelineEnded(
+      throw new HistoryRewound(
         `the cluster's revision fell from ${received} to ${revision}: it was restored or replaced`,
       );
     return { at, revision };

@@ -1,5 +1,4 @@
 // Downloads a member's snapshot at a limited rate, and reads what the record of its base needs.
-import { createHash } from "node:crypto";
 import { FormatError } from "../../../base/format-error.ts";
 import type { Pace, Steps } from "../../../base/pace.ts";
 import { pause } from "../../../client/background.ts";
@@ -10,7 +9,7 @@ import type { Row } from "../../../storage/bbolt/rows.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
 import { BackupError } from "../errors.ts";
-import { sha256 } from "../format/envelope.ts";
+import { sha256 } from "../format/packing.ts";
 import { encodeRows } from "../format/piece.ts";
 import type { Base } from "../format/records.ts";
 import { paced, type Work } from "../progress.ts";
@@ -25,14 +24,12 @@ export async function downloadSnapshot(
   file: ScratchFile,
   bytesPerSecond: number,
   work: Work,
-): Promise<LastRevision & Pick<Base, "size" | "sha256">> {
+): Promise<LastRevision> {
   const { signal } = work;
   const { dbSize } = await member.maintenance.status({ signal });
   const began = member.clock.now();
-  const hash = createHash("sha256");
   let size = 0;
   for await (const bytes of checkedSnapshot(member.maintenance.snapshot({ signal }))) {
-    hash.update(bytes);
     file.append(bytes);
     size += bytes.length;
     work.progress("taking a snapshot", size, dbSize);
@@ -40,8 +37,7 @@ export async function downloadSnapshot(
     if (early > 1) await pause(member.clock, early, signal);
   }
   try {
-    const last = await paced(work, (pace) => lastRevision(new BoltFile(file.content()), pace));
-    return { ...last, size, sha256: hash.digest("hex") };
+    return await paced(work, (pace) => lastRevision(new BoltFile(file.content()), pace));
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     throw new BackupError(

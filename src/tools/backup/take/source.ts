@@ -13,40 +13,67 @@ export type Head = { readonly clusterId: string; readonly revision: number };
 const FOLLOWER_MILLIS = 300;
 /** A member that is silent for this long is compared with the others, and then has as long again to answer. */
 const SILENT_MILLIS = 400;
+const COUNT_MILLIS = 60_000;
 
 export class Source {
-  readonly #members: readonly ServiceClient[];
-  #member: ServiceClient;
+  readonly #options: ClientOptions;
+  readonly #members: ServiceClient[];
+  #chosen = 0;
+  #isClosed = false;
 
   constructor(options: ClientOptions) {
-    const plain = { plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
+    this.#options = { ...options, plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
     this.#members = options.endpoints.map(
-      (each) => new ServiceClient({ ...options, ...plain, endpoints: [each] }),
+      (each) => new ServiceClient({ ...this.#options, endpoints: [each] }),
     );
-    this.#member = this.#members[0]!;
   }
 
   get member(): ServiceClient {
-    return this.#member;
+    return this.#members[this.#chosen]!;
   }
 
   /** Chooses a member that is part of a quorum. Rejects with the first endpoint's error if there is none. */
   async choose(signal: AbortSignal): Promise<void> {
-    const candidates = this.#members.map(async (member) => {
-      await headOf(member, signal);
+    const candidates = this.#members.map(async (member, at) => {
+      await headOf(member, signal).catch((error: unknown) => {
+        if (!signal.aborted && member === this.#members[at]) this.#dropToken(at);
+        throw error;
+      });
       const { header, leader } = await member.maintenance.status({ signal });
       if (leader === header!.memberId && this.#members.length > 1)
         await pause(member.clock, FOLLOWER_MILLIS, signal);
-      return member;
+      return at;
     });
-    this.#member = await Promise.any(candidates).catch(({ errors }: AggregateError) =>
+    this.#chosen = await Promise.any(candidates).catch(({ errors }: AggregateError) =>
       Promise.reject(errors[0]),
     );
   }
 
+  /**
+   * A simple token names a Raft index, and a member waits for that index before it checks the token. A restore sets
+   * the index back, so calls with an older token time out and are never refused.
+   */
+  #dropToken(at: number): void {
+    if (this.#isClosed || !this.#options.username) return;
+    this.#members[at]!.close();
+    this.#members[at] = new ServiceClient({ ...this.#options, endpoints: [this.#options.endpoints[at]!] });
+  }
+
+  /** Like `head`, with the number of keys, for which the member walks its index. */
+  async countedHead(signal: AbortSignal): Promise<Head & { readonly keys: number }> {
+    const { header, count } = await this.member.kv.get("", {
+      prefix: true,
+      countOnly: true,
+      requireLeader: true,
+      signal,
+      timeoutMillis: COUNT_MILLIS,
+    });
+    return { clusterId: hexId(header!.clusterId), revision: header!.revision, keys: count };
+  }
+
   /** A linearizable read: the member then has everything that was acknowledged before. */
   head(signal: AbortSignal): Promise<Head> {
-    return headOf(this.#member, signal);
+    return headOf(this.member, signal);
   }
 
   /**
@@ -54,8 +81,8 @@ export class Source {
    * the cluster then takes writes that the backup does not see. A cluster that is slow as a whole is waited for.
    */
   async watchSilence(signal: AbortSignal): Promise<void> {
-    const { clock, endpoints } = this.#member;
-    const others = this.#members.filter((member) => member !== this.#member);
+    const { clock, endpoints } = this.member;
+    const others = this.#members.filter((member) => member !== this.member);
     for (let hasAnswer = false; ; ) {
       await pause(clock, SILENT_MILLIS, signal);
       signal.throwIfAborted();
@@ -71,7 +98,7 @@ export class Source {
   /** Changes with every change of users and roles. etcd 3.4 cannot tell. */
   async authState(signal: AbortSignal): Promise<string> {
     try {
-      const { enabled, authRevision } = await this.#member.auth.status({ signal });
+      const { enabled, authRevision } = await this.member.auth.status({ signal });
       return `${enabled} ${authRevision}`;
     } catch (error) {
       if (error instanceof RpcError && error.code === Code.Unimplemented) return "";
@@ -80,6 +107,7 @@ export class Source {
   }
 
   close(): void {
+    this.#isClosed = true;
     for (const member of this.#members) member.close();
   }
 }

@@ -1,5 +1,6 @@
 // What a backup does beside shipping its log, one after the other: bases, test restores and clean-ups. Nothing is
 // deleted unless a test restore has just succeeded. The schedule follows the monotonic clock.
+
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { pause } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
@@ -12,6 +13,7 @@ import { rebuild } from "../restore/rebuild.ts";
 import { prune } from "../retention.ts";
 import { ScratchFile } from "../scratch-file.ts";
 import type { Health, Part } from "./health.ts";
+import type { LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
 import type { Shipper } from "./shipper.ts";
 import { downloadSnapshot } from "./snapshot.ts";
@@ -24,7 +26,7 @@ const RETRY_MILLIS_MAX = 600_000;
 /** A member needs minutes to hash the largest databases. */
 const HASH_MILLIS = 600_000;
 
-type Run = Work & { readonly timeline: number; readonly shipper: Shipper };
+type Run = Work & { readonly timeline: number; readonly shipper: Shipper; readonly log: LogWriter };
 
 export class Upkeep {
   readonly #repository: Repository;
@@ -59,7 +61,7 @@ export class Upkeep {
     const { once, proveMillis, baseMillis } = this.#settings;
     while (!run.signal.aborted) {
       await run.shipper.caughtUp(run.signal);
-      let isWell = await this.#attempt("base", run, () => this.#takeBaseIfDue(run));
+      let isWell = await this.#attempt("full_snapshot", run, () => this.#takeBaseIfDue(run));
       if (this.#health.hasBase && (once || systemClock.now() - this.#proofAt >= proveMillis)) {
         if (await this.#attempt("test_restore", run, () => this.#prove(run)))
           await this.#attempt("clean_up", run, () => this.#prune(run));
@@ -106,17 +108,19 @@ export class Upkeep {
     // Shows that the snapshot belongs to this timeline, and leaves no gap between the log and the base.
     await run.shipper.caughtUp(run.signal);
     const number = (await Catalog.load(this.#repository)).nextNumber("bases");
-    const snapshot = await this.#repository.writeSnapshot(number, file.content(), run);
+    const object = await this.#repository.writeSnapshot(number, file.content(), run);
     const elapsedMillis = Math.floor(began - this.#baseAt);
-    await this.#repository.writeRecord("bases", {
+    const base = await this.#repository.writeRecord("bases", {
       ...facts,
       number,
       time,
       timeline: run.timeline,
-      snapshot,
+      ...object,
       authState,
       elapsedMillis,
     });
+    run.log.setBase(base);
+    this.#health.passed("contents");
     // A new timeline is proven at once, unless a failed test restore began it: that could repeat without end.
     if (!this.#health.hasBase && !this.#health.fails("test_restore"))
       this.#proofAt = Number.NEGATIVE_INFINITY;
@@ -125,7 +129,7 @@ export class Upkeep {
     this.#health.hasBase = true;
     this.#health.baseTime = time;
     this.#settings.print(
-      `base ${number} stored: revision ${facts.revision}, ${humanBytes(facts.size)}, from ${member.endpoints[0]}`,
+      `full snapshot ${number} stored: revision ${facts.revision}, ${humanBytes(base.size)}, from ${member.endpoints[0]}`,
     );
   }
 
@@ -143,14 +147,14 @@ export class Upkeep {
     const tested = bases.filter(
       (base) => base === bases.at(-1) || base.number === catalog.records.proofs.at(-1)?.base,
     );
-    let failure = tested.length === 0 ? `the bases of timeline ${timeline} are gone` : "";
+    let failure = tested.length === 0 ? `the full snapshots of timeline ${timeline} are gone` : "";
     try {
       for (const base of tested) {
         const target = { base, revision, compactRevision: live.compactRevision };
         const hash = await rebuild(catalog, target, run, ({ hashKv }) => hashKv);
         if (hash !== live.hash)
           throw new DamageError(
-            `base ${base.number} and its log give HashKV ${hash} at revision ${revision}, the member has ${live.hash}; compare the members with cairn doctor`,
+            `full snapshot ${base.number} and its deltas give HashKV ${hash} at revision ${revision}, the member has ${live.hash}; compare the members with cairn doctor`,
           );
       }
     } catch (error) {

@@ -69,6 +69,8 @@ export class Rig {
       flushMillis: 10,
       baseMillis: HOUR,
       proveMillis: HOUR,
+      checkMillis: HOUR,
+      vanishedPercent: 50,
       bytesPerSecond: 0,
       retention: undefined,
     };
@@ -99,6 +101,10 @@ export class Rig {
     const at = (): number => this.#lines.findIndex((line) => pattern.test(line));
     await this.#printed.until(() => at() >= 0);
     this.#lines.splice(0, at() + 1);
+  }
+
+  forgetLines(): void {
+    this.#lines.length = 0;
   }
 
   async point(wish: Partial<Wish> = {}): Promise<Point> {

@@ -1,0 +1,31 @@
+// The key of an encrypted backup: a file of age identities. All cryptography is the library's, which is loaded only
+// when there is a key. No message may quote the file.
+import type { Decrypter, Encrypter } from "age-encryption";
+import { BackupError } from "../errors.ts";
+
+// The library's declarations name two types of browsers, for features that are not used here.
+declare global {
+  interface CryptoKey {}
+  interface AuthenticationExtensionsPRFValues {}
+}
+
+export type Key = { readonly encrypter: Encrypter; readonly decrypter: Decrypter };
+
+/** The first identity encrypts and all of them decrypt, so that a key can be replaced. */
+export async function parseKey(path: string, text: string): Promise<Key> {
+  const age = await import("age-encryption");
+  const identities = text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => /^[^#]/.test(line));
+  const key = { encrypter: new age.Encrypter(), decrypter: new age.Decrypter() };
+  try {
+    for (const identity of identities) key.decrypter.addIdentity(identity);
+    key.encrypter.addRecipient(await age.identityToRecipient(identities[0] ?? ""));
+  } catch {
+    throw new BackupError(
+      `${path} is not a key of age (AGE-SECRET-KEY-…, without a passphrase); age-keygen -o FILE makes one`,
+    );
+  }
+  return key;
+}

@@ -1,0 +1,105 @@
+// How objects are stored: as gzip, inside an age file if there is a key. Each must open with `age` and `gunzip` alone
+// (decision 158).
+import { createHash } from "node:crypto";
+import { Readable, Writable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { ReadableStream } from "node:stream/web";
+import { promisify } from "node:util";
+import { createGunzip, createGzip, gunzip, gzip } from "node:zlib";
+import { BackupError, DamageError, KeyError } from "../errors.ts";
+import type { Key } from "./key.ts";
+
+type Chunks = AsyncIterable<Uint8Array>;
+type Take = (bytes: Uint8Array) => void;
+
+const AGE = "age-encryption.org/";
+const OLD_ENVELOPE = "CAIRNB1";
+/** RFC 1952: deflate, a comment follows, no time, unknown system. */
+const GZIP_HEADER = Buffer.of(0x1f, 0x8b, 8, 0x10, 0, 0, 0, 0, 0, 0xff);
+const VERSION = 2;
+/** The backup shares its machine with a member. */
+const FAST = { level: 1 };
+const LARGE = { chunkSize: 1 << 18 };
+
+export function sha256(bytes: Uint8Array): string {
+  return createHash("sha256").update(bytes).digest("hex");
+}
+
+/** gzip's own checksum covers neither every bit of the file nor its name, so the comment has one that does. */
+function headerOf(name: string, version: number, body: Uint8Array): Buffer {
+  const sum = createHash("sha256").update(`${version} ${name}\0`).update(body).digest("hex");
+  return Buffer.concat([GZIP_HEADER, Buffer.from(`${version} ${sum}\0`)]);
+}
+
+/** For records and pieces. `key`: undefined for no encryption. */
+export async function pack(name: string, content: Uint8Array, key: Key | undefined): Promise<Uint8Array> {
+  const body = (await promisify(gzip)(content, FAST)).subarray(GZIP_HEADER.length);
+  const file = Buffer.concat([headerOf(name, VERSION, body), body]);
+  return key === undefined ? file : key.encrypter.encrypt(file);
+}
+
+/** Rejects with a DamageError, or with a BackupError if the store needs other flags or another program. */
+export async function unpack(name: string, object: Buffer, key: Key | undefined): Promise<Buffer> {
+  const start = object.toString("latin1", 0, AGE.length);
+  if (start.startsWith(OLD_ENVELOPE))
+    throw new BackupError(
+      `${name} has the format ${OLD_ENVELOPE} of development builds, which is no longer read: restore it with the build that wrote it, and back up to an empty --store`,
+    );
+  const file = start === AGE ? await decrypt(name, object, key) : object;
+  const end = file.indexOf(0, GZIP_HEADER.length) + 1;
+  const version = Number.parseInt(file.toString("latin1", GZIP_HEADER.length, end), 10);
+  if (!headerOf(name, version, file.subarray(end)).equals(file.subarray(0, end)))
+    throw new DamageError(`${name} does not match its checksum`);
+  if (version !== VERSION) throw new BackupError(`${name} has a newer format: update Cairn`);
+  if (key !== undefined && start !== AGE)
+    throw new BackupError(`${name} is not encrypted: leave out --encryption-key-file, or use an empty store`);
+  return promisify(gunzip)(file);
+}
+
+async function decrypt(name: string, object: Buffer, key: Key | undefined): Promise<Buffer> {
+  if (key === undefined)
+    throw new BackupError("the backup is encrypted: give its key with --encryption-key-file");
+  try {
+    return Buffer.from(await key.decrypter.decrypt(object));
+  } catch {
+    throw new KeyError(`${name} is damaged, or was encrypted with another key`);
+  }
+}
+
+/** For snapshots, whose checksum is in their record. */
+export async function packStream(
+  chunks: Iterable<Uint8Array>,
+  key: Key | undefined,
+  take: Take,
+): Promise<void> {
+  const compressor = createGzip({ ...FAST, ...LARGE });
+  const packed: Chunks =
+    key === undefined ? compressor : await key.encrypter.encrypt(ReadableStream.from(compressor));
+  // A failure destroys the compressor, and so reaches the loop.
+  pipeline(Readable.from(chunks, { objectMode: false }), compressor).catch(() => {});
+  try {
+    for await (const bytes of packed) take(bytes);
+  } finally {
+    compressor.destroy();
+  }
+}
+
+/** Rejects with the errors of age and zlib as they are. */
+export async function unpackStream(chunks: Chunks, key: Key | undefined, take: Take): Promise<void> {
+  const packed: Chunks =
+    key === undefined ? chunks : await key.decrypter.decrypt(ReadableStream.from(chunks));
+  await pipeline(packed, createGunzip(LARGE), sink(take));
+}
+
+function sink(take: Take): Writable {
+  return new Writable({
+    write(bytes, _encoding, done) {
+      try {
+        take(bytes);
+      } catch (error) {
+        return done(error as Error);
+      }
+      done();
+    },
+  });
+}

@@ -1,0 +1,53 @@
+// Pins: the last good point before an accident, which no clean-up deletes. Only a person releases one (decision 159).
+import type { Catalog } from "./catalog.ts";
+import { BackupError } from "./errors.ts";
+import { type Pin, recordName, type Stored, timeText } from "./format/records.ts";
+
+/** Each keeps a snapshot. Beyond this no more are made: the alarm is up, and the first accident matters most. */
+const PINS_MAX = 32;
+
+/** May be repeated. Returns all pins that are not released. */
+export async function addPin(
+  catalog: Catalog,
+  wanted: Omit<Pin, "base">,
+  time: number,
+): Promise<Stored<Pin>[]> {
+  const { timeline, until } = wanted;
+  const bases = catalog
+    .basesOf(timeline)
+    .filter((each) => catalog.hasLog(each) && each.revision <= until && catalog.sizes.has(each.snapshot));
+  const base = bases.findLast((each) => each.revision <= wanted.revision) ?? bases[0];
+  const isKnown = catalog.records.pins.some((pin) => pin.timeline === timeline && pin.until === until);
+  if (base !== undefined && !isKnown && catalog.pins.length < PINS_MAX) {
+    const number = Math.max(catalog.nextNumber("pins"), catalog.nextNumber("releases"));
+    const pin = {
+      ...wanted,
+      revision: Math.max(wanted.revision, base.revision),
+      base: base.number,
+      number,
+      time,
+    };
+    catalog.records.pins.push(await catalog.repository.writeRecord("pins", pin));
+  }
+  return catalog.pins;
+}
+
+/** Also works for a pin whose record is damaged, and in a store that forbids deletion. */
+export async function releasePin(catalog: Catalog, number: number): Promise<void> {
+  if (!catalog.sizes.has(recordName("pins", number)))
+    throw new BackupError("--pin needs the number of a pin; cairn backup status lists them");
+  if (!catalog.isReleased(number))
+    await catalog.repository.writeRecord("releases", { number, time: Date.now() });
+}
+
+export function pinText({ number, time, reason, timeline, revision }: Stored<Pin>): string {
+  return `${reason} (${timeText(time)}). The last good point is pinned: cairn restore --timeline ${timeline} --revision ${revision}. When it is no longer needed: cairn backup release --pin ${number}`;
+}
+
+/** For a restore that names no point: the newest one holds the accident. */
+export function refuseIfPinned({ pins, records }: Catalog): void {
+  if (pins.length === 0) return;
+  throw new BackupError(
+    `nothing was changed, because the newest point follows an accident:\n  ${pins.map(pinText).join("\n  ")}\nTo restore the newest point all the same, add --timeline ${records.bases.at(-1)?.timeline}`,
+  );
+}

@@ -1,0 +1,80 @@
+// Checks at short intervals that the store still has what the newest point needs. Successful writes do not show that:
+// they also succeed in the empty directory that an unmounted volume leaves.
+import { pause } from "../../../client/background.ts";
+import { systemClock } from "../../../client/clock.ts";
+import { DamageError, isExpected, isStoreError, TimelineEnded } from "../errors.ts";
+import { pieceName, recordName } from "../format/records.ts";
+import type { Repository } from "../repository.ts";
+import type { Store } from "../store/store.ts";
+import type { Health } from "./health.ts";
+import type { LogWriter } from "./log-writer.ts";
+
+/** One request to S3. A larger store is listed less often; between listings, single objects are read. */
+const LISTED_PER_CHECK = 1000;
+
+export class StoreCheck {
+  readonly #repository: Repository;
+  readonly #log: LogWriter;
+  readonly #health: Health;
+  #checksUntilListing = 0;
+
+  constructor(repository: Repository, log: LogWriter, health: Health) {
+    this.#repository = repository;
+    this.#log = log;
+    this.#health = health;
+  }
+
+  /** Runs until the signal is aborted. Rejects with TimelineEnded after a loss: a new timeline fills the store again. */
+  async run(millis: number, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await pause(systemClock, millis, signal);
+      if (signal.aborted) return;
+      const { base } = this.#log;
+      try {
+        await this.#check();
+        if (base !== undefined) this.#health.passed("contents");
+      } catch (error) {
+        if (!isExpected(error)) throw error;
+        // A clean-up may have followed the newer base.
+        if (base !== this.#log.base) continue;
+        this.#health.failed("contents", error);
+        if (error instanceof DamageError || isStoreError(error, "missing"))
+          throw new TimelineEnded(
+            `the store lost data: ${error.message}; check its volume or lifecycle rules`,
+          );
+      }
+    }
+  }
+
+  async #check(): Promise<void> {
+    const { store } = this.#repository;
+    const { timeline, base } = this.#log;
+    const pieces = this.#log.neededPieces.map((first) => pieceName(timeline.number, first));
+    if ((await this.#repository.readRecord("timelines", timeline.number)).origin !== timeline.origin)
+      throw new DamageError(`${recordName("timelines", timeline.number)} belongs to another backup`);
+    for (const { number } of this.#health.pins)
+      if (await exists(store, recordName("releases", number)))
+        this.#health.setPins(this.#health.pins.filter((pin) => pin.number !== number));
+    if (base === undefined) return;
+    await this.#repository.readRecord("bases", base.number);
+    if (--this.#checksUntilListing > 0) {
+      for (const name of [base.snapshot, ...pieces.slice(0, 1), ...pieces.slice(-1)])
+        if (!(await exists(store, name))) throw new DamageError(`${name} is missing`);
+      return;
+    }
+    const sizes = new Map((await store.list()).map(({ name, size }) => [name, size]));
+    this.#checksUntilListing = sizes.size / LISTED_PER_CHECK;
+    const lost = [base.snapshot, ...pieces].find((name) => !sizes.get(name));
+    if (lost !== undefined) throw new DamageError(`${lost} is missing`);
+    if (sizes.get(base.snapshot) !== base.size) throw new DamageError(`${base.snapshot} has the wrong size`);
+  }
+}
+
+async function exists(store: Store, name: string): Promise<boolean> {
+  try {
+    for await (const _ of store.read(name)) return true;
+  } catch (error) {
+    if (!isStoreError(error, "missing")) throw error;
+  }
+  return false;
+}
