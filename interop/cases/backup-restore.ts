@@ -176,8 +176,11 @@ async function deletedNamespace(
     spec: { group: "example.com", scope: "Namespaced", names: { plural: "carts", kind: "Cart" }, versions },
   });
   await call("POST", "/api/v1/namespaces", { metadata: { name: "shop" } });
-  for (let n = 0; n < 998; n++)
-    await call("POST", maps, { metadata: { name: `m${n}` }, data: { v: `${n}` } });
+  const eachMap = async (change: (name: string) => Promise<unknown>): Promise<void> => {
+    const names = Array.from({ length: 998 }, (_, n) => `m${n}`);
+    while (names.length > 0) await Promise.all(names.splice(0, 16).map(change));
+  };
+  await eachMap((name) => call("POST", maps, { metadata: { name }, data: { name } }));
   await call("POST", services, { metadata: { name: "web" }, spec: { ports: [{ port: 80 }] } });
   await until(async () => (await kubernetes.call("GET", carts)).status === 200, "the custom resource");
   const cart = { apiVersion: "example.com/v1", kind: "Cart" };
@@ -192,7 +195,8 @@ async function deletedNamespace(
   // The steps of the namespace controller, which does not run here.
   const terminating = await call("DELETE", shop);
   await call("PUT", `${maps}/leaving`, { metadata: { name: "leaving" } });
-  for (const path of [maps, services, carts]) await call("DELETE", path);
+  await eachMap((name) => call("DELETE", `${maps}/${name}`));
+  for (const path of [services, carts]) await call("DELETE", path);
   await call("PUT", `${shop}/finalize`, { ...terminating, spec: { finalizers: [] } });
   equal([(await kubernetes.call("GET", shop)).status, await objects()], [404, []], "the deleted namespace");
   await backup.reaches(await write(kubernetes, "POST", "later", "stays"));

@@ -42,6 +42,7 @@ export async function inspectBeforeChange(
   const facts = await inspectDirectory(located);
   requireStopped(facts);
   requireOwner(facts);
+  if (facts.isRestoring) refuse(`${facts.dataDirectory}: ${facts.problem}`);
   if (mayLackLog !== true) requireLogPlace(facts);
   return { ...located, ...facts };
 }

@@ -1,8 +1,15 @@
 // The one reader of a data directory, ours or etcd's, in use or not (decision 150). It never changes a file, and
 // never throws for what it finds there.
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import { DATABASE, IMPORT_SUFFIX, isMarked, namesIn, RESTORE_UNFINISHED } from "../../member/layout.ts";
+import {
+  DATABASE,
+  IMPORT_SUFFIX,
+  isMarked,
+  namesIn,
+  RESTORE_FENCE,
+  RESTORE_UNFINISHED,
+} from "../../member/layout.ts";
 import { refuseTwoHistories } from "../../member/snapshot/etcd-claim.ts";
 import { refuseIncomplete } from "../../member/start-check.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -75,6 +82,7 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
       problem: errorText(error).replace(/\. Nothing was changed.*/s, ""),
     });
   }
+  if (existsSync(`${dataDirectory}/${RESTORE_FENCE}`)) note({ isRestoring: true });
   return found;
 }
 

@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { inspectBeforeChange } from "../../../node/data-directory/guards.ts";
 import { inspectDirectory } from "../../../node/data-directory/inspect.ts";
 import { HOUR, Rig } from "../testing/rig.ts";
+import { replaceData } from "./data-directory.ts";
 
 test("a log directory inside the member's stays with the new data, and one around it is refused", async (context) => {
   const rig = new Rig(context);
@@ -81,4 +83,21 @@ test("a plan fixes the cluster's id and members, and a directory keeps its membe
   assert.match(await apply("c"), /Error: .*--wal-dir/);
   rmSync(join(rig.store.url, "restores"), { recursive: true });
   assert.match(await apply("a", second), /Error: .*--adopt/);
+});
+
+test("a restore that fails between its moves keeps other commands out, and the next one finishes it", async (context) => {
+  const rig = new Rig(context);
+  await rig.once(await rig.cluster());
+  const place = { dataDirectory: join(rig.directory, "data"), walDirectory: join(rig.directory, "log") };
+  const attempt = { ...place, plan: "", name: "a", members: "a=http://127.0.0.1:1", owner: undefined };
+  const stageOnlyLog = async () => mkdirSync(join(place.walDirectory, "restoring"));
+  await assert.rejects(replaceData(place.dataDirectory, attempt, stageOnlyLog), /refuses to start/);
+  await assert.rejects(inspectBeforeChange(place), /cairn restore again/);
+  const apply = ["restore", "--apply", "--data-dir", place.dataDirectory];
+  assert.match(
+    (await rig.command(...apply, "--wal-dir", `${place.walDirectory}2`)).text,
+    /with that --wal-dir/,
+  );
+  assert.match((await rig.command(...apply)).text, /this member is a.*Restored/s);
+  assert.equal((await inspectBeforeChange(place)).condition, "whole");
 });

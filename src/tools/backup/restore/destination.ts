@@ -13,6 +13,7 @@ import {
   requireStopped,
 } from "../../../node/data-directory/guards.ts";
 import { inspectDirectory } from "../../../node/data-directory/inspect.ts";
+import { isSamePath } from "../../../node/host/same-path.ts";
 import { initialCluster } from "../../datafile/initial-cluster.ts";
 import { BackupError } from "../errors.ts";
 import { isWithin } from "./data-directory.ts";
@@ -27,11 +28,16 @@ export async function destinationOf(flags: FlagSet): Promise<Destination> {
   const located = await locate({ dataDirectory, walDirectory: wal && resolve(wal) });
   if (located.walDirectory !== "" && isWithin(located.walDirectory, join(dataDirectory, "member")))
     throw new BackupError("--wal-dir holds the member's other data too: give it a directory of its own");
+  if (unfinished?.walDirectory && !isSamePath(unfinished.walDirectory, located.walDirectory))
+    throw new BackupError(
+      `an unfinished restore has its log in ${unfinished.walDirectory}: finish it with that --wal-dir`,
+    );
   const found = await inspectDirectory(located);
   const facts = { ...found, owner: unfinished?.owner ?? found.owner };
   if (flags.bool("apply")) {
     requireStopped(facts);
-    requireOwner(facts);
+    // A volume of root counts as empty until a restore into it has finished.
+    requireOwner(facts.isRestoring ? { ...facts, condition: "empty" } : facts);
   }
   // An unfinished restore may have moved the log itself.
   if (unfinished?.walDirectory !== facts.walDirectory) requireLogPlace(facts);

@@ -94,7 +94,7 @@ export async function* losses(
     yield `Lost      newer writes in ${old.dataDirectory}, which has ${old.keys ?? "its"} keys at revision ${held}`;
   if (held > stored)
     yield `Warning: the backup ends at revision ${stored}. Only the members' old data has the later writes: keep it.`;
-  if (old.problem !== undefined)
+  if (old.problem !== undefined && !old.isRestoring)
     yield `Warning: ${old.dataDirectory} may hold newer writes that could not be read: ${old.problem}`;
   const back = rebuilt.users.filter((user) => !old.users?.includes(user));
   const gone = (old.users ?? []).filter((user) => !rebuilt.users.includes(user));

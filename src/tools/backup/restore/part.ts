@@ -115,7 +115,7 @@ class PartialRestore {
         this.#checkPast(past);
         const writes = await this.#difference(inWritingOrder(past, this.#registry));
         await this.#checkKubernetes(writes);
-        if (writes.length === 0) print("There is nothing to write.");
+        if (writes.length === 0) print(`There is nothing to write. If you miss keys, ${FIND_POINT}.`);
         else if (flags.bool("apply")) await this.#write(writes, file);
         else
           print(`This was a dry run. To write ${writes.length} keys, run this command again with --apply.`);
