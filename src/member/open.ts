@@ -37,7 +37,7 @@ import { rejoiningOf } from "./membership/advice.ts";
 import { forceNewCluster, votersBeforeForce } from "./membership/force-new-cluster.ts";
 import { type InitialCluster, newCluster } from "./membership/initial-cluster.ts";
 import { hasNeverHadLeader, initialLineage, LineageFile } from "./membership/lineage-file.ts";
-import { refuseSecondCluster, refuseUnrestoredEtcd } from "./membership/running-peers.ts";
+import { refuseSecondCluster } from "./membership/second-cluster.ts";
 import { checkVersion } from "./membership/version-monitor.ts";
 import { LONE_NETWORK } from "./network/network.ts";
 import { entryLimits, leaseSecondsMin, type MemberOptions, requestTimeoutMillis } from "./options.ts";
@@ -169,10 +169,7 @@ async function checkHistory(
   const file = new LineageFile(directory, disk, digest);
   const stored = await file.read();
   if (stored !== undefined) return { file, known: stored };
-  if (start === "restart") {
-    if (!hasNeverHadLeader(log)) return { file, known: newLineage(Origin.Inherited) };
-    await refuseUnrestoredEtcd(asker);
-  }
+  if (start === "restart" && !hasNeverHadLeader(log)) return { file, known: newLineage(Origin.Inherited) };
   const known = start === "join" ? newLineage(Origin.Unknown) : initialLineage(log, state, digest, random);
   await file.write(known);
   return { file, known };

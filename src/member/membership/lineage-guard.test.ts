@@ -72,6 +72,12 @@ test("a member of etcd in a restored cluster can move to Cairn", () => {
   assert(meet(restored, member(2, "inherited")));
 });
 
+test("a restored member refuses an etcd that only the earlier history knows", () => {
+  const restored = member(1, "revision-5-f 1=a");
+  assert(!restored.guard.admits(memberId(7n), ""));
+  assert(!meet(restored, member(2, "inherited")));
+});
+
 test("only a quorum that runs at the same time ends a member", () => {
   const [a, b, forgotten] = [
     member(1, "revision-5-f 1=a"),

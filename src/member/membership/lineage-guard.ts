@@ -6,6 +6,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import {
   contradiction,
   formatLineage,
+  isRestored,
   type Lineage,
   merged,
   parseLineage,
@@ -18,14 +19,16 @@ import type { LineageFile } from "./lineage-file.ts";
 
 /** A refused member dials several times per second. After this silence it counts as stopped. */
 const REFUSAL_MILLIS = 2000;
+const QUESTION_TIMEOUT_MILLIS = 5000;
 
-type Guarded = Pick<Replica, "membership" | "options" | "logger" | "clock" | "stopped" | "fatal">;
+type Guarded = Pick<Replica, "membership" | "options" | "logger" | "clock" | "network" | "stopped" | "fatal">;
 
 export class LineageGuard implements LineageCheck {
   readonly #replica: Guarded;
   readonly #file: LineageFile;
   /** When each member of the configuration was last refused. */
   readonly #refused = new Map<MemberId, number>();
+  readonly #questioned = new Set<MemberId>();
   #lineage: Lineage;
   /** A lineage only grows, up to its limit, which also limits this chain of writes. */
   #saved: Promise<void> = Promise.resolve();
@@ -53,9 +56,41 @@ export class LineageGuard implements LineageCheck {
       this.#refuse(id, why);
       return false;
     }
+    if (other === undefined && this.#mayBeForgotten(id)) {
+      void this.#question(id);
+      return false;
+    }
     this.#refused.delete(id);
     this.#learn(merged(this.#lineage, other));
     return true;
+  }
+
+  /** A restore keeps the names of the initial members and clears their client URLs. Later members have no name. */
+  #mayBeForgotten(id: MemberId): boolean {
+    if (!isRestored(this.#lineage) || this.#lineage.mixed) return false;
+    const member = this.#replica.membership.member(id);
+    return member === undefined || (member.name !== "" && member.clientUrls.length === 0);
+  }
+
+  /**
+   * etcd sends no lineage. It has the earlier history if it remembers both members as started, although they
+   * have not met since the restore. Otherwise its next attempt is admitted.
+   */
+  async #question(id: MemberId): Promise<void> {
+    const { membership, network } = this.#replica;
+    const peer = membership.member(id);
+    // An unknown member is admitted when the log adds it, or a peer reports that etcd takes part.
+    if (peer === undefined || this.#questioned.has(id)) return;
+    this.#questioned.add(id);
+    const view = await network.peers.members(peer.peerUrls, QUESTION_TIMEOUT_MILLIS).catch(() => undefined);
+    this.#questioned.delete(id);
+    if (view === undefined || this.#replica.stopped || !this.#mayBeForgotten(id)) return;
+    const unstarted = view.members
+      .filter(({ clientUrls }) => clientUrls.length === 0)
+      .map((member) => member.id);
+    if (!unstarted.includes(id) && !unstarted.includes(membership.localId))
+      this.#refuse(id, "this member's data was restored, and the other runs etcd with the data from before");
+    else this.#learn(merged(this.#lineage, undefined));
   }
 
   #learn(lineage: Lineage): void {

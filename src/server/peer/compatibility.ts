@@ -4,12 +4,21 @@ import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import type { ClusterId, MemberId } from "../../base/brand.ts";
 import { MIN_CLUSTER_VERSION } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { advice } from "../../member/membership/advice.ts";
 import type { LineageCheck } from "../../member/network/transport.ts";
 import type { Logger } from "../../ports/logger.ts";
 
 export const INCOMPATIBLE_VERSION = "incompatible version";
 export const CLUSTER_ID_MISMATCH = "cluster ID mismatch";
 export const HISTORY_MISMATCH = "the members have different histories";
+
+const OTHER_CLUSTER = advice(
+  "the sender belongs to another cluster, or only one of the two members was restored",
+  [
+    'run "cairn inspect DATA-DIR" on both, and check their peer URLs',
+    "if one was left out of a restore: stop it, and restore it with the same plan, or snapshot and token, as the others",
+  ],
+);
 
 /** This member's identity, for headers and log lines. */
 export type Introduction = {
@@ -92,7 +101,11 @@ export function incompatibility(
     const remote = idFromHex(name);
     return remote === undefined || sharesHistory(local, remote, headers) ? undefined : HISTORY_MISMATCH;
   }
-  logger.warn("request cluster ID mismatch", { ...fields, "remote-peer-cluster-id": cluster });
+  logger.warn("request cluster ID mismatch", {
+    ...fields,
+    "remote-peer-cluster-id": cluster,
+    ...OTHER_CLUSTER,
+  });
   return CLUSTER_ID_MISMATCH;
 }
 

@@ -1,13 +1,13 @@
-// Asks the other members, before a forced or restored member begins a new history, whether the old one is
+// Asks the other members, before a forced member begins a new history, whether the old one is
 // still running (decision 160). A member that does not answer never prevents a start.
 import type { ClusterMember, Membership } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { PeerClient } from "../network/transport.ts";
-import { advice, CannotGoOnError, healStep, otherHistorySteps, type Rejoining } from "./advice.ts";
+import { advice, CannotGoOnError, healStep, type Rejoining } from "./advice.ts";
 
 const TIMEOUT_MILLIS = 2000;
 
-export type Asker = {
+type Asker = {
   readonly peers: PeerClient;
   readonly membership: Membership;
   readonly self: Rejoining;
@@ -51,21 +51,4 @@ export async function refuseSecondCluster(asker: Asker, voters: readonly Cluster
       "to continue with only this member's data: stop all other members, then start this one again",
     ]),
   );
-}
-
-/**
- * etcd sends no lineage. But a restore clears all client URLs, so a peer that knows those of a restored member
- * before its first start has the earlier history.
- */
-export async function refuseUnrestoredEtcd(asker: Asker): Promise<void> {
-  for (const answer of await ask(asker, asker.membership.members())) {
-    if (answer.self === undefined || answer.self.clientUrls.length === 0) continue;
-    const versions = await asker.peers.versions(answer.peer.peerUrls, TIMEOUT_MILLIS).catch(() => undefined);
-    if (versions === undefined || versions.cairn !== undefined) continue;
-    const why = `this member was restored, and etcd at ${urlsOf([answer])} still runs with the data from before`;
-    throw new CannotGoOnError(
-      "this member's history differs from that of a running member",
-      advice(why, otherHistorySteps(asker.self)),
-    );
-  }
 }
