@@ -14,6 +14,7 @@ import { locate } from "../../node/data-directory/guards.ts";
 import { learnersMaxOf } from "../../node/data-directory/inspect.ts";
 import { readOnlyDisk } from "../../node/data-directory/read-only-disk.ts";
 import { useOf } from "../../node/data-directory/use.ts";
+import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { ConsoleLog } from "./console-log.ts";
 import { type OpenDatabase, writeDatabase } from "./database.ts";
@@ -71,7 +72,11 @@ export async function exportSnapshot(typed: DataPlace, path: string): Promise<Co
     if (found === "empty") fail(Exit.Error, none);
     return contents;
   } catch (error) {
-    throw error instanceof ExitError ? error : new ExitError(Exit.Error, errorText(error));
+    if (error instanceof ExitError) throw error;
+    const next = isDiskErrorCode(error, "EACCES")
+      ? "; run this command as the member's user, or with sudo"
+      : "";
+    throw new ExitError(Exit.Error, `${errorText(error)}${next}`);
   }
 }
 
