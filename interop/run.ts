@@ -50,6 +50,7 @@ import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
 import { rollbackCases } from "./cases/rollback.ts";
 import { shippedCases } from "./cases/shipped.ts";
+import { slipCases } from "./cases/slips.ts";
 import { snapshotCases } from "./cases/snapshot.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { withOwnChildren } from "./lib/children.ts";
@@ -95,6 +96,7 @@ const all: readonly Case[] = [
   ...failoverCases,
   ...inspectCases,
   ...memberRecoveryCases,
+  ...slipCases,
   ...corruptionCases,
   ...etcdFilesCases,
   ...diskErrorCases,

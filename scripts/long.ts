@@ -14,6 +14,7 @@ const STEPS = [
   "node dist/scripts/fuzz-calls.js --minutes 10 --members 3",
   "node dist/interop/peers.js && node dist/interop/run.js",
   "node dist/interop/ctl-compare.js",
+  `node dist/interop/slips/run.js --seed ${randomInt(1, 1e9)}`,
   "npm run conformance",
   "bin/cairn lab run --all",
   "node dist/bench/run.js",

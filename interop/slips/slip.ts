@@ -1,0 +1,96 @@
+// The mistakes of a tired operator: each changes one step of a procedure.
+import type { Step } from "./page.ts";
+
+export type Pick = <T>(choices: readonly T[]) => T;
+
+export type Slip = {
+  readonly name: string;
+  /** A step did not take effect, and no program may have had the chance to say so. */
+  readonly mayBeSilent: boolean;
+  fits(step: Step, site: { readonly size: number; readonly hasWal: boolean }): boolean;
+  /** Returns what is done in place of `step` and those after it. */
+  apply(step: Step, rest: readonly Step[], pick: Pick): Step[];
+};
+
+const FLAG = / --(?!reference|backup|value)[a-z-]+( "[^"]*"| \d+)?/g;
+const isTool = ({ command }: Step): boolean => /\b(cairn (?!inspect)|etcdutl )/.test(command);
+const isStart = ({ command }: Step): boolean => command.startsWith("systemctl start");
+const hasEffect = ({ command }: Step): boolean => !command.startsWith("cairn inspect");
+
+export const SLIPS: readonly Slip[] = [
+  { name: "left out", mayBeSilent: true, fits: hasEffect, apply: (_step, rest) => [...rest] },
+  {
+    name: "repeated",
+    mayBeSilent: false,
+    fits: isTool,
+    apply: (step, rest) => [step, step, ...rest],
+  },
+  {
+    name: "repeated at the end",
+    mayBeSilent: false,
+    fits: isTool,
+    apply: (step, rest) => [
+      step,
+      ...rest,
+      { on: step.on, command: "systemctl stop etcd" },
+      step,
+      { on: step.on, command: "systemctl start etcd" },
+    ],
+  },
+  {
+    name: "swapped",
+    mayBeSilent: true,
+    fits: (step) =>
+      hasEffect(step) &&
+      !isStart(step) &&
+      !step.command.endsWith("--apply") &&
+      !step.command.includes("unset"),
+    apply(step, rest) {
+      const next = rest.findIndex((each) => each.on === step.on && hasEffect(each));
+      return [rest[next]!, ...rest.map((each, at) => (at === next ? step : each))];
+    },
+  },
+  {
+    name: "killed halfway",
+    mayBeSilent: true,
+    fits: (step) => isStart(step) || /cairn (heal|export)|etcdutl|--plan/.test(step.command),
+    // The service manager starts a killed member again.
+    apply: (step, rest, pick) => [
+      { ...step, killAt: pick([1, 2, 3, 4, 5, 7, 10]) },
+      ...(isStart(step) ? [step] : []),
+      ...rest,
+    ],
+  },
+  {
+    name: "on the wrong member",
+    mayBeSilent: true,
+    fits: (step, { size }) => size > 1 && hasEffect(step),
+    apply: (step, rest, pick) => [{ ...step, on: (step.on + pick([1, 2])) % 3 }, ...rest],
+  },
+  {
+    name: "as the wrong user",
+    mayBeSilent: false,
+    fits: isTool,
+    apply: (step, rest, pick) => [{ ...step, user: pick(["root", "root", "stranger"] as const) }, ...rest],
+  },
+  {
+    name: "without a flag",
+    mayBeSilent: false,
+    fits: (step, { hasWal }) => isTool(step) || (isStart(step) && hasWal),
+    apply: (step, rest, pick) => [
+      isStart(step)
+        ? { ...step, forgetsWal: true }
+        : { ...step, command: step.command.replace(pick(step.command.match(FLAG)!), "") },
+      ...rest,
+    ],
+  },
+  {
+    name: "with another snapshot",
+    mayBeSilent: false,
+    fits: ({ command }, { size }) => size > 1 && command.includes("--bump-revision"),
+    apply: (step, rest) => [
+      { ...step, command: step.command.replace("$SNAPSHOT", "$SNAPSHOT.older") },
+      ...rest,
+    ],
+  },
+];

@@ -1,0 +1,145 @@
+// One run: an accident, its procedure with one slip, and the verdict (decision 161). A slow machine may hide a
+// wrong answer from it, but must never make it fail.
+import { check } from "../lib/case.ts";
+import { tail } from "../lib/command.ts";
+import { random } from "../lib/random.ts";
+import { until } from "../lib/until.ts";
+import { ACCIDENTS, type Accident, NEWEST } from "./accidents.ts";
+import { LIMIT_MS, type Run } from "./machine.ts";
+import { procedures, type Step } from "./page.ts";
+import { caughtUp, hasCopy, type Layout, perform, type Site, withSite, write } from "./site.ts";
+import { type Pick, SLIPS, type Slip } from "./slip.ts";
+
+export const LAST_SECTION = "Check the result";
+/** How long members that do not serve are watched: several elections. */
+const WATCH_MS = 5000;
+/** An instruction, or the flag that is missing. */
+const NEXT_STEP =
+  /(^|[:;.,] |\bor )(first |then )?(run|stop|start|give|add|move|use|check|choose|restore|restart|remove|name|set|get)\b|--[a-z-]+.* (needed|required|must)/im;
+
+export type Trial = {
+  readonly name: string;
+  readonly accident: Accident;
+  readonly layout: Layout;
+  readonly slip: Slip;
+  readonly steps: readonly Step[];
+};
+
+export function trialOf(seed: number): Trial {
+  const next = random(seed);
+  const pick: Pick = (choices) => choices[Math.floor(next() * choices.length)]!;
+  // The restores have the most ways to go wrong.
+  const accident = pick([...ACCIDENTS, ...ACCIDENTS.filter(({ title }) => title.startsWith("Restore"))]);
+  const layout = layoutOf(accident, pick(accident.sizes), pick([false, accident.mayHaveWal]));
+  const right = procedures(layout.size).get(accident.title)!;
+  const slip = pick(SLIPS.filter(({ fits }) => right.some((step) => fits(step, layout))));
+  const step = pick(right.filter((each) => slip.fits(each, layout)));
+  const at = right.indexOf(step);
+  const steps = [...right.slice(0, at), ...slip.apply(step, right.slice(at + 1), pick)];
+  const what = /(cairn|etcdutl|^systemctl|ln) \S+/.exec(step.command)![0];
+  const name = `${accident.title}, ${layout.size} member(s)${layout.hasWal ? ", --wal-dir" : ""}: step ${at + 1} (${what}) ${slip.name}`;
+  return { name, accident, layout, slip, steps };
+}
+
+function layoutOf({ beginsOnEtcd = false }: Accident, size: number, hasWal: boolean): Layout {
+  return { size, hasWal, beginsOnEtcd };
+}
+
+export async function suffer(site: Site, accident: Accident): Promise<void> {
+  await write(site, "a");
+  await accident.prepare(site);
+  await write(site, NEWEST);
+  await accident.strike?.(site);
+}
+
+/** Without a slip every command succeeds, and all members have the wanted data. */
+export function runAsPrinted(accident: Accident, size: number): Promise<void> {
+  return withSite(layoutOf(accident, size, accident.mayHaveWal && size > 1), async (site) => {
+    await suffer(site, accident);
+    await perform(site, procedures(size).get(accident.title)!, "careful");
+    await caughtUp(site);
+    check(await observe(site, accident), "not all members have the wanted data");
+    if (size > 1) await perform(site, procedures(size).get(LAST_SECTION)!, "careful");
+  });
+}
+
+/** Returns how the run ended. Throws when it broke a rule. */
+export function runTrial({ accident, layout, slip, steps }: Trial): Promise<string> {
+  return withSite(layout, async (site) => {
+    await suffer(site, accident);
+    await perform(site, steps, "careless");
+    const lacksApply =
+      steps.some(({ command }) => command.includes("cairn restore")) &&
+      site.runs.filter(({ output }) => /dry run/i.test(output)).length > 1;
+    const isRefused = (): boolean => lacksApply || site.runs.some(isRefusal);
+    const watchEnds = performance.now() + WATCH_MS;
+    const ending = await until(
+      async () => {
+        if (await observe(site, accident)) return isRefused() ? "right data, with a refusal" : "right data";
+        if (performance.now() < watchEnds) return undefined;
+        return isRefused() ? "refused" : slip.mayBeSilent && "unfinished";
+      },
+      "the wanted data, or a refusal",
+      LIMIT_MS,
+      400,
+    );
+    await checkOneCluster(site);
+    // Later refusals follow from ignoring the first.
+    const first = site.runs.find(isRefusal);
+    check(
+      first === undefined ||
+        isForeign(first, site) ||
+        first.output.includes("next-steps") ||
+        NEXT_STEP.test(tail(first.output, 4)),
+      `no next step: ${first?.what}`,
+    );
+    for (const { what, output } of site.runs) check(!/\n\s+at .*:\d+:\d+/.test(output), `crashed: ${what}`);
+    const missedKill = steps.some(
+      ({ killAt, command }) =>
+        killAt !== undefined &&
+        !command.startsWith("systemctl") &&
+        !site.runs.some(({ what, code }) => code === null && what.endsWith(command)),
+    );
+    const missedUser = !site.hasUsers && steps.some(({ user }) => user !== undefined);
+    await Promise.all(site.machines.map((machine) => machine.stop("SIGKILL")));
+    check(hasCopy(site.machines[0]!, NEWEST), "the newest data is destroyed");
+    return missedKill || missedUser ? `${ending} (the slip did not happen)` : ending;
+  });
+}
+
+function isRefusal({ code, output }: Run): boolean {
+  return (
+    (code ?? 0) !== 0 ||
+    (/different history|cluster ID mismatch/.test(output) && code === undefined) ||
+    (/permanently removed/.test(output) && code === 0)
+  );
+}
+
+/** The texts of etcd are not ours to choose. */
+function isForeign({ what }: Run, { variables }: Site): boolean {
+  return what.endsWith(variables["OLD_PROGRAM"]!);
+}
+
+/** True when all members have the wanted keys. Throws at two answers, or at data that nobody asked for. */
+async function observe({ machines }: Site, { before, wanted }: Accident): Promise<boolean> {
+  const views = await Promise.all(machines.map(async (machine) => (await machine.keys())?.join("")));
+  const answers = new Set(views.filter((view) => view !== undefined));
+  check(answers.size <= 1, `two answers to a linearizable read: ${JSON.stringify(views)}`);
+  for (const answer of answers)
+    check(answer === wanted || answer === before, `wrong data is served: "${answer}"`);
+  return views.every((view) => view === wanted);
+}
+
+/** Two clusters with equal data show only after a write. */
+async function checkOneCluster({ machines }: Site): Promise<void> {
+  const written = await Promise.all(
+    machines.map(async (machine) =>
+      (await machine.kv("put", { key: btoa(machine.name) })) ? [machine.name] : [],
+    ),
+  );
+  for (const keys of await Promise.all(machines.map((machine) => machine.keys())))
+    check(
+      written.flat().every((key) => keys?.includes(key) ?? true),
+      `two answers: ${written.flat()} were written, and a member has ${keys}`,
+    );
+}
