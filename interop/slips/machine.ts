@@ -121,7 +121,8 @@ export class Machine {
     const child = spawn("sh", ["-c", line], {
       env,
       cwd: this.home,
-      detached: true,
+      // A session of its own lets a shell be killed with its commands, but also escapes `nice`.
+      detached: killAt !== undefined,
       ...(hasUsers ? { uid: id, gid: id } : {}),
     });
     endWithRun(child);
@@ -162,7 +163,7 @@ export class Machine {
 }
 
 /** Kills a shell together with its commands. */
-export function kill({ child }: Run): void {
+function kill({ child }: Run): void {
   if (child.kill("SIGKILL")) process.kill(-child.pid!, "SIGKILL");
 }
 

@@ -10,7 +10,7 @@ import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { until } from "../lib/until.ts";
 import { realPeer } from "../peers.ts";
-import { kill, LIMIT_MS, Machine, type Shared, USERS } from "./machine.ts";
+import { LIMIT_MS, Machine, type Shared, USERS } from "./machine.ts";
 import type { Step } from "./page.ts";
 
 export type Layout = { readonly size: number; readonly hasWal: boolean; readonly beginsOnEtcd: boolean };
@@ -32,7 +32,7 @@ export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<
     );
     throw new Error([errorText(error), ...lines].join("\n").replaceAll(site.directory, ""));
   } finally {
-    for (const run of site.runs) kill(run);
+    for (const run of site.runs) run.child.kill("SIGKILL");
     await until(
       () => site.runs.every(({ code }) => code !== undefined),
       "the end of all processes",
