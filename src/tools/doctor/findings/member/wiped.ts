@@ -1,9 +1,9 @@
 // member.wiped: a member was restarted with an empty or outdated data directory.
 
-import { replaceSteps } from "../../advice/replace-member.ts";
-import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import { etcdctl } from "../../facts/cluster-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { inLog } from "../../judge.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const memberWiped: Finding = {
   id: "member.wiped",
@@ -17,8 +17,6 @@ export const memberWiped: Finding = {
       const view = seen.members.find((member) => member.name === name);
       // The member runs, so these log lines are old.
       if (view?.reachable === true) return undefined;
-      const { voters, learners } = cluster(seen);
-      const listed = [...voters, ...learners].find((member) => member.name === name);
       return {
         severity: "critical",
         subject: name,
@@ -30,7 +28,7 @@ export const memberWiped: Finding = {
             text: "if the old directory still exists, put it back and start the member; that is all.",
             on: name,
           },
-          ...replaceSteps(seen, name, listed),
+          ...recoverySteps(seen, { kind: "unusable", member: name }),
         ],
         verify: etcdctl(seen, "endpoint status --cluster -w table"),
       };
