@@ -4,6 +4,8 @@
 /** By the names of etcd's flags, without dashes in front. */
 export type Flags = Readonly<Record<string, string>>;
 
+export type Distribution = "kubeadm" | "k3s" | "rke2" | "microk8s" | "k0s" | "openshift" | "systemd";
+
 export type LogSource =
   | { readonly kind: "file"; readonly path: string }
   | { readonly kind: "unit"; readonly name: string }

@@ -1,6 +1,8 @@
 // The data that the doctor has collected about a cluster, as plain JSON: collectors write it, findings read
 // it, `collect` stores it and `--from` loads it. It must never contain a key's value, a token, a password or
 // a private key.
+import type { Condition, Owner, Use } from "../../node/data-directory/facts.ts";
+import type { Distribution } from "../../node/settings/member-settings.ts";
 
 /** Incremented when a field is removed or changes its meaning, but not for new fields. */
 export const OBSERVATION_FORMAT = 1;
@@ -164,6 +166,20 @@ export type NodeView = {
   readonly dataDirectory: string;
   /** The member's command line: flags by name, without secrets. */
   readonly flags: Readonly<Record<string, string>>;
+  readonly distribution?: Distribution;
+  /** The file in which the member's flags are changed. "arguments" has one flag in each line. */
+  readonly settings?: {
+    readonly path: string;
+    readonly form: "manifest" | "unit" | "environment" | "yaml" | "arguments";
+    /** The unit's User=. */
+    readonly user?: string;
+  };
+  /** How this member is stopped and started. */
+  readonly supervisor?: Supervisor;
+  /** Absent if the directory was not read, as for a member that answers: its status is newer. */
+  readonly directory?: DirectoryView;
+  /** What a start needs, and the machine lacks now. */
+  readonly obstacles?: readonly StartFault[];
   /** The flags of this machine's kube-apiserver, from its static pod's manifest, without secrets. */
   readonly apiServerFlags?: Readonly<Record<string, string>>;
   /**
@@ -213,6 +229,8 @@ export type NodeView = {
      * long`).
      */
     readonly largestResponseBytes?: number;
+    /** How the runs ended since the member last served, newest first. Absent if the last run serves. */
+    readonly endings?: readonly StartFault[];
   };
   readonly snapshots?: readonly {
     readonly path: string;
@@ -226,6 +244,46 @@ export type NodeView = {
    * fault.
    */
   readonly snapshotPlaces?: { readonly paths: readonly string[]; readonly isNamed: boolean };
+};
+
+/** `DirectoryFacts` as JSON, with the host's paths. A fact that could not be read is absent, never zero. */
+export type DirectoryView = {
+  readonly dataDirectory: string;
+  /** "" without a --wal-dir. */
+  readonly walDirectory: string;
+  readonly condition: Condition;
+  readonly problem?: string;
+  readonly format?: "cairn" | "etcd";
+  readonly isLogMissing?: boolean;
+  readonly isRestoring?: boolean;
+  readonly owner?: Owner;
+  readonly use?: Use;
+  readonly clusterId?: string;
+  readonly memberId?: string;
+  /** The stored membership, with this member. The doctor asks all of them: see `Observation.members`. */
+  readonly members?: readonly ListedMember[];
+  readonly removed?: readonly string[];
+  readonly clusterVersion?: string;
+  readonly term?: number;
+  readonly lastTerm?: number;
+  readonly lastIndex?: number;
+  readonly commitIndex?: number;
+  readonly revision?: number;
+  readonly keys?: number;
+};
+
+/** Why a member does not run. */
+export type StartFault = {
+  /** A key of the table of reasons, or "unknown". */
+  readonly reason: string;
+  /** The message and its error, or what was found on the machine. */
+  readonly text: string;
+  /** The whole lines of the log. */
+  readonly quote?: string;
+  /** The log says that the member's files are damaged, even if the reader finds them whole. */
+  readonly isDamage?: boolean;
+  /** Removes the obstacle, and touches no data. */
+  readonly command?: string;
 };
 
 export type FilesystemView = {
