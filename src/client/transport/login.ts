@@ -7,10 +7,15 @@ import { AbortListeners } from "./abort-listeners.ts";
 
 type Running = { readonly done: Promise<void>; readonly abort: AbortController; waiters: number };
 
+/** Covers the first election of a restored cluster. */
+const REFRESH_MILLIS_MAX = 5000;
+
 export class Login {
   token: string;
   /** A token was requested. The cluster may have returned none, because authentication is off. */
   isDone = false;
+  /** The socket of the latest call with this token, or "timeout" once such a call has timed out. */
+  lastUse: { readonly destroyed: boolean } | "timeout" | undefined;
   readonly #clock: ClientClock;
   readonly #request: (signal: AbortSignal) => Promise<string>;
   readonly #aborts = new AbortListeners();
@@ -20,6 +25,23 @@ export class Login {
     this.token = token;
     this.#clock = clock;
     this.#request = request;
+  }
+
+  /**
+   * A simple token names a Raft index, and a member waits for that index before it checks the token. A restore sets
+   * the index back, so calls with an older token hang and are never refused. The client only sees a lost
+   * connection or, behind a proxy, a timeout.
+   */
+  get mayBeStale(): boolean {
+    return (this.lastUse === "timeout" || this.lastUse?.destroyed === true) && /^\w+\.\d+$/.test(this.token);
+  }
+
+  /** Keeps the old token if no new one comes soon: a login needs a quorum, but a serializable read does not. */
+  async refresh(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+    const now = this.#clock.now();
+    const end = now + Math.min(REFRESH_MILLIS_MAX, (deadline - now) / 2);
+    await this.renew(end, signal, canceled).catch(() => {});
+    this.lastUse = undefined;
   }
 
   /** Waits for a new token. Rejects with `expired()` at the deadline. The last caller to leave ends the login. */

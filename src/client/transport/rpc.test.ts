@@ -136,6 +136,31 @@ test("a paused stream stops its server but no other call, and loses nothing", as
   assert.deepEqual(seen, sent);
 });
 
+test("a token from before a restore is replaced, and kept if no login is possible", async (t) => {
+  let token = "a.900";
+  let hasLeader = true;
+  let isCut = false;
+  const server = await serve(t, (stream, headers) => {
+    if (isCut) server.cut();
+    else if (headers["token"] === token) echo(stream);
+    else if (headers["token"] !== undefined) fail(stream, 4, "context deadline exceeded");
+    else if (hasLeader) reply(stream, encodeAuthenticateResponse({ header: createResponseHeader(), token }));
+    else fail(stream, 2, "no login now");
+  });
+  const rpc = connect(t, [server], { username: "u", password: "p" });
+  await put(rpc);
+  token = "b.50";
+  await assert.rejects(put(rpc), { codeName: "DeadlineExceeded" });
+  assert.equal(await put(rpc), "x");
+  token = "c.7";
+  for (hasLeader of [true, false]) {
+    isCut = true;
+    await assert.rejects(put(rpc));
+    isCut = false;
+    assert.equal(await put(rpc), "x");
+  }
+});
+
 test("a bad token and an HTTP error page are errors of the call", async (t) => {
   const server = await serve(t, (stream) => {
     stream.respond({ ":status": 404 });

@@ -233,6 +233,14 @@ export class Rpc {
         call.connection =
           options?.signal?.aborted === true ? undefined : this.channel.pick(options?.endpoint);
         call.connection ??= await this.channel.ready(deadline, options?.signal, options?.endpoint);
+        if (this.#hasCredentials && this.options.plainErrors === true && path !== AUTHENTICATE) {
+          if (this.#login.mayBeStale) {
+            call.connection = undefined;
+            await this.#login.refresh(deadline, options?.signal);
+            call.connection = await this.channel.ready(deadline, options?.signal, options?.endpoint);
+          }
+          this.#login.lastUse = call.connection.session?.socket;
+        }
         call.token = this.#login.token;
         const reply = await this.#send(call, call.connection, request);
         return decodeMessage(reply, decode);
@@ -273,6 +281,8 @@ export class Rpc {
     call.failures = [...(call.failures ?? []), ...latest].slice(-ATTEMPTS_KEPT);
     error.attempts = call.failures;
     if (connection === undefined || isUnprocessed) return;
+    if (error.code === Code.DeadlineExceeded && call.token === this.#login.token)
+      this.#login.lastUse = "timeout";
     error.maybeApplied = call.policy === "once" && leavesOutcomeOpen(error);
     this.#avoid(connection, error);
   }

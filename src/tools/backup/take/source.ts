@@ -16,16 +16,12 @@ const SILENT_MILLIS = 400;
 const COUNT_MILLIS = 60_000;
 
 export class Source {
-  readonly #options: ClientOptions;
-  readonly #members: ServiceClient[];
+  readonly #members: readonly ServiceClient[];
   #chosen = 0;
-  #isClosed = false;
 
   constructor(options: ClientOptions) {
-    this.#options = { ...options, plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
-    this.#members = options.endpoints.map(
-      (each) => new ServiceClient({ ...this.#options, endpoints: [each] }),
-    );
+    const shared = { ...options, plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
+    this.#members = options.endpoints.map((each) => new ServiceClient({ ...shared, endpoints: [each] }));
   }
 
   get member(): ServiceClient {
@@ -35,10 +31,7 @@ export class Source {
   /** Chooses a member that is part of a quorum. Rejects with the first endpoint's error if there is none. */
   async choose(signal: AbortSignal): Promise<void> {
     const candidates = this.#members.map(async (member, at) => {
-      await headOf(member, signal).catch((error: unknown) => {
-        if (!signal.aborted && member === this.#members[at]) this.#dropToken(at);
-        throw error;
-      });
+      await headOf(member, signal);
       const { header, leader } = await member.maintenance.status({ signal });
       if (leader === header!.memberId && this.#members.length > 1)
         await pause(member.clock, FOLLOWER_MILLIS, signal);
@@ -47,16 +40,6 @@ export class Source {
     this.#chosen = await Promise.any(candidates).catch(({ errors }: AggregateError) =>
       Promise.reject(errors[0]),
     );
-  }
-
-  /**
-   * A simple token names a Raft index, and a member waits for that index before it checks the token. A restore sets
-   * the index back, so calls with an older token time out and are never refused.
-   */
-  #dropToken(at: number): void {
-    if (this.#isClosed || !this.#options.username) return;
-    this.#members[at]!.close();
-    this.#members[at] = new ServiceClient({ ...this.#options, endpoints: [this.#options.endpoints[at]!] });
   }
 
   /** Like `head`, with the number of keys, for which the member walks its index. */
@@ -107,7 +90,6 @@ export class Source {
   }
 
   close(): void {
-    this.#isClosed = true;
     for (const member of this.#members) member.close();
   }
 }
