@@ -3,19 +3,21 @@
 import { Agent, type AgentOptions, type RequestOptions } from "node:https";
 import { pemBlocks } from "../../node/x509/pem.ts";
 import { readableCertificates } from "../../node/x509/system-authorities.ts";
+import { proxyFor, tunnel } from "./proxy.ts";
 import { connectVerified, secureContextOf, type TlsOptions } from "./secure-context.ts";
 
-/** A request throws if the certificate or the key cannot be used. */
-export function httpsAgent(tls: TlsOptions, options: AgentOptions): Agent {
+/** A request throws if the certificate or the key cannot be used. `proxy` overrides HTTPS_PROXY and NO_PROXY. */
+export function httpsAgent(tls: TlsOptions, options: AgentOptions, proxy = ""): Agent {
   // Unlike etcd, Go's clients of Kubernetes and AWS skip what they cannot parse in a bundle.
   const readable = pemBlocks(tls.ca ?? "").filter(({ text }) => readableCertificates(text).length > 0);
   const ca = readable.map(({ text }) => text).join("\n");
   const context = secureContextOf(tls.ca === undefined ? tls : { ...tls, ca });
-  const createConnection = ({ host, port }: RequestOptions) =>
-    connectVerified(
-      { host: host ?? "localhost", port: Number(port) },
-      context(),
-      tls.serverName,
-    ).setNoDelay();
+  const createConnection = ({ host, port }: RequestOptions) => {
+    const to = { host: host ?? "localhost", port: Number(port) };
+    const through = proxy || proxyFor(to);
+    const trust = context();
+    const where = through === "" ? to : { ...to, socket: tunnel(through, to) };
+    return connectVerified(where, trust, tls.serverName).setNoDelay();
+  };
   return Object.assign(new Agent(options), { createConnection });
 }

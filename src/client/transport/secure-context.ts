@@ -2,6 +2,7 @@
 // on demand, because reading the system's certificates is slow. Connections without TLS must not request it.
 
 import { isIP } from "node:net";
+import type { Duplex } from "node:stream";
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
 import { sentCertificates, verifyPeer } from "../../node/tls/peer-certificate.ts";
 import { certificatesInPem } from "../../node/x509/certificate.ts";
@@ -76,7 +77,7 @@ export function connectSecurely(
 
 /** The same with a context that many connections share. An untrusted server is the error ERR_TLS_CERT_REFUSED. */
 export function connectVerified(
-  where: { readonly host: string; readonly port: number },
+  where: { readonly host: string; readonly port: number; readonly socket?: Duplex },
   { context, refusal }: ClientTls,
   name = where.host,
   onCertificate?: (raw: Buffer) => void,

@@ -87,7 +87,8 @@ function adviceFor(cause: AwsCause, error: unknown, call: AwsCall): string {
     denied: `allow the action ${service}:${operation} in the IAM policy of this user or role; docs/eks.md has the whole policy`,
     plan: PLAN_ADVICE[service] ?? "the account has not subscribed to this service",
     throttled: "AWS limits how often this account may ask: run the doctor again in a minute",
-    network: "check DNS, the way to the internet or the VPC endpoint, and whether a proxy is needed",
+    network:
+      "check DNS, the way to the internet or the VPC endpoint, and whether a proxy is needed (HTTPS_PROXY)",
     late: "check the network and the login, or give it more time with --timeout 60s",
     clock: "set this machine's clock: AWS refuses requests that are more than 5 minutes off",
     absent: `check name, region and account: aws eks list-clusters${inRegion}${asProfile}`,

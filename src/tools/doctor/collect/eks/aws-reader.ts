@@ -1,5 +1,7 @@
 // Calls AWS through its official clients, with the same credentials and profiles as the `aws` command. Only
 // read operations can be called. Every call has a timeout, also if a credential helper or a login hangs.
+import { readFileSync } from "node:fs";
+import { httpsAgent } from "../../../../client/transport/https-agent.ts";
 import { installCommand, loadAwsPackage } from "../../../../node/aws-package.ts";
 import type { Deadline } from "../deadline.ts";
 import { globalRegion, SERVICES, type ServiceName } from "./aws-services.ts";
@@ -95,8 +97,11 @@ export class AwsReader {
     if (sdk === undefined) throw new MissingSdk(service.package);
     const { profile, endpoint } = this.#options;
     const region = service.isGlobal ? globalRegion(this.#region) : this.#region;
+    const bundle = process.env["AWS_CA_BUNDLE"];
     const client = new sdk[service.client]!({
       maxAttempts: ATTEMPTS,
+      // The SDK reads neither HTTPS_PROXY nor AWS_CA_BUNDLE; the aws command reads both.
+      requestHandler: { httpsAgent: httpsAgent(bundle ? { ca: readFileSync(bundle) } : {}, {}) },
       ...(region === "" ? {} : { region }),
       ...(profile === "" ? {} : { profile }),
       ...(endpoint === undefined ? {} : { endpoint }),

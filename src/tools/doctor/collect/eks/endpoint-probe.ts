@@ -1,9 +1,9 @@
 // Checks whether the API server of an EKS cluster is ready. Uses several new connections, because a load
 // balancer can hide one bad replica. These paths need no login.
 
-import { httpGet } from "../../../../client/transport/http-get.ts";
 import type { ApiServerView, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
+import { ApiConnection } from "../kubernetes/api-connection.ts";
 
 const CONNECTIONS = 5;
 const PROBE_MILLIS = 4000;
@@ -21,15 +21,11 @@ export async function probeEndpoint(
 ): Promise<KubernetesView> {
   const tls = authority === "" ? {} : { ca: Buffer.from(authority, "base64") };
   const probe = async (): Promise<ApiServerView> => {
-    const answer = await httpGet(`${server}${PATH}`, deadline.left(PROBE_MILLIS), tls);
-    if (!answer.ok) return { reached: false, failedAt: stepOf(answer.error), error: answer.error, http: {} };
+    const connection = new ApiConnection({ server, tls: { ...tls, insecureSkipVerify: false } }, deadline);
+    const answer = await connection.get(PATH, PROBE_MILLIS).finally(() => connection.close());
+    if (!answer.ok) return { reached: false, failedAt: answer.failedAt, error: answer.error, http: {} };
     const { code, body, millis } = answer;
     return { reached: true, http: { [PATH]: { code, body, millis } } };
   };
   return { server, replicas: await Promise.all(Array.from({ length: CONNECTIONS }, probe)) };
-}
-
-function stepOf(error: string): string {
-  if (/ENOTFOUND|EAI_AGAIN/.test(error)) return "dns";
-  return /certificate|SSL|TLS/i.test(error) ? "tls" : "tcp";
 }

@@ -18,6 +18,7 @@ import type { KubeTls } from "./kubeconfig.ts";
 export type ApiLogin = {
   readonly server: string;
   readonly tls: KubeTls;
+  readonly proxy?: string;
   readonly token?: string;
 };
 
@@ -47,7 +48,7 @@ export class ApiConnection {
     this.#deadline = deadline;
     const sockets = { keepAlive: true, maxSockets: socketsMax };
     this.#agent = login.server.startsWith("https:")
-      ? httpsAgent(login.tls, sockets)
+      ? httpsAgent(login.tls, sockets, login.proxy)
       : new PlainAgent(sockets);
   }
 
@@ -122,7 +123,7 @@ function followSteps(socket: Socket, reach: (step: ApiStep) => void): void {
 function stepOf(error: unknown, step: ApiStep): ApiStep {
   const code = String((error as NodeJS.ErrnoException | undefined)?.code ?? "");
   if (/^(ENOTFOUND|EAI_)/.test(code)) return "dns";
-  if (/^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT)$/.test(code)) return "tcp";
+  if (/^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ERR_PROXY)$/.test(code)) return "tcp";
   if (/^ERR_(SSL|TLS|OSSL)|^EPROTO$/.test(code)) return "tls";
   return step;
 }

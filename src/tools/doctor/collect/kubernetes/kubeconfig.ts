@@ -28,7 +28,8 @@ export type KubeAccess = {
   readonly tls: KubeTls;
   readonly token?: string;
   readonly exec?: ExecPlugin;
-  readonly hasProxy: boolean;
+  /** "" = as the environment says. */
+  readonly proxy: string;
 };
 
 export type KubeTls = {
@@ -207,7 +208,7 @@ function accessOf(merged: Merged, source: KubeSource): KubeconfigRead {
     tls: tlsOf(cluster, user),
     ...tokenOf(user),
     ...execOf(user, cluster),
-    hasProxy: textOf(cluster.fields, "proxy-url") !== "",
+    proxy: textOf(cluster.fields, "proxy-url"),
   };
   return { access, notes: notesOf(access, source) };
 }
@@ -221,19 +222,13 @@ function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-function notesOf({ context, contexts, hasProxy }: KubeAccess, { context: asked }: KubeSource): Gap[] {
+function notesOf({ context, contexts }: KubeAccess, { context: asked }: KubeSource): Gap[] {
   const notes: Gap[] = [];
   if (contexts.length > 1 && asked === "")
     notes.push({
       what: `other contexts of the kubeconfig (${contexts.length - 1})`,
       why: `only the current one was looked at, "${context}"`,
       advice: "choose another one with --context NAME",
-    });
-  if (hasProxy)
-    notes.push({
-      what: "the proxy of the kubeconfig",
-      why: "the doctor connects directly, without proxy-url",
-      advice: "if the API server is not reached, run the doctor where no proxy is needed",
     });
   return notes;
 }

@@ -28,7 +28,11 @@ export async function collectKubernetes(
   const login = await logIn(access, deadline);
   const { server, context, kubectl } = access;
   if ("problem" in login) {
-    const replicas = await lookAnonymously({ server, tls: access.tls }, deadline, login.problem.why);
+    const replicas = await lookAnonymously(
+      { server, tls: access.tls, proxy: access.proxy },
+      deadline,
+      login.problem.why,
+    );
     return { kubernetes: { server, context, kubectl, replicas }, gaps: [...notes, login.problem] };
   }
   const gaps: Gap[] = [...notes];
@@ -54,8 +58,8 @@ export async function collectKubernetes(
 }
 
 async function logIn(access: KubeAccess, deadline: Deadline): Promise<ApiLogin | { readonly problem: Gap }> {
-  const { server, tls, token, exec } = access;
-  const own = { server, tls, ...(token === undefined ? {} : { token }) };
+  const { server, tls, proxy, token, exec } = access;
+  const own = { server, tls, proxy, ...(token === undefined ? {} : { token }) };
   // Like kubectl: the plugin only runs if there is no token.
   if (exec === undefined || token !== undefined) return own;
   // Time must remain for the API server, which would seem down otherwise.
