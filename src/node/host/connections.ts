@@ -34,3 +34,11 @@ export function stuckConnections(ports: ReadonlySet<number>): readonly StuckConn
       ];
     });
 }
+
+/** The IPv4 addresses that are connected to this local port, or were in the last minute. */
+export function callersOf(port: number): string[] {
+  const table = readText("/proc/net/tcp") + readText("/proc/net/tcp6");
+  return [...table.matchAll(/^ *\d+: \w+:(\w{4}) (?:0{16}FFFF0000)?(\w{8}):(?!0000)/gm)]
+    .filter(([, local]) => Number.parseInt(local!, 16) === port)
+    .map(([, , address]) => Buffer.from(address!, "hex").reverse().join("."));
+}

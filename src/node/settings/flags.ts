@@ -5,7 +5,7 @@ import type { Flags, MemberSettings } from "./member-settings.ts";
 
 /** How something starts a member. */
 export type Launch = {
-  readonly origin: Omit<MemberSettings, "flags" | "dataDirectory" | "walDirectory">;
+  readonly origin: Omit<MemberSettings, "flags" | "dataDirectory" | "walDirectory" | "hostPath">;
   readonly words: readonly string[];
   readonly variables: Flags;
   /** Where a path of the member lies on its machine. */

@@ -1,5 +1,5 @@
 // Reads the configuration files of a machine. One that cannot be read or parsed costs a line in `problems`.
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
 
@@ -14,6 +14,21 @@ export class MachineFiles {
 
   text(path: string): string | undefined {
     return this.attempt(path, () => readFileSync(this.root + path, "utf8"));
+  }
+
+  /** True also if this user may not look. */
+  exists(path: string): boolean {
+    try {
+      statSync(this.root + path);
+      return true;
+    } catch (error) {
+      return isDiskErrorCode(error, "EACCES");
+    }
+  }
+
+  /** Why a file that was read could not be parsed. */
+  syntaxProblem(path: string): string | undefined {
+    return this.problems.find((line) => line.startsWith(`${path}: `) && !line.includes("EACCES"));
   }
 
   names(directory: string): string[] {

@@ -11,6 +11,23 @@ export type LogSource =
   | { readonly kind: "unit"; readonly name: string }
   | { readonly kind: "static-pod" };
 
+/** A fault of the files that configure a member. */
+export type Defect = {
+  readonly reason:
+    | "manifest-invalid"
+    | "manifest-twice"
+    | "manifest-aside"
+    | "manifest-missing"
+    | "file"
+    | "program"
+    | "masked"
+    | "settings"
+    | "volume";
+  readonly text: string;
+  /** Removes the fault. */
+  readonly command?: string;
+};
+
 export type MemberSettings = {
   readonly kind: "process" | "static-pod" | "unit" | "file";
   /** For people: a path, or "process 4711". */
@@ -25,6 +42,25 @@ export type MemberSettings = {
   /** The unit's User=. */
   readonly user?: string | undefined;
   readonly log?: LogSource | undefined;
+  /** Where a path of the member lies on its machine. */
+  readonly hostPath: (path: string) => string;
+  readonly distribution?: Distribution;
+  /** The unit that starts the member or its pod. */
+  readonly unit?: string | undefined;
+  /** A static pod runs while its file is at `manifest`. */
+  readonly pod?: {
+    readonly manifest: string;
+    readonly aside: string;
+    readonly livenessPath?: string | undefined;
+  };
+  /** Where the flags are changed. */
+  readonly file?: {
+    readonly path: string;
+    readonly form: "manifest" | "unit" | "environment" | "yaml" | "arguments";
+  };
+  readonly defects?: readonly Defect[];
+  /** The flags are the distribution's usual ones, or from a broken file: enough to look, not to change data. */
+  readonly isAssumed?: boolean;
 };
 
 export type FoundMembers = {

@@ -1,40 +1,115 @@
 // Finds the static pods that start a member, and where their volumes lie on the host.
-import { join, relative, resolve } from "node:path";
-import { type Launch, serverWords } from "./flags.ts";
+import { basename, dirname, join, relative, resolve } from "node:path";
+import { flagsIn, type Launch, serverWords } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
+import type { Defect, Flags } from "./member-settings.ts";
+import { commandWords } from "./units.ts";
 
 export const KUBEADM_MANIFEST = "/etc/kubernetes/manifests/etcd.yaml";
 /** A static pod is stopped by moving its manifest away, usually one folder up. */
 export const KUBEADM_ASIDE = "/etc/kubernetes/etcd.yaml";
 const RKE2_MANIFEST = "/var/lib/rancher/rke2/agent/pod-manifests/etcd.yaml";
+const OPENSHIFT_MANIFEST = "/etc/kubernetes/manifests/etcd-pod.yaml";
+const FOLDERS = [dirname(KUBEADM_MANIFEST), dirname(RKE2_MANIFEST)];
+/** Where guides and scripts put a manifest. Only root can write there. */
+const ASIDE = [KUBEADM_ASIDE, "/etc/kubernetes/etcd-pod.yaml", "/var/lib/etcd-backup/etcd-pod.yaml"];
 
 type Container = {
+  readonly name?: string;
+  readonly livenessProbe?: { httpGet?: { path?: string } };
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly env?: readonly { name: string; value?: string }[];
   readonly volumeMounts?: readonly { name: string; mountPath: string; subPath?: string }[];
 };
-type Volume = { readonly name: string; readonly hostPath?: { path: string } };
-type Pod = { readonly spec: { containers: readonly Container[]; volumes?: readonly Volume[] } };
+type Volume = { readonly name: string; readonly hostPath?: { path: string; type?: string } };
+type Pod = {
+  readonly metadata?: { name?: string };
+  readonly spec: { containers: readonly Container[]; volumes?: readonly Volume[] };
+};
+type PodLaunch = Launch & { readonly podName?: string | undefined };
 
 export async function podLaunches(files: MachineFiles): Promise<Launch[]> {
-  for (const source of [KUBEADM_MANIFEST, RKE2_MANIFEST, KUBEADM_ASIDE]) {
-    const launches = await files.yaml(source, ({ spec }: Pod) =>
-      spec.containers.flatMap((container) => launchOf(source, container, spec.volumes ?? []) ?? []),
+  // kubelet reads every file whose name does not begin with a dot, also etcd.yaml.bak.
+  const paths = FOLDERS.flatMap((folder) =>
+    files
+      .names(folder)
+      .filter((name) => /^(?!\.).*etcd/.test(name))
+      .map((name) => join(folder, name)),
+  ).sort((a, b) => a.length - b.length);
+  const active = (await Promise.all(paths.map((path) => launchesIn(path, files)))).flat();
+  if (active.length === 0)
+    return (await Promise.all(ASIDE.map((path) => launchesIn(path, files)))).flat().slice(0, 1);
+  return [...new Set(active.map(({ podName = "etcd" }) => podName))].map((name) => {
+    const [first, ...copies] = active.filter(({ podName = "etcd" }) => podName === name);
+    const { origin } = first!;
+    const twice = copies.map(
+      ({ origin: { source } }): Defect => ({
+        reason: "manifest-twice",
+        text: `${source} defines the same pod as ${origin.source}`,
+        command: `mv -n '${source}' ${dirname(dirname(source))}/`,
+      }),
     );
-    if (launches !== undefined) return launches;
-  }
-  return [];
+    return { ...first!, origin: { ...origin, defects: [...(origin.defects ?? []), ...twice] } };
+  });
 }
 
-function launchOf(source: string, container: Container, volumes: readonly Volume[]): Launch | undefined {
+/** The flags of this machine's kube-apiserver, if it is a static pod. */
+export async function apiServerFlags(files: MachineFiles): Promise<Flags | undefined> {
+  for (const folder of FOLDERS) {
+    const flags = await files.yaml(`${folder}/kube-apiserver.yaml`, ({ spec }: Pod) =>
+      flagsIn(spec.containers.flatMap(({ command = [], args = [] }) => [...command, ...args].map(String))),
+    );
+    if (flags !== undefined) return flags;
+  }
+  return undefined;
+}
+
+async function launchesIn(source: string, files: MachineFiles): Promise<PodLaunch[]> {
+  const launches = await files.yaml(source, (pod: Pod | null) => {
+    if (!Array.isArray(pod?.spec?.containers)) throw new Error("it has no list spec.containers");
+    const { containers, volumes } = pod.spec as Pod["spec"];
+    return containers
+      .flatMap((container) => launchOf(source, container, volumes ?? [], files) ?? [])
+      .map((launch) => ({ ...launch, podName: pod.metadata?.name }));
+  });
+  const problem = files.syntaxProblem(source);
+  if (problem === undefined || !/\/etcd(-pod)?\.yaml$/.test(source)) return launches ?? [];
+  // The flags of a broken manifest still lead to the data and the peers.
+  const words = files.text(source)?.match(/--[a-z][^\s"']*/g) ?? [];
+  const launch = launchOf(source, { command: ["etcd", "--data-dir=/var/lib/etcd", ...words] }, [], files)!;
+  return [
+    {
+      ...launch,
+      origin: { ...launch.origin, isAssumed: true, defects: [{ reason: "manifest-invalid", text: problem }] },
+    },
+  ];
+}
+
+/** OpenShift's script exports variables, and ends with `exec nice … etcd …`. Adds them to `variables`. */
+function scriptWords(script: string, variables: Record<string, string>): string[] {
+  const text = script.replaceAll("\\\n", " ");
+  for (const [, name, value] of text.matchAll(/^\s*export (\w+)=(\S+)/gm))
+    variables[name!] = commandWords(value!, variables)[0] ?? "";
+  return commandWords(/(?:^\s*|\bexec .*?)(\S*\betcd\s+-[^|&;\n]*)/m.exec(text)?.[1] ?? "", variables);
+}
+
+function launchOf(
+  source: string,
+  container: Container,
+  volumes: readonly Volume[],
+  files: MachineFiles,
+): Launch | undefined {
   const variables = Object.fromEntries(
     (container.env ?? []).map(({ name, value }) => [name, String(value ?? "")]),
   );
-  const typed = [...(container.command ?? ["etcd"]), ...(container.args ?? [])];
-  const words = serverWords(
-    typed.map((word) => String(word).replace(/\$\((\w+)\)/g, (all, name: string) => variables[name] || all)),
+  const typed = [...(container.command ?? [container.name ?? "etcd"]), ...(container.args ?? [])].map(
+    (word) => {
+      if (typeof word !== "string") throw new Error(`${JSON.stringify(word)} in the command is not a string`);
+      return word.replace(/\$\((\w+)\)/g, (all, name: string) => variables[name] || all);
+    },
   );
+  const words = serverWords(/^-\w*c$/.test(typed[1] ?? "") ? scriptWords(typed[2] ?? "", variables) : typed);
   if (words === undefined) return undefined;
   const mounts = (container.volumeMounts ?? [])
     .flatMap(({ name, mountPath, subPath }) => {
@@ -47,5 +122,38 @@ function launchOf(source: string, container: Container, volumes: readonly Volume
     const mount = mounts.find(({ inside }) => `${path}/`.startsWith(`${inside}/`));
     return mount === undefined ? path : join(mount.host, relative(mount.inside, path));
   };
-  return { origin: { kind: "static-pod", source, log: { kind: "static-pod" } }, words, variables, hostPath };
+  const defects: Defect[] = [];
+  for (const { name } of container.volumeMounts ?? [])
+    if (!volumes.some((volume) => volume.name === name))
+      defects.push({
+        reason: "manifest-invalid",
+        text: `${source} mounts the volume ${name}, and does not define it`,
+      });
+  for (const { hostPath: host } of volumes)
+    if (/^(File|Directory)$/.test(host?.type ?? "") && !files.exists(host!.path))
+      defects.push({ reason: "file", text: `${host!.path}, a volume in ${source}, does not exist` });
+  for (const [flag, path] of Object.entries(flagsIn(words))) {
+    const isMounted = container.volumeMounts?.some(({ mountPath }) =>
+      `${path}/`.startsWith(`${resolve("/", mountPath)}/`),
+    );
+    if (/-(dir|file)$/.test(flag) && path.startsWith("/") && isMounted === false)
+      defects.push({ reason: "volume", text: `--${flag}=${path} is in no volume of ${source}` });
+  }
+  const isAside = ASIDE.includes(source);
+  const manifest = isAside ? join(FOLDERS[0]!, basename(source)) : source;
+  const aside = isAside ? source : join(source, "../..", basename(source));
+  if (isAside) defects.push({ reason: "manifest-aside", text: `it is at ${source}` });
+  const distribution =
+    manifest === OPENSHIFT_MANIFEST ? "openshift" : source.includes("/rke2/") ? "rke2" : "kubeadm";
+  const origin: Launch["origin"] = {
+    kind: "static-pod",
+    source,
+    log: { kind: "static-pod" },
+    distribution,
+    unit: distribution === "rke2" ? "rke2-server.service" : "kubelet.service",
+    pod: { manifest, aside, livenessPath: container.livenessProbe?.httpGet?.path },
+    file: { path: source, form: "manifest" },
+    defects,
+  };
+  return { origin, words, variables, hostPath };
 }

@@ -1,11 +1,11 @@
 // Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5)
 // and systemd.exec(5) describe them. It reads files and never asks systemd, which may not run.
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
-import { type Launch, serverWords } from "./flags.ts";
+import { flagsIn, type Launch, serverWords } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
-import type { Flags } from "./member-settings.ts";
+import type { Defect, Flags } from "./member-settings.ts";
 
 /** A file hides those of its name in later folders. */
 const FOLDERS = ["/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"].map((top) => `${top}/systemd/system`);
@@ -16,6 +16,17 @@ export function unitLaunches(files: MachineFiles): Launch[] {
   return [...names]
     .filter((name) => /[^@]\.service$/.test(name))
     .flatMap((name) => launchOf(name, files) ?? []);
+}
+
+/** The --data-dir in the unit of a distribution. */
+export function unitDataDirectory(name: string, files: MachineFiles): string | undefined {
+  const lines = assignments(
+    unitFiles(name, files)
+      .map((path) => files.text(path) ?? "")
+      .join("\n"),
+  );
+  const words = splitWords(lines.findLast(([key]) => key === "ExecStart")?.[1] ?? "");
+  return serverWords(words) === undefined ? flagsIn(words)["data-dir"] : undefined;
 }
 
 function launchOf(name: string, files: MachineFiles): Launch | undefined {
@@ -49,12 +60,47 @@ function launchOf(name: string, files: MachineFiles): Launch | undefined {
   const words = serverWords(commandWords(command, variables));
   if (words === undefined) return undefined;
   const directory = list("WorkingDirectory").at(-1)?.replace(/^-/, "") ?? "/";
+  const program = splitWords(command)[0]!;
+  const defects = [program, ...list("EnvironmentFile"), ...list("WorkingDirectory")]
+    .filter((path) => /^\/[^*%$]*$/.test(path) && !files.exists(path))
+    .map(
+      (path): Defect => ({
+        reason: path === program ? "program" : "file",
+        text: `${path}, which ${name} names, does not exist`,
+      }),
+    );
+  if (isMask(`${FOLDERS[0]}/${name}`, files))
+    defects.push({ reason: "masked", text: name, command: `systemctl unmask ${name}` });
+  const environment = list("EnvironmentFile")
+    .map((path) => path.replace(/^-/, ""))
+    .findLast((path) => files.exists(path));
+  const file =
+    environment === undefined || / --(name|initial-cluster)[= ][^$\\"]/.test(command)
+      ? ({
+          path: paths.findLast((path) => /^ExecStart=./m.test(files.text(path) ?? "")) ?? paths[0]!,
+          form: "unit",
+        } as const)
+      : ({ path: environment, form: "environment" } as const);
   return {
-    origin: { kind: "unit", source: paths[0]!, user: list("User").at(-1), log: { kind: "unit", name } },
+    origin: {
+      kind: "unit",
+      source: paths[0]!,
+      user: list("User").at(-1),
+      log: { kind: "unit", name },
+      distribution: "systemd",
+      unit: name,
+      file,
+      defects,
+    },
     words,
     variables,
     hostPath: (path) => resolve(directory, path),
   };
+}
+
+/** systemctl masks a unit with a link to /dev/null. */
+function isMask(path: string, files: MachineFiles): boolean {
+  return files.attempt(path, () => statSync(files.root + path).isCharacterDevice()) === true;
 }
 
 /** The unit's file or its template, then the drop-ins by name. */
@@ -71,12 +117,12 @@ function unitFiles(name: string, files: MachineFiles): string[] {
     for (const file of files.names(folder))
       if (file.endsWith(".conf")) dropIns.set(file, `${folder}/${file}`);
   return [
-    ...paths.filter(exists).slice(0, 1),
+    ...paths.filter((path) => exists(path) && !isMask(path, files)).slice(0, 1),
     ...[...dropIns.keys()].sort().map((file) => dropIns.get(file)!),
   ];
 }
 
-function commandWords(command: string, variables: Flags): string[] {
+export function commandWords(command: string, variables: Flags): string[] {
   const words = splitWords(command);
   // Red Hat's unit: bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd …"
   if (words[1] === "-c")

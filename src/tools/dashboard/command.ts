@@ -13,7 +13,7 @@ import { readKeyPair } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { commandContainment, containServer } from "../../node/containment.ts";
 import { askedTarget } from "../doctor/command.ts";
-import { type Asked, type Found, findTarget } from "../doctor/target.ts";
+import { type Asked, type Found, findOnMachine, findTarget } from "../doctor/target.ts";
 import { Dashboard } from "./dashboard.ts";
 import { remoteSource } from "./source.ts";
 
@@ -75,7 +75,7 @@ async function clustersOf(flags: Flags): Promise<Map<string, Found>> {
   const named = flags.strings("cluster");
   const clusters = new Map<string, Found>();
   if (named.length === 0 || flags.changed("endpoints")) {
-    const found = findTarget(shared);
+    const found = await findOnMachine(shared);
     clusters.set(found.target.endpoints[0]!.replace(/^https?:\/\//, ""), found);
   }
   for (const text of named) {

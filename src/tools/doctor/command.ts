@@ -15,7 +15,7 @@ import { jsonReport } from "./report/json.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
 import { withoutSecrets } from "./secrets.ts";
-import { type Asked, findTarget } from "./target.ts";
+import { type Asked, findOnMachine } from "./target.ts";
 import { changesText } from "./watch.ts";
 
 type Flags = Invocation["flags"];
@@ -92,7 +92,7 @@ async function collectorOf(flags: Flags): Promise<() => Promise<Observation>> {
   const options = optionsOf(flags);
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
   if (name === "") {
-    const target = findTarget(await askedTarget(flags), options.node.root);
+    const target = await findOnMachine(await askedTarget(flags), options.node.root);
     return () => look(target, options);
   }
   const { lookAtEks } = await import("./look-eks.ts");

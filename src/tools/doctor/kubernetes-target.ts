@@ -45,14 +45,14 @@ export async function scopeOf(
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): Promise<Scope> {
   const isNamed = asked.kubeconfig !== "" || asked.context !== "";
-  if (!isNamed && by === "named") return { etcd: true };
+  if (!isNamed && (by === "named" || by === "service")) return { etcd: true };
   // On a control-plane node, use the API server of this machine, whatever the user's own kubeconfig says.
   const own = isNamed || by === "guess" ? [] : ADMIN_KUBECONFIGS.map((path) => (asked.root ?? "") + path);
   const admin = own.find((path) => existsSync(path));
   const wanted = admin === undefined ? asked : { kubeconfig: admin, context: "" };
   const kubernetes = findKubeconfig(wanted, environment);
   if (kubernetes === undefined) return { etcd: true };
-  if (by !== "guess") return { etcd: true, kubernetes };
+  if (by === "named" || by === "machine") return { etcd: true, kubernetes };
   if (!isNamed) {
     const local = await dial(target.endpoints[0]!, undefined, LOCAL_MILLIS);
     if (local.error === undefined) return { etcd: true };

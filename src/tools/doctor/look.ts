@@ -12,10 +12,11 @@ import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
 import type { KubernetesSeen } from "./collect/kubernetes/kubernetes.ts";
 import { collectMembers, type MembersSeen } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
+import { withPeers } from "./collect/peers.ts";
 import { DoctorExit } from "./exit.ts";
 import { allFindings } from "./findings/all.ts";
 import { type KubernetesAsked, type Scope, scopeOf } from "./kubernetes-target.ts";
-import { type CertificateView, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
+import { type CertificateView, type Gap, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
 import { withoutSecrets } from "./secrets.ts";
 import type { Found } from "./target.ts";
 
@@ -36,24 +37,43 @@ export async function look(found: Found, options: LookOptions): Promise<Observat
 }
 
 async function observe(found: Found, options: LookOptions): Promise<Observation> {
-  const deadline = new Deadline(options.timeoutMillis);
+  let deadline = new Deadline(options.timeoutMillis);
   const scope = await scopeOf(found, options.kubernetes);
   if (scope.eks !== undefined) return await lookAtAws(scope, options, deadline);
   const machine = new Nodes(options.node);
-  const connection = scope.etcd ? connectionOf(found) : undefined;
-  const [{ members, gaps }, api, past] = await Promise.all([
+  const unusable: Gap[] = [];
+  const connection = scope.etcd ? connectionOrGap(found, unusable) : undefined;
+  const [first, api, past] = await Promise.all([
     connection === undefined ? NO_MEMBERS : collectMembers(connection, deadline),
     scope.kubernetes === undefined ? NO_KUBERNETES : lookAtKubernetes(scope.kubernetes, deadline),
     options.prometheus === "" ? { gaps: [] } : readHistory(options.prometheus, deadline),
   ]);
+  const left = deadline.left();
+  const locals = await machine.own(scope.etcd ? found.target.endpoints : [], first.members);
+  // Reading a directory takes as long as its size demands, and must not cost the peers their time to answer.
+  deadline = new Deadline(left);
+  const ask = async (endpoints: readonly string[]): Promise<MembersSeen> => {
+    deadline = new Deadline(options.timeoutMillis);
+    return connection === undefined ? first : await collectMembers({ ...connection, endpoints }, deadline);
+  };
+  const { members, gaps } = await withPeers(
+    first,
+    locals,
+    ask,
+    Boolean(found.auth.username ?? found.auth.token),
+  );
   const own = historyOf("history" in past ? past.history : undefined, members);
-  const local = await machine.end(members, deadline);
+  const local = await machine.end(locals, members, deadline);
   const [node, ...otherNodes] = local.nodes;
   const seen = known<Observation>({
     format: OBSERVATION_FORMAT,
     takenAt: new Date().toISOString(),
     target: scope.etcd
-      ? { ...found.target, endpoints: reachedEndpoints(found, members) }
+      ? {
+          ...found.target,
+          supervisor: node?.supervisor ?? found.target.supervisor,
+          endpoints: reachedEndpoints(found, members),
+        }
       : kubernetesTarget(found, scope.kubernetes),
     members,
     clientCertificate: connection === undefined ? undefined : clientCertificateOf(connection, found),
@@ -61,7 +81,7 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     otherNodes: otherNodes.length === 0 ? undefined : otherNodes,
     kubernetes: api.kubernetes,
     history: own.history,
-    gaps: [...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
+    gaps: [...unusable, ...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
   });
   if (connection === undefined) return seen;
   return await withKeys(seen, await allFindings(), connection, deadline, options.keys);
@@ -108,6 +128,21 @@ function reachedEndpoints({ target }: Found, members: Observation["members"]): r
     .map(({ endpoint }) => endpoint)
     .filter((endpoint) => !target.endpoints.includes(endpoint));
   return [...target.endpoints, ...others];
+}
+
+/** A certificate that the member itself uses may be the very reason why it is down. */
+function connectionOrGap(found: Found, gaps: Gap[]): Connection | undefined {
+  try {
+    return connectionOf(found);
+  } catch (error) {
+    if (!found.isLocal) throw error;
+    gaps.push({
+      what: "the members",
+      why: errorText(error),
+      advice: "name usable files with --cacert, --cert and --key",
+    });
+    return undefined;
+  }
 }
 
 export function connectionOf({ target, files, insecureSkipVerify, metricsUrls, auth }: Found): Connection {

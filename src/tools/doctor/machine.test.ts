@@ -12,7 +12,7 @@ import { makeAuthority, writeCertificates } from "../lab-state/certificates.ts";
 import { logLines } from "./collect/member-log.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
-import { type Found, findTarget } from "./target.ts";
+import { type Found, findOnMachine } from "./target.ts";
 
 const PKI = "/etc/kubernetes/pki/etcd";
 const K3S = "/var/lib/rancher/k3s/server";
@@ -60,9 +60,9 @@ async function withMachine(
   }
 }
 
-function find(root: string): Found {
+function find(root: string): Promise<Found> {
   const files = { cacert: "", cert: "", key: "" };
-  return findTarget(
+  return findOnMachine(
     { endpoints: [], foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] },
     root,
   );
@@ -101,11 +101,14 @@ spec:
 test("kubeadm's member, its files and its API server's flags are found", () =>
   withMachine(PKI, ["server", "healthcheck-client"], async ({ root, url, write }) => {
     write(KUBEADM_MANIFEST, manifest(url));
-    write("/etc/kubernetes/manifests/kube-apiserver.yaml", "    - --etcd-servers=https://127.0.0.1:2379\n");
+    write(
+      "/etc/kubernetes/manifests/kube-apiserver.yaml",
+      "spec: {containers: [{args: [--etcd-servers=https://127.0.0.1:2379]}]}",
+    );
     write("/var/log/pods/kube-system_etcd-a_1/etcd/3.log", "2026-12-20T12:00:00Z stderr F slow fdatasync\n");
     write("/var/lib/etcd/member/wal/0.wal", "12345");
 
-    const found = find(root);
+    const found = await find(root);
     assert.deepEqual(
       [found.by, found.target.foundBy, found.target.endpoints],
       ["machine", KUBEADM_MANIFEST, [url]],
@@ -133,22 +136,18 @@ test("kubeadm's member, its files and its API server's flags are found", () =>
 
 test("the member inside k3s is found", () =>
   withMachine(`${K3S}/tls/etcd`, ["client"], async ({ root, url, write }) => {
-    write(`${K3S}/tls/etcd/server-ca.crt`, "");
-    const found = find(root);
-    assert.equal(found.target.foundBy, `${K3S}/tls/etcd/server-ca.crt`);
-    assert.equal(found.target.supervisor.restart, "systemctl restart k3s");
-
     write(
       `${K3S}/db/etcd/config`,
       `
 name: node-a
 data-dir: ${K3S}/db/etcd
 advertise-client-urls: ${url}
-client-transport-security: {cert-file: ${K3S}/tls/etcd/client.crt, client-cert-auth: true}
+client-transport-security: {cert-file: ${K3S}/tls/etcd/client.crt, trusted-ca-file: ${K3S}/tls/etcd/ca.crt}
 `,
     );
-    const files = { ...found.files, cacert: join(root, K3S, "tls/etcd/ca.crt") };
-    const seen = await lookAt({ ...found, files, target: { ...found.target, endpoints: [url] } }, root);
+    const found = await find(root);
+    assert.equal(found.target.supervisor.restart, "systemctl restart k3s");
+    const seen = await lookAt(found, root);
     assert.equal(seen.members[0]?.error, undefined);
     assert.equal(seen.node?.memberName, "node-a");
     assert.equal(seen.node.certificates[0]?.subject, "CN=client");

@@ -1,28 +1,37 @@
-// Determines the target: from flags and ETCDCTL_* variables, otherwise from the files of a Kubernetes
-// distribution on this machine, otherwise the default address. Only reads files and variables, and opens no
+// Determines the target: from flags and ETCDCTL_* variables, otherwise from the settings of a
+// member on this machine, otherwise the default address. Only reads files and variables, and opens no
 // connection.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { ClientOptions } from "../../client/transport/rpc.ts";
-import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "../../node/settings/static-pods.ts";
-import type { Supervisor, Target } from "./observation.ts";
+import { findMembers } from "../../node/settings/discovery.ts";
+import type { MemberSettings } from "../../node/settings/member-settings.ts";
+import { isAt, merged } from "./collect/local-members.ts";
+import {
+  clientFilesOf,
+  dialable,
+  endpointOf,
+  supervisorOf,
+  type TlsFiles,
+  urlsOf,
+} from "./collect/local-target.ts";
+import type { Target } from "./observation.ts";
 
 export type Found = {
   readonly target: Target;
+  /** This machine is set up to run one of the members. */
+  readonly isLocal?: boolean;
   readonly files: TlsFiles;
   readonly insecureSkipVerify: boolean;
   readonly auth: Pick<ClientOptions, "username" | "password" | "token">;
   /** URLs that serve /metrics and /health without a client certificate. */
   readonly metricsUrls: readonly string[];
   /**
-   * "named": by flags or variables. "machine": by files of a control-plane node. "guess": the default
-   * address.
+   * "named": by flags or variables. "machine": by files of a control-plane node. "service": by those of a
+   * member without Kubernetes. "guess": the default address.
    */
-  readonly by: "named" | "machine" | "guess";
+  readonly by: "named" | "machine" | "service" | "guess";
 };
-
-/** Paths; "" = none. */
-export type TlsFiles = { readonly cacert: string; readonly cert: string; readonly key: string };
 
 export type Asked = {
   /** Empty if the endpoints have to be found. */
@@ -35,37 +44,30 @@ export type Asked = {
   readonly metricsUrls: readonly string[];
 };
 
-const KUBEADM_PKI = "/etc/kubernetes/pki/etcd";
 const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 const USUAL_ADDRESS = "the usual address";
 const NO_FILES: TlsFiles = { cacert: "", cert: "", key: "" };
 
-const EMBEDDED_METRICS = "http://127.0.0.1:2381";
-/** Distributions that run etcd inside their own process. */
-const EMBEDDED = [
-  { name: "k3s", unit: "k3s" },
-  { name: "rke2", unit: "rke2-server" },
-].map(({ name, unit }) => {
-  const folder = `/var/lib/rancher/${name}/server/tls/etcd`;
-  const files = {
-    cacert: `${folder}/server-ca.crt`,
-    cert: `${folder}/client.crt`,
-    key: `${folder}/client.key`,
-  };
-  return { unit, files };
-});
+/** Like `findTarget`, with the member that this machine is set up to run, even if that is stopped. */
+export async function findOnMachine(asked: Asked, root = ""): Promise<Found> {
+  const local = merged((await findMembers(root)).members).find(({ kind, flags }) =>
+    asked.endpoints.length > 0
+      ? kind !== "process" && isAt(flags, asked.endpoints)
+      : // A process on another port that nothing supervises is somebody's experiment.
+        kind !== "process" || endpointOf(flags).endsWith(":2379"),
+  );
+  return findTarget(asked, root, local);
+}
 
 /**
  * Explicit settings take precedence over files that were found. `root` is the directory in which the machine's
  * file system is mounted; "" = this one. Printed commands have the paths without it.
  */
-export function findTarget(asked: Asked, root = ""): Found {
-  const path = root + KUBEADM_MANIFEST;
-  const manifest = existsSync(path) ? readManifest(readFileSync(path, "utf8")) : undefined;
+export function findTarget(asked: Asked, root = "", local?: MemberSettings): Found {
+  const place = placeOf(local, root);
+  const isSecure = asked.endpoints.every((url) => url.startsWith("https:"));
   const found =
-    asked.endpoints.length > 0
-      ? { ...asked, supervisor: supervisorOf(manifest !== undefined) }
-      : findPlace(manifest, root);
+    asked.endpoints.length > 0 ? { ...asked, files: isSecure ? place.files : asked.files } : place;
   const isAsked = asked.files.cacert + asked.files.cert !== "";
   const files = isAsked ? asked.files : found.files;
   const metricsUrls = asked.metricsUrls.length > 0 ? asked.metricsUrls : found.metricsUrls;
@@ -82,12 +84,20 @@ export function findTarget(asked: Asked, root = ""): Found {
     endpoints: found.endpoints,
     etcdctlFlags: flags,
     variables: setVariables(),
-    supervisor: found.supervisor,
+    supervisor: supervisorOf(local),
   };
-  const isGuess = found.foundBy === USUAL_ADDRESS;
-  const by = asked.endpoints.length > 0 ? "named" : isGuess ? "guess" : "machine";
+  const isKubernetes =
+    (local?.distribution ?? "systemd") !== "systemd" || existsSync(`${root}/etc/kubernetes/admin.conf`);
+  const by =
+    asked.endpoints.length > 0
+      ? "named"
+      : local === undefined
+        ? "guess"
+        : isKubernetes
+          ? "machine"
+          : "service";
   const readable = isAsked ? files : filesBelow(root, files);
-  return { target, files: readable, insecureSkipVerify, auth, metricsUrls, by };
+  return { target, files: readable, insecureSkipVerify, auth, metricsUrls, by, isLocal: local !== undefined };
 }
 
 function filesBelow(root: string, { cacert, cert, key }: TlsFiles): TlsFiles {
@@ -95,52 +105,18 @@ function filesBelow(root: string, { cacert, cert, key }: TlsFiles): TlsFiles {
   return { cacert: below(cacert), cert: below(cert), key: below(key) };
 }
 
-type Place = Pick<Asked, "endpoints" | "foundBy" | "files" | "metricsUrls"> & {
-  readonly supervisor: Supervisor;
-};
+type Place = Pick<Asked, "endpoints" | "foundBy" | "files" | "metricsUrls">;
 
-function findPlace(manifest: Readonly<Record<string, string>> | undefined, root: string): Place {
-  if (manifest !== undefined) return ofManifest(manifest);
-  const embedded = EMBEDDED.find(({ files }) => existsSync(root + files.cacert));
-  if (embedded !== undefined) {
-    const { unit, files } = embedded;
-    return {
-      endpoints: [`https://${DEFAULT_ENDPOINT}`],
-      foundBy: files.cacert,
-      files,
-      metricsUrls: [EMBEDDED_METRICS],
-      supervisor: systemd(unit),
-    };
-  }
+function placeOf(local: MemberSettings | undefined, root: string): Place {
+  if (local === undefined)
+    return { endpoints: [DEFAULT_ENDPOINT], foundBy: USUAL_ADDRESS, files: NO_FILES, metricsUrls: [] };
   return {
-    endpoints: [DEFAULT_ENDPOINT],
-    foundBy: USUAL_ADDRESS,
-    files: NO_FILES,
-    metricsUrls: [],
-    supervisor: supervisorOf(false),
-  };
-}
-
-/** The flags in a static pod's manifest: `- --name=value` lines of its command. */
-export function readManifest(text: string): Record<string, string> {
-  const flags: Record<string, string> = {};
-  for (const [, name, value = "true"] of text.matchAll(/^\s*-\s*["']?--([\w-]+)(?:=([^"'\n]*))?["']?\s*$/gm))
-    flags[name!] = value.trim();
-  return flags;
-}
-
-function ofManifest(flags: Readonly<Record<string, string>>): Place {
-  const files = {
-    cacert: flags["trusted-ca-file"] ?? `${KUBEADM_PKI}/ca.crt`,
-    cert: `${KUBEADM_PKI}/healthcheck-client.crt`,
-    key: `${KUBEADM_PKI}/healthcheck-client.key`,
-  };
-  return {
-    endpoints: (flags["advertise-client-urls"] ?? `https://${DEFAULT_ENDPOINT}`).split(","),
-    foundBy: KUBEADM_MANIFEST,
-    files,
-    metricsUrls: (flags["listen-metrics-urls"] ?? "").split(",").filter((url) => url !== ""),
-    supervisor: supervisorOf(true),
+    endpoints: [endpointOf(local.flags)],
+    foundBy: local.source,
+    files: clientFilesOf(local, root),
+    metricsUrls: urlsOf(local.flags, "listen-metrics-urls")
+      .filter((url) => url.startsWith("http:"))
+      .map(dialable),
   };
 }
 
@@ -157,43 +133,4 @@ function setVariables(): Record<string, string> {
       // The variable may have the form `user:password`.
       .map(([name, value]) => [name, name === "ETCDCTL_USER" ? value.replace(/:.*/s, "") : value]),
   );
-}
-
-/**
- * How members are started on this machine. A lab passes its own commands in CAIRN_LAB_COMMAND, so that
- * printed steps work in it.
- */
-function supervisorOf(isStaticPod: boolean): Supervisor {
-  const lab = process.env["CAIRN_LAB_COMMAND"];
-  if (lab !== undefined) {
-    const member = (verb: string): string => `${lab} member ${verb} {name}`;
-    return {
-      kind: "lab",
-      start: member("start"),
-      stop: member("stop"),
-      restart: member("restart"),
-      logs: member("logs"),
-    };
-  }
-  if (isStaticPod) {
-    return {
-      kind: "static-pod",
-      start: `mv ${KUBEADM_ASIDE} ${KUBEADM_MANIFEST}`,
-      stop: `mv ${KUBEADM_MANIFEST} ${KUBEADM_ASIDE}`,
-      restart: `mv ${KUBEADM_MANIFEST} ${KUBEADM_ASIDE} && sleep 20 && mv ${KUBEADM_ASIDE} ${KUBEADM_MANIFEST}`,
-      logs: "crictl logs --tail 50 $(crictl ps -a --name etcd -q | head -1)",
-    };
-  }
-  const isKnown = existsSync("/etc/systemd/system/etcd.service");
-  return isKnown ? systemd("etcd") : { ...systemd("etcd"), kind: "unknown" };
-}
-
-function systemd(unit: string): Supervisor {
-  return {
-    kind: "systemd",
-    start: `systemctl start ${unit}`,
-    stop: `systemctl stop ${unit}`,
-    restart: `systemctl restart ${unit}`,
-    logs: `journalctl -u ${unit} -n 50 --no-pager`,
-  };
 }

@@ -1,23 +1,83 @@
 // Chooses the members of this machine that the doctor looks at: those of a lab, running ones, and stopped ones.
+
+import { existsSync } from "node:fs";
+import { isSamePath } from "../../../node/host/same-path.ts";
 import { readText } from "../../../node/read-text.ts";
 import { findMembers } from "../../../node/settings/discovery.ts";
-import type { MemberSettings } from "../../../node/settings/member-settings.ts";
+import type { Flags, MemberSettings } from "../../../node/settings/member-settings.ts";
 import { defaultDirectory, memberPaths, readState } from "../../lab-state/layout.ts";
 import { parseFlags } from "../../lab-state/member-flags.ts";
+import { withoutScheme } from "../addresses.ts";
+import type { MemberView } from "../observation.ts";
+import { endpointOf, urlsOf } from "./local-target.ts";
 
-export type LocalMember = Pick<MemberSettings, "flags" | "pid" | "log">;
+export type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
-export async function localMembers(root: string): Promise<readonly LocalMember[]> {
-  const { members } = await findMembers(root);
-  const running = members.filter(({ kind }) => kind === "process");
-  const lab = labMembers(running);
-  if (lab !== undefined) return lab;
-  // The member that Kubernetes is configured to run here counts even if it has ended.
-  const kubernetes = members.find(({ kind, source }) => kind === "static-pod" || source.includes("/k3s/"));
-  const isKnown = running.some(({ flags }) => flags["data-dir"] === kubernetes?.flags["data-dir"]);
-  if (kubernetes !== undefined && !isKnown) return [...running, kubernetes];
-  return running.length > 0 ? running : members;
+export async function localMembers(
+  root: string,
+): Promise<{ members: readonly LocalMember[]; problems: readonly string[] }> {
+  const { members, problems } = await findMembers(root);
+  const lab = labMembers(members.filter(({ kind }) => kind === "process"));
+  return lab === undefined ? { members: merged(members), problems } : { members: lab, problems: [] };
+}
+
+/** Joins each process with the manifest or unit that has started it. Kubernetes' member is first, bare processes last. */
+export function merged(members: readonly MemberSettings[]): MemberSettings[] {
+  const processes = new Set(members.filter(({ kind }) => kind === "process"));
+  const configured = members
+    .filter(({ kind }) => kind !== "process")
+    .map((member): MemberSettings => {
+      const running = [...processes].find(
+        ({ dataDirectory, flags }) =>
+          isSamePath(dataDirectory, member.dataDirectory) ||
+          (flags["name"] === member.flags["name"] &&
+            isAt(flags, urlsOf(member.flags, "initial-advertise-peer-urls"))),
+      );
+      if (running === undefined) return member;
+      processes.delete(running);
+      const { flags, pid, log, dataDirectory } = running;
+      const hostPath =
+        existsSync(dataDirectory) && !isSamePath(dataDirectory, member.dataDirectory)
+          ? running.hostPath
+          : member.hostPath;
+      return {
+        ...member,
+        flags,
+        pid,
+        hostPath,
+        isAssumed: false,
+        log: log?.kind === "file" ? log : member.log,
+      };
+    });
+  // Installing a package for its etcdctl leaves a unit that is not meant to run.
+  const isIdle = ({ distribution, pid, flags }: MemberSettings): boolean =>
+    distribution === "systemd" &&
+    pid === undefined &&
+    ((flags["listen-client-urls"] === undefined && configured.length > 1) ||
+      configured.some((other) => other.pid !== undefined && isAt(other.flags, [endpointOf(flags)])));
+  const meant = configured.filter((member) => !isIdle(member));
+  return [...(meant.length > 0 ? meant : configured.slice(0, 1)), ...processes];
+}
+
+export function bare(url: string): string {
+  return withoutScheme(url).replace(/^(localhost|0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
+}
+
+/** True if one of the URLs is that of the member with these flags. */
+export function isAt(flags: Flags, urls: readonly string[]): boolean {
+  const own = ["advertise-client-urls", "listen-client-urls", "initial-advertise-peer-urls"].flatMap(
+    (name) => flags[name]?.split(",") ?? [],
+  );
+  return (own.length > 0 ? own : [endpointOf(flags)]).some((one) =>
+    urls.some((url) => bare(url) === bare(one)),
+  );
+}
+
+/** The member with these flags, as it was seen over the network. */
+export function viewOf(flags: Flags, members: readonly MemberView[]): MemberView | undefined {
+  const views = members.filter(({ endpoint, name }) => name === flags["name"] || isAt(flags, [endpoint]));
+  return views.find(({ reachable }) => reachable) ?? views[0];
 }
 
 /** The members of labs, also stopped ones: a lab keeps their flags and logs in files. */

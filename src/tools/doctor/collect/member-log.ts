@@ -5,6 +5,8 @@ import type { LogSource } from "../../../node/settings/member-settings.ts";
 import { podLogFiles } from "./static-pods.ts";
 
 const TAIL_BYTES = 2 << 20;
+/** kubelet writes one file for each attempt. The newest may be too young to say anything. */
+const ATTEMPTS_MAX = 3;
 const JOURNAL_LINES = "5000";
 
 /**
@@ -12,10 +14,10 @@ const JOURNAL_LINES = "5000";
  * this one.
  */
 export async function logLines(source: LogSource, root: string, timeoutMillis: number): Promise<string[]> {
-  if (source.kind === "unit") return await journal(source.name, timeoutMillis);
-  const path = source.kind === "file" ? source.path : podLogFiles(root)[0];
-  if (path === undefined) throw new Error("kubelet keeps no log of etcd here");
-  return tail(path);
+  if (source.kind === "unit") return await journal(["-u", source.name], root, timeoutMillis);
+  const paths = source.kind === "file" ? [source.path] : podLogFiles(root).slice(0, ATTEMPTS_MAX).reverse();
+  if (paths.length === 0) throw new Error("kubelet keeps no log of etcd here");
+  return paths.flatMap(tail);
 }
 
 function tail(path: string): string[] {
@@ -32,8 +34,16 @@ function tail(path: string): string[] {
   }
 }
 
-function journal(unit: string, timeout: number): Promise<string[]> {
-  const words = ["-u", unit, "-n", JOURNAL_LINES, "-o", "cat", "--no-pager"];
+function journal(filter: readonly string[], root: string, timeout: number): Promise<string[]> {
+  const words = [
+    ...filter,
+    ...(root === "" ? [] : [`--root=${root}`]),
+    "-n",
+    JOURNAL_LINES,
+    "-o",
+    "cat",
+    "--no-pager",
+  ];
   return new Promise((resolve, reject) => {
     execFile("journalctl", words, { timeout, maxBuffer: 64 << 20 }, (error, output) => {
       if (error?.code === "ENOENT") reject(new Error("journalctl is not installed"));

@@ -13,17 +13,21 @@ import {
 } from "../../../node/host/load.ts";
 import { deviceOf, mountOf } from "../../../node/host/mounts.ts";
 import { descriptors, pathInside } from "../../../node/host/processes.ts";
+import { MachineFiles } from "../../../node/settings/machine-files.ts";
 import type { Flags, LogSource } from "../../../node/settings/member-settings.ts";
-import { withoutScheme } from "../addresses.ts";
+import { apiServerFlags } from "../../../node/settings/static-pods.ts";
 import { logView } from "../facts/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
 import type { Deadline } from "./deadline.ts";
+import { directoryView } from "./directory.ts";
 import { known } from "./known.ts";
-import { type LocalMember, localMembers } from "./local-members.ts";
+import { isAt, type LocalMember, localMembers, viewOf } from "./local-members.ts";
+import { supervisorOf } from "./local-target.ts";
 import { logLines } from "./member-log.ts";
+import type { Stored } from "./peers.ts";
 import { findSnapshots } from "./snapshots.ts";
-import { staticPodFacts } from "./static-pods.ts";
+import { containerOf } from "./static-pods.ts";
 import { gapOf } from "./why.ts";
 
 export type NodeOptions = {
@@ -37,8 +41,10 @@ export type NodeOptions = {
 
 export type NodesSeen = { readonly nodes: readonly NodeView[]; readonly gaps: readonly Gap[] };
 
-type Candidate = LocalMember & { readonly group: ControlGroup | undefined };
+type Candidate = LocalMember & Stored & { readonly group: ControlGroup | undefined };
 
+/** Reading more would take memory and disk time from a member that may only be overloaded. */
+const RUNNING_BYTES_MAX = 1 << 30;
 const LOG_MILLIS = 3000;
 /** Directories of other programs that often write much. */
 const BUSY_DIRECTORIES = ["/var/lib/containerd", "/var/lib/docker", "/var/lib/kubelet", "/var/log"];
@@ -54,6 +60,7 @@ export class Nodes {
   readonly #options: NodeOptions;
   readonly #began = performance.now();
   readonly #processor: ProcessorTime | undefined = processorTime();
+  readonly #problems: string[] = [];
   readonly #candidates: Promise<readonly Candidate[]>;
 
   constructor(options: NodeOptions) {
@@ -63,9 +70,10 @@ export class Nodes {
 
   async #find(): Promise<readonly Candidate[]> {
     const { dataDirectory } = this.#options;
-    const found = await localMembers(this.#options.root ?? "");
+    const { members: found, problems } = await localMembers(this.#options.root ?? "");
+    this.#problems.push(...problems);
     const named = found.filter(({ flags }) => flags["data-dir"] === dataDirectory);
-    const chosen =
+    const chosen: readonly LocalMember[] =
       dataDirectory === "" ? found : named.length > 0 ? named : [{ flags: { "data-dir": dataDirectory } }];
     return chosen.map((member) => ({
       ...member,
@@ -73,31 +81,78 @@ export class Nodes {
     }));
   }
 
-  /** Returns the members that belong to the cluster of `members`. */
-  async end(members: readonly MemberView[], deadline: Deadline): Promise<NodesSeen> {
+  /** The local members of the cluster, with the directories of those that do not answer. This can take long. */
+  async own(endpoints: readonly string[], members: readonly MemberView[]): Promise<Candidate[]> {
+    const urls = members.flatMap(({ memberList = [] }) =>
+      memberList.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]),
+    );
+    const own: Candidate[] = [];
+    for (const member of await this.#candidates) {
+      const { flags, pid } = member;
+      if (this.#options.dataDirectory === "" && !isAt(flags, [...endpoints, ...urls])) continue;
+      const { place, shown } = this.#paths(member);
+      const isSpared =
+        viewOf(flags, members)?.reachable === true ||
+        pid === process.pid ||
+        (pid !== undefined && urls.length > 0 && isLarge(place.dataDirectory));
+      const directory = isSpared ? undefined : await directoryView(place, shown);
+      const stored = directory?.members?.find(({ id }) => id === directory.memberId);
+      const isNameKnown = flags["name"] !== undefined && !member.isAssumed;
+      own.push({
+        ...member,
+        directory,
+        flags: isNameKnown || !stored?.name ? flags : { ...flags, name: stored.name },
+      });
+    }
+    return own;
+  }
+
+  async end(
+    own: readonly Candidate[],
+    members: readonly MemberView[],
+    deadline: Deadline,
+  ): Promise<NodesSeen> {
     const gaps: Gap[] = [];
-    const isNamed = this.#options.dataDirectory !== "";
-    const own = (await this.#candidates).filter(({ flags }) => isNamed || belongs(flags, members));
     const nodes = await Promise.all(own.map((member) => this.#look(member, members, deadline, gaps)));
+    for (const why of new Set(this.#problems))
+      gaps.push({
+        what: "a file with settings",
+        why,
+        advice: why.includes("EACCES") ? NODE_ADVICE : "correct the file",
+      });
     return { nodes, gaps };
   }
 
+  /** The member's paths as this process reaches them, and as they are shown to the machine's operator. */
+  #paths({ flags, pid, kind, hostPath }: LocalMember) {
+    const { root = "" } = this.#options;
+    const onHost = (path: string): string => (kind === "process" ? path : (hostPath?.(path) ?? path));
+    // A container's files, and relative paths, are seen through the process.
+    const inside = (path: string): string =>
+      pid === undefined || (isAbsolute(onHost(path)) && existsSync(root + onHost(path)))
+        ? root + onHost(path)
+        : pathInside(pid, path);
+    const placeBy = (convert: (path: string) => string) => ({
+      dataDirectory: convert(flags["data-dir"] || `${flags["name"] ?? "default"}.etcd`),
+      walDirectory: flags["wal-dir"] ? convert(flags["wal-dir"]) : "",
+    });
+    return { inside, place: placeBy(inside), shown: placeBy(onHost) };
+  }
+
   async #look(
-    { flags, pid, group, log }: Candidate,
+    member: Candidate,
     members: readonly MemberView[],
     deadline: Deadline,
     gaps: Gap[],
   ): Promise<NodeView> {
+    const { flags, pid, group, log, file, user } = member;
     const name = flags["name"] ?? "default";
-    const dataDirectory = flags["data-dir"] ?? `${name}.etcd`;
     const { root = "", logFile, backupDirectories } = this.#options;
-    // A container's files, and relative paths, are seen through the process.
-    const inside = (path: string): string =>
-      pid === undefined || (isAbsolute(path) && existsSync(root + path))
-        ? root + path
-        : pathInside(pid, path);
-    const walDirectory = flags["wal-dir"] ?? "";
-    const directory = inside(dataDirectory);
+    const { inside, place, shown } = this.#paths(member);
+    const directory = place.dataDirectory;
+    const files = new MachineFiles(root);
+    const apiServer = await apiServerFlags(files);
+    this.#problems.push(...files.problems);
     const attempt = <T>(what: string, read: () => T): T | undefined => {
       try {
         return read();
@@ -111,17 +166,22 @@ export class Nodes {
     return known<NodeView>({
       hostname: hostname(),
       memberName: name,
-      dataDirectory,
+      dataDirectory: shown.dataDirectory,
       flags,
+      distribution: member.distribution,
+      settings: file && { ...file, ...(user === undefined ? {} : { user }) },
+      supervisor: supervisorOf(member),
+      directory: member.directory,
       isRunning: pid !== undefined,
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory, root)),
-      files: attempt("data directory", () => filesView(directory, walDirectory && inside(walDirectory))),
+      files: attempt("data directory", () => filesView(directory, place.walDirectory)),
       ...this.#load(pid, group),
       pressure: pressure(),
       certificates: certificates(flags, inside, gaps),
       clockOffsetMillis: clockOffset(members, name),
-      ...(log?.kind === "static-pod" ? staticPodFacts(root) : {}),
+      apiServerFlags: member.distribution && apiServer,
+      container: attempt("restarts", () => containerOf(member.pod, root)),
       stuckConnections: stuckConnections(clientPorts(members)),
       descriptors: pid === undefined ? undefined : descriptors(pid),
       log: source === undefined ? undefined : await logOf(readLog(source), name, pid !== undefined, gaps),
@@ -155,18 +215,13 @@ export class Nodes {
 
 const NODE_ADVICE = "run the doctor as root, or as the member's user";
 
-/** True if one of the member's URLs is an endpoint or in the member list. */
-function belongs(flags: Flags, members: readonly MemberView[]): boolean {
-  const urls = ["advertise-client-urls", "listen-client-urls", "initial-advertise-peer-urls"]
-    .flatMap((name) => (flags[name] ?? "").split(","))
-    .filter((url) => url !== "")
-    .map(bare);
-  const listed = members.flatMap(({ endpoint, memberList = [] }) => [
-    endpoint,
-    ...memberList.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]),
-  ]);
-  if (urls.length === 0) return listed.some((url) => bare(url) === "127.0.0.1:2379");
-  return listed.some((url) => urls.includes(bare(url)));
+function isLarge(directory: string): boolean {
+  try {
+    const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
+    return names.reduce((sum, name) => sum + statSync(join(directory, name)).size, 0) > RUNNING_BYTES_MAX;
+  } catch {
+    return false; // the reader says what is wrong
+  }
 }
 
 function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
@@ -175,10 +230,6 @@ function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {
     ...memberList.flatMap(({ clientUrls }) => clientUrls),
   ]);
   return new Set(urls.map((url) => Number(/:(\d+)\/?$/.exec(url)?.[1] ?? 0)));
-}
-
-function bare(url: string): string {
-  return withoutScheme(url).replace(/^localhost:/, "127.0.0.1:");
 }
 
 function hasData(directory: string): boolean | undefined {

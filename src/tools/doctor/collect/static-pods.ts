@@ -1,10 +1,8 @@
-// Reads kubelet's static pods on this machine: restarts of etcd, its liveness probe, and the endpoints that
-// the API server uses.
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { KUBEADM_MANIFEST } from "../../../node/settings/static-pods.ts";
+// Finds the logs of etcd's static pod on this machine, and how often it was restarted.
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { MemberSettings } from "../../../node/settings/member-settings.ts";
 import type { NodeView } from "../observation.ts";
-import { readManifest } from "../target.ts";
 
 const POD_LOGS = "/var/log/pods";
 
@@ -16,7 +14,7 @@ export function podLogFiles(root: string): string[] {
   const pods = root + POD_LOGS;
   if (!existsSync(pods)) return [];
   return readdirSync(pods)
-    .filter((name) => name.startsWith("kube-system_etcd-"))
+    .filter((name) => /^(kube-system|openshift-etcd)_etcd-/.test(name))
     .flatMap((pod) => {
       const folder = join(pods, pod, "etcd");
       return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [];
@@ -26,17 +24,8 @@ export function podLogFiles(root: string): string[] {
 }
 
 /** `root` is the directory in which the machine's file system is mounted; "" = this one. */
-export function staticPodFacts(root: string): Pick<NodeView, "apiServerFlags" | "container"> {
-  const manifestPath = root + KUBEADM_MANIFEST;
-  if (!existsSync(manifestPath)) return {};
-  const apiServer = join(dirname(manifestPath), "kube-apiserver.yaml");
-  const manifest = readFileSync(manifestPath, "utf8");
-  const livenessPath = /livenessProbe:[\s\S]*?\n\s+path:\s*["']?([^\s"']+)/.exec(manifest)?.[1];
+export function containerOf(pod: MemberSettings["pod"], root: string): NodeView["container"] {
+  if (pod?.livenessPath === undefined) return undefined;
   const restarts = /(\d+)\.log$/.exec(podLogFiles(root)[0] ?? "")?.[1];
-  return {
-    ...(existsSync(apiServer) ? { apiServerFlags: readManifest(readFileSync(apiServer, "utf8")) } : {}),
-    ...(livenessPath === undefined || restarts === undefined
-      ? {}
-      : { container: { restarts: Number(restarts), livenessPath } }),
-  };
+  return restarts === undefined ? undefined : { restarts: Number(restarts), livenessPath: pod.livenessPath };
 }

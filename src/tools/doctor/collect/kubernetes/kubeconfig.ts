@@ -65,6 +65,9 @@ export const ADMIN_KUBECONFIGS = [
   "/etc/kubernetes/admin.conf",
   "/etc/rancher/k3s/k3s.yaml",
   "/etc/rancher/rke2/rke2.yaml",
+  "/var/lib/k0s/pki/admin.conf",
+  "/var/snap/microk8s/current/credentials/client.config",
+  "/etc/kubernetes/static-pod-resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost.kubeconfig",
 ] as const;
 
 /**
