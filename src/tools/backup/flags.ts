@@ -5,7 +5,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
-import { type Run, string } from "../../cli/specs.ts";
+import type { Run } from "../../cli/specs.ts";
 import { BackupError, isExpected, withAdvice } from "./errors.ts";
 import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
@@ -26,14 +26,6 @@ export function count(name: string, usage: string, value = 0): FlagSpec {
 export function duration(name: string, usage: string, seconds: number): FlagSpec {
   return { name, kind: "duration", usage, value: BigInt(seconds) * 1_000_000_000n };
 }
-
-export const STORE_FLAGS: readonly FlagSpec[] = [
-  string("store", "a directory, or s3://BUCKET/PREFIX"),
-  string("encryption-key-file", "a file with an age identity: age-keygen -o FILE"),
-  string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
-  string("s3-region", "the bucket's region (default: from AWS's settings)"),
-  string("s3-cacert", "the certificate authority of the S3 server"),
-];
 
 export const RETENTION_FLAGS: readonly FlagSpec[] = [
   duration("window", "how far back every revision can be restored", 24 * 3600),
@@ -59,6 +51,19 @@ function keyIn(path: string): Promise<Key> {
   );
 }
 
+export async function openRepository(url: string, flags: FlagSet): Promise<Repository> {
+  // An empty path, as from an unset variable, must not mean "without encryption".
+  const key = flags.changed("encryption-key-file")
+    ? await keyIn(flags.string("encryption-key-file"))
+    : undefined;
+  const s3 = {
+    endpoint: flags.string("s3-endpoint"),
+    region: flags.string("s3-region"),
+    caFile: flags.string("s3-cacert"),
+  };
+  return new Repository(await openStore(url, s3), key);
+}
+
 /** Opens the repository for a command, and turns its errors into exit code 1. */
 export function withRepository(run: (task: Task) => Promise<void>): Run {
   return async (invocation) => {
@@ -69,19 +74,8 @@ export function withRepository(run: (task: Task) => Promise<void>): Run {
     };
     const print = (line: string): void => output.out(`${line}\n`);
     try {
-      // An empty path, as from an unset variable, must not mean "without encryption".
-      const key = flags.changed("encryption-key-file")
-        ? await keyIn(flags.string("encryption-key-file"))
-        : undefined;
-      const s3 = {
-        endpoint: flags.string("s3-endpoint"),
-        region: flags.string("s3-region"),
-        caFile: flags.string("s3-cacert"),
-      };
-      const store = await openStore(flags.string("store"), s3);
-      await run({ ...invocation, repository: new Repository(store, key), work, print }).finally(() =>
-        store.close(),
-      );
+      const repository = await openRepository(flags.string("store"), flags);
+      await run({ ...invocation, repository, work, print }).finally(() => repository.store.close());
     } catch (error) {
       throw isExpected(error) ? new ExitError(Exit.Error, withAdvice(error)) : error;
     }

@@ -10,11 +10,12 @@ import { reportUnexpected } from "../../node/unexpected.ts";
 import { Catalog } from "./catalog.ts";
 import { changeLines } from "./changes.ts";
 import { BackupError } from "./errors.ts";
-import { count, RETENTION_FLAGS, retentionOf, STORE_FLAGS, withRepository } from "./flags.ts";
+import { count, RETENTION_FLAGS, retentionOf, withRepository } from "./flags.ts";
 import { releasePin } from "./pins.ts";
 import { RESTORE } from "./restore/command.ts";
 import { prune } from "./retention.ts";
 import { statusOf, statusText } from "./status.ts";
+import { STORE_FLAGS } from "./store/flags.ts";
 import { RUN } from "./take/command.ts";
 import { verify } from "./verify.ts";
 

@@ -3,7 +3,8 @@
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
-import { readArchive, writeArchive } from "./archive.ts";
+import { writeArchive } from "./archive.ts";
+import { readBackupStore } from "./collect/backup-store.ts";
 import { type Diagnosis, diagnose, hasLooked } from "./diagnose.ts";
 import { DoctorExit } from "./exit.ts";
 import { explainText, listText } from "./explain.ts";
@@ -14,6 +15,7 @@ import type { Observation } from "./observation.ts";
 import { jsonReport } from "./report/json.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
+import { readSaved } from "./saved/read.ts";
 import { withoutSecrets } from "./secrets.ts";
 import { type Asked, findOnMachine } from "./target.ts";
 import { changesText } from "./watch.ts";
@@ -28,7 +30,7 @@ const LOGS_PRICE =
   "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
 const COLUMNS = { usual: 100, most: 120 } as const;
 
-export async function runDoctor({ flags, output }: Invocation): Promise<void> {
+export async function runDoctor({ flags, args, output }: Invocation): Promise<void> {
   const findings = await allFindings();
   const explained = flags.string("explain");
   if (explained !== "") {
@@ -38,9 +40,15 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   const format = formatOf(flags);
   const show = (diagnosis: Diagnosis, seen: Observation): void =>
     output.out(reportText(diagnosis, seen, format, flags.bool("all")));
-  const from = flags.string("from");
-  if (from === "" && flags.bool("watch")) return await watch(flags, show, (text) => output.out(text));
-  const seen = from === "" ? await collectObservation(flags) : readArchive(from);
+  const from = [...flags.strings("from"), ...args];
+  if (args.length > 0 && !flags.changed("from"))
+    throw new ExitError(
+      DoctorExit.CouldNotLook,
+      `unknown command "${args[0]}" for "cairn doctor"; files follow --from`,
+    );
+  if (from.length === 0 && flags.bool("watch")) return await watch(flags, show, (text) => output.out(text));
+  const seen =
+    from.length === 0 ? await collectObservation(flags) : await withStore(readSaved(from), flags, false);
   const diagnosis = diagnose(seen, findings);
   show(diagnosis, seen);
   const code = exitCode(diagnosis, seen);
@@ -83,7 +91,16 @@ async function watch(
 }
 
 async function collectObservation(flags: Flags): Promise<Observation> {
-  return await (await collectorOf(flags))();
+  const seen = await (await collectorOf(flags))();
+  const log = flags.string("log-file");
+  const isElsewhere =
+    log !== "" && seen.node === undefined && !seen.members.some(({ reachable }) => reachable);
+  return isElsewhere ? await readSaved([log]).catch(() => seen) : seen;
+}
+
+async function withStore(looking: Promise<Observation>, flags: Flags, isHere: boolean): Promise<Observation> {
+  const [seen, store] = await Promise.all([looking, readBackupStore(flags, isHere).then(withoutSecrets)]);
+  return { ...seen, ...store, gaps: [...seen.gaps, ...store.gaps] };
 }
 
 /** Determines the target only once, because this may ask for a password. */
@@ -93,7 +110,7 @@ async function collectorOf(flags: Flags): Promise<() => Promise<Observation>> {
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
   if (name === "") {
     const target = await findOnMachine(await askedTarget(flags), options.node.root);
-    return () => look(target, options);
+    return () => withStore(look(target, options), flags, true);
   }
   const { lookAtEks } = await import("./look-eks.ts");
   const cluster = { name, ...options.aws };

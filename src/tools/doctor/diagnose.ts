@@ -1,11 +1,13 @@
 // Turns an observation into a diagnosis: runs all findings, ranks causes above their effects, and says in one
 // sentence what to do. Pure: the same observation gives the same diagnosis, also from an archive.
+
 import { errorText } from "../../base/error-text.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { type Finding, type Occurrence, SEVERITIES, type Verdict } from "./finding.ts";
 import type { Gap, Observation } from "./observation.ts";
 import { EXPLAINS, explains, isGeneralSymptom } from "./ranking.ts";
+import { signsOf } from "./signs.ts";
 
 /** One fault, with its effects. */
 export type Problem = {
@@ -72,7 +74,8 @@ function judge(finding: Finding, seen: Observation): Verdict {
 function checked(finding: Finding, seen: Observation): Verdict {
   try {
     const verdict = finding.check(seen);
-    const occurrences = verdict.occurrences.map((one) => withoutControlPlane(seen, one));
+    const found = verdict.occurrences.length > 0 ? verdict.occurrences : signsOf(finding.id, seen);
+    const occurrences = found.map((one) => withoutControlPlane(seen, one));
     return { ...verdict, occurrences };
   } catch (error) {
     return { occurrences: [], blind: [`this check failed: ${errorText(error)}`] };

@@ -10,11 +10,12 @@ import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { ServiceClient } from "../../client/services/service-client.ts";
 import { embed } from "../../server/embed/embed.ts";
-import { readArchive, writeArchive } from "./archive.ts";
+import { writeArchive } from "./archive.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
+import { readSaved } from "./saved/read.ts";
 import { type Found, findTarget } from "./target.ts";
 
 const PLANTED = ["planted-key", "planted-value", "planted-password", "PRIVATE KEY"];
@@ -81,7 +82,7 @@ test("nothing is written, and no secret is kept", () =>
     const text = gunzipSync(readFileSync(path)).toString();
     for (const secret of PLANTED) assert.equal(text.includes(secret), false, secret);
     const findings = await allFindings();
-    assert.deepEqual(diagnose(readArchive(path), findings), diagnose(seen, findings));
+    assert.deepEqual(diagnose(await readSaved([path]), findings), diagnose(seen, findings));
     assert.throws(() => writeArchive(path, seen), /exists already/);
   }));
 

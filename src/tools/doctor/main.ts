@@ -5,6 +5,7 @@ import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { bool, lazily, string } from "../../cli/specs.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
+import { STORE_FLAGS } from "../backup/store/flags.ts";
 import { DoctorExit } from "./exit.ts";
 
 type Commands = typeof import("./command.ts");
@@ -59,6 +60,7 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
   string("root", "where this machine's file system is mounted, if the doctor runs in a container: /host"),
   string("log-file", "log of the member on this machine, if it is not found"),
   strings("backup-dir", "where backups lie on this machine"),
+  ...STORE_FLAGS,
   string("eks", "name of an EKS cluster, if the kubeconfig does not lead to it"),
   string("region", "AWS region, if neither kubeconfig nor profile names it"),
   string("profile", "AWS profile, if the kubeconfig does not name it"),
@@ -79,12 +81,14 @@ const DOCTOR: CommandSpec = {
   short: "Says what is wrong with a cluster, and how to fix it",
   long: LONG,
   example: EXAMPLE,
-  args: args.none,
   persistentFlags: TARGET_FLAGS,
   flags: [
     string("output", "text, json or markdown", "text"),
     bool("all", "show notes and undecided checks too"),
-    string("from", "diagnose the file that collect wrote, instead of a cluster"),
+    strings(
+      "from",
+      "diagnose logs, metrics pages, files of collect, or folders of them; - is standard input",
+    ),
     string("explain", "explain the finding of this id"),
     bool("watch", "keep looking, and print what changes"),
     { name: "interval", kind: "duration", usage: "pause between the looks of --watch", value: 10n * SECOND },

@@ -24,10 +24,23 @@ export type Observation = {
   readonly kubernetes?: KubernetesView;
   readonly eks?: EksView;
   readonly history?: HistoryView;
+  readonly backupStore?: BackupStoreView;
   /** Only collected if the database has a problem. */
   readonly keys?: KeysView;
   /** Data that could not be collected. A finding that needs them must not report the cluster as healthy. */
   readonly gaps: readonly Gap[];
+};
+
+/** A store of `cairn backup`. */
+export type BackupStoreView = {
+  readonly url: string;
+  /** The flags with which commands open it. */
+  readonly flags: string;
+  /** Null if nothing can be restored. */
+  readonly newest: { readonly revision: number; readonly time: string } | null;
+  /** The last good points before accidents. */
+  readonly pins: readonly { readonly revision: number; readonly timeline: number }[];
+  readonly alarms: readonly string[];
 };
 
 export type Gap = {
@@ -142,6 +155,8 @@ export type MetricsView = {
   readonly first: Readonly<Record<string, number>>;
   readonly last: Readonly<Record<string, number>>;
   readonly seconds: number;
+  /** From a saved page, so the totals since the start are all there is to judge. */
+  readonly isSaved?: boolean;
 };
 
 export type CertificateView = {
@@ -195,6 +210,8 @@ export type NodeView = {
     readonly queuedBytes: number;
   }[];
   readonly isRunning?: boolean;
+  /** Only a saved log was read, not the machine. */
+  readonly isLogOnly?: boolean;
   /** False if the data directory is missing or empty. Absent if it may not be read. */
   readonly hasData?: boolean;
   readonly filesystem?: FilesystemView;

@@ -18,8 +18,15 @@ export const LOG_PATTERNS: Readonly<Record<string, readonly (string | RegExp)[]>
     "rejecting member add request",
     "rejecting member remove request",
   ],
+  "no-leader": [
+    "etcdserver: no leader",
+    "RAFT NO LEADER",
+    "failed to publish local member",
+    "publish error: ",
+  ],
+  "client-unserved": [/createTransport failed to connect.*:2379/, "etcdserver: request timed out"],
   // Disk
-  "fsync-slow": ["slow fdatasync"],
+  "fsync-slow": ["slow fdatasync", "sync duration of "],
   "disk-full": ["no space left on device", "disk quota exceeded", "ENOSPC"],
   "disk-read-only": ["read-only file system", "EROFS"],
   "disk-error": ["input/output error", "EIO"],
@@ -36,17 +43,17 @@ export const LOG_PATTERNS: Readonly<Record<string, readonly (string | RegExp)[]>
   "request-too-large": ["request is too large"],
   // Network
   "link-lost": ["lost TCP streaming connection with remote peer"],
-  "peer-unhealthy": ["prober detected unhealthy status"],
+  "peer-unhealthy": ["prober detected unhealthy status", /health check for peer \w+ could not connect/],
   "buffer-full": ["since sending buffer is full", "since receiving buffer is full"],
-  "clock-drift": ["prober found high clock drift"],
+  "clock-drift": ["prober found high clock drift", "the clock difference against peer"],
   "no-such-host": ["no such host", "ENOTFOUND"],
   "address-in-use": ["address already in use", "EADDRINUSE"],
   "snapshot-slow": ["snapshotting taking too long to transfer"],
   "snapshot-sent": ["sent database snapshot"],
   "snapshot-failed": ["failed to send database snapshot"],
   // Load
-  "heartbeat-late": ["leader failed to send out heartbeat on time"],
-  "apply-slow": ["apply request took too long"],
+  "heartbeat-late": ["failed to send out heartbeat on time"],
+  "apply-slow": ["apply request took too long", /took too long \(\S+\) to execute/],
   "read-index-slow": ["waiting for ReadIndex response took too long"],
   "descriptors-used": ["80% of file descriptors are used", "too many open files", "EMFILE"],
   "memory-short": ["cannot allocate memory", "out of memory", "heap out of memory"],
@@ -75,6 +82,7 @@ export const LOG_PATTERNS: Readonly<Record<string, readonly (string | RegExp)[]>
 
 /** Normal while members start and find each other, so not counted in a member's first minute. */
 export const START_NOISE: ReadonlySet<string> = new Set([
+  "client-unserved",
   "leader-elected",
   "election-started",
   "link-lost",

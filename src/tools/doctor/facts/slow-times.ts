@@ -16,7 +16,7 @@ export type Slow = {
   readonly fastest: number;
   readonly count: number;
   /**
-   * True if the values are from between the readings, false if they include all since the process started.
+   * False if the values include all since the process started, unless they are from a saved page.
    */
   readonly isNow: boolean;
   readonly span: string;
@@ -39,7 +39,7 @@ export function slowTimes(
     median: quantile(metrics, name, 0.5, labels, COUNT_MIN)!.value,
     fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
     count,
-    isNow,
+    isNow: isNow || metrics!.isSaved === true,
     span: `${count} of them ${over}`,
   };
 }

@@ -6,6 +6,11 @@
  */
 const KEPT: Readonly<Record<string, readonly string[]>> = {
   process_start_time_seconds: [],
+  etcd_requests_total: [],
+  etcd_request_errors_total: [],
+  apiserver_storage_size_bytes: ["storage_cluster_id", "cluster"],
+  apiserver_storage_db_total_size_in_bytes: ["endpoint"],
+  etcd_db_total_size_in_bytes: ["endpoint"],
   etcd_request_duration_seconds: [],
   apiserver_request_duration_seconds: ["verb"],
   apiserver_request_total: ["code"],

@@ -11,6 +11,7 @@ export const backupNone: Finding = {
   cause: "No snapshots are saved, or they are kept elsewhere.",
   effect: "When the majority's data is lost, everything is lost.",
   check: (seen) => {
+    if (seen.backupStore !== undefined) return { occurrences: [] };
     const snapshots = snapshotsIn(seen);
     if (snapshots === undefined) return NO_SNAPSHOTS_SEEN;
     if (snapshots.length > 0) return { occurrences: [] };

@@ -20,6 +20,7 @@ export const backupOld: Finding = {
   cause: "The job that saves snapshots has failed, or was never repeated.",
   effect: "A restore loses everything that was written since.",
   check: (seen) => {
+    if (seen.backupStore !== undefined) return { occurrences: [] };
     const snapshots = snapshotsIn(seen);
     if (snapshots === undefined) return NO_SNAPSHOTS_SEEN;
     const [newest] = snapshots;

@@ -1,0 +1,54 @@
+// Reads the state of a store of `cairn backup`. It never writes there, and a failure becomes a gap.
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { errorText } from "../../../base/error-text.ts";
+import type { FlagSet } from "../../../cli/flag-set.ts";
+import { Catalog } from "../../backup/catalog.ts";
+import { openRepository } from "../../backup/flags.ts";
+import { statusOf } from "../../backup/status.ts";
+import { STORE_FLAGS } from "../../backup/store/flags.ts";
+import type { BackupStoreView, Observation } from "../observation.ts";
+import { USUAL_PLACES } from "./snapshots.ts";
+
+/** That of --store, or the first one among --backup-dir and, if `isHere`, the usual places. */
+export async function readBackupStore(
+  flags: FlagSet,
+  isHere: boolean,
+): Promise<Pick<Observation, "backupStore" | "gaps">> {
+  const usual = isHere ? USUAL_PLACES.map((path) => flags.string("root") + path) : [];
+  const url =
+    flags.string("store") ||
+    [...flags.strings("backup-dir"), ...usual].find((path) => existsSync(join(path, "timelines")));
+  if (url === undefined) return { gaps: [] };
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    const repository = await openRepository(url, flags);
+    const late = new Promise<never>((_, reject) => {
+      timer = setTimeout(
+        () => reject(new Error("no answer within --timeout")),
+        flags.durationMillis("timeout"),
+      );
+    });
+    const read = Catalog.existing(repository).then((catalog) => viewOf(catalog, repository.store.url, flags));
+    return {
+      backupStore: await Promise.race([read, late]).finally(() => repository.store.close()),
+      gaps: [],
+    };
+  } catch (error) {
+    const advice = "give --store and the other flags with which cairn backup status reads it";
+    return { gaps: [{ what: "the backup store", why: errorText(error), advice }] };
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+async function viewOf(catalog: Catalog, url: string, flags: FlagSet): Promise<BackupStoreView> {
+  const { newest, pins, alarms } = await statusOf(catalog);
+  const words = STORE_FLAGS.flatMap(({ name }) => {
+    const given = name === "store" ? url : flags.string(name);
+    if (given === "") return [];
+    const value = /file|cacert/.test(name) ? resolve(given) : given;
+    return `--${name}=${/^[\w:./-]+$/.test(value) ? value : `'${value.replaceAll("'", `'\\''`)}'`}`;
+  });
+  return { url, flags: words.join(" "), newest, pins, alarms };
+}

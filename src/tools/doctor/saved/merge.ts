@@ -1,0 +1,58 @@
+// Combines the observations of several nodes into one. A member that somebody has reached must never count as
+// stopped, unless its own node has seen it later.
+import { nodesOf } from "../facts/node-facts.ts";
+import type { Gap, MemberView, NodeView, Observation } from "../observation.ts";
+
+const LOOPBACK = /(^|\/\/)(127\.|localhost|\[::1\])/;
+const APART_MINUTES_MAX = 15;
+
+/** Commands are printed for the node of the first one. */
+export function merge(all: readonly Observation[]): Observation {
+  const first = all[0]!;
+  if (all.length === 1) return first;
+  const oldestFirst = all.toSorted((a, b) => Date.parse(a.takenAt) - Date.parse(b.takenAt));
+  const keyOf = ({ hostname, memberName }: NodeView): string => `${hostname} ${memberName}`;
+  const nodes = new Map([first, ...oldestFirst].flatMap(nodesOf).map((node) => [keyOf(node), node]));
+  const members: MemberView[] = [];
+  for (const seen of oldestFirst)
+    for (const view of seen.members) {
+      const member = seen.node?.hostname === first.node?.hostname ? view : fromOutside(view, all);
+      if (member === undefined) continue;
+      const at = members.findIndex(
+        ({ id, endpoint }) => endpoint === member.endpoint || (id !== "" && id === member.id),
+      );
+      const isOwn = nodesOf(seen).some(({ memberName }) => memberName === member.name);
+      if (at < 0) members.push(member);
+      else if (member.reachable || isOwn) members[at] = member;
+    }
+  const [node, ...otherNodes] = nodes.values();
+  const gaps = new Map(all.flatMap((seen) => seen.gaps).map((gap) => [gap.what, gap]));
+  return {
+    ...Object.assign({}, ...oldestFirst),
+    target: first.target,
+    members,
+    ...(node === undefined ? {} : { node, otherNodes }),
+    gaps: [...gaps.values(), ...apart(oldestFirst)],
+  };
+}
+
+/** Another node's loopback address would lead a command to the wrong member. */
+function fromOutside(member: MemberView, all: readonly Observation[]): MemberView | undefined {
+  if (!LOOPBACK.test(member.endpoint)) return member;
+  const listed = all.flatMap((seen) => [
+    ...seen.members.flatMap(({ memberList }) => memberList ?? []),
+    ...nodesOf(seen).flatMap(({ directory }) => directory?.members ?? []),
+  ]);
+  const endpoint = listed
+    .flatMap(({ id, clientUrls }) => (id === member.id ? clientUrls : []))
+    .find((url) => !LOOPBACK.test(url));
+  if (endpoint !== undefined) return { ...member, endpoint };
+  return member.reachable ? { ...member, endpoint: `CLIENT_URL_OF_${member.name}` } : undefined;
+}
+
+function apart(oldestFirst: readonly Observation[]): Gap[] {
+  const minutes = (Date.parse(oldestFirst.at(-1)!.takenAt) - Date.parse(oldestFirst[0]!.takenAt)) / 60_000;
+  if (minutes <= APART_MINUTES_MAX) return [];
+  const why = `the files were collected ${Math.round(minutes)} minutes apart, and a member may have run since`;
+  return [{ what: "all nodes at one time", why, advice: "collect them again before you change any data" }];
+}

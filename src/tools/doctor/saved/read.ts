@@ -1,0 +1,177 @@
+// `--from`: makes one observation of archives, logs and metrics pages, which it tells apart by their content. It
+// must never add a fact of the machine on which it runs.
+import { ExitError } from "../../../cli/exit.ts";
+import { parseArchive } from "../archive.ts";
+import { ApiMetrics } from "../collect/kubernetes/api-metrics.ts";
+import { keptSeries } from "../collect/member-pages.ts";
+import { DoctorExit } from "../exit.ts";
+import { logView } from "../facts/log-view.ts";
+import { nodesOf } from "../facts/node-facts.ts";
+import {
+  type Gap,
+  type MemberView,
+  type MetricsView,
+  type NodeView,
+  OBSERVATION_FORMAT,
+  type Observation,
+  type Target,
+} from "../observation.ts";
+import { withoutSecrets } from "../secrets.ts";
+import { eachFile, type SavedFile } from "./files.ts";
+import { merge } from "./merge.ts";
+import { type PastedLog, pastedLogs, speaksOfEtcd } from "./pasted-log.ts";
+
+type Page = {
+  readonly name: string;
+  readonly id: string;
+  readonly isApi: boolean;
+  readonly millis: number;
+  readonly metrics: MetricsView;
+};
+
+const ADVICE =
+  "--from takes logs and metrics pages of etcd or the API server, and files of cairn doctor collect";
+const SERIES = /^[ \t]*(etcd|apiserver)_\w+(\{.*\})? [\d.e+-]+( \d+)?\s*$/m;
+const LOG_CHARACTERS_MAX = 8 << 20;
+/** Somebody has chosen the lines of so short a log, so all of them count, however far apart. */
+const EXCERPT_LINES_MAX = 300;
+/** Stands for the address that no file tells. */
+const ENDPOINT = "CLIENT_URL";
+const TARGET: Target = {
+  kind: "etcd",
+  foundBy: "--from",
+  endpoints: [ENDPOINT],
+  etcdctlFlags: [],
+  supervisor: {
+    kind: "unknown",
+    start: "systemctl start etcd",
+    stop: "systemctl stop etcd",
+    restart: "systemctl restart etcd",
+    logs: "journalctl -u etcd -n 100",
+  },
+};
+
+/** Rejects only if no file could be used. */
+export async function readSaved(paths: readonly string[]): Promise<Observation> {
+  const archives: Observation[] = [];
+  const pages: Page[] = [];
+  const logs: PastedLog[] = [];
+  const gaps: Gap[] = [];
+  const use = (file: SavedFile): void => {
+    if (/^\s*\{\s*"(format|takenAt|target|members)"/.test(file.text)) archives.push(parseArchive(file.text));
+    else {
+      const isPage = SERIES.test(file.text);
+      if (isPage) pages.push(pageOf(file));
+      const found = logsOf(
+        isPage ? { ...file, text: file.text.replace(/^[ \t]*(# |[a-z]+_\w+[{ ]).*/gm, "") } : file,
+      );
+      if (!isPage && found.length === 0) throw new Error("nothing in it is known as etcd's");
+      logs.push(...found);
+    }
+  };
+  await eachFile(paths, use, (what, why) => gaps.push({ what, why, advice: ADVICE }));
+  if (archives.length + pages.length + logs.length === 0) {
+    const reasons = gaps.map(({ what, why }) => `cannot read ${what}: ${why}`);
+    throw new ExitError(DoctorExit.CouldNotLook, [...reasons, ADVICE].join("\n"));
+  }
+  const seen = archives.length > 0 ? merge(archives) : blank(pages.length > 0 ? pages : logs);
+  return withoutSecrets({ ...withLogs(withPages(seen, pages), logs), gaps: [...gaps, ...seen.gaps] });
+}
+
+function blank(sources: readonly { readonly millis: number }[]): Observation {
+  const takenAt = new Date(Math.max(...sources.map(({ millis }) => millis))).toISOString();
+  const gap = {
+    what: "the members as they are now",
+    why: "only saved files were read",
+    advice: "run cairn doctor on a member's node, or cairn doctor collect FILE on each",
+  };
+  return { format: OBSERVATION_FORMAT, takenAt, target: TARGET, members: [], gaps: [gap] };
+}
+
+/** Names go into printed commands, and the files come from strangers. */
+function safeName(name: string): string {
+  return name.replace(/[^\w.-]+/g, "_");
+}
+
+/** kubelet keeps the runs of one container as 0.log, 1.log and so on. */
+function nameOf(path: string): string {
+  return safeName(
+    path
+      .replace(/\/\w+\/\d+\.log[^/]*$/, "")
+      .split("/")
+      .slice(-2)
+      .filter((part) => part !== ".")
+      .join("-"),
+  );
+}
+
+function logsOf({ path, text, savedAt }: SavedFile): PastedLog[] {
+  const tail = text.slice(-LOG_CHARACTERS_MAX);
+  const logs = pastedLogs(tail, nameOf(path), savedAt);
+  if (speaksOfEtcd(tail)) return logs;
+  return logs.filter((log) => {
+    const { counts, endings = [] } = viewOf(log);
+    return Object.keys(counts).length + endings.length > 0;
+  });
+}
+
+function viewOf({ lines, millis }: PastedLog): NonNullable<NodeView["log"]> {
+  const end = new Date(millis).toISOString();
+  const isExcerpt = lines.length <= EXCERPT_LINES_MAX;
+  return logView(isExcerpt ? lines.map((line) => line.replace(/^\S+/, end)) : lines, millis, false)!;
+}
+
+function withLogs(seen: Observation, logs: readonly PastedLog[]): Observation {
+  if (logs.length === 0) return seen;
+  const nodes = [...nodesOf(seen)];
+  for (const name of new Set(logs.map((log) => log.name))) {
+    const runs = logs.filter((log) => log.name === name).sort((a, b) => a.millis - b.millis);
+    const log = viewOf({ ...runs.at(-1)!, lines: runs.flatMap(({ lines }) => lines) });
+    const memberName = safeName(name);
+    const at = nodes.findIndex((node) => node.memberName === memberName);
+    if (at >= 0) nodes[at] = { log, ...nodes[at]! };
+    else
+      nodes.push({
+        hostname: memberName,
+        memberName,
+        dataDirectory: "DATA_DIR",
+        flags: {},
+        certificates: [],
+        log,
+        isLogOnly: true,
+      });
+  }
+  return { ...seen, node: nodes[0]!, otherNodes: nodes.slice(1) };
+}
+
+function pageOf({ path, text, savedAt }: SavedFile): Page {
+  const lines = text.split("\n").map((line) => line.trim());
+  const isApi = !lines.some((line) => /^etcd_(server|mvcc|disk|network|debugging)_/.test(line));
+  const api = new ApiMetrics();
+  if (isApi) lines.forEach(api.addLine);
+  const last = isApi ? api.series : keptSeries(lines.join("\n"));
+  // Go collects garbage at least every two minutes, which dates a page better than a copy's file time does.
+  const collected = Number(/^\s?go_memstats_last_gc_time_seconds (\S+)/m.exec(text)?.[1]);
+  const name = nameOf(path);
+  const id = /etcd_server_id\{server_id="(\w+)"\} 1/.exec(text)?.[1] ?? name;
+  const millis = Math.min(collected * 1000 || savedAt, savedAt);
+  return { name, id, isApi, millis, metrics: { first: last, last, seconds: 0, isSaved: true } };
+}
+
+function withPages(seen: Observation, pages: readonly Page[]): Observation {
+  const members: MemberView[] = [...seen.members];
+  for (const { name, id, isApi, metrics } of pages.toSorted((a, b) => b.millis - a.millis)) {
+    if (isApi) continue;
+    const at = members.findIndex((member) => member.id === id);
+    if (at < 0) members.push({ endpoint: ENDPOINT, name, id, reachable: true, metrics });
+    else if (members[at]!.reachable) members[at] = { metrics, ...members[at]! };
+  }
+  const replicas = pages
+    .filter(({ isApi }) => isApi)
+    .map(({ metrics }) => ({ reached: true, http: {}, metrics }));
+  return {
+    ...(replicas.length === 0 ? {} : { kubernetes: { server: "API_SERVER", replicas } }),
+    ...seen,
+    members,
+  };
+}
