@@ -4,7 +4,7 @@
 import { existsSync } from "node:fs";
 import { dial } from "./collect/dial.ts";
 import type { EksAsked } from "./collect/eks/eks.ts";
-import { eksInKubeconfig } from "./collect/eks/kubeconfig-cluster.ts";
+import { eksInKubeconfig } from "./collect/kubernetes/eks-cluster.ts";
 import {
   ADMIN_KUBECONFIGS,
   findKubeconfig,

@@ -10,7 +10,7 @@ import { lookAtEks } from "../../look-eks.ts";
 import type { Observation } from "../../observation.ts";
 import { terminalReport } from "../../report/terminal.ts";
 import { healthyAnswers, series } from "../../testing/observe-eks.ts";
-import { eksInKubeconfig } from "./kubeconfig-cluster.ts";
+import { eksInKubeconfig } from "../kubernetes/eks-cluster.ts";
 import { type Fault, serveAws } from "./testing/aws-server.ts";
 
 /** Loading AWS's clients alone takes many seconds on a busy machine. */

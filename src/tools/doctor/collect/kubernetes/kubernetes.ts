@@ -2,8 +2,8 @@
 // never throws: each failure becomes a gap with advice, or an unreachable replica.
 import type { ApiServerView, Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
-import { eksInKubeconfig } from "../eks/kubeconfig-cluster.ts";
 import type { ApiLogin } from "./api-connection.ts";
+import { eksInKubeconfig } from "./eks-cluster.ts";
 import { runExecPlugin } from "./exec-plugin.ts";
 import { type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
 import { lookAnonymously, lookAtReplicas } from "./replicas.ts";

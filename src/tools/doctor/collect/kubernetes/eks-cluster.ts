@@ -1,6 +1,7 @@
 // Recognises an EKS cluster in a kubeconfig: the server's host name contains the region, and the arguments of
 // the credential plugin contain the cluster's name.
-import type { EksAsked } from "./eks.ts";
+
+type EksCluster = { readonly name: string; readonly region: string; readonly profile: string };
 
 export type KubeconfigAccess = {
   readonly server: string;
@@ -12,7 +13,7 @@ export type KubeconfigAccess = {
 };
 
 /** Undefined if it is not an EKS cluster, or its name is missing. */
-export function eksInKubeconfig({ server, exec }: KubeconfigAccess): EksAsked | undefined {
+export function eksInKubeconfig({ server, exec }: KubeconfigAccess): EksCluster | undefined {
   if (exec === undefined || !URL.canParse(server)) return undefined;
   const { command, args, env } = exec;
   const program = command.replace(/^.*[\\/]/, "").replace(/\.exe$/, "");
