@@ -16,8 +16,9 @@ const LONG = `
 Looks at an etcd or Cairn cluster for some seconds and says what is wrong, why, and which
 commands fix it. It only reads. Members of etcd 3.5 and later are understood.
 
-Without flags it finds the cluster by itself: ETCDCTL_* variables, then the manifest and the
-certificates of kubeadm, k3s or RKE2 on this machine, then 127.0.0.1:2379. On a machine where a
+Without flags it finds the cluster by itself: ETCDCTL_* variables, then the member of this machine,
+running or not (kubeadm, k3s, RKE2, MicroK8s, k0s, OpenShift, systemd),
+then 127.0.0.1:2379. On a machine where a
 member runs, it also looks at the disk, the log, the certificates and the limits there; run it
 as root for that.
 

@@ -24,6 +24,23 @@ export function matches(pattern: string, id: string): boolean {
 /** Strongest cause first. If several causes explain a finding, the first one in this table is used. */
 export const EXPLAINS: readonly Explains[] = [
   {
+    cause: "member.cannot-start",
+    effects: [
+      "member.wiped",
+      "member.cluster-id",
+      "data.wal-broken",
+      "data.no-snapshot-db",
+      "disk.lock",
+      "net.*",
+      "probe.kills",
+    ],
+  },
+  {
+    cause: "member.cannot-start",
+    effects: ["member.down", "quorum.*", "api.*", "ctrl.*", "node.leases", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  {
     cause: "disk.full",
     effects: ["member.down", "quorum.*", "disk.*", "load.*", "leader.flapping", "api.*"],
     where: "anywhere",

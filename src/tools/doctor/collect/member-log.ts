@@ -20,6 +20,16 @@ export async function logLines(source: LogSource, root: string, timeoutMillis: n
   return paths.flatMap(tail);
 }
 
+/** A pod that is killed, or never created, writes nothing: only the kernel and kubelet know why. */
+export async function podVerdicts(root: string, timeoutMillis: number): Promise<string[]> {
+  const read = (...filter: string[]): Promise<string[]> =>
+    journal([...filter, "--since=-6min"], root, timeoutMillis).catch(() => []);
+  const lines = (await Promise.all([read("-k"), read("-u", "kubelet")])).flat();
+  return lines.filter((line) =>
+    /Killed process \d+ \(etcd\)|Container etcd failed|StartContainer\W+for\W+etcd\\?"/.test(line),
+  );
+}
+
 function tail(path: string): string[] {
   const file = openSync(path, "r");
   try {

@@ -24,7 +24,8 @@ import { directoryView } from "./directory.ts";
 import { known } from "./known.ts";
 import { isAt, type LocalMember, localMembers, viewOf } from "./local-members.ts";
 import { supervisorOf } from "./local-target.ts";
-import { logLines } from "./member-log.ts";
+import { logLines, podVerdicts } from "./member-log.ts";
+import { obstaclesOf } from "./obstacles.ts";
 import type { Stored } from "./peers.ts";
 import { findSnapshots } from "./snapshots.ts";
 import { containerOf } from "./static-pods.ts";
@@ -162,7 +163,12 @@ export class Nodes {
       }
     };
     const source: LogSource | undefined = logFile === "" ? log : { kind: "file", path: logFile };
-    const readLog = (one: LogSource): Promise<string[]> => logLines(one, root, deadline.left(LOG_MILLIS));
+    const readLog = async (one: LogSource): Promise<string[]> => {
+      const verdicts =
+        one.kind === "static-pod" && pid === undefined ? await podVerdicts(root, LOG_MILLIS) : [];
+      const lines = logLines(one, root, deadline.left(LOG_MILLIS));
+      return verdicts.length === 0 ? await lines : [...(await lines.catch(() => [])), ...verdicts];
+    };
     return known<NodeView>({
       hostname: hostname(),
       memberName: name,
@@ -172,6 +178,7 @@ export class Nodes {
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
       supervisor: supervisorOf(member),
       directory: member.directory,
+      obstacles: attempt("settings", () => obstaclesOf(member, shown.dataDirectory, root)),
       isRunning: pid !== undefined,
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory, root)),

@@ -76,8 +76,6 @@ export const LOG_PATTERNS: Readonly<Record<string, readonly (string | RegExp)[]>
   "certificate-authority": ["signed by unknown authority", "unknown certificate authority"],
   "certificate-refused": ["bad certificate", "didn't provide a certificate"],
   "auth-revision-old": ["request auth revision is less than current node auth revision"],
-  // Exits
-  fatal: ['"level":"fatal"', '"level":"panic"', /^panic: /, "FATAL ERROR"],
 };
 
 /** Normal while members start and find each other, so not counted in a member's first minute. */

@@ -1,6 +1,7 @@
 // Counts known texts in the last lines of a member's log. Pure: collectors pass the lines in.
 
 import type { NodeView } from "../observation.ts";
+import { endingsOf } from "./endings.ts";
 import { LOG_PATTERNS, READY, START_NOISE, STARTING } from "./log-patterns.ts";
 
 /** Older lines describe the past. For a member that ended long ago, the window ends with its last line. */
@@ -36,6 +37,7 @@ export function logView(lines: readonly string[], now: number, isRunning: boolea
     }
   }
   const iso = (line: Line | undefined): string => new Date(line?.millis ?? now).toISOString();
+  const endings = endingsOf(lines.map(withoutSecrets));
   const largest = Math.max(0, ...window.map(({ text }) => responseBytes(text)));
   return {
     lines: window.length,
@@ -43,6 +45,7 @@ export function logView(lines: readonly string[], now: number, isRunning: boolea
     to: iso(window.at(-1)),
     counts,
     samples,
+    ...(endings.length === 0 ? {} : { endings }),
     ...(largest === 0 ? {} : { largestResponseBytes: largest }),
   };
 }

@@ -1,0 +1,205 @@
+// Why a member does not run. The texts are those of the fatal exits and panics of etcd 3.5.21, 3.6.17 and 3.7.4
+// (etcdmain, embed, config, bootstrap.go, wal, schema, membership, raft), of Cairn, systemd, kubelet and Linux.
+
+export type Reason = {
+  /** Follows "NAME does not start: ". */
+  readonly says: string;
+  /** Absent if the planner advises, because the member cannot run on its directory. */
+  readonly remedy?: string;
+  readonly texts?: RegExp;
+  /** The id in log-patterns.ts by which a finding of its own reports this reason. */
+  readonly pattern?: string;
+  /** It only shows that something else is wrong, which other findings know better. */
+  readonly isSymptom?: boolean;
+};
+
+/** The first match counts. Errors of the machine are first: "failed to open WAL: permission denied" is no damage. */
+export const REASONS: Readonly<Record<string, Reason>> = {
+  space: {
+    says: "its disk is full",
+    remedy: "free space on its volume, outside the data directory.",
+    texts: /no space left|disk quota exceeded|ENOSPC/,
+    pattern: "disk-full",
+  },
+  device: {
+    says: "its disk is read-only or broken",
+    remedy: "read dmesg, and repair the volume.",
+    texts: /read-only file system|input\/output error|EROFS|\bEIO\b/,
+    pattern: "disk-read-only",
+  },
+  permission: {
+    says: "it lacks a permission",
+    remedy: "give the member's user access to that path; check SELinux too.",
+    texts: /permission denied|operation not permitted|EACCES|EPERM/i,
+  },
+  locked: {
+    says: "another process has locked its data",
+    remedy: "find that process with fuser, and stop it.",
+    texts: /locked by another|already locked/,
+    pattern: "database-locked",
+  },
+  port: {
+    says: "another process has its port",
+    remedy: "find that process with ss -ltnp, and stop it.",
+    texts: /address already in use|EADDRINUSE/,
+    pattern: "address-in-use",
+  },
+  address: {
+    says: "it listens on an IP address that this machine does not have",
+    remedy:
+      "give the machine its old address back, or put the new one into the member's URLs and certificates.",
+    texts: /cannot assign requested address|EADDRNOTAVAIL/,
+  },
+  descriptors: {
+    says: "it may open too few files",
+    remedy: "raise LimitNOFILE or ulimit -n.",
+    texts: /too many open files|file descriptor limit|E[MN]FILE/,
+  },
+  memory: {
+    says: "it runs out of memory (OOM)",
+    remedy: "raise its memory limit, or free memory on the machine.",
+    texts: /out of memory|cannot allocate memory|oom-kill|OOM ?kill/i,
+  },
+  flag: {
+    says: "this version does not know one of its flags",
+    remedy: "remove or rename that flag.",
+    texts: /provided but not defined|not a valid flag|no longer supported/,
+  },
+  name: {
+    says: "a host name cannot be resolved",
+    remedy: "correct the name, DNS or /etc/hosts.",
+    texts: /no such host|ENOTFOUND|SRV records/,
+    pattern: "no-such-host",
+  },
+  removed: {
+    says: "it was removed from the cluster",
+    texts: /permanently removed|this member must be removed/,
+    pattern: "member-removed",
+  },
+  wiped: {
+    says: "it has lost data that the cluster knows it to have",
+    texts: /already been bootstrapped|tocommit\(\d+\) is out/,
+    pattern: "member-wiped",
+  },
+  refused: {
+    says: "it refuses, to protect its data",
+    remedy: "do what the quoted message says.",
+    texts:
+      /has not finished|two different histories|cairn heal was interrupted|would split the cluster|--wal-dir|correct --data-dir|both member and proxy|not installed|memory-mlock/,
+  },
+  version: {
+    says: "its version does not fit its data or its cluster",
+    remedy: "run the version that last worked, and change one minor version at a time.",
+    texts:
+      /invalid downgrade|cannot (be )?downgrade|incompatible with current|version \S+ is not supported|has storage version|migration plan|v2store|disallowed v2|legacy v2|storage schema version/,
+  },
+  unreachable: {
+    says: "it is to join a cluster, and reaches no member",
+    remedy:
+      "check that the peers in --initial-cluster run, and accept this machine and its peer certificate.",
+    texts: /cannot fetch cluster info|none of the other members answers/,
+  },
+  membership: {
+    says: "its --initial-cluster differs from the cluster's member list",
+    remedy: "make --initial-cluster equal to etcdctl member list, which must have this member's peer URL.",
+    texts: /error validating peerURLs|member count is unequal|learner members/,
+  },
+  certificate: {
+    says: "a certificate or key cannot be used",
+    remedy: "put back a certificate and the key that belongs to it, or issue a new pair.",
+    texts: /tls: |x509: |\.(crt|key|pem)\b|KeyFile and CertFile|TLS key\/cert|self-signed/,
+  },
+  settings: {
+    says: "its settings are wrong",
+    remedy: "correct that setting.",
+    texts:
+      /failed to verify flags|invalid (boolean )?value|flag needs|bad flag|conflicting environment|initial[ -]cluster|--[a-z]+-[a-z-]+ (must|is|has)|--election-timeout|discovery token|bootstrap config|expected IP in URL|cannot bind both|cipher suite|CompactionRetention|invalid auth options|not a directory/,
+  },
+  differs: {
+    says: "its data differs from that of its peers",
+    texts: /data inconsistency|corrupt cluster|history differs/,
+  },
+  snapshot: {
+    says: "its database is missing or older than its log",
+    texts:
+      /recover v3 backend|snapshot file|does not match with snapshot|of the backend is missing|recover from snapshot/,
+    pattern: "snapshot-database-missing",
+  },
+  wal: {
+    says: "its log (WAL) is damaged",
+    texts:
+      /(open|read|repair|parse) WAL|\bwal(pb)?: |crc mismatch|state\.commit \d+ is out|missing log entry|conflict with committed|is corrupt at offset/,
+    pattern: "wal-broken",
+  },
+  database: {
+    says: "its database is damaged",
+    texts:
+      /invalid database|checksum error|file size too small|freepages|freelist|page \d+ already freed|invalid page|Page expected|bbolt[./@]|failed to (unmarshal|find a bucket|nodeToMember)|keyIndex|unexpected smaller revision|revision pair|members from backend|unmarshal confState/,
+  },
+  program: {
+    says: "its program cannot be run",
+    remedy: "install the program or image for this machine, or correct its name.",
+    texts:
+      /203\/EXEC|exec format error|executable file not found|unsupported architecture|ErrImagePull|ImagePullBackOff/,
+  },
+  file: {
+    says: "a file, directory or user that it needs is missing",
+    remedy: "put it back, or correct its name.",
+    texts: /no such file or directory|ENOENT|200\/CHDIR|217\/USER/i,
+  },
+  probe: {
+    says: "kubelet ends it after failed liveness or startup probes",
+    remedy: "check that the probe's port and path fit --listen-metrics-urls, and give it more time.",
+    texts: /failed (liveness|startup) probe/,
+  },
+  timeout: {
+    says: "systemd ends it before it is ready",
+    remedy: "start a majority of the members together; for a large database, raise TimeoutStartSec.",
+    texts: /start operation timed out/,
+  },
+  mount: {
+    says: "a volume or unit that it needs is not mounted or started",
+    remedy: "mount or start it; do not run the member on the empty mount point.",
+    texts: /Dependency failed for/,
+  },
+  waiting: {
+    says: "it waits for a quorum",
+    remedy: "start the other members, and check the way to their peer ports.",
+    texts: /failed to publish local member|waiting for peers from discovery/,
+    isSymptom: true,
+  },
+  killed: {
+    says: "it was killed",
+    remedy: "look for the reason in journalctl -k.",
+    texts: /status=9\/KILL/,
+    isSymptom: true,
+  },
+  stopped: {
+    says: "it was stopped by a signal",
+    remedy: "find out who stops it: a person, kubelet or systemd.",
+    texts: /received signal; shutting down/,
+    isSymptom: true,
+  },
+  "manifest-invalid": { says: "kubelet cannot parse its manifest", remedy: "correct the manifest." },
+  "manifest-twice": {
+    says: "its manifest exists twice, and kubelet may use the duplicate",
+    remedy: "move the copy out of the folder.",
+  },
+  "manifest-missing": { says: "its manifest is missing", remedy: "put the manifest back.", isSymptom: true },
+  "manifest-aside": {
+    says: "its manifest was moved away",
+    remedy: "make sure that nobody is working on this member.",
+    isSymptom: true,
+  },
+  kubelet: { says: "kubelet does not run", remedy: "read why, and start kubelet." },
+  masked: { says: "its unit is masked", remedy: "unmask it, unless the member is meant to stay down." },
+  volume: {
+    says: "a path is not mounted into its pod",
+    remedy: "make the flag, volumeMounts and hostPath agree.",
+  },
+  damaged: { says: "its data directory is damaged" },
+  unknown: {
+    says: "it ends with an error that the doctor does not know",
+    remedy: "read the quoted ending, and leave the data directory as it is until it is understood.",
+  },
+};

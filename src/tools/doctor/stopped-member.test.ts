@@ -1,0 +1,70 @@
+// Goal: the doctor finds a stopped member of each layout, and says why it does not run. Method: the files of a
+// machine in a temporary root, and lines that etcd and its supervisors write.
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { findMembers } from "../../node/settings/discovery.ts";
+import { obstaclesOf } from "./collect/obstacles.ts";
+import { endingsOf } from "./facts/endings.ts";
+
+const PODS = "/etc/kubernetes/manifests";
+const pod = (...command: string[]): string => JSON.stringify({ spec: { containers: [{ command }] } });
+const ETCD = pod("etcd", "--data-dir=/d");
+const MACHINES: Record<string, Record<string, string>> = {
+  "k0s /var/lib/k0s/etcd": { "/var/lib/k0s/pki/etcd/server.crt": "" },
+  "microk8s /var/snap/microk8s/common/d": {
+    "/var/snap/microk8s/current/args/etcd": `--data-dir=\${SNAP_COMMON}/d`,
+  },
+  "rke2 /d": { "/var/lib/rancher/rke2/server/db/etcd/config": "data-dir: /d" },
+  "openshift /d": {
+    [`${PODS}/etcd-pod.yaml`]: pod(
+      "sh",
+      "-c",
+      "export ETCD_DATA_DIR=/d\nexec nice -n -19 etcd \\\n --name=a",
+    ),
+  },
+  "kubeadm /d manifest-twice": { [`${PODS}/etcd.yaml`]: ETCD, [`${PODS}/etcd.yaml.bak`]: ETCD },
+  "kubeadm /d manifest-invalid": { [`${PODS}/etcd.yaml`]: ETCD.slice(0, -3) },
+  "systemd /d mount program": {
+    "/etc/systemd/system/e.service": "ExecStart=/bin/etcd --data-dir /d",
+    "/etc/fstab": "/dev/sdb /d xfs",
+    "/d/x": "",
+  },
+};
+
+for (const [expected, files] of Object.entries(MACHINES))
+  test(`a stopped member is found: ${expected}`, async (context) => {
+    const root = mkdtempSync(join(tmpdir(), "cairn-stopped-"));
+    context.after(() => rmSync(root, { recursive: true }));
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(root + path), { recursive: true });
+      writeFileSync(root + path, text);
+    }
+    const member = (await findMembers(root)).members.find(({ kind }) => kind !== "process")!;
+    const directory = member.dataDirectory.slice(root.length);
+    const reasons = obstaclesOf(member, directory, root).map(({ reason }) => reason);
+    assert.equal([member.distribution, directory, ...reasons].join(" "), expected);
+  });
+
+test("the last ending counts until the member serves", () => {
+  const fatal = (msg: string, error = ""): string => JSON.stringify({ level: "fatal", msg, error });
+  const start = '{"msg":"Running: "}';
+  const logs = {
+    permission: [fatal("failed to open WAL", "permission denied")],
+    wal: [
+      `level=info msg=${JSON.stringify(fatal("discovery failed", "walpb: crc mismatch"))} component=etcd`,
+    ],
+    flag: ["2026-12-20T12:00:00Z stderr F flag provided but not defined: -enable-v2"],
+    database: ["panic: runtime error: index out of range", "go.etcd.io/bbolt.(*DB).page(...)"],
+    memory: ["code=killed, status=9/KILL", "etcd.service: Failed with result 'oom-kill'."],
+    timeout: ["etcd.service: start operation timed out. Terminating.", "received signal; shutting down"],
+    unknown: [fatal("something new")],
+  };
+  for (const [reason, lines] of Object.entries(logs)) {
+    assert.equal(endingsOf([fatal("no space left"), start, ...lines, start])[0]?.reason, reason);
+    assert.deepEqual(endingsOf([...lines, start, "ready to serve client requests"]), []);
+  }
+  assert.equal(endingsOf(logs.unknown)[0]?.quote, logs.unknown[0]);
+});
