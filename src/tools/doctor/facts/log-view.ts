@@ -5,7 +5,7 @@ import { endingsOf } from "./endings.ts";
 import { LOG_PATTERNS, READY, START_NOISE, STARTING } from "./log-patterns.ts";
 
 /** Older lines describe the past. For a member that ended long ago, the window ends with its last line. */
-const WINDOW_MILLIS = 10 * 60_000;
+export const WINDOW_MILLIS: number = 10 * 60_000;
 /** For this long after a start, connection errors to other members are normal. */
 const START_MILLIS = 60_000;
 /** Part of the key that the doctor reads. Log lines about the doctor's own requests contain it. */

@@ -5,7 +5,7 @@ import { parseArchive } from "../archive.ts";
 import { ApiMetrics } from "../collect/kubernetes/api-metrics.ts";
 import { keptSeries } from "../collect/member-pages.ts";
 import { DoctorExit } from "../exit.ts";
-import { logView } from "../facts/log-view.ts";
+import { logView, WINDOW_MILLIS } from "../facts/log-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
 import {
   type Gap,
@@ -116,9 +116,13 @@ function logsOf({ path, text, savedAt }: SavedFile): PastedLog[] {
 }
 
 function viewOf({ lines, millis }: PastedLog): NonNullable<NodeView["log"]> {
-  const end = new Date(millis).toISOString();
+  const start = new Date(millis - WINDOW_MILLIS).toISOString();
   const isExcerpt = lines.length <= EXCERPT_LINES_MAX;
-  return logView(isExcerpt ? lines.map((line) => line.replace(/^\S+/, end)) : lines, millis, false)!;
+  return logView(
+    isExcerpt ? lines.map((line) => line.replace(/^\S+/, (time) => (line < start ? start : time))) : lines,
+    millis,
+    false,
+  )!;
 }
 
 function withLogs(seen: Observation, logs: readonly PastedLog[]): Observation {
