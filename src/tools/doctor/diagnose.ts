@@ -72,6 +72,14 @@ function judge(finding: Finding, seen: Observation): Verdict {
 
 /** Members can return unexpected data. An error in one finding must not hide the results of the others. */
 function checked(finding: Finding, seen: Observation): Verdict {
+  // The peers of k0s cannot be counted from here, but a linearizable read proves a quorum.
+  const isK0sWell =
+    seen.node?.distribution === "k0s" && seen.members.some(({ readMillis }) => readMillis !== undefined);
+  if (isK0sWell && /^(quorum\.|member\.(down|advertise)$)/.test(finding.id))
+    return {
+      occurrences: [],
+      blind: ["members of k0s serve only their own machine: run the doctor on each"],
+    };
   try {
     const verdict = finding.check(seen);
     const found = verdict.occurrences.length > 0 ? verdict.occurrences : signsOf(finding.id, seen);

@@ -3,6 +3,7 @@
 import type { NodeView } from "../observation.ts";
 import { endingsOf } from "./endings.ts";
 import { LOG_PATTERNS, READY, START_NOISE, STARTING } from "./log-patterns.ts";
+import { REASONS } from "./start-reasons.ts";
 
 /** Older lines describe the past. For a member that ended long ago, the window ends with its last line. */
 export const WINDOW_MILLIS: number = 10 * 60_000;
@@ -38,6 +39,9 @@ export function logView(lines: readonly string[], now: number, isRunning: boolea
   }
   const iso = (line: Line | undefined): string => new Date(line?.millis ?? now).toISOString();
   const endings = endingsOf(lines.map(withoutSecrets));
+  // A later run has got past the faults of earlier ones, or at least ends for another reason.
+  const [newest, ...earlier] = endings.map(({ reason }) => REASONS[reason]?.pattern ?? "");
+  for (const pattern of earlier) if (pattern !== newest) delete counts[pattern];
   const largest = Math.max(0, ...window.map(({ text }) => responseBytes(text)));
   return {
     lines: window.length,

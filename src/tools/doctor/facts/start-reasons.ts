@@ -192,6 +192,11 @@ export const REASONS: Readonly<Record<string, Reason>> = {
     isSymptom: true,
   },
   kubelet: { says: "kubelet does not run", remedy: "read why, and start kubelet." },
+  absent: {
+    says: "it is not running",
+    remedy: "make sure that nobody is working on this member.",
+    isSymptom: true,
+  },
   masked: { says: "its unit is masked", remedy: "unmask it, unless the member is meant to stay down." },
   volume: {
     says: "a path is not mounted into its pod",

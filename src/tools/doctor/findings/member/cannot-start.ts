@@ -1,12 +1,6 @@
 // member.cannot-start: why the member of this machine does not run, from the machine and its last endings.
-import { restartStep, startStep } from "../../advice/member-commands.ts";
-import { evidence } from "../../evidence.ts";
-import { etcdctl } from "../../facts/cluster-facts.ts";
-import { REASONS, type Reason } from "../../facts/start-reasons.ts";
-import type { Finding, Step } from "../../finding.ts";
-import { memberHere, NO_LOG } from "../../judge.ts";
-import type { NodeView, Observation, StartFault } from "../../observation.ts";
-import { recoverySteps } from "../../planner/recovery-steps.ts";
+import type { Finding } from "../../finding.ts";
+import { startVerdict } from "../../start-faults.ts";
 
 export const memberCannotStart: Finding = {
   id: "member.cannot-start",
@@ -15,63 +9,5 @@ export const memberCannotStart: Finding = {
   cause:
     "Its settings, files, data or machine lack something. The finding names it, and quotes the last ending.",
   effect: "The member stays down.",
-  check: (seen) => {
-    const { node } = seen;
-    if (node === undefined) return { occurrences: [], blind: [NO_LOG] };
-    const isUp = memberHere(seen)?.reachable === true;
-    // A member that runs without its volume, or from a stray manifest, may serve the wrong data.
-    const faults = isUp
-      ? (node.obstacles ?? []).filter(({ reason }) => /^(mount|volume|manifest-twice)$/.test(reason))
-      : faultsOf(node);
-    const hasList = seen.members.some(({ memberList }) => memberList !== undefined);
-    const fault = faults.find((one) => !reasonOf(one).isSymptom) ?? (hasList ? undefined : faults[0]);
-    if (fault === undefined) return { occurrences: [] };
-    const { says, pattern = "" } = reasonOf(fault);
-    if (node.log?.counts[pattern]) return { occurrences: [] };
-    const name = node.memberName;
-    const occurrence = {
-      severity: isUp && fault.reason === "manifest-twice" ? "warning" : "critical",
-      subject: name,
-      summary: `${name} ${isUp ? "runs, but" : "does not start:"} ${says} (${fault.text.slice(0, 300)})`,
-      evidence: faults.map(({ text, quote }) =>
-        quote === undefined
-          ? evidence("on the machine", text)
-          : evidence("its ending", quote, undefined, "last run"),
-      ),
-      against: [],
-      fix: steps(seen, node, fault),
-      verify: etcdctl(seen, "endpoint health --cluster"),
-    } as const;
-    return { occurrences: [occurrence] };
-  },
+  check: (seen) => startVerdict(seen, "cause"),
 };
-
-function reasonOf({ reason }: StartFault): Reason {
-  return REASONS[reason] ?? REASONS["unknown"]!;
-}
-
-/** The machine as it is now counts before the log, which tells the past. */
-function faultsOf({ obstacles = [], log, directory, isRunning }: NodeView): StartFault[] {
-  const ending = log?.endings?.slice(0, 1) ?? [];
-  const isDamaged = directory?.condition === "damaged" && !isRunning;
-  const damage = isDamaged ? [{ reason: "damaged", text: directory.problem ?? "" }] : [];
-  return [
-    ...obstacles,
-    ...(ending[0]?.reason === "unknown" ? [...damage, ...ending] : [...ending, ...damage]),
-  ];
-}
-
-function steps(seen: Observation, node: NodeView, fault: StartFault): Step[] {
-  const { memberName: on, settings, directory, obstacles = [] } = node;
-  const { remedy } = reasonOf(fault);
-  if (remedy === undefined) return recoverySteps(seen, { kind: "unusable", member: on });
-  const { reason, command } = fault;
-  const isSetting = /^(flag|settings|membership|address)$/.test(reason);
-  const where = isSetting && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
-  const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
-  // A start without data can found a second cluster.
-  if (directory?.condition !== "whole" || /^(unknown|manifest-missing)$/.test(reason))
-    return [first, { text: "run the doctor again.", on }];
-  const isAside = obstacles.some((one) => one.reason === "manifest-aside");
-  return [first, isAside ? startStep(seen, on) : restartStep(seen, on)];
-}
