@@ -9,12 +9,16 @@ import * as fs from "node:fs";
 import { createServer } from "node:net";
 import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
+import { tryLockDatabase } from "./database-lock.ts";
 
 type Lock = { unlock(): Promise<void> };
 
 const FILE_MODE = 0o600;
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
+/** A reader tests the lock by sharing it for milliseconds. One that takes five seconds is suspended. */
+const READER_WAITS_MAX = 100;
+const READER_WAIT_MILLIS = 50;
 
 function held(path: string): DiskError {
   return new DiskError("EAGAIN", path, `${path} is locked by another process`);
@@ -87,7 +91,15 @@ function lockProcessId(path: string, fd: number): Lock {
 
 export async function lockFile(path: string): Promise<Lock> {
   const fd = openLockFile(path);
-  const outcome = tryFlock(fd);
+  let outcome = tryFlock(fd);
+  for (let waits = 0; outcome === "held" && waits < READER_WAITS_MAX; waits++) {
+    // Only a member's lock cannot be shared.
+    const shared = tryLockDatabase(path, "shared");
+    await shared?.unlock();
+    if (shared?.state !== "locked") break;
+    await new Promise((resolve) => setTimeout(resolve, READER_WAIT_MILLIS));
+    outcome = tryFlock(fd);
+  }
   if (outcome === "held") {
     fs.closeSync(fd);
     throw held(path);
