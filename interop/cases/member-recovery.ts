@@ -137,7 +137,7 @@ function repairsCorruption({ subject }: Settings): Promise<void> {
       60_000,
     );
     await until(
-      async () => !existsSync(join(server.options.dataDir, "cairn-heal.json")),
+      async () => !existsSync(join(server.options.dataDir, "member/cairn-heal.json")),
       "the end of repairsCorruption",
       60_000,
     );

@@ -47,7 +47,8 @@ import { moveOldSkipNote, readSkipped } from "./skipped-entries.ts";
 import { claimFromEtcd } from "./snapshot/etcd-claim.ts";
 import { importEtcdDirectory } from "./snapshot/import-etcd.ts";
 import { PeerSnapshots } from "./snapshot/peer-snapshots.ts";
-import { refuseIncomplete } from "./start-check.ts";
+import { refuseGardenerVolume, refuseIncomplete } from "./start-check.ts";
+import { stampStart } from "./start-stamp.ts";
 import { restoreTables, type Tables } from "./tables.ts";
 import type { World } from "./world.ts";
 
@@ -63,6 +64,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
   const handlers = { spaceChanged: (_full: boolean): void => {}, fatal: world.onFatal };
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
   await refuseIncomplete(world.disk, options.dataDirectory, options.walDirectory);
+  await refuseGardenerVolume(world.disk, options.dataDirectory);
   if (options.walDirectory !== "")
     logger.warn("with --wal-dir all data of this member is in that directory, not only recent writes", {
       path: directory,
@@ -115,6 +117,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     state.membership.expect(initial.members);
   }
   await log.start(identity);
+  await stampStart(directory, options, world);
   const lineage = await checkHistory(
     { log, directory, state, start: fresh ? initial.kind : "restart" },
     options,

@@ -1,5 +1,5 @@
 // Refuses a data directory of which a part is missing or half replaced: a member would start on it empty or
-// with old data (decision 153). It changes nothing.
+// with old data (decisions 153 and 162). It changes nothing.
 import type { Disk } from "../ports/disk.ts";
 import { EtcdDataError } from "../storage/etcdfile/import.ts";
 import { parseWalName } from "../storage/etcdfile/wal-reader.ts";
@@ -16,16 +16,112 @@ import {
   RESTORE_FENCE,
   RESTORE_UNFINISHED,
 } from "./layout.ts";
-import { ticketPath } from "./upkeep/heal-ticket.ts";
+import { stampsIn } from "./start-stamp.ts";
+import { findTicket } from "./upkeep/heal-ticket.ts";
+
+/** What the names in a data directory say. */
+export type Layout = {
+  /** Undefined without a trace of a member. */
+  readonly format: "cairn" | "etcd" | undefined;
+  readonly logDirectory: string;
+  readonly isLogMissing: boolean;
+  /** Why no member may start, and the way out. */
+  readonly problem?: string | undefined;
+  /** The problem is no missing part: the flags name the wrong place, or files are of the wrong age. */
+  readonly mismatch?: "place" | "age" | undefined;
+};
+
+export async function layoutOf(disk: Disk, data: string, wal: string): Promise<Layout> {
+  const found = await findLog(disk, data, wal);
+  const unfinished = await unfinishedRestore(disk, data, wal);
+  if (unfinished !== undefined) return { ...found, problem: unfinished };
+  const wrong = await wrongPart(disk, data, wal);
+  return { ...found, ...(wrong ?? { problem: await missingPart(disk, data, wal, found) }) };
+}
 
 /** `wal` is empty without --wal-dir. Throws an EtcdDataError or a LogOpenError. */
 export async function refuseIncomplete(disk: Disk, data: string, wal: string): Promise<void> {
   try {
-    const problem = (await unfinishedRestore(disk, data, wal)) ?? (await missingPart(disk, data, wal));
+    const { problem } = await layoutOf(disk, data, wal);
     if (problem !== undefined) throw new EtcdDataError("incomplete", data, `${problem}. Nothing was changed`);
   } catch (error) {
     throw asOpenError(error, data);
   }
+}
+
+/** gardener's initializer marks its volume (pkg/initializer/validator), and would delete our data at its next run. */
+export async function refuseGardenerVolume(disk: Disk, data: string): Promise<void> {
+  if (await isMarked(disk, data)) return;
+  for (const path of [`${data}/safe_guard`, data.replace(/[^/]+\/*$/, "safe_guard")]) {
+    if (!path.endsWith("safe_guard") || !(await disk.exists(path))) continue;
+    throw new EtcdDataError(
+      "incomplete",
+      data,
+      `${path} shows that etcd-backup-restore manages this volume, and it deletes Cairn's data as invalid. ` +
+        "Keep etcd, or remove that program from this member and then delete the file. Nothing was changed",
+    );
+  }
+}
+
+async function holds(disk: Disk, directory: string, isWanted: (name: string) => unknown): Promise<boolean> {
+  return ((await namesIn(disk, directory)) ?? []).some(isWanted);
+}
+
+async function findLog(disk: Disk, data: string, wal: string): Promise<Layout> {
+  const log = logDirectory(data, wal);
+  if (await holds(disk, log, () => true)) return { format: "cairn", logDirectory: log, isLogMissing: false };
+  const hasMarker = await isMarked(disk, data);
+  // An interrupted import or restore leaves the marker beside etcd's files.
+  const isUnfinished =
+    (await disk.exists(log + IMPORT_SUFFIX)) ||
+    (hasMarker && (await disk.exists(`${data}/${RESTORE_UNFINISHED}`)));
+  if (hasMarker && !isUnfinished) return { format: "cairn", logDirectory: log, isLogMissing: true };
+  const etcdLog = wal || `${data}/member/wal`;
+  const hasLog = await holds(disk, etcdLog, parseWalName);
+  if (hasLog || (await holds(disk, `${data}/member/snap`, (name) => /(^|\.)(db|snap)$/.test(name))))
+    return { format: "etcd", logDirectory: etcdLog, isLogMissing: !hasLog && !isUnfinished };
+  return { format: undefined, logDirectory: log, isLogMissing: false };
+}
+
+async function wrongPart(
+  disk: Disk,
+  data: string,
+  wal: string,
+): Promise<Pick<Layout, "problem" | "mismatch"> | undefined> {
+  const isMemberFolder = await holds(disk, `${data}/snap`, (name) => name === "db" || name === ".touch");
+  if (isMemberFolder && !(await disk.exists(`${data}/member`)))
+    return {
+      mismatch: "place",
+      problem: `${data} is a member folder, not a data directory: it must be named member, and --data-dir must name its parent`,
+    };
+  const [log, inside] = [logDirectory(data, wal), logDirectory(data, "")];
+  if (!(await holds(disk, log, parseName))) return undefined;
+  const [stamp, older] = await stampsIn(disk, log);
+  if (older !== undefined)
+    return {
+      mismatch: "age",
+      problem:
+        `${log} has files of two ages: a copy was put over it. In a cluster, run cairn heal; otherwise move ` +
+        `${folders(data, wal)} away, then put a whole copy there or restore a snapshot. If there is neither, save these ` +
+        `files and remove ${older.path}: writes since the copy may be lost`,
+    };
+  const [own] = await stampsIn(disk, inside);
+  const [expected] = await stampsIn(disk, `${data}/${MARKER}`);
+  // Both paths may lead to one log, and a log that was copied to its --wal-dir leaves an older self behind.
+  if (own !== undefined && (own.logId !== stamp?.logId || own.starts > stamp.starts))
+    return {
+      mismatch: "place",
+      problem: `there are two logs, ${inside} and ${log}: leave out --wal-dir, or move the first away to use the second`,
+    };
+  if (expected === undefined) return undefined;
+  const next =
+    `give the --wal-dir of the last start, which used ${(await lastLogDirectory(disk, data)) ?? "another log"}, and check ` +
+    `which disk is mounted. To use this log all the same, remove ${expected.path}`;
+  if (expected.logId !== stamp?.logId)
+    return { mismatch: "place", problem: `${log} belongs to another data directory than ${data}: ${next}` };
+  if (expected.starts > stamp.starts)
+    return { mismatch: "age", problem: `${log} is an older copy of this member's log: ${next}` };
+  return undefined;
 }
 
 function folders(data: string, wal: string): string {
@@ -41,12 +137,15 @@ async function unfinishedRestore(disk: Disk, data: string, wal: string): Promise
   return undefined;
 }
 
-async function missingPart(disk: Disk, data: string, wal: string): Promise<string | undefined> {
+async function missingPart(
+  disk: Disk,
+  data: string,
+  wal: string,
+  found: Layout,
+): Promise<string | undefined> {
   const log = logDirectory(data, wal);
-  const names = (await namesIn(disk, log)) ?? [];
-  if (names.length > 0) {
-    if (!names.some((name) => parseName(name) !== undefined) || (await disk.exists(`${data}/member`)))
-      return undefined;
+  if (found.format === "cairn" && !found.isLogMissing) {
+    if (!(await holds(disk, log, parseName)) || (await disk.exists(`${data}/member`))) return undefined;
     return (
       `${data}/member is missing, but ${log} holds a member's data. To continue with that data, correct --data-dir ` +
       `or create the directory ${data}/member. To start without it, move ${wal} away too`
@@ -69,13 +168,11 @@ async function missingPart(disk: Disk, data: string, wal: string): Promise<strin
       `as before, if any. ${ifLost}${older}`
     );
   }
-  const etcdLog = wal === "" ? `${data}/member/wal` : wal;
-  const hasLog = ((await namesIn(disk, etcdLog)) ?? []).some((name) => parseWalName(name) !== undefined);
-  if (hasDatabase && !hasLog)
-    return `${etcdLog} holds no log (*.wal), as after an interrupted restore. If it is kept elsewhere, name it with --wal-dir. ${ifLost}`;
+  if (hasDatabase && found.isLogMissing)
+    return `${found.logDirectory} holds no log (*.wal), as after an interrupted restore. If it is kept elsewhere, name it with --wal-dir. ${ifLost}`;
   // A healed member gets its data from the others.
-  if (hasDatabase || (await disk.exists(ticketPath(data)))) return undefined;
-  if (hasLog || (await disk.exists(`${data}/${FROZEN_DATABASE}`)))
+  if (hasDatabase || (await findTicket(disk, data)) !== undefined) return undefined;
+  if (found.format === "etcd" || (await disk.exists(`${data}/${FROZEN_DATABASE}`)))
     return `a member has run here, but neither ${data}/${DATABASE} nor ${log} exists: check --data-dir and --wal-dir, or put the data back. ${ifLost}`;
   return undefined;
 }

@@ -10,7 +10,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
 
-/** File name in the data directory. */
+/** Beside member/ while `cairn heal` moves that folder; then inside the new one, whose fate it shares. */
 export const TICKET_NAME = "cairn-heal.json";
 const FORMAT = "1";
 
@@ -37,20 +37,37 @@ export function ticketPath(dataDirectory: string): string {
   return `${dataDirectory}/${TICKET_NAME}`;
 }
 
+/** The path of the ticket that counts, if there is one. */
+export async function findTicket(disk: Disk, dataDirectory: string): Promise<string | undefined> {
+  for (const path of [ticketPath(dataDirectory), ticketPath(`${dataDirectory}/member`)])
+    if (await disk.exists(path)) return path;
+  return undefined;
+}
+
 export async function readTicket(disk: Disk, dataDirectory: string): Promise<HealTicket | undefined> {
-  const path = ticketPath(dataDirectory);
+  const path = await findTicket(disk, dataDirectory);
+  if (path === undefined) return undefined;
   const bytes = await readWholeFile(disk, path);
   return bytes === undefined ? undefined : decode(utf8FromBytes(bytes), path);
 }
 
 /** Durable when it resolves. After a crash the file has either the old or the new content. */
 export async function writeTicket(disk: Disk, dataDirectory: string, ticket: HealTicket): Promise<void> {
-  await replaceFile(disk, dataDirectory, TICKET_NAME, utf8ToBytes(encode(ticket)));
+  const bytes = utf8ToBytes(encode(ticket));
+  if (ticket.step === "begun") return await replaceFile(disk, dataDirectory, TICKET_NAME, bytes);
+  await disk.makeDirectory(`${dataDirectory}/member`);
+  await replaceFile(disk, `${dataDirectory}/member`, TICKET_NAME, bytes);
+  await removeFrom(disk, dataDirectory);
 }
 
 export async function removeTicket(disk: Disk, dataDirectory: string): Promise<void> {
-  await disk.remove(ticketPath(dataDirectory));
-  await disk.syncDirectory(dataDirectory);
+  for (const directory of [`${dataDirectory}/member`, dataDirectory]) await removeFrom(disk, directory);
+}
+
+async function removeFrom(disk: Disk, directory: string): Promise<void> {
+  if (!(await disk.exists(ticketPath(directory)))) return;
+  await disk.remove(ticketPath(directory));
+  await disk.syncDirectory(directory);
 }
 
 function encode(ticket: HealTicket): string {

@@ -51,6 +51,8 @@ export type DirectoryFacts = DataPlace &
     readonly logDirectory?: string | undefined;
     /** The directory was used, but its log is not at this place: usually a --wal-dir was left out. */
     readonly isLogMissing: boolean;
+    /** --data-dir or --wal-dir names the wrong place: the contents may be another member's. */
+    readonly isMisplaced?: boolean;
     /** A `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
     /** The user that the member runs as, by its files. */

@@ -43,6 +43,7 @@ export async function inspectBeforeChange(
   requireStopped(facts);
   requireOwner(facts);
   if (facts.isRestoring) refuse(`${facts.dataDirectory}: ${facts.problem}`);
+  requireRightPlace(facts);
   if (mayLackLog !== true) requireLogPlace(facts);
   return { ...located, ...facts };
 }
@@ -63,6 +64,10 @@ export function requireOwner({ dataDirectory, owner, condition, problem }: Direc
     refuse(
       `${dataDirectory} may hold the newest data, but cannot be read: ${problem}. Check --data-dir and its disk, or use sudo`,
     );
+}
+
+export function requireRightPlace({ isMisplaced, problem }: DirectoryFacts): void {
+  if (isMisplaced) refuse(`${problem}`);
 }
 
 /** A log that a command overlooks would be replayed over its result. */

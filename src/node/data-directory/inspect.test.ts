@@ -11,7 +11,9 @@ import { WalEncoder } from "../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../storage/etcdfile/wal-reader.ts";
 import { CompareTarget, createCompare, createPutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { createInternalRaftRequest, encodeInternalRaftRequest } from "../../wire/generated/raft-internal.ts";
+import { tryLockDatabase } from "../database-lock.ts";
 import { nodeDisk } from "../disk.ts";
+import { lockFile } from "../disk-lock.ts";
 import { inspectBeforeChange, ownedDisk } from "./guards.ts";
 import { inspectDirectory } from "./inspect.ts";
 
@@ -139,4 +141,20 @@ test("new files belong to the owner of the directory, also under root", async ()
   const file = await ownedDisk((await inspect(directory)).owner).open(`${directory}/note`, "create");
   await file.close();
   assert.equal(fs.statSync(file.path).uid, fs.statSync(directory).uid);
+});
+
+test("no command changes a directory through flags that name the wrong place", async () => {
+  const files = await memberFiles("stopped");
+  const other = `${directoryOf(files)}/member`;
+  await assert.rejects(inspectBeforeChange(place(other), { mayLackLog: true }), /not a data directory/);
+  const dataDirectory = directoryOf({ [`${MARKER}/START-1-OF-1`]: new Uint8Array(0) });
+  await assert.rejects(inspectBeforeChange({ dataDirectory, walDirectory: other }), /another data directory/);
+});
+
+test("a start waits for a reader's test of the lock", async () => {
+  const path = `${directoryOf({ LOCK: new Uint8Array(0) })}/LOCK`;
+  const probe = tryLockDatabase(path, "shared")!;
+  const start = lockFile(path);
+  await probe.unlock();
+  await (await start).unlock();
 });

@@ -2,20 +2,12 @@
 // never throws for what it finds there.
 import { existsSync, statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import {
-  DATABASE,
-  IMPORT_SUFFIX,
-  isMarked,
-  namesIn,
-  RESTORE_FENCE,
-  RESTORE_UNFINISHED,
-} from "../../member/layout.ts";
+import { RESTORE_FENCE } from "../../member/layout.ts";
 import { refuseTwoHistories } from "../../member/snapshot/etcd-claim.ts";
-import { refuseIncomplete } from "../../member/start-check.ts";
+import { type Layout, layoutOf } from "../../member/start-check.ts";
 import { DiskError } from "../../ports/disk.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
-import { logDirectory } from "../../storage/log/files/paths.ts";
 import { nodeDigest } from "../digest.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { readCairn } from "./cairn-contents.ts";
@@ -70,11 +62,19 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
   const note: Note = (facts) => void Object.assign(found, facts);
   const learnersMax = learnersMaxOf(settings);
   try {
-    try {
-      note({ condition: await readLayout({ dataDirectory, walDirectory, learnersMax, note }, note) });
-    } finally {
-      // A start's own check explains a missing part best, so its error wins.
-      await refuseIncomplete(readOnlyDisk(), dataDirectory, walDirectory);
+    const disk = readOnlyDisk();
+    // Fails for a file, and without permission.
+    if (await disk.exists(dataDirectory)) await disk.list(dataDirectory);
+    const layout = await layoutOf(disk, dataDirectory, walDirectory);
+    const { format, logDirectory, isLogMissing, problem, mismatch } = layout;
+    if (format !== undefined) note({ format, logDirectory, isLogMissing });
+    if (mismatch === "place") note({ isMisplaced: true });
+    const contents = readContents(layout, { dataDirectory, walDirectory, learnersMax, note }, note);
+    if (problem === undefined) note({ condition: await contents });
+    else {
+      // A start's own check explains a missing part best, so its problem wins.
+      await contents.catch(() => undefined);
+      note({ condition: "incomplete", problem });
     }
   } catch (error) {
     note({
@@ -86,39 +86,16 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
   return found;
 }
 
-async function readLayout(reading: Reading, note: Note): Promise<Condition> {
-  const { dataDirectory, walDirectory } = reading;
+async function readContents(layout: Layout, reading: Reading, note: Note): Promise<Condition> {
+  const { format, logDirectory: log } = layout;
   const disk = readOnlyDisk();
-  const exists = await disk.exists(dataDirectory);
-  // Fails for a file, and without permission.
-  if (exists) await disk.list(dataDirectory);
-  const names = async (path: string): Promise<string[]> => (await namesIn(disk, path)) ?? [];
-  const log = logDirectory(dataDirectory, walDirectory);
-  if ((await names(log)).length > 0) {
-    note({ format: "cairn", logDirectory: log });
-    const condition = await readCairn(log, reading);
-    await refuseTwoHistories(log, reading, { disk, digest: nodeDigest(), lockDatabase: disk.lock });
-    if (condition === "whole") return condition;
-    note({ problem: `${log} holds no entry: its member never got any, or the log was cut off` });
-    return "incomplete";
-  }
-  // An interrupted import or restore leaves the marker beside etcd's files.
-  const isUnfinished =
-    (await disk.exists(log + IMPORT_SUFFIX)) || (await disk.exists(`${dataDirectory}/${RESTORE_UNFINISHED}`));
-  if (!isUnfinished && (await isMarked(disk, dataDirectory))) {
-    note({ format: "cairn", logDirectory: log, isLogMissing: true });
-    return "incomplete";
-  }
-  const wal = walDirectory || `${dataDirectory}/member/wal`;
-  const hasLog = (await names(wal)).some((name) => name.endsWith(".wal"));
-  const snap = await names(`${dataDirectory}/member/snap`);
-  if (!hasLog && !snap.some((name) => /(^|\.)(db|snap)$/.test(name))) return exists ? "empty" : "absent";
-  note({ format: "etcd", logDirectory: wal, isLogMissing: !hasLog && !isUnfinished });
-  return await readEtcd(wal, reading).catch((error: unknown) => {
-    if (hasLog && snap.includes("db")) throw error;
-    note({ problem: hasLog ? `${dataDirectory}/${DATABASE} is missing` : `${wal} holds no log` });
-    return "incomplete";
-  });
+  if (format === undefined) return (await disk.exists(reading.dataDirectory)) ? "empty" : "absent";
+  if (format === "etcd") return await readEtcd(log, reading);
+  const condition = await readCairn(log, reading);
+  await refuseTwoHistories(log, reading, { disk, digest: nodeDigest(), lockDatabase: disk.lock });
+  if (condition === "whole") return condition;
+  note({ problem: `${log} holds no entry: its member never got any, or the log was cut off` });
+  return "incomplete";
 }
 
 function conditionOf(error: unknown): Condition {

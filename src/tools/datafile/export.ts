@@ -7,7 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { DATABASE, isMarked, lastLogDirectory, MARKER } from "../../member/layout.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
-import { refuseIncomplete } from "../../member/start-check.ts";
+import { layoutOf } from "../../member/start-check.ts";
 import { readCairn } from "../../node/data-directory/cairn-contents.ts";
 import type { Contents, DataPlace } from "../../node/data-directory/facts.ts";
 import { locate } from "../../node/data-directory/guards.ts";
@@ -53,7 +53,9 @@ export async function exportSnapshot(typed: DataPlace, path: string): Promise<Co
     if ((await useOf(place)).state === "in-use")
       fail(Exit.Error, `${dataDirectory} is in use: stop the member, or use etcdctl snapshot save`);
     const log = logDirectory(dataDirectory, walDirectory);
-    if (!fs.existsSync(log)) await refuseIncomplete(readOnlyDisk(), dataDirectory, walDirectory);
+    const { problem, mismatch } = await layoutOf(readOnlyDisk(), dataDirectory, walDirectory);
+    // The right log is enough, even if a start would miss another part.
+    if (problem !== undefined && (mismatch !== undefined || !fs.existsSync(log))) fail(Exit.Error, problem);
     const database = join(dataDirectory, DATABASE);
     const none = `${log} holds no data of Cairn: check --data-dir and --wal-dir. A member of etcd has its data in ${database}`;
     if (!fs.existsSync(log)) fail(Exit.Error, none);

@@ -7,11 +7,11 @@ import { hexId } from "../../core/cluster/ids.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { lastLogDirectory, namesIn } from "../../member/layout.ts";
 import {
+  findTicket,
   type HealTicket,
   readTicket,
   removeTicket,
   TICKET_NAME,
-  ticketPath,
   writeTicket,
 } from "../../member/upkeep/heal-ticket.ts";
 import type { DirectoryFacts } from "../../node/data-directory/facts.ts";
@@ -74,7 +74,7 @@ export async function heal(
     print(
       `Already done: member ${hexId(found.oldId)} is ${hexId(found.newId)} now. Start it with its usual flags to finish the repair.`,
     );
-    print(`(To heal it again, first delete ${ticketPath(dataDirectory)}.)`);
+    print(`(To heal it again, first delete ${await findTicket(disk, dataDirectory)}.)`);
     return;
   }
   const lock = await lockStopped(options, disk);

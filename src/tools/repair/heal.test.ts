@@ -83,7 +83,8 @@ test("the member is replaced by a learner with the same URLs, and its old direct
       [100n, true],
     ],
   );
-  assert.equal(await disk.exists("/data/member"), false);
+  assert.deepEqual(await disk.list("/data/member"), ["cairn-heal.json"]);
+  assert.equal(await disk.exists("/data/cairn-heal.json"), false);
   assert.ok(await disk.exists("/data/member.healed-bad/cairn/MANIFEST"));
   const ticket = (await readTicket(disk.attach(), "/data"))!;
   assert.deepEqual([ticket.step, ticket.oldId, ticket.newId], ["ready", BAD, 100n]);
@@ -116,7 +117,8 @@ test("after a power loss at any disk operation a second run gives the same resul
       `operation ${at}`,
     );
     assert.equal((await readTicket(disk.attach(), "/data"))?.step, "ready");
-    assert.equal(await disk.exists("/data/member"), false);
+    assert.deepEqual(await disk.list("/data/member"), ["cairn-heal.json"]);
+    assert.equal(await disk.exists("/data/cairn-heal.json"), false);
     assert.ok(await disk.exists("/data/member.healed-bad/cairn/MANIFEST"), `operation ${at}`);
   }
 });

@@ -254,6 +254,13 @@ class Recovery {
       { file: file.disk, number: file.number, end, flushed, allocatedBytes },
       digest,
     );
+    // The flush mark lags, and without a hard state the log would count as new. No crash shortens a segment.
+    if (this.#hardState === undefined && file.diskBytes < allocatedBytes)
+      throw this.#corrupt(
+        file,
+        file.diskBytes,
+        `the file is shorter than the ${allocatedBytes} bytes it had`,
+      );
     if (tailEnd > end || file.diskBytes < allocatedBytes) this.#cut = { file, from: end, to: tailEnd };
     this.#active = file;
     if (end === HEADER_BYTES) {

@@ -10,6 +10,7 @@ import {
   locate,
   requireLogPlace,
   requireOwner,
+  requireRightPlace,
   requireStopped,
 } from "../../../node/data-directory/guards.ts";
 import { inspectDirectory } from "../../../node/data-directory/inspect.ts";
@@ -34,6 +35,7 @@ export async function destinationOf(flags: FlagSet): Promise<Destination> {
     );
   const found = await inspectDirectory(located);
   const facts = { ...found, owner: unfinished?.owner ?? found.owner };
+  requireRightPlace(facts);
   if (flags.bool("apply")) {
     requireStopped(facts);
     // A volume of root counts as empty until a restore into it has finished.

@@ -1,0 +1,46 @@
+// An empty file whose name identifies a log and counts its starts (decision 162). A copy put over the log replaces
+// contents but adds names, so it leaves two stamps. With --wal-dir the data directory has the stamp too, and
+// never a newer one than its log.
+import type { Disk } from "../ports/disk.ts";
+import { isDiskErrorCode } from "../storage/log/errors.ts";
+import { asOpenError } from "../storage/log/recovery/open-error.ts";
+import { MARKER, namesIn } from "./layout.ts";
+import type { MemberOptions } from "./options.ts";
+import type { World } from "./world.ts";
+
+type Stamp = { readonly path: string; readonly logId: number; readonly starts: number };
+
+/** The newest first. */
+export async function stampsIn(disk: Disk, directory: string): Promise<Stamp[]> {
+  const stamps = ((await namesIn(disk, directory)) ?? []).flatMap((name) => {
+    const match = /^START-(\d+)-OF-(\d+)$/.exec(name);
+    return match === null
+      ? []
+      : [{ path: `${directory}/${name}`, starts: Number(match[1]), logId: Number(match[2]) }];
+  });
+  return stamps.sort((a, b) => b.starts - a.starts);
+}
+
+/** The caller holds the log's lock. */
+export async function stampStart(
+  log: string,
+  options: MemberOptions,
+  { disk, random }: World,
+): Promise<void> {
+  const [last] = await stampsIn(disk, log);
+  const name = `START-${(last?.starts ?? 0) + 1}-OF-${last?.logId ?? random.below(2 ** 31)}`;
+  try {
+    await replaceStamp(disk, log, name);
+    if (options.walDirectory !== "") await replaceStamp(disk, `${options.dataDirectory}/${MARKER}`, name);
+  } catch (error) {
+    // A member must start on a full disk, and the old stamps stay valid.
+    if (!isDiskErrorCode(error, "ENOSPC")) throw asOpenError(error, log);
+  }
+}
+
+async function replaceStamp(disk: Disk, directory: string, name: string): Promise<void> {
+  const [last] = await stampsIn(disk, directory);
+  if (last === undefined) await (await disk.open(`${directory}/${name}`, "create")).close();
+  else await disk.rename(last.path, `${directory}/${name}`);
+  await disk.syncDirectory(directory);
+}
