@@ -38,8 +38,9 @@ test("a flipped bit in any kind of file is harmless or reported with the file's 
   const random = new SeededRandom(seed);
   const files = await makeDirectory(options);
   const expected = await expectationOf(files, options);
-  for (const kind of new Set([...files.keys()].map(fileKind))) {
-    const paths = [...files.keys()].filter((path) => fileKind(path) === kind);
+  const filled = [...files.keys()].filter((path) => files.get(path)!.length > 0);
+  for (const kind of new Set(filled.map(fileKind))) {
+    const paths = filled.filter((path) => fileKind(path) === kind);
     for (let n = 0; n < FLIPS_PER_KIND; n++) {
       const path = random.pick(paths);
       const flip = { path, offset: random.below(files.get(path)!.length), bit: random.below(8) };
