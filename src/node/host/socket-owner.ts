@@ -26,7 +26,7 @@ export function socketOf(table: string, port: number, to: number): string | unde
 }
 
 /** The process and its descendants, because a member may run below `strace` or a shell. */
-function family(pid: number): number[] {
+export function family(pid: number): number[] {
   const children = readText(`/proc/${pid}/task/${pid}/children`).trim();
   return [pid, ...(children === "" ? [] : children.split(" ").flatMap((child) => family(Number(child))))];
 }

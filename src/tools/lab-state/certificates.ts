@@ -42,6 +42,7 @@ export function issue(
   authority: Authority,
   name: string,
   validity: Validity = USUAL,
+  addresses: readonly string[] = [],
 ): { readonly cert: string; readonly key: string } {
   const { pem, key } = issueCertificate({
     subject: [[COMMON_NAME, name]],
@@ -51,7 +52,7 @@ export function issue(
     isAuthority: false,
     keyUsages: ["digitalSignature"],
     extendedUsages: [SERVER_USAGE, CLIENT_USAGE],
-    hosts: ["localhost", "127.0.0.1"],
+    hosts: ["localhost", "127.0.0.1", ...addresses],
   });
   return { cert: pem, key: String(key.export({ format: "pem", type: "pkcs8" })) };
 }

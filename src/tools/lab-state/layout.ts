@@ -9,6 +9,9 @@ export const MEMBER_NAMES = ["a", "b", "c"] as const;
 
 export type MemberPlan = {
   readonly name: string;
+  /** The address that others dial, and the one at which its proxies reach the member. */
+  readonly address: string;
+  readonly linkAddress: string;
   /**
    * The ports on which the member listens, and those of the proxies before them, which clients and members
    * use.
@@ -19,12 +22,32 @@ export type MemberPlan = {
   readonly peerProxyPort: number;
 };
 
+/** The supervisor's address in the network of an isolated lab. */
+export const ROUTER = "169.254.77.254";
+
+export function nodePlan(name: string): MemberPlan {
+  const number = (MEMBER_NAMES as readonly string[]).indexOf(name) + 1;
+  const ports = { clientPort: 2379, peerPort: 2380, clientProxyPort: 2379, peerProxyPort: 2380 };
+  return { name, address: `10.77.0.${number}`, linkAddress: `169.254.77.${number}`, ...ports };
+}
+
+export function endpointOf({ members, tls }: LabState, name: string): string {
+  const { address, clientProxyPort } = members.find((member) => member.name === name)!;
+  return `${tls ? "https" : "http"}://${address}:${clientProxyPort}`;
+}
+
 export type LabState = {
   readonly lesson: string;
   readonly seed: number;
   /** Path of a real etcd; "" = Cairn. */
   readonly etcd: string;
+  /** Path of kube-apiserver; "" = none. */
+  readonly apiServer: string;
   readonly tls: boolean;
+  /** True if each member has namespaces of its own. */
+  readonly isIsolated: boolean;
+  /** Process 1 of each isolated node, by the member's name. */
+  readonly nodes: Readonly<Record<string, ProcessMark>>;
   readonly members: readonly MemberPlan[];
   /** All processes of the lab, the supervisor first. A process is listed here before it is used. */
   readonly processes: readonly ProcessMark[];
@@ -38,46 +61,64 @@ export function paths(directory: string): {
   readonly state: string;
   readonly socket: string;
   readonly log: string;
-  readonly bin: string;
   readonly pki: string;
   readonly ledger: string;
   /** What the ordinary client has reached so far, see ClientReport. */
   readonly clientReport: string;
   /** The number of hints that were given. */
   readonly hints: string;
-  readonly backup: string;
-  /** A copy of the ledger from the time of the backup. */
-  readonly backupLedger: string;
-  readonly environment: string;
-  /** The files of kube-apiserver, and the kubeconfig that leads to it. Absent without --kube-apiserver. */
+  /** The part of the ledger that the fault itself has destroyed on all members. */
+  readonly destroyed: string;
+  /** The files of kube-apiserver. Absent without --kube-apiserver. */
   readonly kubernetes: string;
-  readonly kubeconfig: string;
 } {
   const at = (name: string): string => join(directory, name);
   return {
     state: at("lab.json"),
     socket: at("control"),
     log: at("lab.log"),
-    bin: at("bin"),
     pki: at("pki"),
     ledger: at("ledger"),
     clientReport: at("client.json"),
     hints: at("hints"),
-    // Beside a member's data directory, where the doctor looks for backups.
-    backup: at("a/etcd-backup/snapshot.db"),
-    backupLedger: at("ledger.backup"),
-    environment: at("env"),
+    destroyed: at("ledger.destroyed"),
     kubernetes: at("kubernetes"),
-    kubeconfig: at("kubeconfig"),
   };
 }
 
-export function memberPaths(
-  directory: string,
-  name: string,
-): { readonly home: string; readonly data: string; readonly flags: string; readonly log: string } {
-  const home = join(directory, name);
-  return { home, data: join(home, "data"), flags: join(home, "flags"), log: join(home, "log") };
+/** The socket through which the lab's own clients reach a member from any network. */
+export function clientSocket(directory: string, name: string): string {
+  return join(directory, `${name}.client`);
+}
+
+export type NodePaths = Readonly<
+  Record<
+    "root" | "home" | "bin" | "data" | "flags" | "log" | "pki" | "backup" | "kubeconfig" | "unitSocket",
+    string
+  >
+>;
+
+function pathsBelow(root: string): NodePaths {
+  return {
+    root,
+    home: `${root}/root`,
+    bin: `${root}/opt/bin`,
+    data: `${root}/var/lib/etcd/default`,
+    flags: `${root}/etc/default/etcd`,
+    log: `${root}/var/log/etcd.log`,
+    pki: `${root}/etc/etcd/pki`,
+    backup: `${root}/var/backups/snapshot.db`,
+    kubeconfig: `${root}/root/kubeconfig`,
+    unitSocket: `${root}/run/unit`,
+  };
+}
+
+/** A member's files as its isolated node sees them. */
+export const NODE_PATHS: NodePaths = pathsBelow("");
+
+/** A member's files as the host sees them. */
+export function memberPaths(directory: string, name: string): NodePaths {
+  return pathsBelow(join(directory, name));
 }
 
 export function readState(directory: string): LabState | undefined {

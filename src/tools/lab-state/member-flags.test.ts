@@ -1,9 +1,10 @@
 // Goal: a member starts with exactly the flags in its file, whether a lesson or a learner wrote them.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { commandLine, defaultFlags, flagsText, parseFlags } from "./member-flags.ts";
+import { defaultFlags, flagsText, parseFlags } from "./member-flags.ts";
 
 const MEMBERS = ["a", "b"].map((name, at) => ({
+  ...{ address: "127.0.0.1", linkAddress: "127.0.0.1" },
   ...{ name, clientPort: 1 + at * 10, peerPort: 2 + at * 10 },
   ...{ clientProxyPort: 3 + at * 10, peerProxyPort: 4 + at * 10 },
 }));
@@ -21,12 +22,6 @@ test("members listen on their own ports, and are known by those of their proxies
 test("a file of flags is read as it was written, and as people edit it", () => {
   const flags = defaultFlags(MEMBERS[0]!, MEMBERS, { data: "/a directory", pki: undefined });
   assert.deepEqual(parseFlags(flagsText(flags)), flags);
-  const edited = parseFlags(
-    "# for the test\n  --name=a \n\n--unsafe-no-fsync\n--initial-cluster=a=http://x\nnonsense\n",
-  );
-  assert.deepEqual(commandLine(edited), [
-    "--name=a",
-    "--unsafe-no-fsync=true",
-    "--initial-cluster=a=http://x",
-  ]);
+  const edited = parseFlags('# ETCD_X=1\n  ETCD_NAME=a \n\nETCD_INITIAL_CLUSTER="a=http://x"\nnonsense\n');
+  assert.deepEqual(edited, { name: "a", "initial-cluster": "a=http://x" });
 });

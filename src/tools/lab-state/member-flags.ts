@@ -1,5 +1,8 @@
-// The flags of a lab's member, stored in a file with one flag per line. A lesson can add a wrong flag, and
+// The flags of a lab's member, stored in the environment file of its unit. A lesson can add a wrong flag, and
 // the learner can correct it with an editor.
+
+import { flagsOfVariables } from "../../node/settings/flags.ts";
+import { variablesIn } from "../../node/settings/units.ts";
 import type { MemberPlan } from "./layout.ts";
 
 export type Flags = Readonly<Record<string, string>>;
@@ -10,15 +13,18 @@ export function defaultFlags(
   place: { readonly data: string; readonly pki: string | undefined },
 ): Flags {
   const scheme = place.pki === undefined ? "http" : "https";
-  const url = (port: number): string => `${scheme}://127.0.0.1:${port}`;
+  const url = (port: number, host = plan.address): string => `${scheme}://${host}:${port}`;
+  const listen = plan.address === plan.linkAddress ? plan.address : "0.0.0.0";
   return {
     name: plan.name,
     "data-dir": place.data,
-    "listen-client-urls": url(plan.clientPort),
+    "listen-client-urls": url(plan.clientPort, listen),
     "advertise-client-urls": url(plan.clientProxyPort),
-    "listen-peer-urls": url(plan.peerPort),
+    "listen-peer-urls": url(plan.peerPort, listen),
     "initial-advertise-peer-urls": url(plan.peerProxyPort),
-    "initial-cluster": members.map(({ name, peerProxyPort }) => `${name}=${url(peerProxyPort)}`).join(","),
+    "initial-cluster": members
+      .map(({ name, address, peerProxyPort }) => `${name}=${url(peerProxyPort, address)}`)
+      .join(","),
     "initial-cluster-state": "new",
     "initial-cluster-token": "cairn-lab",
     ...(place.pki === undefined ? {} : tlsFlags(place.pki, plan.name)),
@@ -41,18 +47,11 @@ function tlsFlags(pki: string, name: string): Flags {
 
 export function flagsText(flags: Flags): string {
   return Object.entries(flags)
-    .map(([name, value]) => `--${name}=${value}\n`)
+    .map(([name, value]) => `ETCD_${name.toUpperCase().replaceAll("-", "_")}=${value}\n`)
     .join("");
 }
 
 /** Ignores empty lines and comments. */
 export function parseFlags(text: string): Flags {
-  const flags: Record<string, string> = {};
-  for (const [, name, value] of text.matchAll(/^\s*--([\w-]+)(?:=(.*?))?\s*$/gm))
-    flags[name!] = value ?? "true";
-  return flags;
-}
-
-export function commandLine(flags: Flags): string[] {
-  return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+  return flagsOfVariables(variablesIn(text));
 }

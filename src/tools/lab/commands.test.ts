@@ -23,11 +23,15 @@ function run(directory: string, ...words: string[]): string {
 test("a lab is healed only when its fault is gone and every acknowledged write is intact", async (t) => {
   const directory = join(tmpdir(), `lab-${process.pid}`);
   t.after(() => Lab.stop(directory));
-  assert.match(run(directory, "start", "member-down", "--seed=7"), /^0 .*One member is down\. Seed 7/s);
+  assert.match(
+    run(directory, "start", "member-down", "--seed=7", "--no-isolation"),
+    /^0 .*One member is down\. Seed 7/s,
+  );
   assert.match(run(directory, "status"), /a .* runs .*\n +b .* is down\n +c .* runs /);
   assert.match(run(directory, "check"), /^1 .*not running: b/);
   assert.match(run(directory, "hint"), /^0 How to diagnose/);
   assert.match(run(directory, "hint"), /^0 How to fix/);
+  assert.match(run(directory, "shell", "b", "echo $ETCDCTL_ENDPOINTS; exit 3"), /^3 http:[^,]+$/);
   assert.match(run(directory, "repair", "network"), /^1 .*not the cause/);
   assert.match(run(directory, "solve"), /^0 .*Healed\./s);
 
@@ -52,7 +56,7 @@ test("a lab is healed only when its fault is gone and every acknowledged write i
   }, "a verdict on the writes");
   assert.match(
     verdict,
-    new RegExp(`^1 .*2 acknowledged writes are missing: ${changed}, ${ledgerKey(neverWritten)}`),
+    new RegExp(`^1 .*2 of \\d+ acknowledged writes are missing: ${changed}, ${ledgerKey(neverWritten)}`),
   );
 
   const members = await lab.members();

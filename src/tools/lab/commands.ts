@@ -1,27 +1,42 @@
 // The commands of `cairn lab`, and their output.
+
+import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { lastLines } from "../lab-state/files.ts";
-import { defaultDirectory, memberPaths, paths } from "../lab-state/layout.ts";
-import type { MemberVerb } from "./engine/control.ts";
+import { defaultDirectory, MEMBER_NAMES, memberPaths, NODE_PATHS, paths } from "../lab-state/layout.ts";
+import { ask, type MemberVerb } from "./engine/control.ts";
 import { labCommand } from "./engine/environment.ts";
 import { Lab } from "./engine/lab.ts";
+import { whyNoNodes } from "./engine/namespaces.ts";
 import { Supervisor } from "./engine/supervisor.ts";
 import { type ClientReport, runWork, type Work } from "./engine/work.ts";
 import type { Lesson } from "./lesson.ts";
 import { LESSONS } from "./lessons/all.ts";
-import { checkHealth, lessonNamed, type PlayOptions, prepare } from "./play.ts";
+import {
+  checkHealth,
+  lessonNamed,
+  nodeOf,
+  type PlayOptions,
+  prepare,
+  solveLesson,
+  whyImpossible,
+  writesText,
+} from "./play.ts";
 import { summaryOf, summaryText } from "./summary.ts";
 import { type Outcome, runUnattended } from "./unattended.ts";
 
 const LOG_LINES = 30;
+const INTERACTIVE = "command -v bash > /dev/null && exec bash --norc; exec sh";
 
 export function list({ output, flags }: Invocation): void {
   const width = Math.max(...LESSONS.map(({ name }) => name.length));
-  for (const { name, title, impossible } of LESSONS) {
-    const why = impossible?.(flags.string("etcd"));
+  const machine = { etcd: flags.string("etcd"), whyShared: whyNoNodes() };
+  for (const lesson of LESSONS) {
+    const { name, title } = lesson;
+    const why = whyImpossible(lesson, machine);
     output.out(
       `${name.padEnd(width)}  ${title}${why === undefined ? "" : ` (not on this machine: ${why})`}\n`,
     );
@@ -41,11 +56,11 @@ ${lesson.title}. Seed ${options.seed}.
 What you might see
   ${lesson.see}
 
-Look at it. This brings etcdctl, etcdutl and cairn for this cluster into your shell:
-  . ${paths(lab.directory).environment}
+${sharedText(options)}Log in to a node and look at it:
+  ${command} shell ${nodeOf(lesson)}
   cairn doctor
 ${options.apiServer === "" ? "" : "  kubectl get --raw '/readyz?verbose'\n"}
-${command} status | hint | repair | check | solve | stop
+Outside of the node: ${command} status | hint | repair | check | solve | stop
 `);
 }
 
@@ -77,9 +92,9 @@ export function hint({ flags, output }: Invocation): void {
 export async function check({ flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
   const lesson = lessonNamed(lab.state.lesson);
-  const { isHealed, why, writes } = await checkHealth(lab, lesson);
+  const { isHealed, why, ...counts } = await checkHealth(lab, lesson);
   if (!isHealed) throw new ExitError(1, `not healed yet: ${why}`);
-  output.out(`Healed, and all ${writes} acknowledged writes are there.
+  output.out(`Healed, and ${writesText(counts)}.
 
 Takeaway
   ${lesson.takeaway}
@@ -92,9 +107,7 @@ export async function solve({ flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
   const lesson = lessonNamed(lab.state.lesson);
   output.out(`${hintsOf(lesson).join("\n")}\n\nDoing it …\n`);
-  if (lesson.solve === undefined) await lesson.byHand?.do(lab);
-  else await lesson.solve(lab);
-  await lab.until(async () => (await checkHealth(lab, lesson)).isHealed, "health", 60_000);
+  await solveLesson(lab, lesson);
   output.out(`Healed.\n\nTakeaway\n  ${lesson.takeaway}\n`);
 }
 
@@ -123,9 +136,18 @@ export function member(verb: MemberVerb): (invocation: Invocation) => Promise<vo
 
 export function logs({ args, flags, output }: Invocation): void {
   const lab = Lab.open(directoryOf(flags));
-  const known = lab.state.members.some(({ name }) => name === args[0]);
-  if (!known) throw new ExitError(1, `the lab has no member ${JSON.stringify(args[0])}`);
-  output.out(`${lastLines(memberPaths(lab.directory, args[0]!).log, LOG_LINES)}\n`);
+  output.out(`${lastLines(memberPaths(lab.directory, knownMember(args[0]!)).log, LOG_LINES)}\n`);
+}
+
+export function shell({ args: [name, ...script], flags }: Invocation): void {
+  const lab = Lab.open(directoryOf(flags));
+  const { command, words, env } = lab.shell(knownMember(name!), script.join(" ") || INTERACTIVE);
+  const { status, error } = spawnSync(command, words, { env, stdio: "inherit" });
+  if (status !== 0) throw new ExitError(status ?? 1, error?.message ?? "");
+}
+
+export async function unit({ args, output }: Invocation): Promise<void> {
+  output.out((await ask(NODE_PATHS.unitSocket, { op: "unit", verb: args[0]! })).text ?? "");
 }
 
 export async function run({ args, flags, output }: Invocation): Promise<void> {
@@ -139,11 +161,19 @@ export async function run({ args, flags, output }: Invocation): Promise<void> {
   const file = flags.string("json");
   const keepIn = file === "" ? "" : resolve(`${file.replace(/\.json$/, "")}-missed`);
   const server = options.etcd === "" ? "cairn" : options.etcd;
+  if (options.whyShared !== undefined)
+    output.out(`${sharedText(options)}Only diagnoses are tested: the doctor's commands are not run.\n`);
   for (const lesson of chosen) {
     const outcome = await runUnattended(lesson, options, keepIn);
     outcomes.push(outcome);
     output.out(lineOf(outcome));
-    const report = { server, seed: options.seed, summary: summaryOf(outcomes), outcomes };
+    const report = {
+      server,
+      isIsolated: options.whyShared === undefined,
+      seed: options.seed,
+      summary: summaryOf(outcomes),
+      outcomes,
+    };
     // After each lesson, so that an interrupted run leaves its results.
     if (file !== "") writeFileSync(file, `${JSON.stringify(report, undefined, 2)}\n`);
   }
@@ -164,14 +194,25 @@ export async function work({ args, flags }: Invocation): Promise<void> {
   await runWork(Lab.open(directoryOf(flags)), JSON.parse(args[0]!) as Work);
 }
 
+function knownMember(name: string): string {
+  if (MEMBER_NAMES.some((each) => each === name)) return name;
+  throw new ExitError(1, `the lab has no member ${JSON.stringify(name)}; it has ${MEMBER_NAMES.join(", ")}`);
+}
+
+function sharedText({ whyShared }: PlayOptions): string {
+  return whyShared === undefined
+    ? ""
+    : `The nodes are not isolated, so commands on them reach this machine's files: ${whyShared}.\n`;
+}
+
 function lineOf(outcome: Outcome): string {
-  const { lesson, result, reason, finding, writes, byHand, seen } = outcome;
+  const { lesson, result, reason, finding, byHand, seen } = outcome;
   const { startSeconds, diagnoseSeconds, healSeconds } = outcome;
   const name = lesson.padEnd(20);
   if (result === "impossible") return `-       ${name} ${reason}\n`;
   const times = `start ${startSeconds} s, diagnosis ${diagnoseSeconds} s, healing ${healSeconds} s`;
   const hands = byHand === undefined ? "" : `; by hand: ${byHand}`;
-  if (result === "passed") return `ok      ${name} ${finding}: ${times}; ${writes} writes intact${hands}\n`;
+  if (result === "passed") return `ok      ${name} ${finding}: ${times}; ${writesText(outcome)}${hands}\n`;
   const commands = outcome.commands.map((command) => `          $ ${command}\n`).join("");
   const kept = seen === undefined ? "" : `        seen: cairn doctor --from ${seen}\n`;
   return `FAILED  ${name} ${times}\n        ${reason}\n${commands}${kept}`;
@@ -185,12 +226,13 @@ function hintsOf({ diagnose, fix, verify }: Lesson): string[] {
 function playOptions(flags: Invocation["flags"], owner: number): PlayOptions {
   const seed = flags.changed("seed") ? Number(flags.int("seed")) : Math.floor(Math.random() * 1_000_000);
   const apiServer = flags.string("kube-apiserver");
-  return { directory: directoryOf(flags), seed, etcd: flags.string("etcd"), owner, apiServer };
+  const whyShared = flags.bool("no-isolation") ? "--no-isolation is set" : whyNoNodes();
+  return { directory: directoryOf(flags), seed, etcd: flags.string("etcd"), owner, apiServer, whyShared };
 }
 
 function directoryOf(flags: Invocation["flags"], suffix = ""): string {
   const given = flags.string("dir");
-  return given === "" ? defaultDirectory() + suffix : given;
+  return given === "" ? defaultDirectory() + suffix : resolve(given);
 }
 
 function readReport(directory: string): ClientReport | undefined {

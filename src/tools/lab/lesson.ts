@@ -32,6 +32,10 @@ export type Lesson = {
   readonly byHand?: Repair;
   /** The complete fix, for `cairn lab solve`. Absent if `byHand` is sufficient. */
   readonly solve?: (lab: Lab) => Promise<void>;
-  /** The fix restores `lab.backup()`, so only writes from before the backup must exist afterwards. */
-  readonly restoresBackup?: boolean;
+  /** The node on which the person on call is logged in; absent = a. */
+  readonly node?: string;
+  /** True if the fault needs isolated nodes. */
+  readonly needsIsolation?: boolean;
+  /** The members that the ordinary client uses; absent = all. */
+  readonly clientVia?: readonly string[];
 };

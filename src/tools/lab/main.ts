@@ -25,6 +25,7 @@ const API_SERVER = string(
   "kube-apiserver",
   "run this kube-apiserver on the cluster; a kubectl beside it is used too",
 );
+const SHARED = bool("no-isolation", "run the members on loopback, without namespaces");
 const SEED = { name: "seed", kind: "int", usage: "of everything random (random itself)" } as const;
 
 const LONG = `
@@ -33,8 +34,8 @@ checked. Nothing outside of the lab's directory is touched, and no root is neede
 
   cairn lab list                 the faults
   cairn lab start quorum-lost    a cluster with this fault
-  . /tmp/cairn-lab-…/env         etcdctl, etcdutl and cairn for it (start prints the path)
-  cairn doctor                   what is wrong, and which commands fix it
+  cairn lab shell b              a shell on the node of member b
+  cairn doctor                   there: what is wrong, and which commands fix it
   cairn lab repair network       for causes that only a person can remove
   cairn lab check                whether it is fixed
   cairn lab stop                 ends and deletes all of it
@@ -90,7 +91,7 @@ const LAB: CommandSpec = {
     command("list", "Lists the faults", ({ list }) => list, { flags: [SERVER] }),
     command("start NAME", "Starts a cluster with a fault", ({ start }) => start, {
       ...NAME,
-      flags: [SERVER, API_SERVER, SEED],
+      flags: [SERVER, API_SERVER, SHARED, SEED],
     }),
     command("status", "Shows the members, and how a client fares", ({ status }) => status),
     command("hint", "Helps a little; more with each call", ({ hint }) => hint),
@@ -103,13 +104,21 @@ ${REPAIR_CAUSES.join(", ")}.`,
     command("check", "Checks whether the fault is fixed", ({ check }) => check),
     command("solve", "Shows the solution and applies it", ({ solve }) => solve),
     command("stop", "Ends the lab and deletes its directory", ({ stop }) => stop),
+    command(
+      "shell NAME [COMMAND]",
+      "Opens a shell on a member's node, or runs a quoted command there",
+      ({ shell }) => shell,
+      { args: args.atLeast(1) },
+    ),
     MEMBER,
+    command("unit VERB", "Serves the systemctl of a node", ({ unit }) => unit, { ...NAME, hidden: true }),
     command("run [NAMES]", "Lets the doctor find and fix faults, unattended", ({ run }) => run, {
       args: args.atLeast(0),
       flags: [
         bool("all", "every fault"),
         SERVER,
         API_SERVER,
+        SHARED,
         SEED,
         string("json", "write the results to this file"),
       ],

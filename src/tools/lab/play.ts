@@ -2,16 +2,12 @@
 // repaired.
 import { existsSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import type { ServiceClient } from "../../client/services/service-client.ts";
-import { paths } from "../lab-state/layout.ts";
+import { MEMBER_NAMES, paths } from "../lab-state/layout.ts";
 import { startApiServer } from "./engine/api-server.ts";
 import { Lab } from "./engine/lab.ts";
-import { acknowledged, missingWrites } from "./engine/ledger.ts";
+import { acknowledged, ledgerKey, missingWrites } from "./engine/ledger.ts";
 import type { Lesson } from "./lesson.ts";
 import { LESSONS } from "./lessons/all.ts";
-
-/** Number of writes before the fault is caused. */
-const WRITES_BEFORE = 5;
 
 export type PlayOptions = {
   readonly directory: string;
@@ -20,6 +16,8 @@ export type PlayOptions = {
   readonly owner: number;
   /** Path of a kube-apiserver that runs on the cluster; "" = none. */
   readonly apiServer: string;
+  /** Why the members get no nodes of their own; undefined if they do. */
+  readonly whyShared: string | undefined;
 };
 
 export function lessonNamed(name: string): Lesson {
@@ -29,20 +27,42 @@ export function lessonNamed(name: string): Lesson {
   return lesson;
 }
 
+export function whyImpossible(
+  lesson: Lesson,
+  { etcd, whyShared }: Pick<PlayOptions, "etcd" | "whyShared">,
+): string | undefined {
+  return lesson.impossible?.(etcd) ?? (lesson.needsIsolation === true ? whyShared : undefined);
+}
+
+export function nodeOf(lesson: Lesson): string {
+  return lesson.node ?? "a";
+}
+
+/** Applies the lesson's own solution. */
+export async function solveLesson(lab: Lab, lesson: Lesson): Promise<void> {
+  await (lesson.solve ?? lesson.byHand?.do)?.(lab);
+  await lab.until(async () => (await checkHealth(lab, lesson)).isHealed, "health");
+}
+
 /** Starts a healthy cluster with an ordinary client. Does not cause the fault yet. */
 export async function prepare(lesson: Lesson, options: PlayOptions): Promise<Lab> {
-  const why = lesson.impossible?.(options.etcd);
+  const why = whyImpossible(lesson, options);
   if (why !== undefined) throw new Error(`${lesson.name} cannot be shown on this machine: ${why}`);
   for (const program of [options.etcd, options.apiServer])
     if (program !== "" && !existsSync(program)) throw new Error(`${program} does not exist`);
   const { tls = false, flags = {} } = lesson;
-  const lab = await Lab.start({ ...options, lesson: lesson.name, tls, flags });
-  await lab.work("client", { kind: "ledger" });
-  const { ledger } = paths(lab.directory);
-  await lab.until(async () => acknowledged(ledger).length >= WRITES_BEFORE, "acknowledged writes");
+  const lab = await Lab.start({
+    ...options,
+    lesson: lesson.name,
+    tls,
+    flags,
+    isIsolated: options.whyShared === undefined,
+  });
+  await lab.work("client", { kind: "ledger", via: lesson.clientVia ?? [] });
+  await lab.moreWrites();
   if (options.apiServer === "") return lab;
   try {
-    await startApiServer(lab, options.apiServer);
+    await startApiServer(lab);
   } catch (error) {
     await Lab.stop(lab.directory);
     throw error;
@@ -50,11 +70,22 @@ export async function prepare(lesson: Lesson, options: PlayOptions): Promise<Lab
   return lab;
 }
 
-export type Health = { readonly isHealed: boolean; readonly why: string; readonly writes: number };
+export type Health = {
+  readonly isHealed: boolean;
+  readonly why: string;
+  /** All acknowledged writes, and how many of them the fault itself destroyed. */
+  readonly writes: number;
+  readonly destroyed: number;
+};
+
+export function writesText({ writes, destroyed }: Pick<Health, "writes" | "destroyed">): string {
+  if (destroyed === 0) return `all ${writes} acknowledged writes are there`;
+  return `${writes - destroyed} of ${writes} acknowledged writes are there; the fault destroyed ${destroyed}`;
+}
 
 /** True if the fault is repaired and all acknowledged writes exist. */
 export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
-  const no = (why: string): Health => ({ isHealed: false, why, writes: 0 });
+  const no = (why: string): Health => ({ isHealed: false, why, writes: 0, destroyed: 0 });
   const stopped = (await lab.members()).filter(({ isRunning }) => !isRunning).map(({ name }) => name);
   if (stopped.length > 0) return no(`not running: ${stopped.join(", ")}`);
   if (!(await lab.isHealthy())) return no("not every member answers reads and agrees on the leader");
@@ -62,18 +93,26 @@ export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
     return no("the cluster answers, but the fault is still there");
   if (lesson.byHand !== undefined && !(await lesson.byHand.isDone(lab)))
     return no("its cause is still there");
-  return await lab
-    .with((client) => judgeWrites(lab, lesson, client))
-    .catch((error: unknown) => no(`reading failed: ${errorText(error)}`));
+  return await judgeWrites(lab).catch((error: unknown) => no(`reading failed: ${errorText(error)}`));
 }
 
-async function judgeWrites(lab: Lab, lesson: Lesson, client: ServiceClient): Promise<Health> {
-  const { ledger: all, backupLedger } = paths(lab.directory);
-  const ledger = lesson.restoresBackup === true ? backupLedger : all;
-  await client.kv.put("/lab/check", "written after the fault", { timeoutMillis: 3000 });
-  const writes = acknowledged(ledger).length;
-  const missing = await missingWrites(client, ledger, lab.state.seed);
-  if (missing.length === 0) return { isHealed: true, why: "", writes };
-  const some = missing.slice(0, 3).join(", ");
-  return { isHealed: false, why: `${missing.length} acknowledged writes are missing: ${some}`, writes };
+/** Asks every member, because each has a copy of its own. */
+async function judgeWrites(lab: Lab): Promise<Health> {
+  const files = paths(lab.directory);
+  await lab.with(({ kv }) => kv.put("/lab/check", "written after the fault"));
+  const all = acknowledged(files.ledger);
+  const answers = MEMBER_NAMES.map((name) =>
+    lab.with((client) => missingWrites(client, all, lab.state.seed), name),
+  );
+  const missing = [...new Set((await Promise.all(answers)).flat())];
+  const destroyed = new Set(acknowledged(files.destroyed));
+  const lost = missing.filter((number) => !destroyed.has(number));
+  const counts = { writes: all.length, destroyed: missing.length - lost.length };
+  if (lost.length === 0) return { isHealed: true, why: "", ...counts };
+  const some = lost.slice(0, 3).map(ledgerKey).join(", ");
+  return {
+    isHealed: false,
+    why: `${missing.length} of ${all.length} acknowledged writes are missing: ${some}`,
+    ...counts,
+  };
 }

@@ -1,21 +1,25 @@
-// `cairn lab run`: tests the doctor with every lesson. Causes the fault, expects the doctor to rank its cause
-// first, runs the printed commands unchanged, and expects the cluster to be healthy again.
-import { execFile } from "node:child_process";
-import { mkdirSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
-import { RUN_VARIABLE } from "./engine/environment.ts";
+import { memberPaths } from "../lab-state/layout.ts";
 import { Lab } from "./engine/lab.ts";
 import type { Lesson } from "./lesson.ts";
-import { checkHealth, type Health, type PlayOptions, prepare } from "./play.ts";
+import {
+  checkHealth,
+  type Health,
+  nodeOf,
+  type PlayOptions,
+  prepare,
+  solveLesson,
+  whyImpossible,
+} from "./play.ts";
 
 const DIAGNOSE_MILLIS = 30_000;
 const HEAL_MILLIS = 25_000;
 /** Maximum number of diagnoses for one fault, because a fix may reveal another fault. */
 const ROUNDS_MAX = 3;
 const SETTLE_MILLIS = 10_000;
-const COMMAND_MILLIS = 60_000;
 
 export type Outcome = {
   readonly lesson: string;
@@ -31,6 +35,7 @@ export type Outcome = {
   /** Seconds from the diagnosis until the cluster was healthy. */
   readonly healSeconds: number;
   readonly writes: number;
+  readonly destroyed: number;
   readonly commands: readonly string[];
   readonly byHand?: string;
   /** The cause that each look ranked first, until it was the right one, with the seconds since the fault. */
@@ -39,7 +44,7 @@ export type Outcome = {
   readonly seen?: string;
 };
 
-type Step = { readonly text: string; readonly command?: string };
+type Step = { readonly text: string; readonly command?: string; readonly on?: string };
 type Reported = {
   readonly id: string;
   readonly summary: string;
@@ -50,14 +55,14 @@ type Reported = {
 /** `keepIn`: the directory for what the doctor saw of a fault that it missed; "" = nothing is kept. */
 export async function runUnattended(lesson: Lesson, options: PlayOptions, keepIn: string): Promise<Outcome> {
   const trial = new Trial(lesson);
-  const why = lesson.impossible?.(options.etcd);
+  const why = whyImpossible(lesson, options);
   if (why !== undefined) return trial.outcome("impossible", why);
   const failed = (error: unknown): Outcome => trial.outcome("failed", errorText(error));
   try {
     const lab = await prepare(lesson, options);
     const outcome = await attempt(lab, lesson, trial).catch(failed);
     if (outcome.result === "passed" || keepIn === "") return outcome;
-    return { ...outcome, seen: await keepSeen(lab, join(keepIn, `${lesson.name}.json.gz`)) };
+    return { ...outcome, seen: await keepSeen(lab, nodeOf(lesson), join(keepIn, `${lesson.name}.json.gz`)) };
   } catch (error) {
     return failed(error);
   } finally {
@@ -73,10 +78,10 @@ async function attempt(lab: Lab, lesson: Lesson, trial: Trial): Promise<Outcome>
   return await trial.repair(lab, first);
 }
 
-async function keepSeen(lab: Lab, path: string): Promise<string> {
+async function keepSeen(lab: Lab, node: string, path: string): Promise<string> {
   mkdirSync(dirname(path), { recursive: true });
-  rmSync(path, { force: true });
-  const failure = await shell(`cairn doctor collect '${path}'`, lab);
+  const failure = await shell("cairn doctor collect missed.json.gz", lab, node);
+  if (failure === "") copyFileSync(join(memberPaths(lab.directory, node).home, "missed.json.gz"), path);
   return failure === "" ? path : failure;
 }
 
@@ -88,7 +93,7 @@ class Trial {
   #seconds = { start: 0, inject: 0, diagnose: 0, heal: 0 };
   #finding: string | undefined;
   #byHand: string | undefined;
-  #writes = 0;
+  #health: Health = { isHealed: false, why: "nothing was tried", writes: 0, destroyed: 0 };
 
   constructor(lesson: Lesson) {
     this.#lesson = lesson;
@@ -107,7 +112,7 @@ class Trial {
     const end = performance.now() + DIAGNOSE_MILLIS;
     let said = "nothing";
     while (performance.now() < end) {
-      const [first] = await runDoctor(lab);
+      const [first] = await runDoctor(lab, nodeOf(this.#lesson));
       const isInTime = performance.now() < end;
       const seconds = Math.round((performance.now() - this.#at) / 1000);
       this.#looks.push(`${seconds} s: ${first?.id ?? "nothing"}`);
@@ -127,32 +132,38 @@ class Trial {
 
   async repair(lab: Lab, first: Reported): Promise<Outcome> {
     let finding: Reported | undefined = first;
-    let health: Health = { isHealed: false, why: "nothing was tried", writes: 0 };
+    let health = this.#health;
     for (let round = 0; round < ROUNDS_MAX; round++) {
       if (finding !== undefined) await this.#follow(lab, finding.fix);
       health = await this.#healed(lab);
       if (health.isHealed) break;
-      [finding] = await runDoctor(lab);
+      [finding] = await runDoctor(lab, nodeOf(this.#lesson));
     }
     this.#seconds.heal = this.#lap();
-    this.#writes = health.writes;
+    this.#health = health;
     return health.isHealed
       ? this.outcome("passed")
       : this.outcome("failed", `diagnosed, but not healed: ${health.why}`);
   }
 
   /**
-   * Runs the commands as printed. At the first manual step, or after the last step, makes the lesson's own
-   * repair.
+   * Runs the commands as printed, each on its node, until one fails. At the first manual step, or at the end,
+   * makes the lesson's own repair.
    */
   async #follow(lab: Lab, steps: readonly Step[]): Promise<void> {
-    for (const { command } of steps) {
+    if (!lab.state.isIsolated) {
+      this.#byHand = "the lesson's own solution";
+      return await solveLesson(lab, this.#lesson);
+    }
+    for (const { command, on } of steps) {
       if (command === undefined) {
         await this.#repairByHand(lab);
         continue;
       }
-      const failure = await runUntilAccepted(command, lab);
-      this.#commands.push(failure === "" ? command : `${command}   # failed: ${failure}`);
+      const node = on ?? nodeOf(this.#lesson);
+      const failure = await runUntilAccepted(command, lab, node);
+      this.#commands.push(`[${node}] ${command}${failure === "" ? "" : `   # failed: ${failure}`}`);
+      if (failure !== "") break;
     }
     await this.#repairByHand(lab);
   }
@@ -187,7 +198,8 @@ class Trial {
       injectSeconds: round(this.#seconds.inject),
       diagnoseSeconds: round(this.#seconds.diagnose),
       healSeconds: round(this.#seconds.heal),
-      writes: this.#writes,
+      writes: this.#health.writes,
+      destroyed: this.#health.destroyed,
       commands: this.#commands,
       looks: this.#looks,
       ...(this.#byHand === undefined ? {} : { byHand: this.#byHand }),
@@ -203,8 +215,8 @@ class Trial {
 }
 
 /** Returns the findings in the doctor's order. */
-async function runDoctor(lab: Lab): Promise<readonly Reported[]> {
-  const { text, error } = await execute("cairn doctor --output json", lab);
+async function runDoctor(lab: Lab, node: string): Promise<readonly Reported[]> {
+  const { text, error } = await lab.execute(node, "cairn doctor --output json");
   try {
     return (JSON.parse(text) as { findings: readonly Reported[] }).findings;
   } catch {
@@ -216,10 +228,10 @@ async function runDoctor(lab: Lab): Promise<readonly Reported[]> {
  * Repeats a command, because etcd refuses membership changes until the members have been connected for some
  * seconds.
  */
-async function runUntilAccepted(command: string, lab: Lab): Promise<string> {
+async function runUntilAccepted(command: string, lab: Lab, node: string): Promise<string> {
   const end = performance.now() + SETTLE_MILLIS;
   for (;;) {
-    const failure = await shell(command, lab);
+    const failure = await shell(command, lab, node);
     if (performance.now() > end || !/unhealthy cluster|not enough started members/.test(failure))
       return failure;
     await pause(1000);
@@ -227,29 +239,11 @@ async function runUntilAccepted(command: string, lab: Lab): Promise<string> {
 }
 
 /** Returns the last line of the error output; "" if the command succeeded. */
-async function shell(command: string, lab: Lab): Promise<string> {
-  const { code, error, text } = await execute(command, lab);
+async function shell(command: string, lab: Lab, node: string): Promise<string> {
+  const { code, error, text } = await lab.execute(node, command);
   return code === 0 ? "" : lastLine(error) || lastLine(text) || `exit code ${code}`;
 }
 
 function lastLine(text: string): string {
   return text.trimEnd().split("\n").at(-1) ?? "";
-}
-
-function execute(command: string, lab: Lab): Promise<{ code: number; text: string; error: string }> {
-  const options = {
-    env: { ...process.env, ...lab.environment(), [RUN_VARIABLE]: String(process.pid) },
-    cwd: lab.directory,
-    timeout: COMMAND_MILLIS,
-    maxBuffer: 64 * 1024 * 1024,
-  };
-  return new Promise((resolve) => {
-    execFile("/bin/sh", ["-c", command], options, (failure, text, error) => {
-      resolve({
-        code: failure === null ? 0 : typeof failure.code === "number" ? failure.code : 1,
-        text,
-        error,
-      });
-    });
-  });
 }

@@ -80,16 +80,18 @@ export function viewOf(flags: Flags, members: readonly MemberView[]): MemberView
   return views.find(({ reachable }) => reachable) ?? views[0];
 }
 
-/** The members of labs, also stopped ones: a lab keeps their flags and logs in files. */
+/** A lab without namespaces names the one member that counts as local. */
 function labMembers(running: readonly LocalMember[]): LocalMember[] | undefined {
   const command = process.env["CAIRN_LAB_COMMAND"];
   if (command === undefined) return undefined;
   const directory = /--dir (\S+)/.exec(command)?.[1] ?? defaultDirectory();
   const state = readState(directory);
-  return state?.members.map(({ name }) => {
-    const paths = memberPaths(directory, name);
-    const flags = parseFlags(readText(paths.flags));
-    const pid = running.find((one) => one.flags["data-dir"] === paths.data)?.pid;
-    return { flags, ...(pid === undefined ? {} : { pid }), log: { kind: "file", path: paths.log } };
-  });
+  return state?.members
+    .filter(({ name }) => name === process.env["CAIRN_LAB_MEMBER"])
+    .map(({ name }) => {
+      const paths = memberPaths(directory, name);
+      const flags = parseFlags(readText(paths.flags));
+      const pid = running.find((one) => one.flags["data-dir"] === paths.data)?.pid;
+      return { flags, ...(pid === undefined ? {} : { pid }), log: { kind: "file", path: paths.log } };
+    });
 }

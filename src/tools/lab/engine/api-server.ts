@@ -1,44 +1,42 @@
 // Runs a real kube-apiserver on the lab's members, so that a fault can be seen with kubectl, where operators
 // see it. It ends with the lab.
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
-import { httpGet } from "../../../client/transport/http-get.ts";
 import { issue, makeAuthority, writePair } from "../../lab-state/certificates.ts";
-import { lastLines } from "../../lab-state/files.ts";
-import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
-import { environmentText } from "./environment.ts";
+import { lastLines, replaceFile } from "../../lab-state/files.ts";
+import { MEMBER_NAMES, memberPaths, paths, ROUTER } from "../../lab-state/layout.ts";
 import type { Lab } from "./lab.ts";
 import { freePorts } from "./ports.ts";
 
 const ID = "kube-apiserver";
 const START_MILLIS = 120_000;
-const CALL_MILLIS = 5000;
 const LOG_LINES = 5;
 
-/** Resolves when the API server is ready. `program`: path of kube-apiserver; a kubectl beside it is used too. */
-export async function startApiServer(lab: Lab, program: string): Promise<void> {
-  const path = resolve(program);
+/** Resolves when the API server is ready. */
+export async function startApiServer(lab: Lab): Promise<void> {
+  const host = lab.state.isIsolated ? ROUTER : "127.0.0.1";
   const [port] = (await freePorts(1)) as [number];
-  const { bin, kubernetes, kubeconfig, environment } = paths(lab.directory);
+  const { kubernetes } = paths(lab.directory);
   const token = randomBytes(16).toString("hex");
   const authority = makeAuthority("cairn lab Kubernetes CA");
   mkdirSync(kubernetes, { mode: 0o700 });
-  writePair(kubernetes, "server", issue(authority, ID));
+  writePair(kubernetes, "server", issue(authority, ID, undefined, [ROUTER]));
   writeFileSync(join(kubernetes, "ca.crt"), authority.pem);
   writeFileSync(join(kubernetes, "tokens"), `${token},admin,1,"system:masters"\n`, { mode: 0o600 });
-  const server = `https://127.0.0.1:${port}`;
-  await lab.ask({ op: "run", id: ID, command: [path, ...flagsOf(lab, port)] });
-  await waitReady(lab, async () => {
-    const headers = { authorization: `Bearer ${token}` };
-    const answer = await httpGet(`${server}/readyz`, CALL_MILLIS, { ca: authority.pem }, headers);
-    return answer.ok && answer.code === 200;
+  const server = `https://${host}:${port}`;
+  await lab.ask({
+    op: "run",
+    id: ID,
+    command: [lab.state.apiServer, `--bind-address=${host}`, ...flagsOf(lab, port)],
   });
-  writeFileSync(kubeconfig, kubeconfigText(server, authority.pem, token), { mode: 0o600 });
-  const kubectl = join(dirname(path), "kubectl");
-  if (existsSync(kubectl)) symlinkSync(kubectl, join(bin, "kubectl"));
-  writeFileSync(environment, environmentText(lab.environment()));
+  await waitReady(lab, async () => {
+    await lab.ask({ op: "get", url: `${server}/readyz`, ca: authority.pem, token });
+    return true;
+  });
+  for (const name of MEMBER_NAMES)
+    replaceFile(memberPaths(lab.directory, name).kubeconfig, kubeconfigText(server, authority.pem, token));
 }
 
 /** Throws with the end of its log if it ends, or is not ready in time. */
@@ -67,7 +65,7 @@ function flagsOf(lab: Lab, port: number): string[] {
   return [
     `--etcd-servers=${MEMBER_NAMES.map((name) => lab.endpoint(name)).join(",")}`,
     ...tls,
-    ...["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", `--secure-port=${port}`],
+    ...["--advertise-address=127.0.0.1", `--secure-port=${port}`],
     ...[`--tls-cert-file=${file("server.crt")}`, `--tls-private-key-file=${file("server.key")}`],
     ...[`--token-auth-file=${file("tokens")}`, "--authorization-mode=AlwaysAllow"],
     ...["--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24"],

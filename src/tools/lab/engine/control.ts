@@ -22,6 +22,10 @@ export type Request =
    * `stopMillis` of 0 it runs on.
    */
   | { readonly op: "freeze"; readonly name: string; readonly stopMillis: number; readonly runMillis: number }
+  /** Fails unless the page answers with 200 in the lab's network. */
+  | { readonly op: "get"; readonly url: string; readonly ca: string; readonly token: string }
+  /** A verb of systemctl for a node's own member. The socket on a node accepts nothing else. */
+  | { readonly op: "unit"; readonly verb: string }
   | { readonly op: "shutdown" };
 
 export type MemberStatus = {

@@ -1,12 +1,30 @@
 // Creates the directory of a new lab: its state, certificates, programs, and a file of flags for each member. It
 // starts nothing.
-import { chmodSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
-import { ownCommand } from "../../../node/own-files.ts";
-import { AUTHORITY, makeAuthority, writeCertificates } from "../../lab-state/certificates.ts";
-import { type LabState, MEMBER_NAMES, memberPaths, paths, writeState } from "../../lab-state/layout.ts";
+import { cpSync, existsSync, readdirSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import {
+  AUTHORITY,
+  type Authority,
+  issue,
+  makeAuthority,
+  readAuthority,
+  type Validity,
+  writeCertificates,
+  writePair,
+} from "../../lab-state/certificates.ts";
+import {
+  type LabState,
+  MEMBER_NAMES,
+  type MemberPlan,
+  memberPaths,
+  NODE_PATHS,
+  nodePlan,
+  paths,
+  ROUTER,
+  writeState,
+} from "../../lab-state/layout.ts";
 import { defaultFlags, type Flags, flagsText } from "../../lab-state/member-flags.ts";
-import { environmentText, labEnvironment } from "./environment.ts";
+import { writeNode } from "./node-files.ts";
 import { freePorts } from "./ports.ts";
 
 export type LabOptions = {
@@ -14,6 +32,8 @@ export type LabOptions = {
   readonly lesson: string;
   readonly seed: number;
   readonly etcd: string;
+  readonly apiServer: string;
+  readonly isIsolated: boolean;
   readonly tls: boolean;
   /** Additional flags for every member. */
   readonly flags: Flags;
@@ -22,61 +42,51 @@ export type LabOptions = {
 };
 
 /** Returns the state of the new lab, which is also in its directory. */
-export async function createLab({
-  directory,
-  lesson,
-  seed,
-  etcd,
-  tls,
-  flags,
-}: LabOptions): Promise<LabState> {
+export async function createLab(options: LabOptions): Promise<LabState> {
+  const { directory, lesson, seed, etcd, apiServer, isIsolated, tls, flags } = options;
   if (existsSync(directory) && readdirSync(directory).length > 0)
     throw new Error(`${directory} is not empty, and a lab deletes its directory; name a new one with --dir`);
-  const ports = await freePorts(MEMBER_NAMES.length * 4);
-  const members = MEMBER_NAMES.map((name, at) => {
-    const [clientPort, peerPort, clientProxyPort, peerProxyPort] = ports.slice(at * 4) as [
-      number,
-      number,
-      number,
-      number,
-    ];
-    return { name, clientPort, peerPort, clientProxyPort, peerProxyPort };
-  });
-  const state: LabState = {
-    lesson,
-    seed,
-    etcd: etcd === "" ? "" : resolve(etcd),
-    tls,
-    members,
-    processes: [],
-  };
+  const members = isIsolated ? MEMBER_NAMES.map(nodePlan) : await loopbackPlans();
+  const programs = { etcd: etcd && resolve(etcd), apiServer: apiServer && resolve(apiServer) };
+  const state: LabState = { lesson, seed, ...programs, tls, isIsolated, members, nodes: {}, processes: [] };
   writeState(directory, state);
-  const { pki, bin, environment } = paths(directory);
-  if (tls) writeCertificates(pki, makeAuthority(AUTHORITY), [...MEMBER_NAMES, "client"]);
+  if (tls) writeCertificates(paths(directory).pki, makeAuthority(AUTHORITY), ["client"]);
   for (const plan of members) {
-    const { home, data, flags: file } = memberPaths(directory, plan.name);
-    mkdirSync(home, { recursive: true });
+    const files = memberPaths(directory, plan.name);
+    const { data, pki } = isIsolated ? NODE_PATHS : files;
+    writeNode(files.root, state);
     const usual = defaultFlags(plan, members, { data, pki: tls ? pki : undefined });
-    writeFileSync(file, flagsText({ ...usual, ...flags }));
+    writeFileSync(files.flags, flagsText({ ...usual, ...flags }));
+    if (!tls) continue;
+    cpSync(paths(directory).pki, files.pki, { recursive: true });
+    certify(directory, plan.name);
   }
-  writePrograms(bin, state.etcd);
-  writeFileSync(environment, environmentText(labEnvironment(directory, state)));
   return state;
 }
 
-/**
- * Writes the programs that the doctor's commands use: those of this package, or the real etcdctl and etcdutl
- * if they are beside the real etcd.
- */
-function writePrograms(bin: string, etcd: string): void {
-  mkdirSync(bin);
-  for (const name of ["cairn", "etcdctl", "etcdutl"]) {
-    const real = join(dirname(etcd), name);
-    if (etcd !== "" && name !== "cairn" && existsSync(real)) {
-      symlinkSync(real, join(bin, name));
-      continue;
-    }
-    writeFileSync(join(bin, name), `#!/bin/sh\nexec '${ownCommand(name).join("' '")}' "$@"\n`);
-    chmodSync(join(bin, name), 0o755);
-  }
+/** Gives a member a new certificate; by default a valid one of the lab's authority. */
+export function certify(
+  directory: string,
+  name: string,
+  {
+    authority = readAuthority(paths(directory).pki),
+    validity,
+  }: { authority?: Authority; validity?: Validity } = {},
+): void {
+  // Members compare a peer's certificate with the address that it calls from, which is the proxy's.
+  const addresses = [nodePlan(name).address, ROUTER];
+  writePair(memberPaths(directory, name).pki, name, issue(authority, name, validity, addresses));
+}
+
+async function loopbackPlans(): Promise<MemberPlan[]> {
+  const ports = await freePorts(MEMBER_NAMES.length * 4);
+  return MEMBER_NAMES.map((name) => ({
+    name,
+    address: "127.0.0.1",
+    linkAddress: "127.0.0.1",
+    clientPort: ports.pop()!,
+    peerPort: ports.pop()!,
+    clientProxyPort: ports.pop()!,
+    peerProxyPort: ports.pop()!,
+  }));
 }

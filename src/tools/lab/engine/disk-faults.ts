@@ -1,16 +1,15 @@
 // Creates disk faults without root privileges: slow flushes (inside Cairn's process, or with strace for
-// etcd), and a small volume that can fill up. The volume is a tmpfs in a user namespace; other processes
-// reach it through the process that holds the namespace.
+// etcd), and a small volume that can fill up. The volume is a tmpfs on the member's node.
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { IS_EXECUTABLE } from "../../../node/own-files.ts";
 import { packageRoot } from "../../../node/package-root.ts";
 import { seenBy } from "../../../node/process-mark.ts";
-import { memberPaths } from "../../lab-state/layout.ts";
+import { memberPaths, NODE_PATHS } from "../../lab-state/layout.ts";
 import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
 import type { Lab } from "./lab.ts";
+import { mountVolume } from "./namespaces.ts";
 
 const NULL_DEVICE = "/dev/null";
 const MODULE = "dist/bin/slow-disk.js";
@@ -59,12 +58,6 @@ export function whyNoSlowDisk(etcd: string): string | undefined {
     : "a slow disk under etcd needs strace and the right to trace processes (kernel.yama.ptrace_scope below 3)";
 }
 
-export function whyNoSmallVolume(): string | undefined {
-  return succeeds("unshare", ["-Urm", "true"])
-    ? undefined
-    : "a full disk needs user namespaces (Linux; user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)";
-}
-
 function succeeds(command: string, words: readonly string[]): boolean {
   try {
     execFileSync(command, words, { stdio: "ignore", timeout: 5000 });
@@ -79,27 +72,16 @@ function succeeds(command: string, words: readonly string[]): boolean {
  * path.
  */
 export async function moveToSmallVolume(lab: Lab, name: string): Promise<string> {
-  const { home, data } = memberPaths(lab.directory, name);
-  const inside = join(home, "volume");
-  mkdirSync(inside, { recursive: true });
-  const script = `mount -t tmpfs -o size=${VOLUME_MEGABYTES}m tmpfs '${inside}' && touch '${inside}/ready' && exec sleep 86400`;
-  const { helpers } = await lab.ask({
-    op: "run",
-    id: `volume-${name}`,
-    command: ["unshare", "-Urm", "sh", "-c", script],
-  });
-  const volume = seenBy(helpers![0]!.pid, inside);
-  await lab.until(async () => existsSync(join(volume, "ready")), "small volume");
-  rmSync(join(volume, "ready"));
+  const volume = volumeOf(lab, name);
   await lab.member("stop", name);
-  cpSync(data, join(volume, "etcd"), { recursive: true });
-  rmSync(data, { recursive: true });
-  symlinkSync(join(volume, "etcd"), data);
+  mountVolume(lab.node(name), dirname(NODE_PATHS.data), VOLUME_MEGABYTES);
+  // The host still sees the directory that the volume hides on the node.
+  execFileSync("cp", ["-a", memberPaths(lab.directory, name).data, volume]);
   await lab.member("start", name);
   return volume;
 }
 
 /** The path of the small volume that holds a member's data. */
 export function volumeOf(lab: Lab, name: string): string {
-  return dirname(readlinkSync(memberPaths(lab.directory, name).data));
+  return seenBy(lab.node(name), dirname(NODE_PATHS.data));
 }

@@ -1,44 +1,43 @@
-// The environment for commands in a lab: etcdctl, etcdutl and cairn on the PATH, and the cluster's endpoints.
-import { existsSync } from "node:fs";
-import type { LabState } from "../../lab-state/layout.ts";
-import { defaultDirectory, paths } from "../../lab-state/layout.ts";
+// The environment of commands on a member's node. It never names another member. On an isolated node it has
+// nothing of the host's, and does not tell the doctor that this is a lab.
+import {
+  defaultDirectory,
+  endpointOf,
+  type LabState,
+  memberPaths,
+  NODE_PATHS,
+} from "../../lab-state/layout.ts";
+import { SYSTEM_PATH } from "./namespaces.ts";
 
-/** Set for the commands that `cairn lab run` executes: its process id. */
-export const RUN_VARIABLE = "CAIRN_LAB_RUN";
-
-export type Environment = Readonly<Record<string, string>>;
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The command line that addresses this lab: `cairn lab`, with --dir unless the directory is the default. */
 export function labCommand(directory: string): string {
   return directory === defaultDirectory() ? "cairn lab" : `cairn lab --dir ${directory}`;
 }
 
-export function labEnvironment(directory: string, { tls, members }: LabState): Environment {
-  const { bin, pki, kubeconfig } = paths(directory);
-  const scheme = tls ? "https" : "http";
-  return {
-    PATH: `${bin}:${process.env["PATH"] ?? ""}`,
-    ETCDCTL_ENDPOINTS: members
-      .map(({ clientProxyPort }) => `${scheme}://127.0.0.1:${clientProxyPort}`)
-      .join(","),
-    ...(tls
-      ? {
-          ETCDCTL_CACERT: `${pki}/ca.crt`,
-          ETCDCTL_CERT: `${pki}/client.crt`,
-          ETCDCTL_KEY: `${pki}/client.key`,
-        }
-      : {}),
-    CAIRN_LAB_COMMAND: labCommand(directory),
+export function nodeEnvironment(directory: string, state: LabState, name: string): Environment {
+  const { bin, pki, home, kubeconfig } = state.isIsolated ? NODE_PATHS : memberPaths(directory, name);
+  const common = {
+    HOME: home,
+    TERM: process.env["TERM"],
+    PS1: `${name}# `,
     // The doctor looks at both, because this kubeconfig belongs to the same cluster.
-    ...(existsSync(kubeconfig) ? { KUBECONFIG: kubeconfig, CAIRN_LAB_KUBECONFIG: kubeconfig } : {}),
+    ...(state.apiServer === "" ? {} : { KUBECONFIG: kubeconfig, CAIRN_LAB_KUBECONFIG: kubeconfig }),
   };
-}
-
-/** Shell commands that set the environment, for `. FILE`. */
-export function environmentText(environment: Environment): string {
-  return Object.entries(environment)
-    .map(([name, value]) =>
-      name === "PATH" ? `export PATH='${value.split(":")[0]}':"$PATH"\n` : `export ${name}='${value}'\n`,
-    )
-    .join("");
+  if (state.isIsolated) return { ...common, PATH: `${bin}:${SYSTEM_PATH}` };
+  const tls = {
+    ETCDCTL_CACERT: `${pki}/ca.crt`,
+    ETCDCTL_CERT: `${pki}/client.crt`,
+    ETCDCTL_KEY: `${pki}/client.key`,
+  };
+  return {
+    ...common,
+    ...(state.tls ? tls : {}),
+    PATH: `${bin}:${process.env["PATH"] ?? ""}`,
+    TMPDIR: process.env["TMPDIR"],
+    ETCDCTL_ENDPOINTS: endpointOf(state, name),
+    CAIRN_LAB_COMMAND: labCommand(directory),
+    CAIRN_LAB_MEMBER: name,
+  };
 }

@@ -1,5 +1,5 @@
 // A running lab, for lessons and commands: members, network, helper processes, certificates and clients.
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -9,17 +9,34 @@ import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { ownCommand } from "../../../node/own-files.ts";
 import { isRunning, signalGroup } from "../../../node/process-mark.ts";
 import { lastLines } from "../../lab-state/files.ts";
-import { type LabState, MEMBER_NAMES, memberPaths, paths, readState } from "../../lab-state/layout.ts";
+import {
+  clientSocket,
+  endpointOf,
+  type LabState,
+  MEMBER_NAMES,
+  memberPaths,
+  NODE_PATHS,
+  type NodePaths,
+  paths,
+  readState,
+} from "../../lab-state/layout.ts";
 import { type Flags, flagsText, parseFlags } from "../../lab-state/member-flags.ts";
 import { type Answer, ask, type MemberStatus, type MemberVerb, type Request } from "./control.ts";
 import { createLab, type LabOptions } from "./create-lab.ts";
-import { type Environment, labEnvironment } from "./environment.ts";
+import { type Environment, nodeEnvironment } from "./environment.ts";
+import { acknowledged } from "./ledger.ts";
 import type { LinkRule } from "./link-rules.ts";
+import { AS_ROUTER, onNode } from "./namespaces.ts";
 
 const START_MILLIS = 60_000;
+const COMMAND_MILLIS = 90_000;
+const OUTPUT_BYTES_MAX = 64 << 20;
+const MORE_WRITES = 5;
 const POLL_MILLIS = 200;
 /** The system limits the path of a Unix socket: 103 bytes on macOS, 107 on Linux. */
 const SOCKET_PATH_MAX = 100;
+
+export type Executed = { readonly code: number; readonly text: string; readonly error: string };
 
 export class Lab {
   readonly directory: string;
@@ -46,10 +63,10 @@ export class Lab {
     if (old !== undefined && isRunning(old))
       throw new Error("a lab runs already; end it with: cairn lab stop");
     await Lab.stop(directory);
-    if (paths(directory).socket.length > SOCKET_PATH_MAX)
+    if (memberPaths(directory, "a").unitSocket.length > SOCKET_PATH_MAX)
       throw new Error(`the path of ${directory} is too long for a socket; choose a shorter one with --dir`);
     const lab = new Lab(directory, await createLab(options));
-    supervise(directory, options.owner);
+    supervise(options);
     try {
       await lab.until(
         async () => (await lab.ask({ op: "status" }).catch(() => undefined)) !== undefined,
@@ -61,9 +78,9 @@ export class Lab {
       for (const name of MEMBER_NAMES) lab.changeFlags(name, { "initial-cluster-state": "existing" });
       return lab;
     } catch (error) {
-      const log = lastLines(memberPaths(directory, "a").log, 3);
+      const log = lastLines(memberPaths(directory, "a").log, 3) || lastLines(paths(directory).log, 3);
       await Lab.stop(directory);
-      throw new Error(`${errorText(error)}\nlast lines of a's log:\n${log}`);
+      throw new Error(`${errorText(error)}\nlast lines of the log:\n${log}`);
     }
   }
 
@@ -116,13 +133,14 @@ export class Lab {
   }
 
   endpoint(name: string): string {
-    const plan = this.state.members.find((member) => member.name === name)!;
-    return `${this.state.tls ? "https" : "http"}://127.0.0.1:${plan.clientProxyPort}`;
+    return endpointOf(this.state, name);
   }
 
   /** Returns a client of all members, or of the named ones. The caller must close it. */
   client(...names: readonly string[]): ServiceClient {
-    const endpoints = (names.length === 0 ? MEMBER_NAMES : names).map((name) => this.endpoint(name));
+    const endpoints = (names.length === 0 ? MEMBER_NAMES : names).map(
+      (name) => `unix:${clientSocket(this.directory, name)}`,
+    );
     const tls = this.tls();
     return new ServiceClient({ endpoints, timeoutMillis: 3000, ...(tls === undefined ? {} : { tls }) });
   }
@@ -139,7 +157,7 @@ export class Lab {
   tls(): TlsOptions | undefined {
     if (!this.state.tls) return undefined;
     const read = (name: string): string => readFileSync(join(paths(this.directory).pki, name), "utf8");
-    return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key") };
+    return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key"), serverName: "localhost" };
   }
 
   /** Compacts the history and defragments all members. */
@@ -181,8 +199,34 @@ export class Lab {
     await this.member("start", name);
   }
 
-  environment(): Environment {
-    return labEnvironment(this.directory, this.state);
+  /** The id of process 1 of an isolated node. */
+  node(name: string): number {
+    const mark = readState(this.directory)?.nodes[name];
+    if (mark === undefined || !isRunning(mark))
+      throw new Error(`the lab has no node ${JSON.stringify(name)}`);
+    return mark.pid;
+  }
+
+  /** A member's files as the commands on its node see them. */
+  pathsOn(name: string): NodePaths {
+    return this.state.isIsolated ? NODE_PATHS : memberPaths(this.directory, name);
+  }
+
+  /** What to spawn for a shell command on a member's node. */
+  shell(name: string, script: string): { command: string; words: string[]; env: Environment } {
+    const prefix = this.state.isIsolated ? onNode(this.node(name), "host") : [];
+    const [command, ...words] = [...prefix, "/bin/sh", "-c", `cd || exit\n${script}`];
+    return { command: command!, words, env: nodeEnvironment(this.directory, this.state, name) };
+  }
+
+  execute(name: string, script: string): Promise<Executed> {
+    const { command, words, env } = this.shell(name, script);
+    const options = { env, timeout: COMMAND_MILLIS, maxBuffer: OUTPUT_BYTES_MAX };
+    return new Promise((resolve) => {
+      execFile(command, words, options, (failure, text, error) =>
+        resolve({ code: failure === null ? 0 : Number(failure.code) || 1, text, error }),
+      ).stdin?.end();
+    });
   }
 
   /** Waits for a condition that the cluster will reach without further action. */
@@ -215,18 +259,24 @@ export class Lab {
     return MEMBER_NAMES.find((name) => name !== leader)!;
   }
 
-  /** Gives the leadership to another member, if this one has it. */
-  async makeFollower(name: string): Promise<void> {
+  async makeLeader(name: string): Promise<void> {
     const moved = async (): Promise<boolean> => {
-      if ((await this.leader()) !== name) return true;
+      const leader = await this.leader();
+      if (leader === name) return true;
       await this.with(async ({ cluster, maintenance }) => {
         const { members } = await cluster.memberList();
-        const other = members.find((member) => member.name !== name && !member.isLearner)!;
-        await maintenance.moveLeader(other.id);
-      }, name);
+        await maintenance.moveLeader(members.find((member) => member.name === name)!.id);
+      }, leader);
       return false;
     };
-    await this.until(moved, `leader other than ${name}`);
+    await this.until(moved, `leadership of ${name}`);
+  }
+
+  /** Waits until the ordinary client has made some more writes, so that there is something to lose. */
+  async moreWrites(): Promise<void> {
+    const count = (): number => acknowledged(paths(this.directory).ledger).length;
+    const wanted = count() + MORE_WRITES;
+    await this.until(async () => count() >= wanted, "acknowledged writes");
   }
 
   /** True if all members answer, agree on the leader and serve a linearizable read. */
@@ -244,16 +294,17 @@ export class Lab {
   }
 }
 
-function supervise(directory: string, owner: number): void {
+function supervise({ directory, owner, isIsolated }: LabOptions): void {
   const log = openSync(paths(directory).log, "a");
   const [command, ...words] = [
+    ...(isIsolated ? AS_ROUTER : []),
     ...ownCommand("cairn"),
     "lab",
     "supervise",
     `--dir=${directory}`,
     `--owner=${owner}`,
   ];
-  const child = spawn(command, words, { detached: true, stdio: ["ignore", log, log] });
+  const child = spawn(command!, words, { detached: true, stdio: ["ignore", log, log] });
   closeSync(log);
   child.unref();
 }

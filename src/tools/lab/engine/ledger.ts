@@ -26,13 +26,14 @@ export function acknowledged(path: string): number[] {
   }
 }
 
-/** Returns the keys of acknowledged writes that are missing or have a wrong value. */
-export async function missingWrites(client: ServiceClient, path: string, seed: number): Promise<string[]> {
-  const expected = acknowledged(path);
+/** Returns those of the writes that are missing or have a wrong value. */
+export async function missingWrites(
+  client: ServiceClient,
+  expected: readonly number[],
+  seed: number,
+): Promise<number[]> {
   const { kvs } = await client.kv.get(PREFIX, { prefix: true, timeoutMillis: 10_000 });
   const decoder = new TextDecoder();
   const found = new Map(kvs.map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]));
-  return expected
-    .filter((number) => found.get(ledgerKey(number)) !== ledgerValue(number, seed))
-    .map(ledgerKey);
+  return expected.filter((number) => found.get(ledgerKey(number)) !== ledgerValue(number, seed));
 }

@@ -1,12 +1,14 @@
-// The process of one member: starts it with the flags in its file, stops it, and waits until it listens. Its
+// The process of one member: starts it as its unit says, stops it, and waits until it listens. Its
 // output goes to a file.
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, openSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
+import { family } from "../../../node/host/socket-owner.ts";
 import { markOf, type ProcessMark, signalGroup } from "../../../node/process-mark.ts";
-import type { MemberPlan } from "../../lab-state/layout.ts";
-import { commandLine, parseFlags } from "../../lab-state/member-flags.ts";
+import { MachineFiles } from "../../../node/settings/machine-files.ts";
+import { unitLaunches } from "../../../node/settings/units.ts";
+import { type MemberPlan, NODE_PATHS, type NodePaths } from "../../lab-state/layout.ts";
+import { onNode } from "./namespaces.ts";
 
 /** After this time the member is killed, which loses no acknowledged write. */
 const GRACE_MILLIS = 5000;
@@ -14,21 +16,20 @@ const GRACE_MILLIS = 5000;
 const LISTEN_MILLIS = 4000;
 const POLL_MILLIS = 50;
 
-export type MemberFiles = { readonly flags: string; readonly log: string };
-
 export class MemberProcess {
   readonly plan: MemberPlan;
-  readonly #files: MemberFiles;
-  readonly #program: readonly string[];
+  readonly #files: NodePaths;
+  /** Process 1 of its node, if it is isolated. */
+  readonly #node: ProcessMark | undefined;
   prefix: readonly string[] = [];
   #child: ChildProcess | undefined;
   mark: ProcessMark | undefined;
   #turns: NodeJS.Timeout | undefined;
 
-  constructor(plan: MemberPlan, files: MemberFiles, program: readonly string[]) {
+  constructor(plan: MemberPlan, files: NodePaths, node: ProcessMark | undefined) {
     this.plan = plan;
     this.#files = files;
-    this.#program = program;
+    this.#node = node;
   }
 
   get isRunning(): boolean {
@@ -40,11 +41,21 @@ export class MemberProcess {
   }
 
   start(ended: () => void): void {
-    const flags = parseFlags(readFileSync(this.#files.flags, "utf8"));
-    const [command, ...words] = [...this.prefix, ...this.#program, ...commandLine(flags)];
-    const log = openSync(this.#files.log, "a");
-    const child = spawn(command!, words, { detached: true, stdio: ["ignore", log, log] });
-    closeSync(log);
+    const [unit] = unitLaunches(new MachineFiles(this.#files.root));
+    if (unit === undefined)
+      throw new Error(`the unit of ${this.plan.name} starts no etcd; correct its ExecStart`);
+    const { bin, log } = this.#node === undefined ? this.#files : NODE_PATHS;
+    // The node's variables and paths take effect only after it has been entered.
+    const [command, ...words] = [
+      ...(this.#node === undefined ? [] : onNode(this.#node.pid, "router")),
+      ...["env", ...Object.entries(unit.variables).map((pair) => pair.join("="))],
+      ...["sh", "-c", 'exec "$@" >> "$0" 2>&1', log, ...this.prefix, `${bin}/etcd`, ...unit.words],
+    ];
+    const child = spawn(command!, words, {
+      detached: true,
+      stdio: "ignore",
+      env: { PATH: process.env["PATH"] },
+    });
     this.#child = child;
     const gone = (): void => {
       if (this.#child !== child) return;
@@ -63,10 +74,24 @@ export class MemberProcess {
     if (child === undefined || mark === undefined) return;
     this.freeze(0, 0);
     const exit = new Promise<void>((resolve) => child.once("exit", () => resolve()));
-    signalGroup(mark, signal);
-    const timer = setTimeout(() => signalGroup(mark, "SIGKILL"), GRACE_MILLIS);
+    this.#signal(mark, signal);
+    const timer = setTimeout(() => this.#signal(mark, "SIGKILL"), GRACE_MILLIS);
     await exit;
     clearTimeout(timer);
+  }
+
+  /** Spares nsenter, so that its exit means that the member has released its ports and files. */
+  #signal(mark: ProcessMark, signal: NodeJS.Signals): void {
+    const inside = this.#node === undefined ? [] : family(mark.pid).slice(1);
+    // nsenter stops itself when its child is stopped.
+    signalGroup(mark, inside.length === 0 ? signal : "SIGCONT");
+    for (const pid of inside.reverse()) {
+      try {
+        process.kill(pid, signal);
+      } catch {
+        // It has ended in the meantime.
+      }
+    }
   }
 
   /**
@@ -91,10 +116,10 @@ export class MemberProcess {
 
   /** Describes the result of a start. Throws if the process has ended. */
   async settled(): Promise<string> {
-    const { name, clientPort } = this.plan;
+    const { name, linkAddress, clientPort } = this.plan;
     const end = performance.now() + LISTEN_MILLIS;
     while (this.#child !== undefined && performance.now() < end) {
-      if (await listens(clientPort)) return `${name} runs (process ${this.mark?.pid}).`;
+      if (await listens(linkAddress, clientPort)) return `${name} runs (process ${this.mark?.pid}).`;
       await pause(POLL_MILLIS);
     }
     if (this.#child === undefined)
@@ -103,9 +128,9 @@ export class MemberProcess {
   }
 }
 
-function listens(port: number): Promise<boolean> {
+function listens(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ port, host: "127.0.0.1" });
+    const socket = connect({ port, host });
     socket.once("connect", () => {
       socket.destroy();
       resolve(true);

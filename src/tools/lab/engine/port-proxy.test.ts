@@ -25,7 +25,14 @@ async function proxied(): Promise<{
   let rules: readonly LinkRule[] = [];
   const link = (from: string, to: string) => linkState(rules, from, to);
   const target = (server.address() as AddressInfo).port;
-  const proxy = new PortProxy({ port, target, member: "b", whoIs: () => "a", link });
+  const host = "127.0.0.1";
+  const proxy = new PortProxy({
+    listen: { host, port },
+    target: { host, port: target },
+    member: "b",
+    whoIs: () => "a",
+    link,
+  });
   await proxy.open();
   open.push(server, proxy);
   return {

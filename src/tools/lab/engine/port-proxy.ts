@@ -1,6 +1,6 @@
 // A TCP proxy for one port of a member. Applies the rules of link-rules.ts to each direction of each
 // connection. Refuses connections while the member is down, like the member's own port.
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { connect, createServer, type ListenOptions, type Server, type Socket } from "node:net";
 import { type LinkState, shiftClock } from "./link-rules.ts";
 
 /**
@@ -16,14 +16,14 @@ const QUEUE_BYTES_MAX = 256 * 1024;
 const REJECT_MILLIS = 500;
 
 export type ProxyOptions = {
-  readonly port: number;
-  readonly target: number;
+  readonly listen: ListenOptions;
+  readonly target: { readonly host: string; readonly port: number };
   /** Name of the member behind the proxy. */
   readonly member: string;
   /**
-   * Returns who has connected from this local port: a member's name, or "client". Called once per connection.
+   * Returns who has connected: a member's name, or "client". Called once per connection.
    */
-  readonly whoIs: (port: number) => string;
+  readonly whoIs: (socket: Socket) => string;
   readonly link: (from: string, to: string) => LinkState;
 };
 
@@ -44,7 +44,7 @@ export class PortProxy {
     this.#server = server;
     await new Promise<void>((resolve, reject) => {
       server.once("error", reject);
-      server.listen(this.#options.port, "127.0.0.1", resolve);
+      server.listen(this.#options.listen, resolve);
     });
   }
 
@@ -74,16 +74,15 @@ export class PortProxy {
 
   #accept(near: Socket): void {
     near.on("error", () => near.destroy());
-    const from = this.#options.whoIs(near.remotePort ?? 0);
+    const from = this.#options.whoIs(near);
     const [out, back] = this.#states(from);
     if (out.rejects) {
-      setTimeout(() => near.resetAndDestroy(), REJECT_MILLIS);
+      setTimeout(() => reset(near), REJECT_MILLIS);
       return;
     }
     near.setNoDelay(true);
     const far = connect({
-      port: this.#options.target,
-      host: "127.0.0.1",
+      ...this.#options.target,
       noDelay: true,
       allowHalfOpen: true,
     });
@@ -103,8 +102,14 @@ export class PortProxy {
   }
 }
 
+/** A Unix socket has no port, and cannot be reset. */
+function reset(socket: Socket): void {
+  if (socket.localPort === undefined) socket.destroy();
+  else socket.resetAndDestroy();
+}
+
 function end({ near, far }: Pair): void {
-  if (!near.destroyed) near.resetAndDestroy();
+  if (!near.destroyed) reset(near);
   far.destroy();
 }
 

@@ -1,7 +1,5 @@
-// Repairs that commands on the members' machines cannot make: fixing the network, replacing a disk, stopping
-// a client. A learner requests them by the cause that they have found (`cairn lab repair network`).
-import { issue, readAuthority, writePair } from "../../lab-state/certificates.ts";
-import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
+import { MEMBER_NAMES } from "../../lab-state/layout.ts";
+import { certify } from "./create-lab.ts";
 import { speedUp } from "./disk-faults.ts";
 import type { Lab } from "./lab.ts";
 
@@ -46,13 +44,10 @@ export function replaceDisk(name: string): Repair {
 
 /** Issues all certificates again, signed by the authority that all members trust. */
 export function renewCertificates(what: string): Repair {
-  const names = [...MEMBER_NAMES, "client"];
   return {
     ...{ cause: "certificates", what },
     do: async (lab) => {
-      const { pki } = paths(lab.directory);
-      const authority = readAuthority(pki);
-      for (const name of names) writePair(pki, name, issue(authority, name));
+      for (const name of MEMBER_NAMES) certify(lab.directory, name);
     },
     isDone: (lab) => lab.isHealthy(),
   };

@@ -3,18 +3,28 @@
 // process that owns it has ended.
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, rmSync } from "node:fs";
-import { hostProcesses, processVariables } from "../../../node/host/processes.ts";
+import type { Socket } from "node:net";
+import { httpGet } from "../../../client/transport/http-get.ts";
 import { socketOwner } from "../../../node/host/socket-owner.ts";
-import { ownCommand } from "../../../node/own-files.ts";
 import { isRunning, markOf, type ProcessMark, signalGroup } from "../../../node/process-mark.ts";
-import { type LabState, memberPaths, paths, readState, writeState } from "../../lab-state/layout.ts";
+import {
+  clientSocket,
+  endpointOf,
+  type LabState,
+  memberPaths,
+  paths,
+  readState,
+  writeState,
+} from "../../lab-state/layout.ts";
 import { type Answer, type MemberVerb, type Request, serveControl } from "./control.ts";
-import { RUN_VARIABLE } from "./environment.ts";
 import { type LinkRule, linkState } from "./link-rules.ts";
 import { MemberProcess } from "./member-process.ts";
+import { startNode, stopNodes } from "./namespaces.ts";
+import { realPrograms } from "./node-files.ts";
 import { PortProxy } from "./port-proxy.ts";
 
 const OWNER_POLL_MILLIS = 1000;
+const GET_MILLIS = 5000;
 
 export class Supervisor {
   readonly #directory: string;
@@ -27,23 +37,26 @@ export class Supervisor {
   private constructor(directory: string, state: LabState) {
     this.#directory = directory;
     this.#state = state;
-    const program = state.etcd === "" ? ownCommand("etcd") : [state.etcd];
     for (const plan of state.members) {
-      this.#members.set(plan.name, new MemberProcess(plan, memberPaths(directory, plan.name), program));
+      this.#members.set(
+        plan.name,
+        new MemberProcess(plan, memberPaths(directory, plan.name), state.nodes[plan.name]),
+      );
       const link = (from: string, to: string) => linkState(this.#rules, from, to);
       const common = { member: plan.name, link };
+      const client = {
+        ...common,
+        target: { host: plan.linkAddress, port: plan.clientPort },
+        whoIs: () => "client",
+      };
       this.#proxies.set(plan.name, [
+        new PortProxy({ ...client, listen: { path: clientSocket(directory, plan.name) } }),
+        new PortProxy({ ...client, listen: { host: plan.address, port: plan.clientProxyPort } }),
         new PortProxy({
           ...common,
-          port: plan.clientProxyPort,
-          target: plan.clientPort,
-          whoIs: () => "client",
-        }),
-        new PortProxy({
-          ...common,
-          port: plan.peerProxyPort,
-          target: plan.peerPort,
-          whoIs: (port) => this.#whoIs(port, plan.peerProxyPort),
+          listen: { host: plan.address, port: plan.peerProxyPort },
+          target: { host: plan.linkAddress, port: plan.peerPort },
+          whoIs: (socket) => this.#whoIs(socket),
         }),
       ]);
     }
@@ -53,7 +66,8 @@ export class Supervisor {
   static async run(directory: string, owner: number): Promise<void> {
     const state = readState(directory);
     if (state === undefined) throw new Error(`${paths(directory).state} cannot be read`);
-    const supervisor = new Supervisor(directory, state);
+    const nodes = state.isIsolated ? await startNodes(directory, state) : {};
+    const supervisor = new Supervisor(directory, { ...state, nodes });
     const stop = (): void => void supervisor.#shutdown().then(() => process.exit(0));
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) process.on(signal, stop);
     if (owner !== 0) {
@@ -62,13 +76,16 @@ export class Supervisor {
         if (isRunning(mark)) return;
         clearInterval(poll);
         void supervisor.#shutdown().then(() => {
-          endCommands(owner);
           rmSync(directory, { recursive: true, force: true });
           process.exit(0);
         });
       }, OWNER_POLL_MILLIS);
     }
     supervisor.#remember();
+    for (const name of Object.keys(nodes))
+      await serveControl(memberPaths(directory, name).unitSocket, (request) =>
+        supervisor.#controlUnit(request.op === "unit" ? request.verb : "", supervisor.#member(name)),
+      );
     await serveControl(paths(directory).socket, (request) => supervisor.#handle(request));
   }
 
@@ -93,6 +110,13 @@ export class Supervisor {
       case "freeze":
         this.#member(request.name).freeze(request.stopMillis, request.runMillis);
         return {};
+      case "get": {
+        const { url, ca, token } = request;
+        const answer = await httpGet(url, GET_MILLIS, { ca }, { authorization: `Bearer ${token}` });
+        return answer.ok && answer.code === 200 ? {} : { error: `${url} is not ready` };
+      }
+      case "unit":
+        throw new Error("only a node has a unit");
       case "shutdown":
         await this.#shutdown();
         setTimeout(() => process.exit(0), 20);
@@ -107,6 +131,15 @@ export class Supervisor {
         `the lab has no member ${JSON.stringify(name)}; it has ${[...this.#members.keys()].join(", ")}`,
       );
     return member;
+  }
+
+  async #controlUnit(verb: string, member: MemberProcess): Promise<Answer> {
+    if (verb === "status" || verb === "is-active")
+      return member.isRunning ? { text: "active\n" } : { error: "inactive" };
+    if (verb !== "start" && verb !== "stop" && verb !== "restart" && verb !== "kill")
+      throw new Error("the lab's systemctl knows start, stop, restart, kill, status, is-active and cat");
+    await this.#controlMember(verb, member);
+    return {};
   }
 
   async #controlMember(verb: MemberVerb, member: MemberProcess): Promise<Answer> {
@@ -145,14 +178,13 @@ export class Supervisor {
   }
 
   #status(): Answer {
-    const scheme = this.#state.tls ? "https" : "http";
     return {
       brokenLinks: this.#rules.length,
       members: [...this.#members.values()].map(({ plan, isRunning, mark, prefix, isStarved }) => ({
         name: plan.name,
         isRunning,
         pid: mark?.pid ?? 0,
-        endpoint: `${scheme}://127.0.0.1:${plan.clientProxyPort}`,
+        endpoint: endpointOf(this.#state, plan.name),
         isStarved,
         isWrapped: prefix.length > 0,
       })),
@@ -164,11 +196,14 @@ export class Supervisor {
     };
   }
 
-  #whoIs(port: number, to: number): string {
+  #whoIs({ remoteAddress, remotePort = 0, localPort = 0 }: Socket): string {
+    const { isIsolated, members } = this.#state;
+    if (isIsolated)
+      return members.find(({ linkAddress }) => linkAddress === remoteAddress)?.name ?? "unknown";
     const running = [...this.#members.values()].flatMap(({ plan, mark }) =>
       mark === undefined ? [] : [{ name: plan.name, pid: mark.pid }],
     );
-    return socketOwner(port, to, running) ?? "unknown";
+    return socketOwner(remotePort, localPort, running) ?? "unknown";
   }
 
   /** Stores the list of processes, so that `stop` works even if this process has crashed. */
@@ -183,17 +218,15 @@ export class Supervisor {
       ...[...this.#members.values()].map((member) => member.stop("SIGKILL")),
       ...[...this.#helpers.keys()].map((id) => this.#end(id)),
     ]);
+    await stopNodes(Object.values(this.#state.nodes));
   }
 }
 
-/** Ends the commands of `cairn lab run` that it has left behind, because it was killed. */
-function endCommands(owner: number): void {
-  for (const { pid } of hostProcesses()) {
-    if (processVariables(pid, RUN_VARIABLE)[RUN_VARIABLE] !== String(owner)) continue;
-    try {
-      process.kill(pid, "SIGKILL");
-    } catch {
-      // It has ended in the meantime.
-    }
-  }
+async function startNodes(directory: string, state: LabState): Promise<LabState["nodes"]> {
+  const programs = Object.values(realPrograms(state));
+  const nodes = state.members.map(async ({ name }) => {
+    const pid = await startNode(name, memberPaths(directory, name).root, programs);
+    return [name, markOf(pid)] as const;
+  });
+  return Object.fromEntries(await Promise.all(nodes));
 }

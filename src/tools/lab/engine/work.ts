@@ -11,7 +11,7 @@ import { acknowledge, ledgerKey, ledgerValue } from "./ledger.ts";
 
 export type Work =
   /** The ordinary client, with ten writes per second. */
-  | { readonly kind: "ledger" }
+  | { readonly kind: "ledger"; readonly via: readonly string[] }
   /** `rate` 0 = as fast as the cluster responds. */
   | {
       readonly kind: "writes";
@@ -43,7 +43,7 @@ const WORK_MILLIS = 10_000;
 const CONNECTIONS_MAX = 20;
 
 export async function runWork(lab: Lab, work: Work): Promise<void> {
-  const client = lab.client();
+  const client = lab.client(...(work.kind === "ledger" ? work.via : []));
   switch (work.kind) {
     case "ledger":
       return await keepLedger(lab, client);
@@ -77,19 +77,14 @@ export async function runWork(lab: Lab, work: Work): Promise<void> {
 async function keepLedger(lab: Lab, client: ServiceClient): Promise<void> {
   const { ledger, clientReport } = paths(lab.directory);
   const { seed } = lab.state;
-  let clusterId: bigint | undefined;
   let report: ClientReport = { acknowledged: 0, failed: 0, millis: 0, error: "" };
   for (let number = 1; ; number++) {
     const began = performance.now();
     const done = { ...report, millis: 0 };
     try {
-      const { header } = await client.kv.put(ledgerKey(number), ledgerValue(number, seed), {
+      await client.kv.put(ledgerKey(number), ledgerValue(number, seed), {
         timeoutMillis: 2000,
       });
-      clusterId ??= header?.clusterId;
-      // A member that was started as a separate cluster also accepts writes. These must not count as
-      // acknowledged.
-      if (header?.clusterId !== clusterId) throw new Error("another cluster has answered");
       acknowledge(ledger, number);
       report = { ...done, acknowledged: report.acknowledged + 1, error: "" };
     } catch (error) {

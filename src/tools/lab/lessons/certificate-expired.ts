@@ -1,6 +1,5 @@
-// The certificates of all members expired a day ago.
-import { issue, readAuthority, writePair } from "../../lab-state/certificates.ts";
-import { MEMBER_NAMES, paths } from "../../lab-state/layout.ts";
+import { MEMBER_NAMES } from "../../lab-state/layout.ts";
+import { certify } from "../engine/create-lab.ts";
 import { renewCertificates } from "../engine/repairs.ts";
 import type { Lesson } from "../lesson.ts";
 
@@ -8,7 +7,7 @@ export const certificateExpired: Lesson = {
   name: "certificate-expired",
   title: "The members' certificates have expired",
   see: "Suddenly new connections to all members fail: `certificate has expired`. Old connections keep working.",
-  diagnose: ["cairn doctor", "openssl x509 -noout -enddate -in pki/a.crt   # in the lab's directory"],
+  diagnose: ["cairn doctor", "openssl x509 -noout -enddate -in /etc/etcd/pki/a.crt"],
   fix: [
     "Renew the certificates. With kubeadm: kubeadm certs renew all, then restart the control plane's pods.",
     "In the lab: cairn lab repair certificates",
@@ -19,10 +18,8 @@ export const certificateExpired: Lesson = {
   expected: ["tls.expired"],
   tls: true,
   inject: async (lab) => {
-    const { pki } = paths(lab.directory);
-    const authority = readAuthority(pki);
     for (const name of MEMBER_NAMES)
-      writePair(pki, name, issue(authority, name, { fromDays: -366, toDays: -1 }));
+      certify(lab.directory, name, { validity: { fromDays: -366, toDays: -1 } });
   },
   byHand: renewCertificates("the certificates are renewed"),
 };

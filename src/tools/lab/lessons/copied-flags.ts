@@ -8,11 +8,12 @@ export const copiedFlags: Lesson = {
   see: "All is well, until a member dies: then clients that asked the cluster for its members have one address too few.",
   diagnose: ["cairn doctor", "etcdctl member list -w table   # two members with the same CLIENT ADDRS"],
   fix: [
-    "Give the member its own --advertise-client-urls (in the lab: the file `b/flags` in its directory), and restart it: cairn lab member restart b",
+    "Give the member its own --advertise-client-urls (in the lab: /etc/default/etcd on b), and restart it: cairn lab member restart b",
     "Or, in the lab: cairn lab repair flags",
   ],
   verify: "etcdctl endpoint health --cluster   # three different endpoints",
   takeaway: "Clients learn addresses from the member list. Check it after every new member.",
+  node: "b",
   expected: ["member.advertise"],
   inject: async (lab) => {
     lab.changeFlags("b", { "advertise-client-urls": lab.endpoint("a") });

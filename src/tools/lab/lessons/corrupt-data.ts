@@ -27,6 +27,7 @@ export const corruptData: Lesson = {
   ],
   verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",
   takeaway: "Nothing in etcd notices changed bytes by itself unless its corruption checks are on.",
+  node: "b",
   expected: ["data.hash-differs", "data.corrupt-alarm", "data.wal-broken"],
   inject: async (lab) => {
     await lab.with((client) => fill(client, { prefix: PREFIX, values: 50, valueBytes: RIGHT.length }));

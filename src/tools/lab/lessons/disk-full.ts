@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { moveToSmallVolume, volumeOf, whyNoSmallVolume } from "../engine/disk-faults.ts";
+import { moveToSmallVolume, volumeOf } from "../engine/disk-faults.ts";
 import type { Lesson } from "../lesson.ts";
 
 /** The file is beside the data directory, like core dumps, logs and images on real machines. */
@@ -20,8 +20,9 @@ export const diskFull: Lesson = {
   verify: "df -h   # more than 20 % free; etcdctl endpoint health --cluster",
   takeaway:
     "Give etcd a volume of its own, and an alert at 80 %. Never delete files below its data directory.",
+  node: "b",
   expected: ["disk.full"],
-  impossible: whyNoSmallVolume,
+  needsIsolation: true,
   inject: async (lab) => {
     const volume = await moveToSmallVolume(lab, "b");
     // dd writes until the volume is full, so it is expected to fail.

@@ -10,6 +10,7 @@ export const memberDown: Lesson = {
   verify: "etcdctl endpoint status --cluster -w table   # three members, one leader, equal raft terms",
   takeaway:
     "A cluster of three bears the loss of one member, and only one. Fix it before any other maintenance.",
+  node: "b",
   expected: ["member.down"],
   inject: async (lab) => void (await lab.member("kill", "b")),
   solve: async (lab) => void (await lab.member("start", "b")),

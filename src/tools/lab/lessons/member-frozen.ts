@@ -15,6 +15,7 @@ export const memberFrozen: Lesson = {
   ],
   verify: "etcdctl endpoint health --cluster   # three healthy endpoints",
   takeaway: "An open port proves nothing. Ask for a read.",
+  node: "b",
   expected: ["member.down", "member.hangs"],
   inject: async (lab) => void (await lab.ask({ op: "freeze", name: "b", stopMillis: 1, runMillis: 0 })),
   solve: async (lab) => void (await lab.member("restart", "b")),

@@ -12,6 +12,7 @@ export const memberRemoved: Lesson = {
   ],
   verify: "etcdctl member list -w table   # three started members",
   takeaway: "`member remove` is final: the member's directory can never be used again.",
+  node: "b",
   expected: ["member.removed-runs", "member.removed"],
   inject: async (lab) => {
     await lab.with(

@@ -13,10 +13,11 @@ export const memberWiped: Lesson = {
   ],
   verify: "etcdctl endpoint status --cluster -w table   # three members with equal raft indexes",
   takeaway: "Never start a member on an empty or an old copy of its directory. Remove it, and add it again.",
+  node: "b",
   expected: ["member.wiped"],
   inject: async (lab) => {
     // A leader only remembers what a member has confirmed to itself. A new one would not notice the loss.
-    await lab.makeFollower("b");
+    await lab.makeLeader("a");
     await lab.wipe("b");
     // The member is expected to exit: that is the fault.
     await lab.member("start", "b").catch(() => undefined);

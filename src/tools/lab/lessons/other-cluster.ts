@@ -12,6 +12,9 @@ export const otherCluster: Lesson = {
   ],
   verify: "etcdctl endpoint status --cluster -w table   # three members, one leader",
   takeaway: "A copied or old data directory brings its own cluster along. An empty one asks the others.",
+  node: "b",
+  // No repair could merge what two clusters have acknowledged.
+  clientVia: ["a", "c"],
   expected: ["member.cluster-id"],
   inject: async (lab) => {
     await lab.wipe("b");

@@ -10,6 +10,7 @@ export const quorumLost: Lesson = {
   verify: "etcdctl put x y   # is answered at once",
   takeaway:
     "Start what is there first. Restore a backup or force a new cluster only when a majority of the data directories is gone: both give up acknowledged writes.",
+  node: "b",
   expected: ["quorum.lost"],
   inject: async (lab) => {
     await lab.member("kill", "b");

@@ -1,5 +1,5 @@
 // Two members have lost their disks permanently. One member and a backup remain.
-import { backUp, restore } from "../engine/backup.ts";
+import { backUp } from "../engine/backup.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const restoreBackup: Lesson = {
@@ -8,24 +8,35 @@ export const restoreBackup: Lesson = {
   see: "The cluster stands still, and two members cannot be started: their data directories are empty.",
   diagnose: ["cairn doctor", "ls the data directories: two are gone"],
   fix: [
-    "Stop all members. On each one: etcdutl snapshot restore backup.db --bump-revision=1000000000 --mark-compacted, with its own --name, --initial-cluster, --initial-advertise-peer-urls and --data-dir.",
-    "Start them together, then restart the API servers.",
-    "In the lab: cairn lab repair backup",
+    "Leave the backup alone: a has newer data. Make sure that b and c are stopped.",
+    "Copy a's data directory, start a once with --force-new-cluster, and remove that flag again.",
+    "Add b and start it, then c: etcdctl member add prints their settings.",
   ],
-  verify:
-    "etcdctl endpoint status --cluster -w table   # three members; the revision is far above the old one",
-  takeaway:
-    "Always restore with a bumped revision: clients that watch must see that time has jumped, or they miss every change.",
+  verify: "etcdctl endpoint status --cluster -w table   # three members",
+  takeaway: "A backup is the last resort: one intact member has the writes that were made since.",
   expected: ["quorum.lost", "member.wiped"],
-  restoresBackup: true,
   inject: async (lab) => {
     await backUp(lab);
+    await lab.moreWrites();
+    // As the leader, a has every acknowledged write; a follower may lack the last one.
+    await lab.makeLeader("a");
     for (const name of ["b", "c"]) await lab.wipe(name);
   },
-  byHand: {
-    cause: "backup",
-    what: "the backup is restored on all members, with a bumped revision",
-    do: (lab) => restore(lab, true),
-    isDone: (lab) => lab.with(async ({ kv }) => (await kv.get("/lab")).header!.revision > 1_000_000_000),
+  solve: async (lab) => {
+    lab.changeFlags("a", { "force-new-cluster": "true" });
+    await lab.member("restart", "a");
+    lab.changeFlags("a", { "force-new-cluster": undefined });
+    const peerUrl = (name: string): string => lab.readFlags(name)["initial-advertise-peer-urls"]!;
+    const joined = ["a"];
+    for (const name of ["b", "c"]) {
+      await lab.wipe(name);
+      const add = () => lab.with(({ cluster }) => cluster.memberAdd([peerUrl(name)]), "a");
+      await lab.until(async () => (await add()) !== undefined, "new member");
+      joined.push(name);
+      lab.changeFlags(name, {
+        "initial-cluster": joined.map((each) => `${each}=${peerUrl(each)}`).join(","),
+      });
+      await lab.member("start", name);
+    }
   },
 };

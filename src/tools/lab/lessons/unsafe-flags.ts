@@ -8,12 +8,13 @@ export const unsafeFlags: Lesson = {
   see: "Nothing; it is even faster than the others. After a power failure it has forgotten what it promised.",
   diagnose: ["cairn doctor", "ps -fC etcd   # the member's command line"],
   fix: [
-    "Remove the flag (in the lab: from the file `b/flags` in its directory), and restart the member: cairn lab member restart b",
+    "Remove the flag (in the lab: from /etc/default/etcd on b), and restart the member: cairn lab member restart b",
     "Or, in the lab: cairn lab repair flags",
   ],
   verify: "cairn doctor   # no unsafe flag",
   takeaway:
     "--unsafe-no-fsync and --force-new-cluster are for one start of a test or a rescue. Look for them after each.",
+  node: "b",
   expected: ["data.unsafe-flags"],
   inject: async (lab) => {
     lab.changeFlags("b", { "unsafe-no-fsync": "true" });

@@ -1,6 +1,9 @@
 // A backup was restored without raising the revision. Revisions repeat, and clients do not notice.
+
+import { paths } from "../../lab-state/layout.ts";
 import { backUp, restore } from "../engine/backup.ts";
 import { fill } from "../engine/fill.ts";
+import { acknowledge, acknowledged, missingWrites } from "../engine/ledger.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const wrongRestore: Lesson = {
@@ -12,24 +15,32 @@ export const wrongRestore: Lesson = {
     "etcdctl endpoint status -w json   # the revision is lower than what clients have seen",
   ],
   fix: [
-    "Restore the same backup again, with --bump-revision=1000000000 --mark-compacted, and restart the API servers.",
+    "Stop the clients, save a new snapshot, restore it with --bump-revision=1000000000 --mark-compacted, and restart the API servers.",
     "In the lab: cairn lab repair backup",
   ],
   verify: "etcdctl endpoint status --cluster -w json   # the revision is far above the old one",
   takeaway: "A revision that falls is worse than lost data: every cache believes that it is up to date.",
   expected: ["data.revision-fell"],
-  restoresBackup: true,
   inject: async (lab) => {
     await lab.with((client) => fill(client, { prefix: "/lab/before/", values: 500, valueBytes: 10 }));
     await backUp(lab);
     await lab.with((client) => fill(client, { prefix: "/lab/after/", values: 500, valueBytes: 10 }));
     await restore(lab, false);
     await lab.until(() => lab.isHealthy(), "health after the restore");
+    // Restoring the old backup again would lose these. Then the client stalls, like the controllers.
+    await lab.moreWrites();
+    await lab.ask({ op: "end", id: "client" });
+    const { ledger, destroyed } = paths(lab.directory);
+    const missing = await lab.with((client) => missingWrites(client, acknowledged(ledger), lab.state.seed));
+    for (const number of missing) acknowledge(destroyed, number);
   },
   byHand: {
     cause: "backup",
-    what: "the backup is restored again, with a bumped revision",
-    do: (lab) => restore(lab, true),
+    what: "a new snapshot is restored, with a bumped revision",
+    do: async (lab) => {
+      await backUp(lab);
+      await restore(lab, true);
+    },
     isDone: (lab) => lab.with(async ({ kv }) => (await kv.get("/lab")).header!.revision > 1_000_000_000),
   },
 };

@@ -1,0 +1,133 @@
+// Gives a member a node of its own: files, processes, network and host name (decision 170). All namespaces are
+// unnamed and belong to the lab's user namespace, so they end with their processes. Nothing is ever mounted
+// or linked in the host's namespaces.
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { IS_EXECUTABLE } from "../../../node/own-files.ts";
+import { packageRoot } from "../../../node/package-root.ts";
+import { isRunning, type ProcessMark } from "../../../node/process-mark.ts";
+import { type MemberPlan, nodePlan, ROUTER } from "../../lab-state/layout.ts";
+
+export const SYSTEM_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/** The prefix of the supervisor's command. Its network is the router between the nodes. */
+export const AS_ROUTER: readonly string[] = ["unshare", "--user", "--map-root-user", "--net"];
+
+const KINDS = ["--mount", "--net", "--pid", "--uts", "--ipc", "--cgroup"];
+/** Without capabilities, a command cannot make the read-only mounts writable. */
+const UNPRIVILEGED = ["setpriv", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all"];
+const STOP_MILLIS = 10_000;
+const env = { PATH: SYSTEM_PATH };
+
+/**
+ * Process 1 of a node. Prints its process id on the host when the node is ready. It ends when its input
+ * closes, and the kernel then kills everything on the node. /proc is read-only because the host's root could
+ * otherwise change the kernel's settings.
+ */
+const INIT = `set -e
+read -r pid _ < /proc/self/stat
+root=$1; echo "$2" > /proc/sys/kernel/hostname || hostname "$2"; shift 2
+mount -n --bind "$root" "$root"; cd "$root"
+mkdir -p proc dev etc tmp root .host
+lend() {
+  if [ -d "$1" ]; then mkdir -p ".$1"; else [ -d ".\${1%/*}" ] || mkdir -p ".\${1%/*}"; : > ".$1"; fi
+  mount -n --bind "$1" "$root$1"; mount -n -o remount,bind,ro "$root$1"
+}
+for path in /usr /bin /sbin /lib /lib64 /etc/alternatives /etc/ld.so.cache /dev/null /dev/zero /dev/urandom; do
+  if [ -L $path ]; then cp -P $path .$path; elif [ -e $path ]; then lend $path; fi
+done
+for path; do [ -e ".$path" ] || lend "$path"; done
+ln -s /proc/self/fd dev/fd; ln -s fd/0 dev/stdin; ln -s fd/1 dev/stdout; ln -s fd/2 dev/stderr
+mount -n -t proc -o ro,nosuid,nodev,noexec proc proc
+pivot_root . .host; cd /; umount -n -l /.host; rmdir /.host
+exec ${UNPRIVILEGED.join(" ")} sh -c "echo $pid; cat; exit"`;
+
+function initCommand(root: string, name: string, programs: readonly string[]): string[] {
+  return ["unshare", ...KINDS, "--fork", "sh", "-c", INIT, "init", realpathSync(root), name, ...programs];
+}
+
+/** Tries to make a node. Returns the reason if that fails. */
+export function whyNoNodes(): string | undefined {
+  if (process.platform !== "linux") return "namespaces need Linux";
+  const root = mkdtempSync(join(tmpdir(), "cairn-node-"));
+  try {
+    const link = 'nsenter --version && ip link add name near type veth peer name far && exec "$@"';
+    const [command, ...words] = [...AS_ROUTER, "sh", "-c", link, "sh", ...initCommand(root, "a", [])];
+    const { status, stderr, error } = spawnSync(command!, words, { env, input: "", encoding: "utf8" });
+    if (status === 0) return undefined;
+    const said = error?.message ?? stderr.trim().split("\n").at(-1);
+    return `user namespaces, util-linux and iproute2 are needed (${said})`;
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Starts a node and links it to the caller's network, which must be the router's. The node lasts as long as the
+ * caller. `programs` are the host's files that it may read. Returns the id of its process 1.
+ */
+export async function startNode(name: string, root: string, programs: readonly string[]): Promise<number> {
+  const [command, ...words] = initCommand(root, name, [...ownFiles(), ...programs]);
+  const child = spawn(command!, words, { env, detached: true, stdio: ["pipe", "pipe", "pipe"] });
+  let said = "";
+  child.stderr.on("data", (bytes) => {
+    said = String(bytes);
+  });
+  const pid = await new Promise<number>((resolve, reject) => {
+    child.stdout.once("data", (bytes) => resolve(Number(String(bytes))));
+    child.once("error", reject).once("close", () => reject(new Error(`node ${name} has ended: ${said}`)));
+  });
+  link(nodePlan(name), pid);
+  return pid;
+}
+
+/** Resolves when no process of the nodes is left. */
+export async function stopNodes(nodes: readonly ProcessMark[]): Promise<void> {
+  for (const { pid } of nodes.filter(isRunning)) process.kill(pid, "SIGKILL");
+  // A suspended shell on the host can keep a dead process from being reaped.
+  const end = performance.now() + STOP_MILLIS;
+  while (nodes.some(isRunning) && performance.now() < end) await pause(20);
+}
+
+/** The router has the node's address too: other nodes reach its proxy, which connects to the link's address. */
+function link({ name, address, linkAddress }: MemberPlan, pid: number): void {
+  const router = `link set dev lo up
+    link add name to-${name} type veth peer name eth0 netns ${pid}
+    address add ${address}/32 dev lo
+    address add ${ROUTER} peer ${linkAddress} dev to-${name}
+    link set dev to-${name} up\n`;
+  const node = `link set dev lo up
+    address add ${address}/32 dev eth0
+    address add ${linkAddress} peer ${ROUTER} dev eth0
+    link set dev eth0 up
+    route add default via ${ROUTER} src ${linkAddress}\n`;
+  execFileSync("ip", ["-batch", "-"], { env, input: router });
+  execFileSync("nsenter", [`--target=${pid}`, "--net", "ip", "-batch", "-"], { env, input: node });
+}
+
+/** The prefix of a command on the node whose process 1 is `pid`. The router is in its user namespace already. */
+export function onNode(pid: number, from: "host" | "router"): string[] {
+  return [...entering(pid, from), ...UNPRIVILEGED];
+}
+
+export function mountVolume(pid: number, path: string, megabytes: number): void {
+  const [command, ...words] = entering(pid, "host");
+  execFileSync(command!, [...words, "mount", "-n", "-t", "tmpfs", `-osize=${megabytes}m`, "volume", path], {
+    env,
+  });
+}
+
+function entering(pid: number, from: "host" | "router"): string[] {
+  const user = from === "host" ? ["--user", "--preserve-credentials"] : [];
+  return ["nsenter", `--target=${pid}`, ...user, ...KINDS];
+}
+
+function ownFiles(): string[] {
+  if (IS_EXECUTABLE) return [process.execPath];
+  // An installed package has its dependencies beside it.
+  const installed = /^.*?\/node_modules(?=\/)/.exec(packageRoot()) ?? [];
+  const parts = ["package.json", "bin", "dist", "node_modules"].map((part) => join(packageRoot(), part));
+  return [process.execPath, ...installed, ...parts.filter((path) => existsSync(path))];
+}
