@@ -1,4 +1,4 @@
-import { copyFileSync, mkdirSync } from "node:fs";
+import { copyFileSync, mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
@@ -91,6 +91,8 @@ class Trial {
   readonly #looks: string[] = [];
   #at = performance.now();
   #seconds = { start: 0, inject: 0, diagnose: 0, heal: 0 };
+  /** The flags for the next look, if the last steps have collected files on the nodes. */
+  #from = "";
   #finding: string | undefined;
   #byHand: string | undefined;
   #health: Health = { isHealed: false, why: "nothing was tried", writes: 0, destroyed: 0 };
@@ -134,10 +136,11 @@ class Trial {
     let finding: Reported | undefined = first;
     let health = this.#health;
     for (let round = 0; round < ROUNDS_MAX; round++) {
+      this.#from = "";
       if (finding !== undefined) await this.#follow(lab, finding.fix);
       health = await this.#healed(lab);
       if (health.isHealed) break;
-      [finding] = await runDoctor(lab, nodeOf(this.#lesson));
+      [finding] = await runDoctor(lab, nodeOf(this.#lesson), this.#from);
     }
     this.#seconds.heal = this.#lap();
     this.#health = health;
@@ -164,8 +167,17 @@ class Trial {
       const failure = await runUntilAccepted(command, lab, node);
       this.#commands.push(`[${node}] ${command}${failure === "" ? "" : `   # failed: ${failure}`}`);
       if (failure !== "") break;
+      const file = /^cairn doctor collect ([\w.-]+)$/.exec(command)?.[1];
+      if (file !== undefined) this.#fetch(lab, node, file);
     }
     await this.#repairByHand(lab);
+  }
+
+  /** Brings a collected file to the node of the person on call. */
+  #fetch(lab: Lab, node: string, file: string): void {
+    const home = (name: string): string => memberPaths(lab.directory, name).home;
+    renameSync(join(home(node), file), join(home(nodeOf(this.#lesson)), `from-${file}`));
+    this.#from += ` --from from-${file}`;
   }
 
   async #repairByHand(lab: Lab): Promise<void> {
@@ -215,8 +227,8 @@ class Trial {
 }
 
 /** Returns the findings in the doctor's order. */
-async function runDoctor(lab: Lab, node: string): Promise<readonly Reported[]> {
-  const { text, error } = await lab.execute(node, "cairn doctor --output json");
+async function runDoctor(lab: Lab, node: string, from = ""): Promise<readonly Reported[]> {
+  const { text, error } = await lab.execute(node, `cairn doctor --output json${from}`);
   try {
     return (JSON.parse(text) as { findings: readonly Reported[] }).findings;
   } catch {
