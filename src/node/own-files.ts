@@ -1,6 +1,6 @@
 // Reaches Cairn's own files and programs, which are on disk in the package and assets in the single
 // executable (decision 124). Other code must never open, spawn or start them by their path.
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import type * as Threads from "node:worker_threads";
@@ -30,4 +30,13 @@ export function startThread(module: URL): Threads.Worker {
 /** The first words of a command line that starts a program of bin/: `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
 export function ownCommand(name: string): readonly [string, string] {
   return [process.execPath, IS_EXECUTABLE ? PROGRAM_FLAG + name : join(packageRoot(), "bin", name)];
+}
+
+/** The files and folders that a process needs to run `ownCommand`. */
+export function ownFiles(): string[] {
+  if (IS_EXECUTABLE) return [process.execPath];
+  // An installed package has its dependencies beside it.
+  const installed = /^.*?\/node_modules(?=\/)/.exec(packageRoot()) ?? [];
+  const parts = ["package.json", "bin", "dist", "node_modules"].map((part) => join(packageRoot(), part));
+  return [process.execPath, ...installed, ...parts.filter((path) => existsSync(path))];
 }

@@ -1,3 +1,5 @@
+// `cairn lab run`: tests the doctor with every lesson. Causes the fault, expects the doctor to rank its cause
+// first, runs the printed commands unchanged, and expects the cluster to be healthy again.
 import { copyFileSync, mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";

@@ -1,3 +1,5 @@
+// Saves a backup of a lab's cluster and restores it on all members, with etcdctl and etcdutl, like an
+// operator.
 import { copyFileSync } from "node:fs";
 import { MEMBER_NAMES, memberPaths } from "../../lab-state/layout.ts";
 import type { Lab } from "./lab.ts";

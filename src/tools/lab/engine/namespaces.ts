@@ -2,12 +2,11 @@
 // unnamed and belong to the lab's user namespace, so they end with their processes. Nothing is ever mounted
 // or linked in the host's namespaces.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { IS_EXECUTABLE } from "../../../node/own-files.ts";
-import { packageRoot } from "../../../node/package-root.ts";
+import { ownFiles } from "../../../node/own-files.ts";
 import { isRunning, type ProcessMark } from "../../../node/process-mark.ts";
 import { type MemberPlan, nodePlan, ROUTER } from "../../lab-state/layout.ts";
 
@@ -122,12 +121,4 @@ export function mountVolume(pid: number, path: string, megabytes: number): void 
 function entering(pid: number, from: "host" | "router"): string[] {
   const user = from === "host" ? ["--user", "--preserve-credentials"] : [];
   return ["nsenter", `--target=${pid}`, ...user, ...KINDS];
-}
-
-function ownFiles(): string[] {
-  if (IS_EXECUTABLE) return [process.execPath];
-  // An installed package has its dependencies beside it.
-  const installed = /^.*?\/node_modules(?=\/)/.exec(packageRoot()) ?? [];
-  const parts = ["package.json", "bin", "dist", "node_modules"].map((part) => join(packageRoot(), part));
-  return [process.execPath, ...installed, ...parts.filter((path) => existsSync(path))];
 }

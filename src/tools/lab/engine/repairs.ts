@@ -1,3 +1,5 @@
+// Repairs that commands on the members' machines cannot make: fixing the network, replacing a disk, stopping
+// a client. A learner requests them by the cause that they have found (`cairn lab repair network`).
 import { MEMBER_NAMES } from "../../lab-state/layout.ts";
 import { certify } from "./create-lab.ts";
 import { speedUp } from "./disk-faults.ts";

@@ -1,3 +1,4 @@
+// The certificates of all members expired a day ago.
 import { MEMBER_NAMES } from "../../lab-state/layout.ts";
 import { certify } from "../engine/create-lab.ts";
 import { renewCertificates } from "../engine/repairs.ts";
