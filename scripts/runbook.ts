@@ -75,7 +75,7 @@ function section({ id, title, symptom, cause, effect }: Finding): string {
   const lines = [
     `<a id="${anchor(id)}"></a>\n### ${title}`,
     `**You see**: ${symptom}`,
-    `**The doctor says** (\`${id}\`): ${example === undefined ? title : sentence(example.summary)}`,
+    `**The doctor says** (\`${id}\`): ${example === undefined ? title : sentence(example.summary, [example.subject ?? "", "b", "c"])}`,
     `**Cause**: ${cause} **If nothing is done**: ${effect}`,
   ];
   if (example === undefined) return [...lines, "**Fix**: `cairn doctor` prints the commands."].join("\n\n");

@@ -16,10 +16,9 @@ const NORMAL_LOAD = ["--clients", "4", "--think", "20ms"];
 /** etcd's default. The findings read the log. */
 const USUAL_LOG = { logLevel: "info" };
 /**
- * True findings about the tests' surroundings: the data may be in a container's own layer, and the pinned etcd 3.5
- * has known bugs.
+ * True findings about the tests' surroundings: the data may be in a container's own layer.
  */
-const OF_THE_TEST = new Set(["disk.kind", "ver.advisory", "ver.known-bad"]);
+const OF_THE_TEST = new Set(["disk.kind"]);
 
 interface Report {
   readonly target: { readonly endpoints: readonly string[] };

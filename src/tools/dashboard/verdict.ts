@@ -1,10 +1,9 @@
 // The doctor's verdict on a sample. The checks run in slices, because a member's requests share this thread.
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { diagnose, hasLooked } from "../doctor/diagnose.ts";
+import { diagnose, type Problem } from "../doctor/diagnose.ts";
 import type { Finding } from "../doctor/finding.ts";
 import { allFindings } from "../doctor/findings/all.ts";
 import { type MemberView, OBSERVATION_FORMAT, type Observation, type Target } from "../doctor/observation.ts";
-import { statusOf } from "../doctor/report/json.ts";
 import type { Verdict } from "./page/api.ts";
 
 const SLICE_MILLIS = 1;
@@ -31,18 +30,21 @@ export async function verdictOf(target: Target, members: readonly MemberView[]):
       checked.push(finding); // `diagnose` counts a check that throws as undecided.
     }
   }
-  const { verdict, problems, healthy, undecided } = diagnose(seen, checked);
+  const { verdict, status, problems, advisories, healthy, undecided } = diagnose(seen, checked);
+  const isSilent = !members.some(({ reachable }) => reachable);
   return {
-    status: hasLooked(seen) ? statusOf(problems) : "critical",
-    text: hasLooked(seen) ? verdict : "No member answers. Run cairn doctor on a member's machine.",
-    passed: healthy,
+    status: isSilent ? "critical" : status === "unknown" ? "warning" : status,
+    text: isSilent ? "No member answers. Run cairn doctor on a member's machine." : verdict,
+    passed: isSilent ? 0 : healthy,
     undecided: undecided.length,
-    problems: problems.map(({ finding: { title, effect }, occurrence: { severity, summary, fix } }) => ({
-      severity,
-      title,
-      summary,
-      effect,
-      fix,
-    })),
+    problems: problems.map(row),
+    advisories: advisories.map(row),
   };
+}
+
+function row({
+  finding: { title, effect },
+  occurrence: { severity, summary, fix },
+}: Problem): Verdict["problems"][number] {
+  return { severity, title, summary, effect, fix };
 }

@@ -5,7 +5,7 @@ import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { writeArchive } from "./archive.ts";
 import { readBackupStore } from "./collect/backup-store.ts";
-import { type Diagnosis, diagnose, hasLooked } from "./diagnose.ts";
+import { type Diagnosis, diagnose } from "./diagnose.ts";
 import { DoctorExit } from "./exit.ts";
 import { explainText, listText } from "./explain.ts";
 import { allFindings } from "./findings/all.ts";
@@ -49,9 +49,9 @@ export async function runDoctor({ flags, args, output }: Invocation): Promise<vo
   if (from.length === 0 && flags.bool("watch")) return await watch(flags, show, (text) => output.out(text));
   const seen =
     from.length === 0 ? await collectObservation(flags) : await withStore(readSaved(from), flags, false);
-  const diagnosis = diagnose(seen, findings);
+  const diagnosis = diagnose(seen, findings, { isStrict: flags.bool("strict") });
   show(diagnosis, seen);
-  const code = exitCode(diagnosis, seen);
+  const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
 }
 
@@ -82,7 +82,7 @@ async function watch(
   let before: Diagnosis | undefined;
   for (;;) {
     const seen = await lookAgain();
-    const diagnosis = diagnose(seen, findings);
+    const diagnosis = diagnose(seen, findings, { isStrict: flags.bool("strict") });
     if (before === undefined) show(diagnosis, seen);
     else print(changesText(before, diagnosis, seen.takenAt));
     before = diagnosis;
@@ -177,7 +177,7 @@ function width(): number {
   return Math.min(process.stdout.columns ?? COLUMNS.usual, COLUMNS.most);
 }
 
-function exitCode(diagnosis: Diagnosis, seen: Observation): number {
-  if (diagnosis.problems.some(({ occurrence }) => occurrence.severity !== "info")) return DoctorExit.Findings;
-  return hasLooked(seen) ? DoctorExit.Healthy : DoctorExit.CouldNotLook;
+function exitCode({ status }: Diagnosis): number {
+  if (status === "unknown") return DoctorExit.CouldNotLook;
+  return status === "healthy" ? DoctorExit.Healthy : DoctorExit.Findings;
 }

@@ -6,8 +6,9 @@ import { withoutControlPlane } from "./advice/eks-advice.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { type Finding, type Occurrence, SEVERITIES, type Verdict } from "./finding.ts";
 import type { Gap, Observation } from "./observation.ts";
-import { EXPLAINS, explains, isGeneralSymptom } from "./ranking.ts";
+import { canExplain, EXPLAINS, explains, isGeneralSymptom } from "./ranking.ts";
 import { signsOf } from "./signs.ts";
+import { type Conclusion, conclude, namesIn } from "./verdict.ts";
 
 /** One fault, with its effects. */
 export type Problem = {
@@ -16,20 +17,29 @@ export type Problem = {
   readonly follows: readonly Problem[];
 };
 
-export type Diagnosis = {
-  readonly verdict: string;
+export type Diagnosis = Conclusion & {
   /** The most likely cause comes first. */
   readonly problems: readonly Problem[];
+  /** Risks that are no fault of the running cluster; one entry for each finding. */
+  readonly advisories: readonly Problem[];
+  /** Words that reports must not capitalize. */
+  readonly names: readonly string[];
   readonly gaps: readonly Gap[];
   /** Findings without enough data for a verdict, and what was missing. */
   readonly undecided: readonly { readonly id: string; readonly missing: readonly string[] }[];
-  /** The number of findings that found no problem. */
+  /** The number of findings that found no problem; 0 if the status is unknown. */
   readonly healthy: number;
 };
 
 type Found = { readonly finding: Finding; readonly occurrence: Occurrence };
 
-export function diagnose(seen: Observation, findings: readonly Finding[]): Diagnosis {
+/** `isStrict`: advisories count for the verdict and the status, after all faults. */
+export function diagnose(
+  seen: Observation,
+  findings: readonly Finding[],
+  { isStrict = false } = {},
+): Diagnosis {
+  const advisories: Problem[] = [];
   const found: Found[] = [];
   const undecided: { id: string; missing: readonly string[] }[] = [];
   let healthy = 0;
@@ -37,13 +47,18 @@ export function diagnose(seen: Observation, findings: readonly Finding[]): Diagn
     // Without an EKS cluster, missing responses of AWS are not worth mentioning.
     if (seen.eks === undefined && finding.id.startsWith("eks.")) continue;
     const { occurrences, blind = [] } = judge(finding, seen);
-    for (const occurrence of occurrences) found.push({ finding, occurrence });
+    if (finding.isAdvisory === true && occurrences.length > 0)
+      advisories.push({ finding, occurrence: merged(occurrences), follows: [] });
+    else for (const occurrence of occurrences) found.push({ finding, occurrence });
     if (occurrences.length > 0) continue;
     if (blind.length > 0) undecided.push({ id: finding.id, missing: blind });
     else healthy++;
   }
   const problems = rank(found);
-  return { verdict: verdictOf(problems, seen), problems, gaps: seen.gaps, undecided, healthy };
+  advisories.sort(byWeight);
+  const conclusion = conclude(occurrencesIn(isStrict ? [...problems, ...advisories] : problems), seen);
+  if (conclusion.status === "unknown") healthy = 0;
+  return { ...conclusion, problems, advisories, names: namesIn(seen), gaps: seen.gaps, undecided, healthy };
 }
 
 /**
@@ -93,7 +108,8 @@ function checked(finding: Finding, seen: Observation): Verdict {
 /** Puts every effect under its strongest cause. A finding without a cause becomes a problem. */
 function rank(found: readonly Found[]): Problem[] {
   const causes = new Map<Found, Found>();
-  for (const effect of found) {
+  // Weakest first: if two findings could explain each other, the stronger one becomes the cause.
+  for (const effect of found.toSorted((a, b) => strength(b) - strength(a))) {
     const cause = causeOf(effect, found, causes);
     if (cause !== undefined) causes.set(effect, cause);
   }
@@ -118,6 +134,7 @@ function causeOf(
   const candidates = found.filter((cause) => {
     // A finding of severity info never explains a fault, and no finding explains its own cause.
     if (cause.occurrence.severity === "info" && effect.occurrence.severity !== "info") return false;
+    if (!canExplain(cause.finding.id, cause.occurrence)) return false;
     const rule = explains(cause.finding.id, effect.finding.id);
     if (rule === undefined || leadsTo(effect, cause, causes)) return false;
     return rule.where === "anywhere" || sameSubject(cause.occurrence, effect.occurrence);
@@ -144,29 +161,23 @@ function strength({ finding }: Found): number {
 function byWeight(a: Found, b: Found): number {
   const severity = SEVERITIES.indexOf(a.occurrence.severity) - SEVERITIES.indexOf(b.occurrence.severity);
   const symptom = Number(isGeneralSymptom(a.finding.id)) - Number(isGeneralSymptom(b.finding.id));
-  return severity || symptom || strength(a) - strength(b);
+  const forecast = Number(a.occurrence.isForecast === true) - Number(b.occurrence.isForecast === true);
+  return severity || forecast || symptom || strength(a) - strength(b);
 }
 
-/** False if nothing answered, or all refused the doctor: then "no problem" would mean nothing. */
-export function hasLooked({ members, kubernetes, eks }: Observation): boolean {
-  if (eks !== undefined || members.some(({ reachable }) => reachable)) return true;
-  return (kubernetes?.replicas ?? []).some(({ failedAt, http, metrics }) => {
-    const code = http["/readyz?verbose"]?.code ?? 0;
-    return failedAt !== "auth" && (metrics !== undefined || code === 200 || code >= 500);
-  });
+/** One entry for all members, with the texts of the worst. */
+function merged(occurrences: readonly Occurrence[]): Occurrence {
+  const worst = SEVERITIES.flatMap((each) => occurrences.filter(({ severity }) => severity === each))[0]!;
+  if (occurrences.length === 1) return worst;
+  const subjects = new Set(occurrences.flatMap(({ subject }) => subject ?? []));
+  return {
+    ...worst,
+    ...(subjects.size === 0 ? {} : { subject: [...subjects].join(", ") }),
+    summary: [...new Set(occurrences.map(({ summary }) => summary))].join("; "),
+    fix: worst.fix.map(({ on: _, ...step }) => step),
+  };
 }
 
-function verdictOf(problems: readonly Problem[], seen: Observation): string {
-  const first = problems.find(({ occurrence }) => occurrence.severity !== "info");
-  if (first !== undefined) {
-    const { summary, fix } = first.occurrence;
-    const next = fix[0] === undefined ? "" : ` Now: ${fix[0].text.replace(/\.$/, "")}.`;
-    return `${capital(summary)}.${next}`;
-  }
-  if (!hasLooked(seen)) return "Nothing could be looked at; see below what to do.";
-  return "No problem was found.";
-}
-
-function capital(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
+function occurrencesIn(problems: readonly Problem[]): Occurrence[] {
+  return problems.flatMap(({ occurrence, follows }) => [occurrence, ...occurrencesIn(follows)]);
 }

@@ -15,6 +15,8 @@ export type Finding = {
   readonly cause: string;
   /** The consequence for the cluster if nothing is done. */
   readonly effect: string;
+  /** A risk or a matter of hardening, not a fault: it decides the verdict and exit code only with --strict. */
+  readonly isAdvisory?: boolean;
   readonly check: (seen: Observation) => Verdict;
 };
 
@@ -31,6 +33,8 @@ export type Occurrence = {
   readonly severity: Severity;
   /** Name of the member, node or API server. Absent if the whole cluster is affected. */
   readonly subject?: string;
+  /** The fault lies ahead, so it is not the cause of a present one. */
+  readonly isForecast?: boolean;
   /** One sentence with the measured value: "the volume of /var/lib/etcd has 3 % left". */
   readonly summary: string;
   readonly evidence: readonly Evidence[];

@@ -12,6 +12,7 @@ import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
 import type { KubernetesSeen } from "./collect/kubernetes/kubernetes.ts";
 import { collectMembers, type MembersSeen } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
+import { withPaths } from "./collect/paths.ts";
 import { withPeers } from "./collect/peers.ts";
 import { DoctorExit } from "./exit.ts";
 import { allFindings } from "./findings/all.ts";
@@ -84,7 +85,8 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     gaps: [...unusable, ...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
   });
   if (connection === undefined) return seen;
-  return await withKeys(seen, await allFindings(), connection, deadline, options.keys);
+  const probed = await withPaths(seen, connection, deadline, options.node.root);
+  return await withKeys(probed, await allFindings(), connection, deadline, options.keys);
 }
 
 /** The kubeconfig leads to a cluster of EKS. */

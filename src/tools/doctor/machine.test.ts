@@ -79,7 +79,7 @@ async function lookAt(found: Found, root: string, attempts = 10): Promise<Observ
     aws: { region: "", profile: "", logs: false },
   });
   const [member] = seen.members;
-  const isSlow = member?.metrics === undefined || member.access?.withCertificate === undefined;
+  const isSlow = member?.metrics === undefined || member.access?.withoutCertificate === undefined;
   return isSlow && attempts > 1 ? lookAt(found, root, attempts - 1) : seen;
 }
 
@@ -122,7 +122,7 @@ test("kubeadm's member, its files and its API server's flags are found", () =>
 
     const { members, node } = await lookAt(found, root);
     assert.equal(members[0]?.error, undefined);
-    assert.equal(members[0]?.access?.withCertificate, "accepted");
+    assert.equal(members[0]?.access?.withoutCertificate, "refused");
     assert.deepEqual([node?.memberName, node?.isRunning], ["node-a", false]);
     assert.deepEqual(
       node?.certificates.map(({ from }) => from),

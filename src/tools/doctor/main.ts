@@ -27,7 +27,7 @@ where no etcd is found: then the kubeconfig's current context is used. If that i
 Amazon EKS, AWS is asked as well, with the credentials of the aws command. docs/eks.md names the
 packages and the permissions that this needs.
 
-Exit code: 0 healthy, 1 something is wrong, 2 nothing could be looked at.`;
+Exit code: 0 healthy, 1 something is wrong, 2 too little was seen to tell.`;
 
 const EXAMPLE = `  cairn doctor
   cairn doctor --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
@@ -85,6 +85,7 @@ const DOCTOR: CommandSpec = {
   persistentFlags: TARGET_FLAGS,
   flags: [
     string("output", "text, json or markdown", "text"),
+    bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show notes and undecided checks too"),
     strings(
       "from",

@@ -21,6 +21,8 @@ export type Observation = {
    * Further members on that machine, as in a lab. Findings only use `node` and are run once for each member.
    */
   readonly otherNodes?: readonly NodeView[];
+  /** The connections that were tried from the doctor's machine. */
+  readonly paths?: readonly PathView[];
   readonly kubernetes?: KubernetesView;
   readonly eks?: EksView;
   readonly history?: HistoryView;
@@ -110,12 +112,33 @@ export type MemberView = {
   readonly clock?: { readonly aheadMillis: number; readonly withinMillis: number };
 };
 
+/** The steps of a connection, in order. "files": the caller's own certificate and key. */
+export type Layer = "files" | "name" | "route" | "port" | "tls" | "answer";
+
+export type PathView = {
+  readonly kind: "client" | "peer" | "apiserver";
+  /** Whose certificate was used: a member's name, "the doctor" or "the API server". */
+  readonly from: string;
+  /** The member's name, or the address if no member is known to have it. */
+  readonly to: string;
+  readonly url: string;
+  /** The certificate that was presented. */
+  readonly certificate?: CertificateView;
+  /** Absent if the path works. */
+  readonly failure?: PathFailure;
+};
+
+export type PathFailure = {
+  readonly layer: Layer;
+  readonly error: string;
+  /** The time ran out. */
+  readonly isSilent?: boolean;
+  /** The side that did not accept the other's certificate. */
+  readonly refusedBy?: "caller" | "member";
+};
+
 export type AccessView = {
   readonly withoutCertificate?: "accepted" | "refused";
-  /** With the doctor's own certificate. */
-  readonly withCertificate?: "accepted" | "refused";
-  /** The TLS alert with which the connection was refused. */
-  readonly alert?: string;
 };
 
 export type StatusView = {

@@ -1,5 +1,7 @@
 // Causes and effects among findings, as data. A finding is listed under its cause, if that was found as well.
 
+import type { Occurrence } from "./finding.ts";
+
 export type Explains = {
   readonly cause: string;
   /** Ids, or `area.*`. */
@@ -14,6 +16,14 @@ const GENERAL_SYMPTOMS = ["leader.flapping", "load.*", "read.index-slow"] as con
 /** A symptom that no finding explains is listed after all findings that name a cause. */
 export function isGeneralSymptom(id: string): boolean {
   return GENERAL_SYMPTOMS.some((symptom) => matches(symptom, id));
+}
+
+/** Below critical, these say that something is close to failing, or fails for somebody else. */
+const CAUSES_IF_CRITICAL = new Set(["disk.full", "disk.inodes", "tls.client-cert"]);
+
+/** What has not happened yet explains nothing. */
+export function canExplain(id: string, { severity, isForecast }: Occurrence): boolean {
+  return isForecast !== true && (severity === "critical" || !CAUSES_IF_CRITICAL.has(id));
 }
 
 /** `pattern` is an id, or `area.*`. */
@@ -63,6 +73,8 @@ export const EXPLAINS: readonly Explains[] = [
       "leader.*",
       "tls.client-cert",
       "tls.ca-not-loaded",
+      "tls.peer",
+      "apiserver.etcd-path",
       "api.*",
       "ctrl.*",
       "node.leases",
@@ -71,17 +83,31 @@ export const EXPLAINS: readonly Explains[] = [
   },
   {
     cause: "tls.ca-not-loaded",
-    effects: ["tls.client-cert", "member.down", "quorum.*", "net.*", "api.*"],
+    effects: [
+      "tls.client-cert",
+      "tls.peer",
+      "apiserver.etcd-path",
+      "member.down",
+      "quorum.*",
+      "net.*",
+      "api.*",
+    ],
     where: "anywhere",
   },
   { cause: "tls.client-cert", effects: ["member.down", "quorum.*", "api.*", "ctrl.*"], where: "anywhere" },
   {
     // A member whose certificate is rejected is isolated, although its process runs.
     cause: "tls.untrusted",
-    effects: ["member.down", "quorum.*", "net.*", "leader.*", "api.*"],
+    effects: ["member.down", "quorum.*", "net.*", "leader.*", "api.*", "tls.peer", "apiserver.etcd-path"],
     where: "anywhere",
   },
   { cause: "tls.san", effects: ["member.down", "quorum.no-spare", "net.*"], where: "same" },
+  {
+    cause: "tls.peer",
+    effects: ["member.down", "quorum.*", "net.*", "api.*", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  { cause: "apiserver.etcd-path", effects: ["api.*", "ctrl.*", "node.leases"], where: "anywhere" },
   {
     cause: "data.corrupt-alarm",
     effects: ["data.hash-differs", "member.down", "quorum.no-spare", "api.*", "ctrl.*"],
@@ -115,7 +141,11 @@ export const EXPLAINS: readonly Explains[] = [
     effects: ["member.even", "member.change-refused", "quorum.no-spare", "net.buffer-full"],
     where: "anywhere",
   },
-  { cause: "member.advertise", effects: ["member.down", "quorum.no-spare"], where: "anywhere" },
+  {
+    cause: "member.advertise",
+    effects: ["net.client-path", "member.down", "quorum.no-spare"],
+    where: "anywhere",
+  },
   { cause: "member.cluster-id", effects: ["member.*", "net.*", "quorum.*", "data.*"], where: "anywhere" },
   // Lack of processor time also makes disk and network look slow.
   {
@@ -169,6 +199,12 @@ export const EXPLAINS: readonly Explains[] = [
     effects: ["quorum.*", "net.*", "member.views-differ", "snapshot.loop", "api.*", ...GENERAL_SYMPTOMS],
     where: "anywhere",
   },
+  {
+    cause: "net.peer-path",
+    effects: ["member.down", "quorum.*", "api.*", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  { cause: "net.client-path", effects: ["member.down", "quorum.*"] },
   {
     cause: "quorum.lost",
     effects: [

@@ -27,9 +27,11 @@ export function changesText(before: Diagnosis, after: Diagnosis, takenAt: string
   const added = [...now].filter(([key]) => !old.has(key));
   const gone = [...old].filter(([key]) => !now.has(key));
   const text = [
-    ...added.map(([, one]) => line(one.occurrence.severity, one, sentence(one.occurrence.summary))),
+    ...added.map(([, one]) =>
+      line(one.occurrence.severity, one, sentence(one.occurrence.summary, after.names)),
+    ),
     ...gone.map(([, one]) => line("gone", one, "it is no longer seen.")),
   ].join("");
-  if (text === "") return "";
+  if (text === "" && before.status === after.status) return "";
   return now.size === 0 ? `${text}${time} ${after.verdict}\n` : text;
 }

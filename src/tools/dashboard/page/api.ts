@@ -72,6 +72,7 @@ export type Verdict = {
     effect: string;
     fix: readonly { text: string; command?: string; on?: string; destructive?: boolean }[];
   }[];
+  advisories: Verdict["problems"];
 };
 
 export type Sample = {

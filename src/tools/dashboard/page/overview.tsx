@@ -52,6 +52,13 @@ export function OverviewView() {
           <Plot title="Latency, slowest member" points={points} series={LATENCIES} format={millis} />
           <Plot title="Database" points={points} series={[["bytes", "Largest member"]]} format={size} />
         </div>
+        {verdict.advisories.length > 0 && (
+          <Card title="Advisories">
+            {verdict.advisories.map((advisory) => (
+              <Finding key={advisory.title} {...advisory} />
+            ))}
+          </Card>
+        )}
         {notes.length > 0 && (
           <Card title="Notes of the doctor">
             {notes.map((note, at) => (

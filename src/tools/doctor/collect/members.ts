@@ -7,7 +7,7 @@ import type { Deadline } from "./deadline.ts";
 import { dial } from "./dial.ts";
 import { type Identity, MemberCalls } from "./member-calls.ts";
 import { MemberPages, type Pages } from "./member-pages.ts";
-import { probeAccess } from "./tls-probe.ts";
+import { probeAccess } from "./path-probe.ts";
 import { adviceFor } from "./why.ts";
 
 const DIAL_MILLIS = 2000;
@@ -63,10 +63,7 @@ function begin(endpoint: string, connection: Connection, deadline: Deadline): Vi
       error === undefined || connection.metricsUrls.length > 0
         ? new MemberPages(endpoint, connection, deadline, pageGaps).read(identity.then(({ id }) => id))
         : undefined;
-    const access =
-      certificate === undefined
-        ? undefined
-        : probeAccess(endpoint, connection.tls, deadline.left(DIAL_MILLIS));
+    const access = certificate === undefined ? undefined : probeAccess(endpoint, deadline.left(DIAL_MILLIS));
     const known = await identity;
     const read = known.reachable ? await calls.timedReads(pages) : {};
     calls.close();

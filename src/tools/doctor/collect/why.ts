@@ -29,7 +29,7 @@ export function adviceFor(why: string): string {
     return "use a user with the root role: etcd refuses this call to all others";
   if (/certificate|x509|tls/i.test(why)) return "check --cacert, --cert and --key";
   if (/reading server preface/.test(why))
-    return "no etcd answers there without TLS: use https:// with --cacert, --cert and --key, or another port";
+    return "the port closed the connection: check the scheme (http:// or https://), --cert and --key";
   if (/ECONNREFUSED/.test(why))
     return "nothing listens there: name the members with --endpoints, or start the member";
   if (/ENOTFOUND|EAI_AGAIN/.test(why)) return "the name is not known here: use an address";

@@ -23,7 +23,14 @@ export function links({ members }: Observation): Link[] {
     .map(identified)
     .filter(({ reachable, metrics, id }) => (reachable || metrics !== undefined) && id !== "");
   return up.flatMap((a, at) =>
-    up.slice(at + 1).map((b) => ({ a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) })),
+    up
+      .slice(at + 1)
+      .map(
+        (b): Link =>
+          isSilent(a, b) || isSilent(b, a)
+            ? { a, b, fromA: "down", fromB: "down" }
+            : { a, b, fromA: side(a.metrics, b.id), fromB: side(b.metrics, a.id) },
+      ),
   );
 }
 
@@ -32,6 +39,33 @@ export function links({ members }: Observation): Link[] {
  * times.
  */
 const BREAKS_MIN = 3;
+
+const RECEIVED = "etcd_network_peer_received_bytes_total";
+/** An idle stream carries a heartbeat every 1.7 s. */
+const SILENCE_SECONDS_MIN = 3;
+
+/**
+ * If packets are dropped, etcd's gauge stays at 1, and without a first connection it does not exist. So count what
+ * arrives: a member without a leader asks every voter for its vote, and the leader sends to every member.
+ */
+function isSilent(lost: MemberView, other: MemberView): boolean {
+  const [own, theirs] = [lost.metrics, other.metrics];
+  if (
+    own === undefined ||
+    theirs === undefined ||
+    Math.min(own.seconds, theirs.seconds) < SILENCE_SECONDS_MIN
+  )
+    return false;
+  const isPeer =
+    lost.status?.clusterId === other.status?.clusterId && other.memberList?.some(({ id }) => id === lost.id);
+  const stays = (metrics: MetricsView, value: number): boolean =>
+    [gauge, gaugeBefore].every((read) => read(metrics, "etcd_server_has_leader") === value);
+  if (!isPeer || !stays(own, 0)) return false;
+  if (increase(own, RECEIVED, { From: other.id }) || increase(theirs, RECEIVED, { From: lost.id }))
+    return false;
+  // Elections can be further apart than the readings, so silence between two members without a leader proves less.
+  return stays(theirs, 1) || !increase(own, RECEIVED);
+}
 
 /** An overloaded member may serve metrics but not answer calls. Its id is also in the metrics. */
 function identified(member: MemberView): MemberView {

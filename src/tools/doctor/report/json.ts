@@ -6,7 +6,7 @@ import type { Observation } from "../observation.ts";
 export const REPORT_FORMAT = 1;
 
 export function jsonReport(
-  { verdict, problems, gaps, undecided, healthy }: Diagnosis,
+  { verdict, status, problems, advisories, gaps, undecided, healthy }: Diagnosis,
   { takenAt, target }: Observation,
 ): string {
   const report = {
@@ -14,19 +14,14 @@ export function jsonReport(
     takenAt,
     target: { kind: target.kind, foundBy: target.foundBy, endpoints: target.endpoints },
     verdict,
-    status: statusOf(problems),
+    status,
     findings: problems.map(plain),
+    advisories: advisories.map(plain),
     couldNotLook: gaps,
     undecided,
     healthyChecks: healthy,
   };
   return `${JSON.stringify(report, undefined, 2)}\n`;
-}
-
-export function statusOf(problems: readonly Problem[]): "healthy" | "warning" | "critical" {
-  const severities = new Set(problems.map(({ occurrence }) => occurrence.severity));
-  if (severities.has("critical")) return "critical";
-  return severities.has("warning") ? "warning" : "healthy";
 }
 
 function plain({ finding, occurrence, follows }: Problem): unknown {

@@ -1,31 +1,36 @@
 // The diagnosis as Markdown, for tickets: the same content as on the terminal, with commands in code blocks.
 import type { Diagnosis, Problem } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";
-import { sentence } from "./text.ts";
+import { CAUTION, sentence } from "./text.ts";
 
-export function markdownReport({ verdict, problems, gaps }: Diagnosis, { takenAt }: Observation): string {
-  const parts = [`**${verdict}**`, `Seen at ${takenAt}.`, ...problems.map(section)];
+export function markdownReport(
+  { verdict, problems, advisories, names, gaps }: Diagnosis,
+  { takenAt }: Observation,
+): string {
+  const parts = [`**${verdict}**`, `Seen at ${takenAt}.`, ...problems.map((one) => section(one, names))];
   if (gaps.length > 0) {
     const rows = gaps.map(({ what, why, advice }) => `- ${what}: ${why} (${advice})`);
     parts.push(`### Could not look at\n\n${rows.join("\n")}`);
   }
+  if (advisories.length > 0) parts.push("## Advisories", ...advisories.map((one) => section(one, names)));
   return `${parts.join("\n\n")}\n`;
 }
 
-function section({ finding, occurrence, follows }: Problem): string {
+function section({ finding, occurrence, follows }: Problem, names: readonly string[]): string {
   const { severity, subject, summary, evidence, against, fix, verify } = occurrence;
   const where = subject === undefined ? "" : ` on ${subject}`;
   const rows = evidence.map(
     ({ what, value, threshold = "", span }) => `| ${what} | ${value} | ${threshold} | ${span} |`,
   );
-  const steps = fix.map(({ text, command, on }, at) => {
+  const steps = fix.map(({ text, command, on, destructive }, at) => {
     const place = on === undefined ? "" : ` (on ${on})`;
     const block = command === undefined ? "" : `\n\n   \`\`\`\n   ${command}\n   \`\`\``;
-    return `${at + 1}. ${sentence(text)}${place}${block}`;
+    const caution = destructive === true ? `**${CAUTION}** ` : "";
+    return `${at + 1}. ${caution}${sentence(text, names)}${place}${block}`;
   });
   return [
     `### ${finding.title}${where} (${severity}, \`${finding.id}\`)`,
-    sentence(summary),
+    sentence(summary, names),
     ["| Evidence | Value | Expected | When |", "|---|---|---|---|", ...rows].join("\n"),
     ...(against.length > 0 ? [`Against it: ${against.join("; ")}.`] : []),
     `Effect: ${finding.effect}`,

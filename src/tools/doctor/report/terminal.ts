@@ -2,7 +2,7 @@
 // fix it, wrapped to the terminal's width. Only uses colours if the caller enables them.
 import type { Diagnosis, Problem } from "../diagnose.ts";
 import type { Severity } from "../finding.ts";
-import { sentence, wrapText } from "./text.ts";
+import { CAUTION, sentence, wrapText } from "./text.ts";
 
 export type Look = {
   readonly width: number;
@@ -15,7 +15,9 @@ const STYLES = {
   critical: "1;31",
   warning: "1;33",
   info: "36",
-  good: "1;32",
+  healthy: "1;32",
+  unknown: "1;33",
+  destructive: "31",
   dim: "2",
   bold: "1",
   command: "32",
@@ -24,22 +26,32 @@ type Paint = (style: keyof typeof STYLES, text: string) => string;
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
 
 export function terminalReport(diagnosis: Diagnosis, look: Look): string {
-  const { verdict, problems, gaps, undecided, healthy } = diagnosis;
+  const { verdict, status, problems, advisories, names, gaps, undecided, healthy } = diagnosis;
   const paint: Paint = (style, text) => (look.colours ? `\u001b[${STYLES[style]}m${text}\u001b[0m` : text);
-  const worst = problems[0]?.occurrence.severity ?? "info";
-  const lines = [paint(worst === "info" ? "good" : worst, wrapText(verdict, look.width)), ""];
-  const shown = problems.filter(({ occurrence }) => look.all || occurrence.severity !== "info");
-  for (const problem of shown) lines.push(...problemLines(problem, look.width, paint), "");
+  const lines = [paint(status, wrapText(verdict, look.width)), ""];
+  const isShown = ({ occurrence }: Problem): boolean => look.all || occurrence.severity !== "info";
+  const shown = problems.filter(isShown);
+  for (const problem of shown) lines.push(...problemLines(problem, look.width, paint, names), "");
   if (gaps.length > 0) {
     lines.push(paint("bold", "Could not look at"));
     for (const { what, why, advice } of gaps)
       lines.push(wrapText(`${what}: ${why}. ${sentence(advice)}`, look.width, "  "));
     lines.push("");
   }
-  const notes = problems.length - shown.length;
+  const advised = advisories.filter(isShown);
+  if (advised.length > 0) {
+    lines.push(paint("bold", look.all ? "Advisories" : "Advisories (--all shows the steps)"));
+    for (const one of advised)
+      if (look.all) lines.push(...problemLines(one, look.width, paint, names));
+      else lines.push(wrapText(`${one.finding.id}: ${one.occurrence.summary}.`, look.width, "  "));
+    lines.push("");
+  }
+  const notes = problems.length - shown.length + advisories.length - advised.length;
   const counts = [
-    `${healthy} checks are fine`,
-    ...(undecided.length > 0 ? [`${undecided.length} could not be decided`] : []),
+    ...(healthy > 0 ? [`${healthy} checks are fine`] : []),
+    ...(undecided.length > 0
+      ? [`${undecided.length}${healthy > 0 ? "" : " checks"} could not be decided`]
+      : []),
     ...(notes > 0 ? [`${notes} notes`] : []),
   ];
   const hint = look.all || notes + undecided.length === 0 ? "" : " (--all shows them)";
@@ -49,12 +61,17 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
   return `${lines.join("\n")}\n`;
 }
 
-function problemLines({ finding, occurrence, follows }: Problem, width: number, paint: Paint): string[] {
+function problemLines(
+  { finding, occurrence, follows }: Problem,
+  width: number,
+  paint: Paint,
+  names: readonly string[],
+): string[] {
   const { severity, subject, summary, evidence, against, fix, verify } = occurrence;
   const where = subject === undefined ? "" : ` on ${subject}`;
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${finding.title}${where}`)}  ${paint("dim", finding.id)}`,
-    wrapText(sentence(summary), width, "  "),
+    wrapText(sentence(summary, names), width, "  "),
   ];
   for (const { what, value, threshold, span } of evidence) {
     const limit = threshold === undefined ? "" : `, expected ${threshold}`;
@@ -64,10 +81,11 @@ function problemLines({ finding, occurrence, follows }: Problem, width: number, 
   lines.push(wrapText(`Effect: ${finding.effect}`, width, "  "));
   fix.forEach(({ text, command, on, destructive }, at) => {
     const place = on === undefined ? "" : ` (on ${on})`;
-    const warning = destructive === true ? " Interrupts service or deletes data." : "";
-    lines.push(wrapText(`${at + 1}. ${sentence(text)}${place}${warning}`, width, "  "));
+    const caution = destructive === true ? `${CAUTION} ` : "";
+    lines.push(wrapText(`${at + 1}. ${caution}${sentence(text, names)}${place}`, width, "  "));
     // Commands are never wrapped, so that they can be pasted.
-    if (command !== undefined) lines.push(paint("command", `       ${command}`));
+    if (command !== undefined)
+      lines.push(paint(destructive === true ? "destructive" : "command", `       ${command}`));
   });
   lines.push(`  Then check: ${paint("command", verify)}`);
   for (const follow of follows) lines.push(...followLines(follow, width, "  "));

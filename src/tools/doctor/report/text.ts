@@ -15,8 +15,15 @@ export function wrapText(text: string, width: number, indent = ""): string {
   return lines.join("\n");
 }
 
-/** Adds a capital letter and a full stop. */
-export function sentence(text: string): string {
-  const capital = text.charAt(0).toUpperCase() + text.slice(1);
-  return /[.!?:]$/.test(capital) ? capital : `${capital}.`;
+/** Stands before the text of a destructive step, so that it is read before the command is pasted. */
+export const CAUTION = "CAUTION, interrupts service or deletes data:";
+
+const PROGRAM = /^(etcd|kube(adm|ctl|let)$|systemd$|cairn$)/;
+
+/** Adds a full stop, and a capital letter unless the first word is an address, a program or one of `names`. */
+export function sentence(text: string, names: readonly string[] = []): string {
+  const word = /^[a-z]+(?=('s)?[,:.]?(\s|$))/.exec(text)?.[0];
+  const isName = word === undefined || PROGRAM.test(word) || names.includes(word);
+  const begun = isName ? text : text.charAt(0).toUpperCase() + text.slice(1);
+  return /[.!?:]$/.test(begun) ? begun : `${begun}.`;
 }

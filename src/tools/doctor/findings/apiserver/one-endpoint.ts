@@ -10,6 +10,7 @@ export const apiserverOneEndpoint: Finding = {
   symptom: "One control-plane node fails together with its etcd member, though the cluster has a quorum.",
   cause: "kubeadm's default: --etcd-servers names the local member only.",
   effect: "When this member is down or slow, so is the API server beside it; a load balancer has to notice.",
+  isAdvisory: true,
   check: (seen) => {
     const flags = seen.node?.apiServerFlags;
     if (flags === undefined)

@@ -10,6 +10,7 @@ export const backupSameDisk: Finding = {
   symptom: "Nothing.",
   cause: "Snapshots are saved beside the data, and not copied away.",
   effect: "The disk that takes the data takes the backups too; and they fill it.",
+  isAdvisory: true,
   check: (seen) => {
     const snapshots = snapshotsIn(seen);
     if (snapshots === undefined) return NO_SNAPSHOTS_SEEN;

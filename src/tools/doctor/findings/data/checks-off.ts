@@ -15,6 +15,7 @@ export const dataChecksOff: Finding = {
   symptom: "Nothing.",
   cause: "The checks are off by default in etcd.",
   effect: "A member whose data went wrong is noticed late, or never.",
+  isAdvisory: true,
   check: (seen) =>
     eachMember(seen, (member) => {
       // Cairn always compares the members' data.

@@ -25,8 +25,9 @@ export const leaderFlapping: Finding = {
       ...remembered(seen),
     ];
     if (counts.length === 0) return { occurrences: [], blind: ["no metrics or log of any member"] };
-    const most = counts.reduce((a, b) => (b.count > a.count ? b : a));
-    const severity = grade(most.count, { info: 1, warning: 2, critical: 4 });
+    const unexplained = ({ count, seconds }: Count): number => count - restartsWithin(seen, seconds);
+    const most = counts.reduce((a, b) => (unexplained(b) > unexplained(a) ? b : a));
+    const severity = grade(unexplained(most), { info: 1, warning: 2, critical: 4 });
     if (severity === undefined) return { occurrences: [] };
     const { leader } = cluster(seen);
     return {
@@ -54,7 +55,13 @@ export const leaderFlapping: Finding = {
   },
 };
 
-type Count = { readonly count: number; readonly evidence: Evidence };
+/** The changes of the last `seconds`. */
+type Count = { readonly count: number; readonly seconds: number; readonly evidence: Evidence };
+
+/** A leader that stops hands over, so a rolling restart changes the leader up to once for each member. */
+function restartsWithin(seen: Observation, seconds: number): number {
+  return seen.members.filter((member) => (uptimeSeconds(seen, member) ?? seconds) < seconds).length;
+}
 
 /**
  * A young process has counted all changes since its start, including its first leader. An old one has counted
@@ -73,6 +80,7 @@ function changes(seen: Observation, member: MemberView): Count[] {
   return [
     {
       count,
+      seconds: isYoung ? uptime : (member.metrics?.seconds ?? 0),
       evidence: {
         what: `leader changes that ${nameOf(member)} saw`,
         value: String(count),
@@ -92,7 +100,13 @@ function remembered({ history, takenAt }: Observation): Count[] {
     // A counter that falls was reset by a restart.
     const count = values.reduce((sum, value, at) => sum + Math.max(0, value - (values[at - 1] ?? value)), 0);
     const span = `in the last ${WINDOW_SECONDS / 60} min`;
-    return [{ count, evidence: { what: "leader changes", value: String(count), threshold: "0", span } }];
+    return [
+      {
+        count,
+        seconds: WINDOW_SECONDS,
+        evidence: { what: "leader changes", value: String(count), threshold: "0", span },
+      },
+    ];
   });
 }
 
@@ -102,5 +116,11 @@ function logged(seen: Observation): Count[] {
   const seconds = (Date.parse(to) - Date.parse(from)) / 1000;
   if (hit === undefined || !(seconds <= WINDOW_SECONDS)) return [];
   const { count } = hit;
-  return [{ count, evidence: { ...hit.evidence, span: `within ${Math.ceil(seconds / 60)} min of log` } }];
+  return [
+    {
+      count,
+      seconds: (Date.parse(seen.takenAt) - Date.parse(from)) / 1000,
+      evidence: { ...hit.evidence, span: `within ${Math.ceil(seconds / 60)} min of log` },
+    },
+  ];
 }

@@ -3,6 +3,7 @@
 import { showMetric } from "../../advice/member-commands.ts";
 import { overReadings } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
+import { peerEvidence } from "../../facts/path-facts.ts";
 import { links, reachStep } from "../../facts/peer-links.ts";
 import type { Finding } from "../../finding.ts";
 
@@ -34,6 +35,7 @@ export const netAsymmetric: Finding = {
               span: overReadings(from),
             },
             { what: `connection from ${nameOf(to)} to ${nameOf(from)}`, value: "up", span: overReadings(to) },
+            ...peerEvidence(seen, [from, to].map(nameOf)),
           ],
           against: ["a link that broke this second looks the same for some seconds"],
           fix: [

@@ -2,6 +2,7 @@
 
 import { showMetric } from "../../advice/member-commands.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
+import { peerEvidence } from "../../facts/path-facts.ts";
 import { isBroken, links, pairName, reachStep } from "../../facts/peer-links.ts";
 import type { Finding } from "../../finding.ts";
 
@@ -30,6 +31,7 @@ export const netLinkDown: Finding = {
             threshold: "up",
             span: `over ${Math.round((link.a.metrics ?? link.b.metrics)?.seconds ?? 0)} s`,
           },
+          ...peerEvidence(seen, [link.a, link.b].map(nameOf)),
         ],
         against: [],
         fix: [

@@ -1,5 +1,6 @@
 // net.partition: the members that answer form groups that cannot reach each other.
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { peerEvidence } from "../../facts/path-facts.ts";
 import { groups, links, reachStep } from "../../facts/peer-links.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -37,11 +38,14 @@ function split(seen: Observation, parts: readonly (readonly MemberView[])[]): Oc
     summary: isServing
       ? `${names(cut)} cannot reach the other members, though all run`
       : `the members cannot reach each other, and no group has the ${quorum} that are needed`,
-    evidence: parts.map((part) => ({
-      what: `leader as ${names(part)} ${part.length === 1 ? "knows" : "know"} it`,
-      value: leaderOf(seen, part),
-      span: "now",
-    })),
+    evidence: [
+      ...parts.map((part) => ({
+        what: `leader as ${names(part)} ${part.length === 1 ? "knows" : "know"} it`,
+        value: leaderOf(seen, part),
+        span: "now",
+      })),
+      ...peerEvidence(seen, parts.flat().map(nameOf)),
+    ],
     against: [],
     fix: [
       reachStep(cut[0]!, main[0]!),

@@ -23,7 +23,9 @@ export const quorumLost: Finding = {
     const isElected = up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
     const hasLeader = !leaderless || isElected;
     if (up.length >= quorum && hasLeader) return { occurrences: [] };
-    const down = voters.filter(({ id }) => !up.some((member) => member.id === id));
+    const down = voters
+      .filter(({ id }) => !up.some((member) => member.id === id))
+      .map((one) => ({ ...one, name: one.name || one.id }));
     const lost = down.filter(({ name }) => hasLostData(seen, name));
     const needsBackup = voters.length - lost.length < quorum;
     return {

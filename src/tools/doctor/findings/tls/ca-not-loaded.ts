@@ -31,7 +31,11 @@ export const tlsCaNotLoaded: Finding = {
     const newer = files.find(({ modified }) => Date.parse(modified!) > startedAt);
     if (newer === undefined) return { occurrences: [] };
     const hit = logHit(seen, "certificate-authority");
-    const isRefused = (hit?.count ?? 0) > 0 || here.access?.alert === "unknown ca";
+    const isRefused =
+      (hit?.count ?? 0) > 0 ||
+      (seen.paths ?? []).some(
+        ({ to, failure }) => to === nameOf(here) && failure?.error.includes("unknown ca"),
+      );
     const name = nameOf(here);
     return {
       occurrences: [

@@ -1,10 +1,10 @@
 // tls.client-cert: a member rejects its clients' certificates.
 
-import { evidence } from "../../evidence.ts";
-import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { etcdctl } from "../../facts/cluster-facts.ts";
+import { answers, pathAdvice, pathEvidence, pathsOf } from "../../facts/path-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import { logHit } from "../../judge.ts";
-import type { Observation } from "../../observation.ts";
+import type { Observation, PathView } from "../../observation.ts";
 
 /** Load balancers' health checks, port scans and the doctor itself also connect without a certificate. */
 const REFUSALS_MIN = 60;
@@ -18,9 +18,11 @@ export const tlsClientCert: Finding = {
   effect: "This client cannot use the cluster at all.",
   check: (seen) => {
     const told = seen.members.filter(({ access }) => access !== undefined);
-    const refused = told.filter(({ access }) => access!.withCertificate === "refused");
-    if (refused.length > 0)
-      return { occurrences: [ours(seen, refused.map(nameOf), refused[0]!.access!.alert)] };
+    const refused = pathsOf(seen, "client").filter(
+      ({ to, certificate, failure }) =>
+        certificate !== undefined && failure?.refusedBy === "member" && !answers(seen, to),
+    );
+    if (refused.length > 0) return { occurrences: [ours(seen, refused)] };
     const hit = logHit(seen, "certificate-refused");
     if (hit !== undefined && hit.count >= REFUSALS_MIN)
       return {
@@ -49,19 +51,14 @@ const KUBEADM: Step = {
   text: "with kubeadm, the API server's files are /etc/kubernetes/pki/apiserver-etcd-client.crt and .key.",
 };
 
-function ours(seen: Observation, names: readonly string[], alert = "refused"): Occurrence {
-  const certificate = seen.clientCertificate;
+function ours(seen: Observation, refused: readonly PathView[]): Occurrence {
+  const names = [...new Set(refused.map(({ to }) => to))];
   return {
     severity: "critical",
-    summary: `${names.join(", ")} refuse the certificate that the doctor was given`,
-    evidence: [evidence(certificate?.from ?? "the certificate", alert, "accepted")],
+    summary: `the doctor's client certificate is refused by ${names.join(", ")}`,
+    evidence: refused.map(pathEvidence),
     against: ["other clients may have a good one: only this certificate was tried"],
-    fix: [
-      {
-        text: `use a certificate of the authority that the members trust (--trusted-ca-file)${certificate === undefined ? "" : `; this one is by ${certificate.issuer}`}.`,
-      },
-      KUBEADM,
-    ],
+    fix: [{ text: pathAdvice(refused[0]!) }],
     verify: etcdctl(seen, "endpoint health --cluster"),
   };
 }

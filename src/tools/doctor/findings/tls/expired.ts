@@ -46,6 +46,7 @@ export const tlsExpired: Finding = {
       occurrences: [
         {
           severity: worst.severity,
+          isForecast: left >= 0,
           ...(owners.length === 1 ? { subject: owners[0]! } : {}),
           summary:
             left < 0
@@ -90,6 +91,10 @@ function certificatesIn(seen: Observation): Owned[] {
     certificates.map((certificate) => ({ owner: memberName, certificate })),
   );
   const client = clientCertificate === undefined ? [] : [{ owner: "client", certificate: clientCertificate }];
+  // Once it has expired, apiserver.etcd-path reports it.
+  for (const { kind, certificate } of seen.paths ?? [])
+    if (kind === "apiserver" && certificate !== undefined && daysLeft(seen, certificate) >= 0)
+      client.push({ owner: "client", certificate });
   const distinct = new Map<string, Owned>();
   for (const one of [...served, ...files, ...client]) {
     const { subject, notBefore, notAfter } = one.certificate;

@@ -12,6 +12,7 @@ export const tlsOpen: Finding = {
   symptom: "Nothing.",
   cause: "The client port asks for neither a certificate nor a password.",
   effect: "Any client that can reach the port can read all Secrets, and change or delete everything.",
+  isAdvisory: true,
   check: (seen) =>
     eachMember(seen, (member) => {
       if (member.wantsUser === true) return undefined;

@@ -116,7 +116,6 @@ const CERTIFICATES: readonly FindingCase[] = [
 ];
 
 const NEW_CA = authority({ modified: "2026-12-20T11:00:00.000Z" });
-const REFUSED = { withoutCertificate: "refused", withCertificate: "refused", alert: "unknown ca" } as const;
 
 const ACCESS: readonly FindingCase[] = [
   {
@@ -137,14 +136,8 @@ const ACCESS: readonly FindingCase[] = [
   {
     finding: tlsClientCert,
     when: "when ours is let in",
-    seen: withMember(WELL, "all", { access: { withoutCertificate: "refused", withCertificate: "accepted" } }),
+    seen: withMember(WELL, "all", { access: { withoutCertificate: "refused" } }),
     says: "fine",
-  },
-  {
-    finding: tlsClientCert,
-    when: "when ours is refused",
-    seen: withMember(NOBODY, "all", { access: REFUSED }),
-    says: "critical",
   },
   {
     finding: tlsClientCert,

@@ -13,6 +13,7 @@ export const verAdvisory: Finding = {
   symptom: "Nothing.",
   cause: "A patch release that closes it was not installed.",
   effect: "Any client that can reach the client port can exhaust the member's memory.",
+  isAdvisory: true,
   check: (seen) =>
     oldVersions(seen, ({ version, member }) => {
       if (!isBelow(version, MEMORY)) return undefined;

@@ -15,6 +15,7 @@ export const verKnownBad: Finding = {
   symptom: "Members differ after a crash, or an upgrade fails.",
   cause: "The version was never brought to its newest patch release.",
   effect: "Data may be damaged when a member is killed, or the next minor version does not start.",
+  isAdvisory: true,
   check: (seen) =>
     oldVersions(seen, ({ version }) => {
       const minor = `${version[0]}.${version[1]}`;

@@ -10,6 +10,7 @@ export const verSupport: Finding = {
   symptom: "Nothing.",
   cause: "Support for 3.4 ended in June 2026.",
   effect: "Faults and security holes that are found now stay open.",
+  isAdvisory: true,
   check: (seen) =>
     oldVersions(seen, ({ version: [major, minor] }) => {
       if (major > 3 || (major === 3 && minor >= OLDEST_SUPPORTED_MINOR)) return undefined;

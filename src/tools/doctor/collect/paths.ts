@@ -1,0 +1,140 @@
+// Tries every path that must work from this machine, each with the certificate of the program that uses it: to the
+// client and peer URLs of all members, and from the API server to etcd. Keys are used, but never kept.
+import { readFileSync } from "node:fs";
+import { errorText } from "../../../base/error-text.ts";
+import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { withoutScheme } from "../addresses.ts";
+import { cluster, nameOf } from "../facts/cluster-facts.ts";
+import { nodesOf } from "../facts/node-facts.ts";
+import { pathAdvice } from "../facts/path-facts.ts";
+import type { CertificateView, Gap, NodeView, Observation, PathView } from "../observation.ts";
+import { certificateView } from "./certificate.ts";
+import type { Connection } from "./connection.ts";
+import type { Deadline } from "./deadline.ts";
+import { known } from "./known.ts";
+import { probePath } from "./path-probe.ts";
+
+/** Long enough for one lost SYN, which is sent again after a second. */
+const PROBE_MILLIS = 2000;
+
+type Credentials = {
+  readonly tls: TlsOptions | undefined;
+  readonly certificate?: CertificateView | undefined;
+};
+type Path = Pick<PathView, "kind" | "from" | "to" | "url"> & Credentials;
+type Files = Readonly<Record<"ca" | "cert" | "key", string | undefined>>;
+/** Undefined if the files cannot be read. */
+type ReadFiles = (whose: string, files: Files) => Credentials | undefined;
+
+/** `root` is the directory in which the machine's file system is mounted; "" = this one. */
+export async function withPaths(
+  seen: Observation,
+  connection: Connection,
+  deadline: Deadline,
+  root = "",
+): Promise<Observation> {
+  const millis = deadline.left(PROBE_MILLIS);
+  // With less time, silence would prove nothing. The findings then stay undecided.
+  if (millis < PROBE_MILLIS) return seen;
+  const unread: Gap[] = [];
+  const read: ReadFiles = (whose, files) => {
+    try {
+      return credentials(files, root);
+    } catch (error) {
+      unread.push({
+        what: `connections of ${whose}`,
+        why: errorText(error),
+        advice: "check the file, and run the doctor as root",
+      });
+      return undefined;
+    }
+  };
+  const wanted = [
+    ...clientPaths(seen, connection),
+    ...nodesOf(seen).flatMap((node) => [...peerPaths(seen, node, read), ...apiServerPaths(seen, node, read)]),
+  ].filter(({ url }) => /^https?:\/\/.*:[1-9]\d*\/?$/.test(url));
+  const paths = await Promise.all(
+    wanted.map(async ({ tls, ...path }) =>
+      known<PathView>({
+        ...path,
+        failure: await probePath(path.url, path.kind === "peer" ? "peer" : "client", tls, millis),
+      }),
+    ),
+  );
+  return { ...seen, paths, gaps: [...seen.gaps.map((gap) => explained(gap, paths)), ...unread] };
+}
+
+/** gRPC reports a refused certificate and a port without TLS in the same words. */
+function explained(gap: Gap, paths: readonly PathView[]): Gap {
+  const path = paths.find(
+    ({ kind, url }) => kind === "client" && withoutScheme(url) === withoutScheme(gap.what),
+  );
+  if (path?.failure === undefined || !["tls", "answer"].includes(path.failure.layer)) return gap;
+  return { ...gap, why: path.failure.error, advice: pathAdvice(path) };
+}
+
+function clientPaths(seen: Observation, { tls }: Connection): Path[] {
+  const { voters, learners } = cluster(seen);
+  const scheme = tls === undefined ? "http://" : "https://";
+  return seen.members.flatMap((member) => {
+    const asked = /^(https?|unixs?):/.test(member.endpoint) ? member.endpoint : scheme + member.endpoint;
+    const advertised = [...voters, ...learners].find(({ id }) => id === member.id)?.clientUrls ?? [];
+    return [...new Set([asked, ...advertised])].map(
+      (url): Path => ({
+        kind: "client",
+        from: "the doctor",
+        to: nameOf(member),
+        url,
+        tls,
+        certificate: seen.clientCertificate,
+      }),
+    );
+  });
+}
+
+function peerPaths(
+  seen: Observation,
+  { memberName: from, flags, directory }: NodeView,
+  read: ReadFiles,
+): Path[] {
+  const { voters, learners } = cluster(seen);
+  const listed = voters.length > 0 ? [...voters, ...learners] : (directory?.members ?? []);
+  if (listed.length < 2) return [];
+  const cert = flags["peer-client-cert-file"] || flags["peer-cert-file"];
+  const key = flags["peer-client-key-file"] || flags["peer-key-file"];
+  // With --peer-auto-tls, members do not verify each other.
+  const own = cert
+    ? read(from, { ca: flags["peer-trusted-ca-file"], cert, key })
+    : { tls: { insecureSkipVerify: true } };
+  if (own === undefined) return [];
+  return listed.flatMap(({ id, name, peerUrls }) =>
+    peerUrls.map((url): Path => ({ kind: "peer", from, to: name || id, url, ...own })),
+  );
+}
+
+function apiServerPaths(
+  seen: Observation,
+  { memberName, flags, apiServerFlags: api = {} }: NodeView,
+  read: ReadFiles,
+): Path[] {
+  const urls = api["etcd-servers"]?.split(",") ?? [];
+  const from = "the API server";
+  const own = read(from, { ca: api["etcd-cafile"], cert: api["etcd-certfile"], key: api["etcd-keyfile"] });
+  if (own === undefined) return [];
+  const ownerOf = (url: string): string =>
+    flags["listen-client-urls"]?.split(",").includes(url)
+      ? memberName
+      : cluster(seen).voters.find(({ clientUrls }) => clientUrls.includes(url))?.name || url;
+  return urls.map((url) => ({ kind: "apiserver", from, to: ownerOf(url), url, ...own }));
+}
+
+function credentials({ ca, cert, key }: Files, root: string): Credentials {
+  const read = (path: string | undefined): Buffer | undefined =>
+    path ? readFileSync(root + path) : undefined;
+  const tls = known<TlsOptions>({ ca: read(ca), cert: read(cert), key: read(key) });
+  try {
+    return { tls, certificate: certificateView(tls.cert ?? "", cert ?? "") };
+  } catch {
+    return { tls }; // There is no certificate, or the probe reports that it is damaged.
+  }
+}

@@ -1,0 +1,117 @@
+// What the probed paths say: where one ends, and what to do about that layer.
+import { hostOf, portOf } from "../addresses.ts";
+import { evidence } from "../evidence.ts";
+import type { Evidence } from "../finding.ts";
+import type { Observation, PathFailure, PathView } from "../observation.ts";
+import { nameOf } from "./cluster-facts.ts";
+
+export type FailedPath = PathView & { readonly failure: PathFailure };
+
+export const NO_PATHS = {
+  occurrences: [],
+  blind: ["this path was not tried: run the doctor on a member's machine"],
+};
+
+export function pathsOf({ paths = [] }: Observation, kind: PathView["kind"]): PathView[] {
+  return paths.filter((path) => path.kind === kind);
+}
+
+/** Silence on an open connection is not a fault of the path: the member is busy, or hangs. */
+export function isBlocked(path: PathView): path is FailedPath {
+  const { failure } = path;
+  return (
+    failure !== undefined &&
+    (failure.isSilent !== true || failure.layer === "name" || failure.layer === "route")
+  );
+}
+
+export function isCertificateFault({ failure }: FailedPath): boolean {
+  return failure.refusedBy !== undefined || failure.layer === "files";
+}
+
+export function answers({ members }: Observation, name: string): boolean {
+  return members.some((member) => member.reachable && nameOf(member) === name);
+}
+
+/** The kernel did not send the packet: a missing route, a blackhole, or a rule for outgoing packets. */
+export function endsHere({ layer, error }: PathFailure): boolean {
+  return layer === "route" && /ENETUNREACH|EINVAL|EPERM|EACCES/.test(error);
+}
+
+export function pathEvidence({ from, url, failure }: PathView): Evidence {
+  return evidence(
+    `from ${from} to ${url}`,
+    failure === undefined ? "answers" : `fails at ${failure.layer}: ${failure.error}`,
+  );
+}
+
+/** The blocked peer paths between the members with these names. */
+export function peerEvidence(seen: Observation, names: readonly string[]): Evidence[] {
+  return pathsOf(seen, "peer")
+    .filter((path) => isBlocked(path) && names.includes(path.from) && names.includes(path.to))
+    .map(pathEvidence);
+}
+
+export function pathReason(path: PathView): string {
+  return describe(path)[0];
+}
+
+export function pathAdvice(path: PathView): string {
+  return describe(path)[1];
+}
+
+function describe({ kind, from, to, url, certificate, failure }: PathView): [reason: string, advice: string] {
+  const [host, port] = [hostOf(url), portOf(url)];
+  const prefix = kind === "peer" ? "--peer-" : "--";
+  const listen = kind === "peer" ? "--listen-peer-urls" : "--listen-client-urls";
+  if (failure?.refusedBy === "caller") {
+    const flag = { client: "--cacert", peer: "--peer-trusted-ca-file", apiserver: "--etcd-cafile" }[kind];
+    return [
+      `it does not trust the certificate there (${failure.error})`,
+      `give ${to} a valid certificate for ${host}, by an authority in ${flag} of ${from}`,
+    ];
+  }
+  if (failure?.refusedBy === "member")
+    return certificate === undefined
+      ? [
+          "a certificate is required",
+          `give ${from} a certificate and its key${kind === "client" ? " with --cert and --key" : ""}`,
+        ]
+      : [
+          `its certificate ${certificate.from} is refused`,
+          `read in the log of ${to} why it rejects ${certificate.from}: the certificate must be valid for client authentication${kind === "peer" ? " and for the address that it comes from" : ""}, be signed by ${prefix}trusted-ca-file, and pass ${kind === "peer" ? "--peer" : "--client"}-crl-file, which must be intact`,
+        ];
+  switch (failure?.layer) {
+    case "files":
+      return [
+        "its certificate and key cannot be used",
+        `give ${from} an intact certificate and the key that belongs to it`,
+      ];
+    case "name":
+      return [`the name ${host} is not resolved`, `repair DNS, or write ${host} into /etc/hosts`];
+    case "route":
+      return endsHere(failure)
+        ? [
+            `a route or the firewall of this machine blocks ${host}`,
+            `correct this machine's route to ${host} (\`ip route get\`) and its rules for outgoing packets`,
+          ]
+        : [
+            `the network or a firewall drops packets to port ${port}`,
+            `open port ${port} of ${host} in the firewalls on the way`,
+          ];
+    case "port":
+      return [
+        `port ${port} of ${host} refuses connections`,
+        `check that ${url} is right and in the member's ${listen}, and that no firewall rejects it`,
+      ];
+    default:
+      if (failure?.isSilent === true)
+        return ["the port is open, but silent", "read the member's log: it hangs, or waits for a quorum"];
+      return url.startsWith("https:")
+        ? [
+            "no etcd answers there with TLS",
+            `compare the scheme and port of ${url} with the member's ${listen}`,
+          ]
+        : ["no etcd answers there without TLS", "use https:// with certificates, or another port"];
+  }
+}

@@ -1,0 +1,116 @@
+// Goal: a blocked path is named with its layer and ranks above its symptoms, and a stopped member is not taken for
+// one. Method: observations with the results of probes.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnose } from "../../diagnose.ts";
+import type { Observation, PathFailure, PathView } from "../../observation.ts";
+import { testFindings } from "../../testing/finding-cases.ts";
+import { healthy, IDS, withDown, withMetrics, withNode } from "../../testing/observe.ts";
+import { allFindings } from "../all.ts";
+import { apiserverEtcdPath } from "../apiserver/etcd-path.ts";
+import { tlsClientCert } from "../tls/client-cert.ts";
+import { tlsPeer } from "../tls/peer.ts";
+import { netClientPath } from "./client-path.ts";
+import { netPartition } from "./partition.ts";
+import { netPeerPath } from "./peer-path.ts";
+
+const WELL = withNode(healthy());
+const DOWN = withDown(WELL, "c");
+const DROPPED: PathFailure = { layer: "route", error: "no reply within 2000 ms", isSilent: true };
+const REFUSED: PathFailure = { layer: "tls", error: "alert bad certificate", refusedBy: "member" };
+const FILES = { peer: "etcd/peer", client: "etcd/healthcheck-client", apiserver: "apiserver-etcd-client" };
+
+function tried(seen: Observation, kind: PathView["kind"], failure?: PathFailure): Observation {
+  const certificate = {
+    ...WELL.members[0]!.certificate!,
+    from: `/etc/kubernetes/pki/${FILES[kind]}.crt`,
+    ...(kind === "apiserver" ? { notAfter: "2026-12-01T00:00:00.000Z" } : {}),
+  };
+  const url = `https://10.0.0.3:${kind === "peer" ? 2380 : 2379}`;
+  return {
+    ...seen,
+    paths: [
+      ...(seen.paths ?? []),
+      { kind, from: "a", to: "c", url, certificate, ...(failure && { failure }) },
+    ],
+  };
+}
+
+const RECEIVED = "etcd_network_peer_received_bytes_total";
+const DEAF = withMetrics(withMetrics(WELL, "b", { [`${RECEIVED}{From="${IDS.c}"}`]: 9 }), "c", {
+  [`${RECEIVED}{From="${IDS.b}"}`]: 9,
+  [`${RECEIVED}{From="0"}`]: 9,
+  etcd_server_has_leader: 0,
+});
+
+const CAUSES = [
+  { finding: tlsPeer, when: "when c refuses a", seen: tried(DOWN, "peer", REFUSED), says: "critical" },
+  {
+    finding: netPeerPath,
+    when: "without a route",
+    seen: tried(DOWN, "peer", { layer: "route", error: "connect ENETUNREACH" }),
+    says: "critical",
+  },
+  {
+    finding: netClientPath,
+    when: "when only the peer port answers",
+    seen: tried(tried(DOWN, "peer"), "client", DROPPED),
+    says: "warning",
+  },
+  {
+    finding: apiserverEtcdPath,
+    when: "with an expired certificate",
+    seen: tried(WELL, "apiserver", REFUSED),
+    says: "critical",
+    text: "renew apiserver-etcd-client",
+  },
+  {
+    finding: tlsClientCert,
+    when: "when the probe is refused",
+    seen: tried(DOWN, "client", REFUSED),
+    says: "critical",
+  },
+  {
+    finding: netPartition,
+    when: "when the gauges stay at 1 and nothing arrives",
+    seen: DEAF,
+    says: "critical",
+    subject: "c",
+  },
+] as const;
+
+testFindings([
+  ...CAUSES,
+  {
+    finding: tlsPeer,
+    when: "while older connections work",
+    seen: tried(WELL, "peer", REFUSED),
+    says: "warning",
+  },
+  { finding: netPeerPath, when: "when the machine is off", seen: tried(DOWN, "peer", DROPPED), says: "fine" },
+  {
+    finding: netPeerPath,
+    when: "when the member is busy",
+    seen: tried(WELL, "peer", { ...DROPPED, layer: "answer" }),
+    says: "fine",
+  },
+  {
+    finding: netClientPath,
+    when: "when both ports are silent",
+    seen: tried(tried(DOWN, "peer", DROPPED), "client", DROPPED),
+    says: "fine",
+  },
+  {
+    finding: apiserverEtcdPath,
+    when: "when the member is down",
+    seen: tried(DOWN, "apiserver", DROPPED),
+    says: "fine",
+  },
+  { finding: apiserverEtcdPath, when: "without a probe", seen: WELL, says: "blind" },
+]);
+
+test("a blocked path ranks above its symptoms", async () => {
+  const findings = await allFindings();
+  for (const { finding, seen } of CAUSES)
+    assert.equal(diagnose(seen, findings).problems[0]?.finding.id, finding.id);
+});

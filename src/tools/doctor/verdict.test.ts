@@ -1,0 +1,96 @@
+// Goal: the first sentence claims no more than was seen, and names the present fault. Method: all findings judge
+// observations that tempt them to say otherwise.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnose } from "./diagnose.ts";
+import { allFindings } from "./findings/all.ts";
+import type { Observation } from "./observation.ts";
+import { markdownReport } from "./report/markdown.ts";
+import { terminalReport } from "./report/terminal.ts";
+import { sentence } from "./report/text.ts";
+import { healthy, TAKEN_AT, withDown, withKubernetes, withMember, withMetrics } from "./testing/observe.ts";
+
+const FINDINGS = await allFindings();
+const WELL = healthy();
+const judged = (seen: Observation) => diagnose(seen, FINDINGS);
+const printed = (seen: Observation): string =>
+  terminalReport(judged(seen), { width: 200, colours: false, all: false });
+const UNSEEN = { ...WELL, members: [{ endpoint: "10.0.0.1:2379", id: "", name: "", reachable: false }] };
+
+test("no problem is found only where members were seen", () => {
+  assert.equal(judged(WELL).verdict, "No problem was found.");
+  assert.equal(judged(withKubernetes(UNSEEN)).status, "unknown");
+  assert.match(judged(withKubernetes({ ...WELL, members: [] })).verdict, /were not seen/);
+  assert.match(printed(UNSEEN), /^Nothing could be looked at/);
+  assert.doesNotMatch(printed(UNSEEN), /are fine/);
+});
+
+test("an advisory is listed once, and decides only on request", () => {
+  const open = withMember(WELL, "all", { certificate: undefined, wantsUser: false });
+  const { status, advisories } = judged(open);
+  assert.equal(status, "healthy");
+  assert.deepEqual(
+    advisories.map(({ finding, occurrence }) => [finding.id, occurrence.subject]),
+    [
+      ["tls.open", "a, b, c"],
+      ["data.checks-off", "a, b, c"],
+    ],
+  );
+  assert.match(printed(open), /Advisories.*tls\.open/s);
+  assert.equal(diagnose(open, FINDINGS, { isStrict: true }).status, "critical");
+});
+
+test("each restart of a member accounts for one change of the leader", () => {
+  const restarted = (changes: number): Observation =>
+    (["a", "b", "c"] as const).reduce(
+      (seen, name, at) =>
+        withMetrics(seen, name, {
+          process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 - 300 + 60 * at,
+          etcd_server_leader_changes_seen_total: 1 + changes - at,
+        }),
+      WELL,
+    );
+  assert.equal(judged(restarted(2)).status, "healthy");
+  assert.equal(judged(restarted(4)).status, "warning");
+});
+
+test("a certificate that expires tomorrow does not explain today's outage", () => {
+  const certificate = { ...WELL.members[0]!.certificate!, notAfter: "2026-12-21T12:00:00.000Z" };
+  const { problems } = judged(withMember(withDown(withDown(WELL, "b"), "c"), "a", { certificate }));
+  assert.deepEqual(
+    problems.slice(0, 2).map(({ finding }) => finding.id),
+    ["quorum.lost", "tls.expired"],
+  );
+});
+
+test("names keep their spelling", () => {
+  assert.match(printed(withDown(WELL, "c")), /^c does not answer.*\n {2}c does not answer/s);
+  for (const text of ["cp1 is down.", "etcd ended.", "https://a is silent."])
+    assert.equal(sentence(text), text);
+  assert.equal(sentence("first, wait"), "First, wait.");
+});
+
+test("no text has an empty name", () => {
+  const memberList = WELL.members[0]!.memberList!.map((one) =>
+    one.name === "c" ? { ...one, name: "", clientUrls: [] } : one,
+  );
+  const unstarted = withMember({ ...WELL, members: WELL.members.slice(0, 2) }, "all", { memberList });
+  for (const seen of [
+    unstarted,
+    withDown(unstarted, "b"),
+    withMember(withDown(WELL, "all"), "all", { name: "", id: "" }),
+  ])
+    assert.doesNotMatch(printed(seen), /\w [.,:](\s|$)|\(on \)|\w {2}[a-z]+ /);
+});
+
+test("a step that can destroy is marked before its text", () => {
+  const diagnosis = judged(withDown(WELL, "c"));
+  const first = diagnosis.problems[0]!;
+  const fix = [{ text: "look" }, { text: "delete", destructive: true }];
+  const marked = { ...diagnosis, problems: [{ ...first, occurrence: { ...first.occurrence, fix } }] };
+  for (const text of [
+    terminalReport(marked, { width: 200, colours: false, all: false }),
+    markdownReport(marked, WELL),
+  ])
+    assert.match(text, /1\. Look\.\s+2\. \W*CAUTION/);
+});
