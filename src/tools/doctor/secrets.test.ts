@@ -45,6 +45,9 @@ spec:
     - --discovery=https://name:planted-url@discovery.example
 `,
     "etc/kubernetes/manifests/kube-apiserver.yaml": `
+spec:
+  containers:
+  - args:
     - --etcd-servers=https://name:planted-server@127.0.0.1:2379
 `,
     "var/log/pods/kube-system_etcd-a_1/etcd/0.log": "",

@@ -105,7 +105,7 @@ export class Nodes {
         flags: isNameKnown || !stored?.name ? flags : { ...flags, name: stored.name },
       });
     }
-    return own;
+    return own.sort((a, b) => Number(a.pid === undefined) - Number(b.pid === undefined));
   }
 
   async end(
