@@ -45,6 +45,7 @@ import { otherClientCases } from "./cases/other-clients.ts";
 import { overloadCases } from "./cases/overload.ts";
 import { packageCases } from "./cases/package.ts";
 import { peerCases } from "./cases/peer.ts";
+import { planCases } from "./cases/plans.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
@@ -97,6 +98,7 @@ const all: readonly Case[] = [
   ...inspectCases,
   ...memberRecoveryCases,
   ...slipCases,
+  ...planCases,
   ...corruptionCases,
   ...etcdFilesCases,
   ...diskErrorCases,

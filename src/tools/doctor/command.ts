@@ -49,7 +49,8 @@ export async function runDoctor({ flags, args, output }: Invocation): Promise<vo
   if (from.length === 0 && flags.bool("watch")) return await watch(flags, show, (text) => output.out(text));
   const seen =
     from.length === 0 ? await collectObservation(flags) : await withStore(readSaved(from), flags, false);
-  const diagnosis = diagnose(seen, findings, { isStrict: flags.bool("strict") });
+  const decided = { gone: flags.strings("gone"), keep: flags.string("keep") || undefined };
+  const diagnosis = diagnose({ ...seen, decided }, findings, { isStrict: flags.bool("strict") });
   show(diagnosis, seen);
   const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");

@@ -107,7 +107,7 @@ test("the finding on the removed member's own machine has the commands", async (
     ["c"],
   );
   const commands = found[0]!.occurrence.fix.flatMap(({ command }) => command ?? []);
-  assert.ok(commands.some((command) => command.includes("member add c --peer-urls=https://10.0.0.3:2380")));
+  assert.ok(commands.some((command) => command.includes("--peer-urls=https://10.0.0.3:2380")));
 });
 
 test("changes of the membership are sent to the leader, and not to a learner", async () => {

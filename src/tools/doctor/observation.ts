@@ -29,6 +29,8 @@ export type Observation = {
   readonly backupStore?: BackupStoreView;
   /** Only collected if the database has a problem. */
   readonly keys?: KeysView;
+  /** What the operator has told the planner with --gone and --keep. */
+  readonly decided?: { readonly gone: readonly string[]; readonly keep?: string | undefined };
   /** Data that could not be collected. A finding that needs them must not report the cluster as healthy. */
   readonly gaps: readonly Gap[];
 };
@@ -278,6 +280,8 @@ export type NodeView = {
     readonly bytes: number;
     readonly sameDevice: boolean;
     readonly intact?: boolean;
+    /** Of the last write in it. */
+    readonly revision?: number;
   }[];
   /**
    * The directories searched for snapshots. `isNamed`: the operator named them, so missing snapshots are a

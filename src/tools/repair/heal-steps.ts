@@ -49,6 +49,10 @@ export type HealOptions = {
   readonly walDirectory: string;
   /** From --member-id; undefined takes the id from the data directory. */
   readonly memberId: MemberId | undefined;
+  /** From --peer-urls: the member is the one at these URLs, or a new one, whatever the directory says. */
+  readonly peerUrls?: readonly string[] | undefined;
+  /** With `peerUrls`: go on even if the directory has a higher revision than the cluster. */
+  readonly givesUpNewer?: boolean;
   /** The program that will be started; undefined = the one that wrote the directory. */
   readonly server: "cairn" | "etcd" | undefined;
   readonly stored: Pick<
@@ -148,7 +152,10 @@ async function begin(
 ): Promise<HealTicket> {
   await refuseOverlookedLog(options, disk);
   const { clusterId, members } = await cluster.members();
-  const own = ownMember(options, clusterId, members);
+  const own =
+    options.peerUrls === undefined
+      ? ownMember(options, clusterId, members)
+      : await memberAt(options, members, cluster);
   const oldId = own.id;
   // The directory may be a copy, or --member-id that of another machine.
   if (await cluster.isRunning(own))
@@ -157,7 +164,7 @@ async function begin(
     );
   await refuseWithoutQuorum(own, members, cluster);
   const isRemoved = !members.includes(own);
-  if (isRemoved) await refuseReturn(options, own, members, cluster);
+  if (isRemoved && options.peerUrls === undefined) await refuseReturn(options, own, members, cluster);
   const { peerUrls } = own;
   const isEtcd = (options.server ?? options.stored.format) === "etcd";
   // One voter more that does not run yet could cost the quorum.
@@ -293,14 +300,14 @@ async function lockStopped(
 
 /** A lost log is a reason to heal. One that lies elsewhere would be started again. */
 async function refuseOverlookedLog(
-  { dataDirectory, stored, memberId }: HealOptions,
+  { dataDirectory, stored, memberId, peerUrls }: HealOptions,
   disk: Disk,
 ): Promise<void> {
   if (!stored.isLogMissing) return;
   const last = await lastLogDirectory(disk, dataDirectory);
   if (last !== undefined && ((await namesIn(disk, last)) ?? []).length > 0)
     refuse(`this member's log is in ${last}: give the same --wal-dir as the member has, if any`);
-  if (memberId === undefined)
+  if (memberId === undefined && peerUrls === undefined)
     refuse(
       `the log of ${dataDirectory} was not found: give the member's --wal-dir, if it has one. If the log is lost, also give --member-id (see etcdctl member list)`,
     );
@@ -328,6 +335,34 @@ async function refuseReturn(
     );
 }
 
+/** The member at --peer-urls. If the cluster has none there, one that counts as removed. */
+async function memberAt(
+  { dataDirectory, stored, peerUrls = [], givesUpNewer }: HealOptions,
+  members: readonly HealMember[],
+  cluster: HealCluster,
+): Promise<HealMember> {
+  const listed = members.find((each) => each.peerUrls.some((url) => peerUrls.includes(url)));
+  const holder = members.find(({ id }) => id === stored.memberId);
+  if (holder !== undefined && holder !== listed)
+    refuse(
+      `${dataDirectory} belongs to member ${hexId(holder.id)} (${holder.name}): check --data-dir and --peer-urls`,
+    );
+  const revision = await cluster.revision();
+  if (givesUpNewer !== true && (stored.revision ?? 0) > revision)
+    refuse(
+      `${dataDirectory} has revision ${stored.revision}, the cluster only ${revision}: run cairn doctor here. To give up its newer writes instead, add --give-up-newer`,
+    );
+  return (
+    listed ?? {
+      id: stored.memberId ?? (0n as MemberId),
+      name: "new",
+      peerUrls,
+      clientUrls: [],
+      isLearner: false,
+    }
+  );
+}
+
 function ownMember(
   { dataDirectory, stored, memberId }: HealOptions,
   clusterId: ClusterId,
@@ -351,7 +386,7 @@ function ownMember(
     members.find((each) => each.id === id) ??
     // It was removed, as by --force-new-cluster on another member.
     stored.members?.find((each) => each.id === id && id === stored.memberId) ??
-    refuse(`the cluster has no member ${hexId(id)}; if it was removed, add it again with an empty directory`)
+    refuse(`the cluster has no member ${hexId(id)}; if it was removed, give --peer-urls instead`)
   );
 }
 

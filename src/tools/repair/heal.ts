@@ -8,7 +8,7 @@ import { type Context, connect, openContext } from "../../cli/connection/context
 import { GLOBAL_FLAGS } from "../../cli/connection/global-flags.ts";
 import { Exit, ExitError } from "../../cli/exit.ts";
 import { runCommands } from "../../cli/run-commands.ts";
-import { string } from "../../cli/specs.ts";
+import { bool, string } from "../../cli/specs.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { DirectoryRefusal, inspectBeforeChange, ownedDisk } from "../../node/data-directory/guards.ts";
@@ -49,6 +49,8 @@ const HEAL: CommandSpec = {
     string("wal-dir", "the member's --wal-dir (default: from its manifest, unit or configuration file)"),
     string("server", "cairn or etcd: what will be started (default: what wrote the directory, else cairn)"),
     string("member-id", "the member's id in hexadecimal, if its directory does not contain it"),
+    string("peer-urls", "the member's peer URLs, instead of an id: also for an empty or foreign directory"),
+    bool("give-up-newer", "with --peer-urls: go on if the directory has a higher revision than the cluster"),
   ],
   run,
 };
@@ -90,6 +92,8 @@ async function run(invocation: Invocation): Promise<void> {
       dataDirectory,
       walDirectory: stored.walDirectory && resolve(stored.walDirectory),
       memberId: id === "" ? undefined : memberId(BigInt(`0x${id}`)),
+      peerUrls: flags.string("peer-urls") === "" ? undefined : flags.string("peer-urls").split(","),
+      givesUpNewer: flags.bool("give-up-newer"),
       server,
       stored,
     } as const;

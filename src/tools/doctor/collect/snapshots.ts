@@ -2,6 +2,8 @@
 import { createHash } from "node:crypto";
 import { closeSync, openSync, readdirSync, readSync, type Stats, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { BoltFile } from "../../../storage/bbolt/reader.ts";
+import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import type { NodeView } from "../observation.ts";
 
 export const USUAL_PLACES: readonly string[] = [
@@ -49,6 +51,7 @@ export function findSnapshots(
       bytes: stat.size,
       sameDevice: stat.dev === device,
       ...(intact === undefined ? {} : { intact }),
+      ...(intact === true ? revisionOf(path, stat.size) : {}),
     };
   });
 }
@@ -87,6 +90,26 @@ function isIntact(path: string, bytes: number, isNewest: boolean): boolean | und
     }
   } catch {
     return undefined;
+  }
+}
+
+/** Lets the planner compare a backup with a member that was behind. */
+function revisionOf(path: string, size: number): { revision?: number } {
+  let file: number | undefined;
+  try {
+    file = openSync(path, "r");
+    const read = (offset: number, length: number): Uint8Array => {
+      const bytes = Buffer.alloc(length);
+      return bytes.subarray(0, readSync(file!, bytes, 0, length, offset));
+    };
+    const rows = new KeyCursor(new BoltFile({ size: size - HASH_BYTES, read }));
+    let revision = 1;
+    while (rows.next()) revision = rows.revision.main;
+    return { revision };
+  } catch {
+    return {};
+  } finally {
+    if (file !== undefined) closeSync(file);
   }
 }
 

@@ -76,12 +76,3 @@ export function clientCommand(
   }
   return [...assignments, program, ...flags, command].join(" ");
 }
-
-/**
- * An etcdctl command that changes the membership. It is sent to the leader: other endpoints may belong to a
- * learner, which refuses it, or to another cluster.
- */
-export function changeMembers(seen: Observation, command: string): string {
-  const { leader, up } = cluster(seen);
-  return etcdctl(seen, command, leader ?? up[0]);
-}

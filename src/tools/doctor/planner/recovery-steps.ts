@@ -1,21 +1,88 @@
-// The one function that findings call for advice that touches data or membership.
-import { replaceSteps } from "../advice/replace-member.ts";
-import { restoreSteps } from "../advice/restore-steps.ts";
-import { cluster } from "../facts/cluster-facts.ts";
+// The one function that findings call for advice that touches data or membership. A finding names its concern; the
+// steps are planned for the whole cluster.
+import { compareHashes } from "../corrupt-member.ts";
+import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
+import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
+import { render } from "./render.ts";
+import { machinesOf, situationOf } from "./situation.ts";
 
-/** What a finding knows beyond the observation. `member` is a name. */
+/** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
 export type Concern =
   /** The member cannot run on its directory: that is damaged, wiped, or of a removed member. */
   | { readonly kind: "unusable"; readonly member: string }
-  /** There is no quorum. */
-  | { readonly kind: "quorum" }
-  /** The members belong to several clusters. */
-  | { readonly kind: "split" };
+  | { readonly kind: "remove" | "promote"; readonly member: string }
+  /** There is no quorum; the members belong to several clusters; their hashes differ; the revision went back. */
+  | { readonly kind: "quorum" | "split" | "differs" | "revision" };
+
+const LOOK_THERE: Step = {
+  text: "change nothing yet: not all copies of the data were seen. Run `cairn doctor collect FILE` on each member's machine, and give all files to `cairn doctor --from`.",
+};
+const OPENSHIFT: Step = {
+  text: "OpenShift's operator owns the members and undoes changes by hand. Keep a copy of /var/lib/etcd, then follow its procedure for an unhealthy etcd member or, without a quorum, for quorum-restore.sh.",
+};
 
 export function recoverySteps(seen: Observation, concern: Concern): Step[] {
-  if (concern.kind !== "unusable") return restoreSteps(seen);
-  const listed = cluster(seen).voters.find(({ name }) => name === concern.member);
-  return replaceSteps(seen, concern.member, listed);
+  const machines = machinesOf(seen);
+  const member = "member" in concern ? concern.member : undefined;
+  const subject = machines.find(
+    ({ name, node, listed }) =>
+      name === member || listed.some(({ id }) => id === member) || (node && node.memberName === member),
+  );
+  if (machines.length === 0 || (member !== undefined && subject === undefined)) return [LOOK_THERE];
+  const unusable = [...(concern.kind === "unusable" ? [subject!.name] : []), ...wrongMembers(seen)];
+  const situation = situationOf(seen, machines, unusable);
+  const actions = actionsFor(concern, subject?.name ?? "", situation, unusable);
+  const has = (...verbs: Action["do"][]): boolean => actions.some((action) => verbs.includes(action.do));
+  if (actions.length === 0) return [LOOK_THERE];
+  const isChange = has("join", "force", "salvage", "restore");
+  if ((isChange || has("find-backup")) && machines.some(({ peerUrls }) => peerUrls.length === 0))
+    return [LOOK_THERE];
+  const steps = render(actions, { seen, machines, situation });
+  if (!isChange) return [...steps, ...("on" in actions.at(-1)! ? kubernetesSteps(seen, false) : [])];
+  if (seen.node?.distribution === "openshift") return [OPENSHIFT];
+  const isAlarmed = seen.members.some(({ alarms }) => alarms?.some(({ alarm }) => alarm === "CORRUPT"));
+  return [
+    { ...steps[0]!, text: `${steps[0]!.text} Take the steps in order, and stop at the first that fails.` },
+    ...steps.slice(1),
+    ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(seen, "alarm disarm") }] : []),
+    ...kubernetesSteps(seen, has("force", "salvage", "restore") || concern.kind === "split"),
+  ];
+}
+
+function actionsFor(
+  { kind }: Concern,
+  name: string,
+  situation: Situation,
+  unusable: readonly string[],
+): Action[] {
+  if (kind === "remove" || kind === "promote") return planChange(situation, kind, name);
+  if (kind === "revision") return planBump(situation);
+  return kind === "differs" && unusable.length === 0 ? choose(situation.copies) : plan(situation);
+}
+
+/** The members whose hash differs from that of the chosen member, or of the majority. */
+function wrongMembers(seen: Observation): string[] {
+  const { compared, odd, hasMajority } = compareHashes(seen);
+  if (new Set(compared.map(({ status }) => status?.clusterId)).size > 1) return [];
+  const kept = compared.find(({ name }) => name === seen.decided?.keep);
+  if (kept !== undefined) return compared.filter(({ hash }) => hash!.hash !== kept.hash!.hash).map(nameOf);
+  return hasMajority ? odd.map(nameOf) : [];
+}
+
+function kubernetesSteps({ kubernetes, node }: Observation, hasOtherHistory: boolean): Step[] {
+  const { distribution = "systemd" } = node ?? {};
+  if (kubernetes === undefined && distribution === "systemd") return [];
+  const own: Readonly<Record<string, string>> = {
+    kubeadm: "kubectl --kubeconfig=/etc/kubernetes/admin.conf",
+    rke2: "/var/lib/rancher/rke2/bin/kubectl --kubeconfig=/etc/rancher/rke2/rke2.yaml",
+    microk8s: "microk8s kubectl",
+    k0s: "k0s kubectl",
+  };
+  const kubectl = kubernetes?.kubectl ?? own[distribution] ?? "kubectl";
+  return [
+    ...(hasOtherHistory ? [{ text: "restart the API servers, so that they drop their caches." }] : []),
+    { text: "check that Kubernetes has its data.", command: `${kubectl} get nodes` },
+  ];
 }

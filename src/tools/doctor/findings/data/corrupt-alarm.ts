@@ -1,11 +1,12 @@
 // data.corrupt-alarm: a member has found that its data are damaged or differ from the others'.
 
-import { compareHashes, healSteps } from "../../corrupt-member.ts";
+import { compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import { logHit } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const dataCorruptAlarm: Finding = {
   id: "data.corrupt-alarm",
@@ -64,7 +65,7 @@ function occurrence(
               command: etcdctl(seen, "endpoint hashkv --cluster -w table"),
             },
           ]
-        : healSteps(seen, member),
+        : recoverySteps(seen, { kind: "unusable", member: name }),
     verify: etcdctl(seen, "endpoint hashkv --cluster -w table   # equal hashes"),
   };
 }

@@ -63,7 +63,7 @@ const HASHES: readonly FindingCase[] = [
     seen: withMember(CAIRN, "a", { alarms: ALARM }),
     says: "critical",
     subject: "c",
-    text: "cairn heal --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379 --cacert",
+    text: "--peer-urls=https://10.0.0.3:2380 --server=cairn",
   },
   {
     finding: dataCorruptAlarm,
@@ -93,15 +93,15 @@ const HASHES: readonly FindingCase[] = [
     seen: withMember(WELL, "c", { hash: OTHER }),
     says: "critical",
     subject: "c",
-    text: "mv /var/lib/etcd/member/snap",
+    text: "--peer-urls=https://10.0.0.3:2380 --server=etcd",
   },
   {
     finding: dataHashDiffers,
-    when: "when a, whose log was cut, differs",
+    when: "when the leader differs",
     seen: withNode(withMember(WELL, "a", { hash: OTHER })),
     says: "critical",
     subject: "a",
-    text: `member remove ${IDS.a}`,
+    text: "--peer-urls=https://10.0.0.1:2380 --server=etcd",
   },
   {
     finding: dataHashDiffers,
@@ -169,7 +169,7 @@ const OTHERS: readonly FindingCase[] = [
     seen: withLog(withDown(WELL, "a"), { "wal-broken": 1 }),
     says: "critical",
     subject: "a",
-    text: `member remove ${IDS.a}`,
+    text: "--peer-urls=https://10.0.0.1:2380 --server=etcd",
   },
   {
     finding: dataWalBroken,

@@ -1,10 +1,11 @@
 // data.hash-differs: members hold different data at the same revision.
 
-import { type Comparison, compareHashes, healSteps } from "../../corrupt-member.ts";
+import { type Comparison, compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const dataHashDiffers: Finding = {
   id: "data.hash-differs",
@@ -37,21 +38,13 @@ function occurrences(seen: Observation, { compared, odd, hasMajority }: Comparis
       ...common,
       subject: nameOf(member),
       summary: `${nameOf(member)} holds other data than the majority`,
-      fix: healSteps(seen, member),
+      fix: recoverySteps(seen, { kind: "differs" }),
     }));
   return [
     {
       ...common,
       summary: `${odd.map(nameOf).join(" and ")} hold different data, and there is no majority`,
-      fix: [
-        ...odd.map((member) => ({
-          text: `save the data of ${nameOf(member)}.`,
-          command: etcdctl(seen, `snapshot save before-repair-${member.id}.db`, member),
-        })),
-        {
-          text: "compare what the members answer for keys that you know (`get --consistency=s`), then replace the member that is wrong.",
-        },
-      ],
+      fix: recoverySteps(seen, { kind: "differs" }),
     },
   ];
 }

@@ -1,13 +1,13 @@
 // data.revision-fell: etcd's revision is lower than one that clients have already seen, for example after a
 // restore without --bump-revision.
 
-import { restoreSteps } from "../../advice/restore-steps.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
 import { rate } from "../../facts/metrics-view.ts";
 import type { Evidence, Finding, Occurrence } from "../../finding.ts";
 import { uptimeSeconds } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const REVISION = "etcd_debugging_mvcc_current_revision";
 const CACHE_REVISION = "apiserver_watch_cache_resource_version";
@@ -63,7 +63,7 @@ function occurrence(
     summary,
     evidence: shown,
     against: [against],
-    fix: restoreSteps(seen),
+    fix: recoverySteps(seen, { kind: "revision" }),
     verify: etcdctl(seen, "endpoint status --cluster -w json   # a revision above 1000000000"),
   };
 }

@@ -51,7 +51,7 @@ export const diskKind: Finding = {
               on: node.memberName,
             },
             {
-              text: "mount a local disk there, then replace the member: remove it, add it, start it on the empty disk.",
+              text: "stop the member, copy its directory with `cp -a` to a local disk, mount that in its place, and start the member.",
             },
           ],
           verify: `findmnt -T ${node.dataDirectory}`,

@@ -18,7 +18,6 @@ export const diskReadOnly: Finding = {
     const refused = log?.counts["disk-read-only"] ?? 0;
     const broken = log?.counts["disk-error"] ?? 0;
     if (!isReadOnly && refused + broken === 0) return { occurrences: [] };
-    const id = seen.members.find((member) => member.name === name)?.id ?? "ID";
     return {
       occurrences: [
         {
@@ -45,7 +44,7 @@ export const diskReadOnly: Finding = {
           fix: [
             { text: "see what the kernel says of the device.", command: "dmesg -T | tail -50", on: name },
             {
-              text: `replace the disk, then the member (id ${id}): remove it from the cluster, add it again, and start it on the empty disk. Do not repair the file system and go on with what is left.`,
+              text: "copy what can be read to another machine, and mount a new disk. Then run the doctor again: it plans how the member gets its data back.",
             },
           ],
           verify: `findmnt -T ${node.dataDirectory} -o TARGET,OPTIONS`,

@@ -1,10 +1,11 @@
 // learner.behind: a learner lags too far behind to be promoted.
 
 import { percentText } from "../../evidence.ts";
-import { changeMembers, cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import type { Finding } from "../../finding.ts";
 import { uptimeSeconds } from "../../judge.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 /** etcd promotes a learner that has at least this share of the leader's log. */
 export const READY = 0.9;
@@ -45,7 +46,7 @@ export const learnerBehind: Finding = {
               {
                 text: "wait, and look whether the share grows; if it does not, lower the write load meanwhile.",
               },
-              { text: `then promote it.`, command: changeMembers(seen, `member promote ${view.id}`) },
+              ...recoverySteps(seen, { kind: "promote", member: view.id }),
             ],
             verify: etcdctl(seen, "endpoint status --cluster -w table"),
           },

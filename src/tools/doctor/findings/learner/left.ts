@@ -1,7 +1,9 @@
 // learner.left: a learner has not been promoted for a long time.
-import { changeMembers, cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+
+import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { uptimeSeconds } from "../../judge.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 import { READY } from "./behind.ts";
 
 const LONG_SECONDS = 15 * 60;
@@ -33,12 +35,7 @@ export const learnerLeft: Finding = {
           summary: `${nameOf(view)} is still a learner and has no vote${isNeeded ? `, and the other ${voters.length} bear only ${voters.length / 2 - 1} failures` : ""}`,
           evidence: [{ what: "runs as a learner since", value: age, threshold: "15 min", span: "now" }],
           against: isOld || isReady ? [] : ["it may still be copying the data"],
-          fix: [
-            {
-              text: `give ${nameOf(view)} a vote.`,
-              command: changeMembers(seen, `member promote ${view.id}`),
-            },
-          ],
+          fix: recoverySteps(seen, { kind: "promote", member: view.id }),
           verify: etcdctl(seen, "member list -w table"),
         };
       }),

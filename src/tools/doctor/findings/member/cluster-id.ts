@@ -1,10 +1,10 @@
 // member.cluster-id: a member belongs to a different cluster than the others.
 
-import { replaceSteps } from "../../advice/replace-member.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import { logHit } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const memberClusterId: Finding = {
   id: "member.cluster-id",
@@ -29,12 +29,7 @@ export const memberClusterId: Finding = {
           summary: `${hit.name} exchanges messages with a member of another cluster`,
           evidence: [hit.evidence],
           against: ["all members that were reached have the same cluster ID: it may be over"],
-          fix: [
-            {
-              text: "the log names the other address: stop what runs there, or correct the peer URL.",
-              on: hit.name,
-            },
-          ],
+          fix: recoverySteps(seen, { kind: "split" }),
           verify: etcdctl(seen, "endpoint status --cluster -w json   # one cluster_id"),
         },
       ],
@@ -42,24 +37,15 @@ export const memberClusterId: Finding = {
   },
 };
 
-/**
- * A member of the cluster to which most members belong. If two clusters are equal, the one with the longer
- * member list.
- */
+/** The member with the most writes, and of equal ones that with the longest member list. */
 function mainCluster(views: readonly MemberView[]): MemberView {
-  const weight = (view: MemberView): number =>
-    views.filter(({ status }) => status!.clusterId === view.status!.clusterId).length * 100 +
-    (view.memberList?.length ?? 0);
-  return views.reduce((best, view) => (weight(view) > weight(best) ? view : best));
+  const size = ({ memberList = [] }: MemberView): number => memberList.length;
+  return views.toSorted((a, b) => b.status!.revision - a.status!.revision || size(b) - size(a))[0]!;
 }
 
 function occurrence(seen: Observation, stranger: MemberView, main: MemberView): Occurrence {
   const own = stranger.memberList?.find(({ id }) => id === stranger.id);
   const name = own?.name ?? nameOf(stranger);
-  // The intended cluster may still list the member, with another id.
-  const listed = main.memberList?.find(
-    (member) => member.name === name || member.peerUrls.some((url) => own?.peerUrls.includes(url)),
-  );
   return {
     severity: "critical",
     subject: name,
@@ -73,7 +59,7 @@ function occurrence(seen: Observation, stranger: MemberView, main: MemberView): 
       },
     ],
     against: ["the endpoints may name two clusters on purpose"],
-    fix: replaceSteps(seen, name, listed, own?.peerUrls),
+    fix: recoverySteps(seen, { kind: "split" }),
     verify: etcdctl(seen, "endpoint status --cluster -w json   # one cluster_id"),
   };
 }

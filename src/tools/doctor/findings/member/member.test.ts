@@ -68,7 +68,7 @@ const QUORUM: readonly FindingCase[] = [
     when: "when a majority has lost its data",
     seen: withoutData("b", "c"),
     says: "critical",
-    text: "etcdutl snapshot restore /backup/etcd-2026-12-20.db --data-dir=/var/lib/etcd --name=b",
+    text: "cp -a /var/lib/etcd/member",
   },
   { finding: quorumLost, when: "when only c has lost its data", seen: withoutData("c"), says: "fine" },
   {
@@ -123,10 +123,10 @@ const MEMBERS: readonly FindingCase[] = [
   {
     finding: memberClusterId,
     when: "when c has another",
-    seen: withStatus(WELL, "c", { clusterId: "1234" }),
+    seen: withStatus(WELL, "c", { clusterId: "1234", revision: 1 }),
     says: "critical",
     subject: "c",
-    text: `member remove ${IDS.c}`,
+    text: "--peer-urls=https://10.0.0.3:2380",
   },
   {
     finding: memberClusterId,

@@ -1,10 +1,10 @@
 // member.removed-runs: a removed member is still being started.
 
-import { replaceSteps } from "../../advice/replace-member.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
 import { logHit, NO_LOG } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const memberRemovedRuns: Finding = {
   id: "member.removed-runs",
@@ -59,15 +59,10 @@ function occurrence(
         ? [{ text: "the log line names the removed member: stop its process and disable its unit." }]
         : [
             {
-              text: `if ${name} was removed on purpose, stop it for good and delete its data directory. Otherwise give it a new place in the cluster:`,
+              text: `if ${name} was removed on purpose, stop it for good. Otherwise give it a new place in the cluster:`,
             },
-            ...replaceSteps(seen, name, undefined, peerUrlsOf(seen, name)),
+            ...recoverySteps(seen, { kind: "unusable", member: name }),
           ],
     verify: etcdctl(seen, "member list -w table"),
   };
-}
-
-function peerUrlsOf({ node }: Observation, name: string): readonly string[] {
-  const urls = node?.memberName === name ? (node.flags["initial-advertise-peer-urls"] ?? "") : "";
-  return urls.split(",").filter((url) => url !== "");
 }

@@ -1,6 +1,8 @@
 // member.unstarted: a member was added but has never joined.
-import { changeMembers, cluster, etcdctl } from "../../facts/cluster-facts.ts";
+
+import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
 import type { Finding } from "../../finding.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const memberUnstarted: Finding = {
   id: "member.unstarted",
@@ -32,10 +34,8 @@ export const memberUnstarted: Finding = {
         ],
         against: ["it is normal for a minute after `member add`"],
         fix: [
-          {
-            text: "if it is not to start within minutes, remove it; add it again when its machine is ready.",
-            command: changeMembers(seen, `member remove ${id}`),
-          },
+          { text: "start it. If it is not to start within minutes:" },
+          ...recoverySteps(seen, { kind: "remove", member: id }),
         ],
         verify: etcdctl(seen, "member list -w table"),
       })),

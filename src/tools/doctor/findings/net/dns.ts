@@ -24,7 +24,7 @@ export const netDns: Finding = {
             text: "write the members' names and addresses into /etc/hosts on every member's machine.",
             on: name,
           },
-          { text: "for good, use IP addresses in the peer URLs (`etcdctl member update`)." },
+          { text: "for good, use IP addresses in the peer URLs." },
         ],
         verify: etcdctl(seen, "endpoint health --cluster"),
       };

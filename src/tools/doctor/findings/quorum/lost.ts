@@ -1,12 +1,12 @@
 // quorum.lost: less than a majority of the voters answer, or those that answer know no leader.
 
-import { logStep, startStep } from "../../advice/member-commands.ts";
-import { restoreSteps } from "../../advice/restore-steps.ts";
+import { logStep } from "../../advice/member-commands.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { hasLostData } from "../../facts/node-facts.ts";
-import type { Finding, Step, Verdict } from "../../finding.ts";
+import type { Finding, Verdict } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
+import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 export const quorumLost: Finding = {
   id: "quorum.lost",
@@ -56,32 +56,19 @@ export const quorumLost: Finding = {
                 "a member that answers has a leader: the others may run, and only this machine cannot reach them",
               ]
             : [],
-          fix: needsBackup
-            ? restoreSteps(seen)
-            : [
-                ...down.filter((one) => !lost.includes(one)).flatMap(({ name }) => startSteps(seen, name)),
-                ...(up.length < quorum
-                  ? []
-                  : [
-                      {
-                        text: "check that every member reaches the peer port of every other (usually 2380).",
-                      },
-                      ...up.map((member) => logStep(seen, nameOf(member))),
-                    ]),
-              ],
+          fix:
+            up.length < quorum
+              ? recoverySteps(seen, { kind: "quorum" })
+              : [
+                  { text: "check that every member reaches the peer port of every other (usually 2380)." },
+                  ...up.map((member) => logStep(seen, nameOf(member))),
+                ],
           verify: etcdctl(seen, "endpoint health --cluster"),
         },
       ],
     };
   },
 };
-
-function startSteps(seen: Observation, name: string): Step[] {
-  return [
-    startStep(seen, name, `start member ${name}.`),
-    logStep(seen, name, "if it does not stay up, read why."),
-  ];
-}
 
 /**
  * If all of several endpoints refuse connections, the members are down. A single endpoint may just be wrong.
@@ -98,7 +85,7 @@ function nobodyAnswers(seen: Observation): Verdict {
         summary: `none of the ${members.length} members answers`,
         evidence: members.map(({ endpoint, error = "" }) => ({ what: endpoint, value: error, span: "now" })),
         against: ["the endpoints may be wrong: nothing confirms that members run there"],
-        fix: members.flatMap((member) => startSteps(seen, nameOf(member))),
+        fix: recoverySteps(seen, { kind: "quorum" }),
         verify: etcdctl(seen, "endpoint health"),
       },
     ],
