@@ -40,6 +40,7 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
   if ((isChange || has("find-backup")) && machines.some(({ peerUrls }) => peerUrls.length === 0))
     return [LOOK_THERE];
   const steps = render(actions, { seen, machines, situation });
+  if (has("force", "salvage", "restore", "find-backup")) steps.unshift(...storeSteps(seen));
   if (!isChange) return [...steps, ...("on" in actions.at(-1)! ? kubernetesSteps(seen, false) : [])];
   if (seen.node?.distribution === "openshift") return [OPENSHIFT];
   const isAlarmed = seen.members.some(({ alarms }) => alarms?.some(({ alarm }) => alarm === "CORRUPT"));
@@ -49,6 +50,15 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
     ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(seen, "alarm disarm") }] : []),
     ...kubernetesSteps(seen, has("force", "salvage", "restore") || concern.kind === "split"),
   ];
+}
+
+/** A store may be of another cluster or history, so it is offered and never chosen. */
+function storeSteps({ backupStore }: Observation): Step[] {
+  if (!backupStore?.newest) return [];
+  const { url, flags, newest, pins } = backupStore;
+  const pinned = pins.map(({ revision }) => `, and revision ${revision} from before an accident`).join("");
+  const text = `compare with the backup in ${url}: it has revision ${newest.revision} of ${newest.time}${pinned}. If that loses less, follow the dry run of \`cairn restore ${flags}\` instead.`;
+  return [{ text }];
 }
 
 function actionsFor(
