@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
-import { memberPaths } from "../lab-state/layout.ts";
+import { MEMBER_NAMES, memberPaths } from "../lab-state/layout.ts";
 import { Lab } from "./engine/lab.ts";
 import type { Lesson } from "./lesson.ts";
 import {
@@ -160,7 +160,7 @@ class Trial {
       this.#byHand = "the lesson's own solution";
       return await solveLesson(lab, this.#lesson);
     }
-    for (const { command, on } of steps) {
+    for (const { command, on } of steps.flatMap(spelledOut)) {
       if (command === undefined) {
         await this.#repairByHand(lab);
         continue;
@@ -226,6 +226,12 @@ class Trial {
     this.#at = now;
     return seconds;
   }
+}
+
+/** A doctor that does not know the other nodes asks for their files in words. The person on call knows them. */
+function spelledOut(step: Step): Step[] {
+  if (step.command !== undefined || !step.text.includes("cairn doctor collect FILE")) return [step];
+  return MEMBER_NAMES.map((on) => ({ ...step, on, command: `cairn doctor collect ${on}.json.gz` }));
 }
 
 /** Returns the findings in the doctor's order. */
