@@ -73,7 +73,7 @@ class Comparison {
   #admitted = 0;
   #costliest = { name: "", cpuMillis: 0 };
   readonly #wrong: string[] = [];
-  /** Damaged chains that only Go admits: their names by our reason. */
+  /** Chains that only Go admits: their names by our reason. */
   readonly #stricter = new Map<string, string[]>();
 
   async show(server: Server, seed: number, chains: number): Promise<void> {
@@ -104,7 +104,9 @@ class Comparison {
   #compare(shown: Shown, role: "client" | "server", ours: string): void {
     const go = shown[role];
     if ((go === "") === (ours === "")) return;
-    if (ours === "" || !shown.mutated) {
+    // docs/differences.md lists the lower limit on signature checks.
+    const isIntended = shown.mutated || ours.includes("attempts limit reached");
+    if (ours === "" || !isIntended) {
       this.#wrong.push(`${shown.name} as ${role}: Go: ${go || "admitted"}; here: ${ours || "admitted"}`);
       return;
     }

@@ -32,7 +32,9 @@ const EXTENSIONS = Tag.Constructed + 3;
 export function parseCertificate(raw: Buffer): Certificate {
   const outer = Value.decode(raw, "x509: malformed certificate").fields();
   const body = outer.next().fields();
-  const version = Number(body.optional(VERSION)?.fields(VERSION).next().integer() ?? 0n) + 1;
+  const tagged = body.optional(VERSION)?.fields(VERSION);
+  const version = Number(tagged?.next().integer() ?? 0n) + 1;
+  tagged?.end();
   if (version < 1 || version > 3) malformed(0, "x509: invalid version");
   const serial = body.next().integer();
   if (serial < 0n) malformed(0, "x509: negative serial number");

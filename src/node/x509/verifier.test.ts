@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { FormatError } from "../../base/format-error.ts";
 import { readPublicKey } from "./algorithms.ts";
 import { Value } from "./asn1.ts";
-import { certificatesInPem } from "./certificate.ts";
+import { certificatesInPem, parseCertificate } from "./certificate.ts";
 import { pemBlocks } from "./pem.ts";
 import { CLIENT_USAGE, SERVER_USAGE, Verifier, type VerifyOptions } from "./verifier.ts";
 
@@ -45,4 +45,12 @@ test("a key with a surplus field, which OpenSSL cannot load, is malformed", () =
   const fields = `300506032b6570032100${"01".repeat(32)}`;
   assert.equal(read(`302a${fields}`).type, "Ed25519");
   assert.throws(() => read(`302c${fields}0500`), FormatError);
+});
+
+test("a version with a surplus field is malformed", () => {
+  const { bytes } = pemBlocks(kinds[0]!.sent)[0]!;
+  const odd = Buffer.from(bytes.toString("hex").replace("a003020102", "a0050201020500"), "hex");
+  for (const at of [2, 6]) odd.writeUInt16BE(odd.readUInt16BE(at) + 2, at);
+  assert.equal(parseCertificate(bytes).version, 3);
+  assert.throws(() => parseCertificate(odd), FormatError);
 });
