@@ -271,6 +271,7 @@ export type NodeView = {
      * long`).
      */
     readonly largestResponseBytes?: number;
+    readonly rejection?: Rejection;
     /** How the runs ended since the member last served, newest first. Absent if the last run serves. */
     readonly endings?: readonly StartFault[];
   };
@@ -314,6 +315,16 @@ export type DirectoryView = {
   readonly commitIndex?: number;
   readonly revision?: number;
   readonly keys?: number;
+};
+
+/** The refusal of a caller that a log has repeated most recently. */
+export type Rejection = {
+  readonly text: string;
+  /** A host; "" if the log names none. */
+  readonly caller: string;
+  readonly count: number;
+  /** ISO 8601, UTC. */
+  readonly last: string;
 };
 
 /** Why a member does not run. */

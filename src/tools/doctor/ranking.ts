@@ -11,7 +11,7 @@ export type Explains = {
 };
 
 /** Effects of almost any fault, which do not indicate its cause. */
-const GENERAL_SYMPTOMS = ["leader.flapping", "load.*", "read.index-slow"] as const;
+const GENERAL_SYMPTOMS = ["leader.flapping", "load.*", "read.index-slow", "client.rejected"] as const;
 
 /** A symptom that no finding explains is listed after all findings that name a cause. */
 export function isGeneralSymptom(id: string): boolean {
@@ -104,6 +104,11 @@ export const EXPLAINS: readonly Explains[] = [
   { cause: "tls.san", effects: ["member.down", "quorum.no-spare", "net.*"], where: "same" },
   {
     cause: "tls.peer",
+    effects: ["member.down", "quorum.*", "net.*", "api.*", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  {
+    cause: "member.peer-url",
     effects: ["member.down", "quorum.*", "net.*", "api.*", ...GENERAL_SYMPTOMS],
     where: "anywhere",
   },

@@ -115,7 +115,8 @@ function checkKind(flags: FlagSet, isPart: boolean): void {
   const ofPart = given(["endpoints", "overwrite", "with-leased"]);
   if (isPart && ofWhole !== undefined)
     refuse(`--prefix and --namespace write to the running cluster: leave out --${ofWhole}`);
-  if (!isPart && ofPart !== undefined) refuse(`--${ofPart} needs --prefix or --namespace: add one, or remove --${ofPart}`);
+  if (!isPart && ofPart !== undefined)
+    refuse(`--${ofPart} needs --prefix or --namespace: add one, or remove --${ofPart}`);
   if (!isPart && flags.string("data-dir") === "" && flags.string("snapshot-out") === "")
     refuse(
       "give --data-dir for everything, --prefix or --namespace for a part, or --snapshot-out for a file",

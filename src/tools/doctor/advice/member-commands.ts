@@ -11,12 +11,17 @@ export function supervise(
   return target.supervisor[verb].replaceAll("{name}", name);
 }
 
+/** A manifest that has been moved already is no failure. */
+export function repeatable(command: string): string {
+  return command.replace(/^mv (\S+) (\S+)/, "{ [ -e $2 -a ! -e $1 ] || $&; }");
+}
+
 export function logStep(seen: Observation, name: string, text = `read what ${name} says in its log.`): Step {
   return { text, command: supervise(seen, "logs", name), on: name };
 }
 
 export function startStep(seen: Observation, name: string, text = `start ${name}.`): Step {
-  return { text, command: supervise(seen, "start", name), on: name };
+  return { text, command: repeatable(supervise(seen, "start", name)), on: name };
 }
 
 export function stopStep(seen: Observation, name: string, text = `stop ${name}.`): Step {

@@ -57,7 +57,7 @@ function unwrapped(line: string): string {
 }
 
 /** Not JSON.parse, because pasted lines are often cut off. */
-function messageOf(line: string): string {
+export function messageOf(line: string): string {
   if (!line.includes('"msg"')) return line;
   const fields = line.matchAll(/"(?:msg|error|environment-variable)": ?"((?:[^"\\]|\\.)*)/g);
   return [...fields].map(([, value]) => value!.replaceAll('\\"', '"')).join(": ");

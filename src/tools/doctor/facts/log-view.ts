@@ -1,7 +1,7 @@
 // Counts known texts in the last lines of a member's log. Pure: collectors pass the lines in.
 
-import type { NodeView } from "../observation.ts";
-import { endingsOf } from "./endings.ts";
+import type { NodeView, Rejection } from "../observation.ts";
+import { endingsOf, messageOf } from "./endings.ts";
 import { LOG_PATTERNS, READY, START_NOISE, STARTING } from "./log-patterns.ts";
 import { REASONS } from "./start-reasons.ts";
 
@@ -12,6 +12,11 @@ const START_MILLIS = 60_000;
 /** Part of the key that the doctor reads. Log lines about the doctor's own requests contain it. */
 export const DOCTOR_KEY = "cairn-doctor";
 const SAMPLE_CHARACTERS_MAX = 600;
+
+const REJECTED = /"msg":"(rejected connection|invalid auth token|failed to parse a JWT|invalid password)/;
+/** Port checks, connections that end early, and the doctor's own probe without a certificate. */
+const HARMLESS = /EOF|reset by peer|broken pipe|i\/o timeout|closed network|didn't provide a certificate/;
+const REJECTIONS_MIN = 4;
 
 type Line = { readonly text: string; readonly millis: number };
 
@@ -43,15 +48,33 @@ export function logView(lines: readonly string[], now: number, isRunning: boolea
   const [newest, ...earlier] = endings.map(({ reason }) => REASONS[reason]?.pattern ?? "");
   for (const pattern of earlier) if (pattern !== newest) delete counts[pattern];
   const largest = Math.max(0, ...window.map(({ text }) => responseBytes(text)));
+  const rejection = repeatedRejection(window);
   return {
     lines: window.length,
     from: iso(window[0]),
     to: iso(window.at(-1)),
     counts,
     samples,
+    ...(rejection && { rejection }),
     ...(endings.length === 0 ? {} : { endings }),
     ...(largest === 0 ? {} : { largestResponseBytes: largest }),
   };
+}
+
+function repeatedRejection(lines: readonly Line[]): Rejection | undefined {
+  const counts = new Map<string, number>();
+  let latest: Rejection | undefined;
+  for (const { text: line, millis } of lines) {
+    if (!REJECTED.test(line) || HARMLESS.test(line)) continue;
+    const text = withoutSecrets(messageOf(line)).slice(0, SAMPLE_CHARACTERS_MAX);
+    const caller = /"remote-addr":"([^"]*):\d+"/.exec(line)?.[1] ?? "";
+    // Errors quote times and ports.
+    const kind = caller + text.replace(/\d/g, "");
+    const count = (counts.get(kind) ?? 0) + 1;
+    counts.set(kind, count);
+    if (count >= REJECTIONS_MIN) latest = { text, caller, count, last: new Date(millis).toISOString() };
+  }
+  return latest;
 }
 
 /** etcd logs slow requests with the size of the response: `range_response_count:500 size:524288`. */

@@ -1,5 +1,6 @@
 // The command lines that carry out a plan on one machine, for each way in which etcd is run. A machine that was not
 // seen is taken to be laid out like one that was; the commands fail where that is wrong.
+import { repeatable } from "../advice/member-commands.ts";
 import { clientCommand } from "../facts/cluster-facts.ts";
 import { isCairn } from "../judge.ts";
 import type { NodeView, Observation, Supervisor } from "../observation.ts";
@@ -97,11 +98,6 @@ export function stop(host: Host): string {
 
 export function check({ place }: Host, flags: string): string {
   return `cairn doctor require ${place} ${flags}`;
-}
-
-/** A manifest that has been moved already is no failure. */
-function repeatable(command: string): string {
-  return command.replace(/^mv (\S+) (\S+)/, "{ [ -e $2 -a ! -e $1 ] || $&; }");
 }
 
 export function copy({ data, wal }: Host): string {

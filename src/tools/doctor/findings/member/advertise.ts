@@ -2,6 +2,7 @@
 // own machine.
 import { withoutScheme } from "../../addresses.ts";
 import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import { nodeOf } from "../../facts/node-facts.ts";
 import type { Finding } from "../../finding.ts";
 import type { Observation } from "../../observation.ts";
 
@@ -20,13 +21,13 @@ export const memberAdvertise: Finding = {
     if (listed.length === 0) return { occurrences: [], blind: ["no member returned the member list"] };
     // If all members run on one machine, as in a test, 127.0.0.1 is correct.
     const isOneMachine = listed.every(({ peerUrls }) => peerUrls.every((url) => LOCAL.test(url)));
-    const wrong = listed.filter(({ id, clientUrls, peerUrls }) =>
+    const wrong = listed.filter(({ id, name, clientUrls, peerUrls }) =>
       clientUrls.every(
         (url) =>
           UNUSABLE.test(url) ||
           // Members answer each other there, not clients.
           peerUrls.includes(url) ||
-          (!isOneMachine && listed.length > 1 && LOCAL.test(url)) ||
+          (LOCAL.test(url) && ((!isOneMachine && listed.length > 1) || listensOutside(seen, name))) ||
           answeringThere(seen, url, id) !== undefined,
       ),
     );
@@ -55,6 +56,12 @@ export const memberAdvertise: Finding = {
     };
   },
 };
+
+/** A wildcard says nothing: containers listen on it behind a port of localhost. */
+function listensOutside(seen: Observation, name: string): boolean {
+  const urls = nodeOf(seen, name)?.flags["listen-client-urls"]?.split(",") ?? [];
+  return urls.some((url) => url.startsWith("http") && !LOCAL.test(url) && !UNUSABLE.test(url));
+}
 
 function described(seen: Observation, url: string, id: string): string {
   const other = answeringThere(seen, url, id);

@@ -19,7 +19,7 @@ export const memberUnstarted: Finding = {
       occurrences: unstarted.map(({ id, peerUrls, isLearner }) => ({
         severity: "warning",
         subject: id,
-        summary: `member ${id} at ${peerUrls.join(", ")} was added and has not started`,
+        summary: `${isLearner ? "learner" : "member"} ${id} at ${peerUrls.join(", ")} was added and has not started, which can block further joins`,
         evidence: [
           { what: "name in the member list", value: "none", span: "now" },
           ...(isLearner
@@ -34,7 +34,7 @@ export const memberUnstarted: Finding = {
         ],
         against: ["it is normal for a minute after `member add`"],
         fix: [
-          { text: "start it. If it is not to start within minutes:" },
+          { text: "start it, or else remove it with the next steps." },
           ...recoverySteps(seen, { kind: "remove", member: id }),
         ],
         verify: etcdctl(seen, "member list -w table"),

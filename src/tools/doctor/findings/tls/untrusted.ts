@@ -4,7 +4,7 @@ import { evidence } from "../../evidence.ts";
 import { isAuthority, ownerOf, showCertificate } from "../../facts/certificate-facts.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
-import type { Finding } from "../../finding.ts";
+import type { Finding, Occurrence } from "../../finding.ts";
 import type { CertificateView, MemberView, Observation } from "../../observation.ts";
 
 const UNKNOWN = /unknown authority|unknown certificate authority|unable to verify|self.signed/;
@@ -23,6 +23,10 @@ export const tlsUntrusted: Finding = {
       (member) =>
         UNKNOWN.test(member.error ?? "") || (!member.reachable && isForeign(fileOf(seen, member), expected)),
     );
+    const here = seen.members.find((member) => nameOf(member) === seen.node?.memberName);
+    const isOddOne =
+      here !== undefined && !refused.includes(here) && refused.length > seen.members.length / 2;
+    if (isOddOne) return { occurrences: [againstMajority(here, refused)] };
     return {
       occurrences: refused.map((member) => {
         const name = ownerOf(member);
@@ -50,6 +54,25 @@ export const tlsUntrusted: Finding = {
     };
   },
 };
+
+/** The doctor trusts what this machine trusts, so from the odd member all others look wrong. */
+function againstMajority(here: MemberView, others: readonly MemberView[]): Occurrence {
+  const [name, names] = [nameOf(here), others.map(ownerOf).join(", ")];
+  return {
+    severity: "critical",
+    subject: name,
+    summary: `${name} trusts another authority than the one that signed the certificates of ${names}`,
+    evidence: others.map((other) => evidence(ownerOf(other), other.error ?? "not trusted")),
+    against: [`${names} may be the ones whose certificates were replaced by mistake`],
+    fix: [
+      {
+        text: `give ${name} the authority of ${names} and certificates signed by it, then restart it.`,
+        on: name,
+      },
+    ],
+    verify: showCertificate(here.endpoint),
+  };
+}
 
 type Files = { readonly own: CertificateView; readonly authorities: readonly CertificateView[] };
 

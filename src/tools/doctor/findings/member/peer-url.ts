@@ -1,0 +1,50 @@
+// member.peer-url: the member of this machine is not at the peer URL that the cluster has stored for it.
+import { restartStep } from "../../advice/member-commands.ts";
+import { evidence } from "../../evidence.ts";
+import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import { isBlocked, isCertificateFault, NO_PATHS, pathEvidence, pathsOf } from "../../facts/path-facts.ts";
+import type { Finding } from "../../finding.ts";
+import { memberHere } from "../../judge.ts";
+
+export const memberPeerUrl: Finding = {
+  id: "member.peer-url",
+  title: "A member's settings differ from its stored peer URL",
+  symptom: "After a change of address, port or TLS the member waits for a quorum.",
+  cause:
+    "Members call the URLs of the stored membership. Flags that begin with --initial count only at the first start.",
+  effect: "No other member reaches it.",
+  check: (seen) => {
+    const { node } = seen;
+    const own = pathsOf(seen, "peer").filter(({ from, to }) => from === node?.memberName && to === from);
+    if (node === undefined || own.length === 0) return NO_PATHS;
+    const { memberName: name, flags, settings, isRunning, log } = node;
+    const { "listen-peer-urls": listens = "localhost", "initial-advertise-peer-urls": advertises = listens } =
+      flags;
+    const lacks = (urls: string): boolean => !own.some(({ url }) => urls.split(",").includes(url));
+    // A proxy or a wildcard may lead to the member, so a difference counts only if the stored URL fails.
+    const fails = isRunning !== false && own.every((path) => isBlocked(path) && !isCertificateFault(path));
+    const differs = lacks(listens) && (lacks(advertises) || log?.endings?.[0]?.reason === "waiting");
+    if (!fails || !differs) return { occurrences: [] };
+    const stored = own.map(({ url }) => url).join(",");
+    const hasQuorum = cluster(seen).up.length >= cluster(seen).quorum;
+    const occurrence = {
+      severity: memberHere(seen)?.readMillis === undefined ? "critical" : "warning",
+      subject: name,
+      summary: `the stored membership has the peer URL ${stored} for ${name}, but it now listens on ${listens}`,
+      evidence: [evidence("--initial-advertise-peer-urls", advertises, stored), ...own.map(pathEvidence)],
+      against: [],
+      fix: [
+        {
+          text: `make ${stored} work again: give the machine that address, and put it into --listen-peer-urls${settings ? ` in ${settings.path}` : ""}.${hasQuorum ? "" : " Do the same on the other members."}`,
+          on: name,
+        },
+        restartStep(seen, name),
+        {
+          text: "when all serve, change one member at a time: first its stored peer URL, then its settings.",
+        },
+      ],
+      verify: etcdctl(seen, "endpoint health --cluster"),
+    } as const;
+    return { occurrences: [occurrence] };
+  },
+};

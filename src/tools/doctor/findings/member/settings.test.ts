@@ -1,0 +1,125 @@
+// Goal: settings and certificates that disagree with the rest of the cluster are blamed on the right member.
+// Method: observations, and lines of etcd's log.
+import { logView } from "../../facts/log-view.ts";
+import type { Observation } from "../../observation.ts";
+import { testFindings } from "../../testing/finding-cases.ts";
+import { healthy, TAKEN_AT, withDown, withNode } from "../../testing/observe.ts";
+import { clientRejected } from "../client/rejected.ts";
+import { tlsUntrusted } from "../tls/untrusted.ts";
+import { memberAdvertise } from "./advertise.ts";
+import { memberPeerUrl } from "./peer-url.ts";
+
+const WELL = withNode(healthy());
+
+function storedAs(url: string, fails: boolean): Observation {
+  const failure = { layer: "port", error: "ECONNREFUSED" } as const;
+  return {
+    ...withDown(WELL, "all"),
+    paths: [{ kind: "peer", from: "a", to: "a", url, ...(fails && { failure }) }],
+  };
+}
+
+function rejecting(error: string, secondsAgo = 0): Observation {
+  const now = Date.parse(TAKEN_AT);
+  const ts = new Date(now - secondsAgo * 1000);
+  const line = JSON.stringify({
+    ts,
+    msg: "rejected connection on client endpoint",
+    "remote-addr": "10.0.0.9:4711",
+    error,
+  });
+  return withNode(WELL, { log: logView(Array(5).fill(line), now, true) });
+}
+
+function distrusting(...names: string[]): Observation {
+  const refused = { reachable: false, error: "x509: certificate signed by unknown authority" };
+  return {
+    ...WELL,
+    members: WELL.members.map((one) => (names.includes(one.name) ? { ...one, ...refused } : one)),
+  };
+}
+
+function aloneOn(listens: string): Observation {
+  const member = WELL.members[0]!;
+  const memberList = [{ ...member.memberList![0]!, clientUrls: ["http://localhost:2379"] }];
+  return withNode(
+    { ...WELL, members: [{ ...member, memberList }] },
+    { flags: { "listen-client-urls": listens } },
+  );
+}
+
+const USAGE = "x509: certificate specifies an incompatible key usage";
+
+testFindings([
+  {
+    finding: memberPeerUrl,
+    when: "after a move",
+    seen: storedAs("https://10.0.9.1:2380", true),
+    says: "critical",
+  },
+  {
+    finding: memberPeerUrl,
+    when: "after a switch to TLS",
+    seen: storedAs("http://10.0.0.1:2380", true),
+    says: "critical",
+  },
+  {
+    finding: memberPeerUrl,
+    when: "behind a proxy",
+    seen: storedAs("https://10.0.9.1:2380", false),
+    says: "fine",
+  },
+  {
+    finding: memberPeerUrl,
+    when: "if the URLs agree",
+    seen: storedAs("https://10.0.0.1:2380", true),
+    says: "fine",
+  },
+  {
+    finding: clientRejected,
+    when: "while it goes on",
+    seen: rejecting(USAGE),
+    says: "warning",
+    text: "10.0.0.9: rejected",
+  },
+  {
+    finding: clientRejected,
+    when: "after it has ended",
+    seen: rejecting(USAGE, 60),
+    says: "info",
+    text: USAGE,
+  },
+  { finding: clientRejected, when: "for port checks", seen: rejecting("EOF"), says: "fine" },
+  {
+    finding: clientRejected,
+    when: "for the doctor's own probes",
+    seen: rejecting("tls: client didn't provide a certificate"),
+    says: "fine",
+  },
+  {
+    finding: tlsUntrusted,
+    when: "for one other member",
+    seen: distrusting("c"),
+    says: "critical",
+    subject: "c",
+  },
+  {
+    finding: tlsUntrusted,
+    when: "for the local member against all others",
+    seen: distrusting("b", "c"),
+    says: "critical",
+    subject: "a",
+  },
+  {
+    finding: memberAdvertise,
+    when: "for localhost beside an outer address",
+    seen: aloneOn("http://10.0.0.1:2379"),
+    says: "warning",
+  },
+  {
+    finding: memberAdvertise,
+    when: "for localhost alone",
+    seen: aloneOn("http://127.0.0.1:2379"),
+    says: "fine",
+  },
+]);
