@@ -7,6 +7,11 @@ import type { Step, Verdict } from "./finding.ts";
 import { memberHere, NO_LOG } from "./judge.ts";
 import type { NodeView, Observation, StartFault } from "./observation.ts";
 import { recoverySteps } from "./planner/recovery-steps.ts";
+import { quoted } from "./planner/shell.ts";
+
+/** Flags that etcd dropped without a successor. Any other may be a misspelt one that must stay. */
+const OBSOLETE_FLAG =
+  /not defined: -+(enable-v2|experimental-enable-v2v3|proxy(?:-[a-z]+)*|debug|log-package-levels)$/;
 
 export function startVerdict(seen: Observation, wanted: "cause" | "symptom"): Verdict {
   const { node } = seen;
@@ -58,7 +63,7 @@ function steps(seen: Observation, node: NodeView, fault: StartFault): Step[] {
   const { memberName: on, settings, directory, obstacles = [] } = node;
   const { remedy } = reasonOf(fault);
   if (remedy === undefined) return recoverySteps(seen, { kind: "unusable", member: on });
-  const { reason, command } = fault;
+  const { reason, command = obsoleteFlagCommand(node, fault) } = fault;
   const isSetting = /^(flag|settings|membership|address)$/.test(reason);
   const where = isSetting && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
@@ -68,4 +73,13 @@ function steps(seen: Observation, node: NodeView, fault: StartFault): Step[] {
     return [first, { text: "run the doctor again.", on }];
   const isAside = obstacles.some((one) => one.reason === "manifest-aside");
   return [first, isAside ? startStep(seen, on) : restartStep(seen, on)];
+}
+
+/** Takes the flag out of files that have a line for each flag. */
+function obsoleteFlagCommand({ settings }: NodeView, { text }: StartFault): string | undefined {
+  const flag = OBSOLETE_FLAG.exec(text)?.[1];
+  if (flag === undefined || (settings?.form !== "manifest" && settings?.form !== "arguments"))
+    return undefined;
+  const edit = settings.form === "manifest" ? "s/^/#/" : "d";
+  return `sed -i -E '/^[ -]*--${flag}(=\\S*)?$/${edit}' ${quoted(settings.path)}`;
 }

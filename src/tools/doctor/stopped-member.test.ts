@@ -68,3 +68,10 @@ test("the last ending counts until the member serves", () => {
   }
   assert.equal(endingsOf(logs.unknown)[0]?.quote, logs.unknown[0]);
 });
+
+test("a listener's failure does not hide why the server stopped", () => {
+  const removed = '{"msg":"server error","error":"the member has been permanently removed from the cluster"}';
+  const listener = '{"level":"fatal","msg":"listener failed","error":"server is stopping"}';
+  assert.equal(endingsOf([removed, listener])[0]?.reason, "removed");
+  assert.equal(endingsOf([listener])[0]?.reason, "unknown");
+});

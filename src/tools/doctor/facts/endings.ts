@@ -16,6 +16,8 @@ const ENDS = [
   /failed (liveness|startup) probe|start operation timed out/,
   /status=9\/KILL|received signal; shutting down|code=(exited|dumped), status=[1-9]/,
 ];
+/** Fatal, but only because the server has already stopped for another reason. */
+const AFTERMATH = /"listener failed".*server (is |has been )?(stopp|closed)/i;
 const BEGINS = /"msg":"Running: ?"|provided but not defined|Scheduled restart job|msg="Starting (k3s|rke2) /;
 
 /** Newest first, since the member last served. */
@@ -34,7 +36,10 @@ export function endingsOf(lines: readonly string[]): StartFault[] {
 }
 
 function endingOf(run: readonly string[]): StartFault[] {
-  const at = ENDS.map((end) => run.findLastIndex((line) => end.test(line))).find((index) => index >= 0);
+  const at = [
+    ...ENDS.map((end) => run.findLastIndex((line) => end.test(line) && !AFTERMATH.test(line))),
+    run.findLastIndex((line) => AFTERMATH.test(line)),
+  ].find((index) => index >= 0);
   if (at === undefined) return [];
   const line = run[at]!;
   const isCrash = CRASH.test(line) && !line.includes('"msg"');

@@ -7,6 +7,7 @@ import { healthy, TAKEN_AT, withDown, withNode } from "../../testing/observe.ts"
 import { clientRejected } from "../client/rejected.ts";
 import { tlsUntrusted } from "../tls/untrusted.ts";
 import { memberAdvertise } from "./advertise.ts";
+import { memberCannotStart } from "./cannot-start.ts";
 import { memberPeerUrl } from "./peer-url.ts";
 
 const WELL = withNode(healthy());
@@ -48,9 +49,20 @@ function aloneOn(listens: string): Observation {
   );
 }
 
+const OBSOLETE = withNode(withDown(WELL, "all"), {
+  settings: { path: "/etc/kubernetes/manifests/etcd.yaml", form: "manifest" },
+  log: logView(["flag provided but not defined: -enable-v2"], 0, false),
+});
 const USAGE = "x509: certificate specifies an incompatible key usage";
 
 testFindings([
+  {
+    finding: memberCannotStart,
+    when: "with a dropped flag",
+    seen: OBSOLETE,
+    says: "critical",
+    text: "sed -i",
+  },
   {
     finding: memberPeerUrl,
     when: "after a move",
