@@ -75,3 +75,9 @@ test("a listener's failure does not hide why the server stopped", () => {
   assert.equal(endingsOf([removed, listener])[0]?.reason, "removed");
   assert.equal(endingsOf([listener])[0]?.reason, "unknown");
 });
+
+test("a log directory that is a mount point is not damaged", () => {
+  const line =
+    '{"level":"panic","msg":"failed to create WAL","error":"unlinkat /wal: device or resource busy"}';
+  assert.equal(endingsOf([line])[0]?.reason, "mount-point");
+});

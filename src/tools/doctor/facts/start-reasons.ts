@@ -27,6 +27,11 @@ export const REASONS: Readonly<Record<string, Reason>> = {
     texts: /read-only file system|input\/output error|EROFS|\bEIO\b/,
     pattern: "disk-read-only",
   },
+  "mount-point": {
+    says: "it cannot replace a directory that is a mount point",
+    remedy: "point --wal-dir and --data-dir at directories inside their volumes.",
+    texts: /device or resource busy|cross-device link|EBUSY|EXDEV/,
+  },
   permission: {
     says: "it lacks a permission",
     remedy: "give the member's user access to that path; check SELinux too.",

@@ -2,6 +2,7 @@
 // steps are planned for the whole cluster.
 import { compareHashes } from "../corrupt-member.ts";
 import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
+import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
@@ -18,6 +19,9 @@ export type Concern =
 
 const LOOK_THERE: Step = {
   text: "change nothing yet: not all copies of the data were seen. Run `cairn doctor collect FILE` on each member's machine, and give all files to `cairn doctor --from`.",
+};
+const REPAIR_PATH: Step = {
+  text: "leave the data alone: a running member cannot be reached at its peer URL. Repair that, and run the doctor again.",
 };
 const OPENSHIFT: Step = {
   text: "OpenShift's operator owns the members and undoes changes by hand. Keep a copy of /var/lib/etcd, then follow its procedure for an unhealthy etcd member or, without a quorum, for quorum-restore.sh.",
@@ -36,6 +40,8 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
   const actions = actionsFor(concern, subject?.name ?? "", situation, unusable);
   const has = (...verbs: Action["do"][]): boolean => actions.some((action) => verbs.includes(action.do));
   if (actions.length === 0) return [LOOK_THERE];
+  if (concern.kind === "quorum" && has("force", "salvage", "restore") && hasBrokenPath(seen))
+    return [REPAIR_PATH];
   const isChange = has("join", "force", "salvage", "restore");
   if ((isChange || has("find-backup")) && machines.some(({ peerUrls }) => peerUrls.length === 0))
     return [LOOK_THERE];
@@ -50,6 +56,15 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
     ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(seen, "alarm disarm") }] : []),
     ...kubernetesSteps(seen, has("force", "salvage", "restore") || concern.kind === "split"),
   ];
+}
+
+/** A refused certificate, or a local member that runs and fails at its own URL. A rebuild would mend neither. */
+function hasBrokenPath(seen: Observation): boolean {
+  const { memberName, isRunning, log } = seen.node ?? {};
+  const waits = isRunning === true && log?.endings?.[0]?.reason === "waiting";
+  return pathsOf(seen, "peer")
+    .filter(isBlocked)
+    .some((path) => isCertificateFault(path) || (waits && path.to === memberName));
 }
 
 /** A store may be of another cluster or history, so it is offered and never chosen. */

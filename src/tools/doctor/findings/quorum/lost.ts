@@ -35,7 +35,7 @@ export const quorumLost: Finding = {
           summary: needsBackup
             ? `${lost.map(({ name }) => name).join(", ")} have lost their data, and the other members are no majority`
             : up.length < quorum
-              ? `only ${up.length} of ${voters.length} members answer, and ${quorum} are needed`
+              ? `only ${up.length} of ${voters.length} members answer, and ${quorum} are needed${voters.some(({ name }) => name === "") ? "; one was added and has never started" : ""}`
               : `${up.length} of ${voters.length} members answer, but none has a leader`,
           evidence: [
             {
