@@ -130,12 +130,13 @@ async function run(random: SeededRandom): Promise<void> {
     decodeEntryRequest(data);
     assert.notEqual(describeEntry(data), "");
   }
-  const revision = cluster.machines[0]!.member.replica.store.currentRevision;
+  // Not the revision: a compaction at the end changes the hash alone.
+  const last = entriesOf(cluster).at(-1)!.index;
   for (const machine of cluster.machines) machine.kill();
   await cluster.start();
   // The newest entries are applied only after the new leader has committed an entry of its own term.
   await cluster.until("everything is replayed", () =>
-    cluster.machines.every(({ member }) => member.replica.store.currentRevision >= revision),
+    cluster.machines.every(({ member }) => member.replica.engine.appliedIndex >= last),
   );
   assert.deepEqual(await cluster.hashes(), before);
   assert.ok(cluster.machines.every(({ fatals }) => fatals === 0));
