@@ -11,6 +11,7 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string } from "../../cli/specs.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
+import { httpGet } from "../../client/transport/http-get.ts";
 import { DirectoryRefusal, inspectBeforeChange, ownedDisk } from "../../node/data-directory/guards.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -47,7 +48,10 @@ const HEAL: CommandSpec = {
   flags: [
     string("data-dir", "the stopped member's data directory"),
     string("wal-dir", "the member's --wal-dir (default: from its manifest, unit or configuration file)"),
-    string("server", "cairn or etcd: what will be started (default: what wrote the directory, else cairn)"),
+    string(
+      "server",
+      "what will be started: cairn, etcd, or endpoint for the same as at the first endpoint (default: what wrote the directory, else cairn)",
+    ),
     string("member-id", "the member's id in hexadecimal, if its directory does not contain it"),
     string("peer-urls", "the member's peer URLs, instead of an id: also for an empty or foreign directory"),
     bool("give-up-newer", "with --peer-urls: go on if the directory has a higher revision than the cluster"),
@@ -74,10 +78,11 @@ async function run(invocation: Invocation): Promise<void> {
   const id = flags.string("member-id").replace(/^0x/, "");
   if (id !== "" && !/^[0-9a-fA-F]{1,16}$/.test(id))
     throw new ExitError(Exit.BadArgs, "--member-id is a hexadecimal number; etcdctl member list shows it");
-  const server = flags.string("server") || undefined;
-  if (server !== undefined && server !== "cairn" && server !== "etcd")
-    throw new ExitError(Exit.BadArgs, "--server is cairn or etcd");
   const context = await openContext(invocation);
+  const named = flags.string("server") || undefined;
+  const server = named === "endpoint" ? await serverAt(flags.strings("endpoints")[0]!, context) : named;
+  if (server !== undefined && server !== "cairn" && server !== "etcd")
+    throw new ExitError(Exit.BadArgs, "--server is cairn, etcd or endpoint");
   const client = await connect(context).catch((error: unknown) => {
     if (!(error instanceof ExitError)) throw error;
     throw new ExitError(error.code, `${error.message}; check --endpoints and --user`);
@@ -108,6 +113,14 @@ async function run(invocation: Invocation): Promise<void> {
   } finally {
     client.close();
   }
+}
+
+/** Both report etcd's version, but only Cairn has metrics with its name. */
+async function serverAt(endpoint: string, { options: { tls }, timeoutMillis }: Context): Promise<string> {
+  const url = endpoint.includes("://") ? endpoint : `${tls === undefined ? "http" : "https"}://${endpoint}`;
+  const page = await httpGet(`${url}/metrics`, timeoutMillis, tls);
+  if (page.ok && page.code === 200) return /^cairn_/m.test(page.body) ? "cairn" : "etcd";
+  throw new ExitError(Exit.Error, `${url} serves no metrics: give --server cairn or --server etcd`);
 }
 
 function clusterOf(client: ServiceClient, context: Context): HealCluster {

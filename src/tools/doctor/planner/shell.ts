@@ -14,7 +14,8 @@ export type Host = {
   /** --data-dir and --wal-dir. */
   readonly place: string;
   readonly isAbsent: boolean;
-  readonly server: "cairn" | "etcd";
+  /** "endpoint": nothing shows it yet, so `cairn heal` asks the member that runs by then. */
+  readonly server: "cairn" | "etcd" | "endpoint";
   readonly supervisor: Supervisor;
   readonly distribution: NodeView["distribution"];
   readonly settings: NodeView["settings"];
@@ -48,7 +49,7 @@ export function hostOf(seen: Observation, machine: Machine, machines: readonly M
     wal,
     place: `--data-dir=${data}${wal && ` --wal-dir=${wal}`}`,
     isAbsent: machine.node?.directory?.condition === "absent" || machine.node?.hasData === false,
-    server: [machine, ...machines].map(serverOf).find((one) => one !== undefined) ?? "etcd",
+    server: [machine, ...machines].map(serverOf).find((one) => one !== undefined) ?? "endpoint",
     supervisor: { ...supervisor, start: own(supervisor.start), stop: own(supervisor.stop) },
     distribution: node?.distribution,
     settings: node?.settings && { ...node.settings, path: moved(node.settings.path) },
