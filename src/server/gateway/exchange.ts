@@ -97,7 +97,17 @@ export class HttpExchange implements Exchange {
   }
 
   write(text: string): boolean {
-    return this.#response.write(text);
+    return this.#writeChunk(text);
+  }
+
+  /** Node 24 and later join the writes of one tick into one chunk, unless the socket is corked already. */
+  #writeChunk(chunk: string | Buffer, sent?: () => void): boolean {
+    const { socket } = this.#response;
+    if (socket?.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(() => socket.uncork());
+    }
+    return this.#response.write(chunk, sent);
   }
 
   /** Over HTTP/1 a line is one chunk, as in etcd: clients such as etcd3gw parse each chunk as a message. */
@@ -120,7 +130,7 @@ export class HttpExchange implements Exchange {
       return false;
     }
     this.#line = undefined;
-    return this.#response.write(Buffer.concat(parts), release);
+    return this.#writeChunk(Buffer.concat(parts), release);
   }
 
   /** The line counts until it is sent, or its connection is closed. */
