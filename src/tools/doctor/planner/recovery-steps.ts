@@ -20,6 +20,9 @@ export type Concern =
 const LOOK_THERE: Step = {
   text: "change nothing yet: not all copies of the data were seen. Run `cairn doctor collect FILE` on each member's machine, and give all files to `cairn doctor --from`.",
 };
+const WITHOUT_MEMBERSHIP: Step = {
+  text: "if there is no other member, no plan can be made, because nothing here names its peer URL: choose a procedure in docs/recovery.md.",
+};
 const REPAIR_PATH: Step = {
   text: "leave the data alone: a running member cannot be reached at its peer URL. Repair that, and run the doctor again.",
 };
@@ -44,7 +47,7 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
     return [REPAIR_PATH];
   const isChange = has("join", "force", "salvage", "restore");
   if ((isChange || has("find-backup")) && machines.some(({ peerUrls }) => peerUrls.length === 0))
-    return [LOOK_THERE];
+    return [LOOK_THERE, WITHOUT_MEMBERSHIP];
   const steps = render(actions, { seen, machines, situation });
   if (has("force", "salvage", "restore", "find-backup")) steps.unshift(...storeSteps(seen));
   if (!isChange) return [...steps, ...("on" in actions.at(-1)! ? kubernetesSteps(seen, false) : [])];
