@@ -20,8 +20,10 @@ interface Fault {
   repair(leader: ClusterMember): Promise<void>;
 }
 
-async function leads({ server }: ClusterMember): Promise<boolean> {
-  return /^etcd_server_is_leader 1$/m.test(await server.httpText("/metrics").catch(() => ""));
+/** Asks through the cluster, whose members may be reachable only inside its network namespaces. */
+async function leads(cluster: Cluster, member: ClusterMember): Promise<boolean> {
+  const status = await cluster.status(member);
+  return status !== undefined && status.leader === status.memberId;
 }
 
 /**
@@ -40,7 +42,11 @@ async function failLeaders(
     await load.mark();
     await fault.inject(leader);
     const others = cluster.members.filter((member) => member !== leader);
-    await until(async () => (await Promise.all(others.map(leads))).includes(true), "another leader", 60_000);
+    await until(
+      async () => (await Promise.all(others.map((other) => leads(cluster, other)))).includes(true),
+      "another leader",
+      60_000,
+    );
     const { puts } = await load.report();
     await until(async () => (await load.report()).puts > puts + resumed, "writes after the fault", 60_000);
     // The clients of the failed member need extra time to reconnect. The gap is that of the whole cluster.
@@ -206,7 +212,7 @@ async function fillMember(
       "the member meets its full volume",
       120_000,
     );
-    await until(async () => !(await leads(small)), "another leader", 120_000);
+    await until(async () => !(await leads(cluster, small)), "another leader", 120_000);
     const { puts } = await load.report();
     await until(
       async () => (await load.report()).puts > puts + 50 * resumed,

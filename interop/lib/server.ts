@@ -257,6 +257,8 @@ export class Server {
   }
 
   #http(url: string): Promise<{ status: number; body: string }> {
+    // From here the request would leave the machine by its default route.
+    if (this.options.place !== undefined) throw new Error(`${url} exists only inside its network namespace`);
     const tls = this.options.tls;
     return new Promise((resolve) => {
       const done = (status: number, body: string): void => resolve({ status, body });
