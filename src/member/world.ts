@@ -3,6 +3,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Disk } from "../ports/disk.ts";
+import type { Journal } from "../ports/journal.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
 import type { Random } from "../ports/random.ts";
@@ -23,6 +24,10 @@ export type World = {
   readonly raftLogger?: Logger;
   /** Creates the member's network, which delivers to `receiver`; undefined = a single member. */
   readonly connect?: Connect;
+  /** Keeps the log in place of Raft. The caller closes it after the member. */
+  readonly journal?: Journal | undefined;
+  /** Bytes of rows between two snapshots in the journal, at least. Simulations use few. */
+  readonly journalSnapshotBytes?: number;
   /** Default: no metrics. */
   readonly metrics?: Metrics;
   /** Takes bbolt's lock on a database of etcd; undefined = another process holds it. */

@@ -1,0 +1,16 @@
+// What a replica knows of its journal, for metrics and /debug/vars.
+
+export type JournalStatus = {
+  readonly generation: number;
+  readonly epoch: number;
+  /** The newest row that is applied here. */
+  readonly sequence: number;
+  /** Rows that are known to be acknowledged, and are not applied here. */
+  readonly lagRows: number;
+  /** Why the last call failed, or that it is overdue; undefined while the database works. */
+  readonly unavailable: string | undefined;
+  /** Why this replica has stopped with an alarm; else undefined. */
+  readonly stopped: string | undefined;
+  /** False while the leader writes to the database, but its messages do not arrive here. */
+  readonly leaderReachable: boolean;
+};
