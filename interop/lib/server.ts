@@ -147,6 +147,8 @@ export class Server {
   }
 
   #clusterFlags(alone: string): string[] {
+    // Replicas find each other through the journal.
+    if (this.command.argv.includes("--journal-url")) return [];
     const cluster = this.cluster ?? { state: "new", initial: alone };
     if ("discovery" in cluster) {
       const { token, endpoints } = cluster.discovery;
