@@ -94,7 +94,7 @@ export async function bundleLibrary(root: string): Promise<string> {
     format: "esm",
     platform: "node",
     target: "node20",
-    external: ["ws"],
+    external: ["pg", "ws"],
     minifySyntax: true,
     logLevel: "warning",
     metafile: true,

@@ -67,7 +67,7 @@ const { metafile } = await build({
   platform: "node",
   target: "node20",
   // CommonJS, whose require() of Node's modules would fail inside an ES module.
-  external: ["ws", "yaml"],
+  external: ["pg", "ws", "yaml"],
   // Inlines constants but keeps names, so that stack traces stay readable.
   minifySyntax: true,
   sourcemap: "linked",

@@ -6,6 +6,7 @@ import { isSecure, urlAddress } from "../../node/urls.ts";
 import { cipherSuiteProblem } from "./cipher-suites.ts";
 import type { Config, DiscoveryConfig, TlsConfig, TlsVersion, TracingConfig } from "./config.ts";
 import type { FlagValues } from "./flag-values.ts";
+import { journalConfig } from "./journal.ts";
 import {
   BCRYPT_COST_DEFAULT,
   BCRYPT_COST_MAX,
@@ -119,6 +120,7 @@ export function buildConfig(input: BuildInput): Config {
     dataDir: values.text("data-dir"),
     walDir: values.text("wal-dir"),
     member: memberSettings(values),
+    journal: journalConfig(values),
     initialElectionTickAdvance: values.bool("initial-election-tick-advance"),
     raftReadTimeoutMillis: atLeast(RAFT_TIMEOUT_MILLIS_MIN, duration(values, "raft-read-timeout")),
     raftWriteTimeoutMillis: atLeast(RAFT_TIMEOUT_MILLIS_MIN, duration(values, "raft-write-timeout")),

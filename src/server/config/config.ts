@@ -2,6 +2,7 @@
 import type { Millis } from "../../base/brand.ts";
 import type { MemberOptions } from "../../member/options.ts";
 import type { LoggingOptions } from "../../node/logger/logger.ts";
+import type { Durability } from "../../node/postgres/durability.ts";
 import type { EndpointUrl } from "../../node/urls.ts";
 import type { FeatureGates } from "./feature-gates.ts";
 
@@ -79,6 +80,10 @@ export type Config = {
   readonly walDir: string;
 
   readonly member: MemberSettings;
+  /** Undefined: Raft keeps the log. The URL may contain a password. */
+  readonly journal:
+    | { readonly url: string; readonly schema: string; readonly durability: Durability }
+    | undefined;
 
   readonly initialElectionTickAdvance: boolean;
   readonly raftReadTimeoutMillis: Millis;

@@ -1,4 +1,5 @@
 // All flags of etcd 3.7's server: name, kind, default and usage, in the order and sections of --help.
+import { DURABILITIES } from "../../node/postgres/durability.ts";
 
 export type FlagKind =
   | "string"
@@ -364,6 +365,28 @@ const FEATURES = section("Features", [
   ["snapshot-catchup-entries", "uint64", "5000", "Log entries to keep for slow followers after a snapshot."],
 ]);
 
+const JOURNAL = section("Journal", [
+  [
+    "journal-url",
+    "string",
+    "",
+    "Keep the log in PostgreSQL instead of Raft: postgres://USER@HOST[,HOST]/DATABASE. Cairn only.",
+  ],
+  [
+    "journal-schema",
+    "string",
+    "",
+    "Schema of this cluster. If empty, the first of the role's search_path, with 'cairn' in place of 'public'. Cairn only.",
+  ],
+  [
+    "journal-durability",
+    "choice",
+    "standby",
+    "What keeps a commit safe: a synchronous 'standby', replicated 'storage', or a 'single-copy'. Cairn only.",
+    { choices: DURABILITIES },
+  ],
+]);
+
 const UNSAFE = section("Unsafe", [
   ["force-new-cluster", "bool", "false", "Turn this member's data into a new one-member cluster."],
   ["unsafe-no-fsync", "bool", "false", "Do not flush to disk. Can lose data."],
@@ -378,6 +401,7 @@ const SOURCES = section("", [
 export const FLAGS: readonly FlagDefinition[] = [
   ...MEMBER,
   ...CLUSTERING,
+  ...JOURNAL,
   ...SECURITY,
   ...AUTH,
   ...MONITORING,

@@ -4,6 +4,7 @@ import { formatDuration } from "../../base/go/duration.ts";
 import { goQuote } from "../../base/go/quote.ts";
 import { bindProblem, type EndpointUrl, hostUrlProblem, isSecure } from "../../node/urls.ts";
 import type { FlagValues } from "./flag-values.ts";
+import { checkJournal } from "./journal.ts";
 import { tlsRangeProblem, tlsVersionProblem } from "./tls-checks.ts";
 
 export const ADVERTISE_REQUIRED =
@@ -20,6 +21,7 @@ export function validate(values: FlagValues, warn: Warn): string | undefined {
   return (
     checkUrls(values, warn) ??
     checkBootstrap(values) ??
+    checkJournal(values, warn) ??
     checkTiming(values) ??
     checkAdvertise(values) ??
     checkCompactionMode(values) ??

@@ -46,6 +46,8 @@ export async function openNetworkedMember(
   try {
     const cluster = await initialCluster(config, logger, network.client, here);
     const world = { ...here, connect: network.connect, peers: network.client };
+    // A replica finds its cluster in the journal, and checks its directory against it.
+    if (here.journal !== undefined) return await open(config, undefined, world);
     const known = cluster === undefined;
     const member = await open(config, cluster, world).catch(async (error: unknown) => {
       // An interrupted first start leaves only an empty directory, so the initial cluster must be determined
@@ -67,7 +69,7 @@ async function initialCluster(
   config: Config,
   logger: NodeLogger,
   peers: PeerClient,
-  { disk, digest }: World,
+  { disk, digest, journal }: World,
 ): Promise<InitialCluster | undefined> {
   const known =
     (await disk.exists(logDirectory(config.dataDir, config.walDir))) ||
@@ -76,6 +78,7 @@ async function initialCluster(
   const quota = quotaLine(config);
   logger.info(quota.message, quota.fields);
   await warnOfUnknownFiles(disk, config.dataDir, logger);
+  if (journal !== undefined) return undefined;
   const ticket = await readTicket(disk, config.dataDir).catch(cannotStart);
   if (ticket !== undefined) {
     const healed = await joinHealed(ticket, peers);

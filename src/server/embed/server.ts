@@ -17,6 +17,7 @@ import { registerProcessMetrics } from "../../node/metrics/process.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { urlTexts } from "../../node/urls.ts";
 import type { SignedTokens } from "../../ports/credentials.ts";
+import type { Journal } from "../../ports/journal.ts";
 import { HealthService } from "../../service/health.ts";
 import type { Config } from "../config/config.ts";
 import { registerFeatureMetrics } from "../config/feature-metrics.ts";
@@ -25,6 +26,7 @@ import { registerMember, registerTransport } from "../metrics/member.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
 import { serveDashboard } from "./dashboard-edge.ts";
+import { withJournal } from "./journal.ts";
 import { healIfAsked, openNetworkedMember } from "./networked-member.ts";
 import { openPeers } from "./peers.ts";
 import type { Server } from "./running-server.ts";
@@ -33,11 +35,27 @@ import { openTracing } from "./tracing.ts";
 import { nodeWorld } from "./world.ts";
 
 /** Rejects with a StartError if the server cannot start. */
-export async function startServer(
+export function startServer(
   config: Config,
   logger: NodeLogger,
   args: readonly string[],
   openDashboard?: OpenDashboard,
+): Promise<Server> {
+  return withJournal(config, logger, (journal) =>
+    startParts(config, logger, { args, openDashboard, journal }),
+  );
+}
+
+type Extras = {
+  readonly args: readonly string[];
+  readonly openDashboard: OpenDashboard | undefined;
+  readonly journal: Journal | undefined;
+};
+
+async function startParts(
+  config: Config,
+  logger: NodeLogger,
+  { args, openDashboard, journal }: Extras,
 ): Promise<Server> {
   if (config.listenDashboardUrls.length > 0 && openDashboard === undefined)
     cannotStart(new Error("an embedded server has no --listen-dashboard-url: run cairn dashboard beside it"));
@@ -55,7 +73,7 @@ export async function startServer(
     await peers.close();
     cannotStart(error);
   });
-  const member = await openNetworkedMember(peers, config, logger, world);
+  const member = await openNetworkedMember(peers, config, logger, { ...world, journal });
   removal.watch(member);
   registerMember(metrics, member);
   if (config.bootstrapDefragThresholdMegabytes > 0) skipDefragmentation(config, member.replica, logger);
@@ -65,7 +83,8 @@ export async function startServer(
   registerTransport(metrics, edge.grpc.stats);
   processMetrics.serving();
   member.batchAnswered.add(() => world.passwords.keepReady(member.replica.applyContext.access.enabled));
-  void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
+  if (journal === undefined)
+    void healIfAsked(member, world).catch((error: unknown) => member.replica.fatal(error));
   await Promise.race([edge.publish(), removal.promise]);
   announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts"));
   const close = async (): Promise<void> => {

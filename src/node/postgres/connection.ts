@@ -1,0 +1,222 @@
+// One connection to one server, through `pg`: login, one exchange at a time within a deadline, and cancellation.
+// It keeps no state in the server's session, because a pooler may give each exchange to another backend.
+import { connect, Socket } from "node:net";
+import type { Client, Connection as Protocol } from "pg";
+import { JournalError } from "../../ports/journal.ts";
+import { passwordFor, tlsOptions } from "./credentials.ts";
+import { failureOf } from "./failure.ts";
+import type { Host, Target } from "./url.ts";
+
+const CANCEL_REQUEST_CODE = 80877102;
+/** How long a goodbye or a cancel request may take. */
+const CLOSE_MILLIS = 1000;
+/** Below the idle limits of common firewalls and load balancers. */
+const KEEPALIVE_SECONDS = 30;
+
+export type Value = string | number | bigint | boolean | Uint8Array | undefined;
+export type Statement = { readonly text: string; readonly values?: readonly Value[] };
+/** In PostgreSQL's text format. */
+export type Columns = readonly (string | null)[];
+export type Answer = { readonly rows: Columns[]; warning: string | undefined };
+export type Address = { readonly path: string } | { readonly host: string; readonly port: number };
+
+export class Connection {
+  /** For messages. */
+  readonly server: string;
+  readonly #address: Address;
+  readonly #socket = new Socket();
+  #client: Client | undefined;
+  #isLoggedIn = false;
+  /** Of the exchange that the server has not finished. */
+  #answer: Answer | undefined;
+  #fail: ((error: unknown) => void) | undefined;
+  #closed: Promise<void> | undefined;
+
+  constructor(address: Address, server: string) {
+    this.#address = address;
+    this.server = server;
+  }
+
+  get isOpen(): boolean {
+    return this.#closed === undefined;
+  }
+
+  async login(
+    pg: typeof Client,
+    how: { target: Target; host: Host; usesTls: boolean },
+    millis: number,
+  ): Promise<void> {
+    await this.#within(
+      millis,
+      (resolve, reject) => void this.#login(pg, how.target, how.host, how.usesTls).then(resolve, reject),
+    );
+    this.#isLoggedIn = true;
+  }
+
+  /**
+   * One round trip; the answer has the rows of all statements. A string is a script. Bytes are sent in binary.
+   * Any failure closes the connection.
+   */
+  exchange(statements: string | readonly Statement[], millis: number): Promise<Answer> {
+    return this.#within(millis, (resolve, reject) => {
+      const answer: Answer = { rows: [], warning: undefined };
+      this.#answer = answer;
+      this.#client!.query({
+        submit: (protocol: Protocol) => send(protocol, statements),
+        handleRowDescription: ignore,
+        handleCommandComplete: ignore,
+        handleEmptyQuery: ignore,
+        handleDataRow: ({ fields }: { fields: Columns }) => answer.rows.push(fields),
+        handleError: (error: Error) => {
+          // After a broken socket the backend may still be waiting.
+          if ("severity" in error) this.#answer = undefined;
+          reject(error);
+        },
+        handleReadyForQuery: () => {
+          this.#answer = undefined;
+          resolve(answer);
+        },
+      });
+    });
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    this.#fail?.(new Error("the connection was closed"));
+    return this.#closed;
+  }
+
+  async #login(pg: typeof Client, target: Target, host: Host, usesTls: boolean): Promise<void> {
+    const { parameters } = target;
+    const ssl = usesTls && (await tlsOptions(target));
+    if (!this.isOpen) return;
+    const socket = this.#socket;
+    // `pg` gets the name, to check the certificate, but the address is already chosen.
+    const dial = socket.connect.bind(socket);
+    socket.connect = () => dial(this.#address);
+    let binding: "none" | "offered" | "proved" = "none";
+    const requireBinding = (wanted: typeof binding): void => {
+      if (parameters["channel_binding"] === "require" && binding !== wanted)
+        throw new JournalError("denied", "channel_binding=require needs TLS and a login by scram-sha-256");
+    };
+    const options = {
+      stream: () => socket,
+      host: host.name,
+      port: host.port,
+      user: parameters["user"],
+      database: parameters["dbname"],
+      options: parameters["options"],
+      application_name: parameters["application_name"] || parameters["fallback_application_name"] || "cairn",
+      password: () => {
+        requireBinding("offered");
+        return passwordFor(target, host);
+      },
+      ssl,
+      sslnegotiation: usesTls && parameters["sslnegotiation"] === "direct" ? "direct" : "postgres",
+      enableChannelBinding: usesTls && parameters["channel_binding"] !== "disable",
+      keepAlive: parameters["keepalives"] !== "0",
+      keepAliveInitialDelayMillis: 1000 * (Number(parameters["keepalives_idle"]) || KEEPALIVE_SECONDS),
+    } as const;
+    const client = new pg(options);
+    this.#client = client;
+    const broke = (error: unknown): void => {
+      this.#fail?.(error);
+      void this.close();
+    };
+    client.on("error", broke).on("notice", ({ code, message }) => {
+      // By the code's class, because the severity is translated.
+      if (this.#answer !== undefined && !code?.startsWith("00")) this.#answer.warning = message ?? "";
+    });
+    client.connection
+      .on("authenticationSASL", ({ mechanisms }: { mechanisms: string[] }) => {
+        binding = usesTls && mechanisms.includes("SCRAM-SHA-256-PLUS") ? "offered" : "none";
+      })
+      .on("authenticationSASLFinal", () => {
+        // `pg` fails the login if the server's proof is wrong.
+        if (binding === "offered") binding = "proved";
+      });
+    // `pg` would also answer these in the middle of a SCRAM exchange.
+    if (parameters["channel_binding"] === "require")
+      for (const request of ["authenticationCleartextPassword", "authenticationMD5Password"])
+        client.connection.on(request, () =>
+          broke(new JournalError("denied", "channel_binding=require needs a login by scram-sha-256")),
+        );
+    await client.connect();
+    requireBinding("proved");
+  }
+
+  /** The server's own timeouts do not end a wait for the standby, and a lost server ends nothing. */
+  #within<T>(
+    millis: number,
+    start: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        clearTimeout(timer);
+        this.#fail = undefined;
+        reject(failureOf(error, this.server));
+        void this.close();
+      };
+      const timer = setTimeout(
+        () => fail(new JournalError("timeout", `no answer within ${millis / 1000} s`)),
+        millis,
+      );
+      if (!this.isOpen) return fail(new Error("the connection was closed"));
+      this.#fail = fail;
+      start((value) => {
+        clearTimeout(timer);
+        this.#fail = undefined;
+        resolve(value);
+      }, fail);
+    });
+  }
+
+  async #close(): Promise<void> {
+    // A backend that waits for a standby or a lock does not notice a closed socket. PgBouncer forwards a cancel
+    // request only while its client is connected.
+    if (this.#answer !== undefined) await this.#cancel();
+    else if (this.#isLoggedIn && !this.#socket.destroyed) {
+      const timer = setTimeout(() => this.#socket.destroy(), CLOSE_MILLIS);
+      await this.#client!.end();
+      clearTimeout(timer);
+    }
+    this.#socket.destroy();
+  }
+
+  #cancel(): Promise<void> {
+    const { processID, secretKey } = this.#client as Client & { processID: number; secretKey: number };
+    const request = Buffer.alloc(16);
+    for (const [at, word] of [16, CANCEL_REQUEST_CODE, processID, secretKey].entries())
+      request.writeInt32BE(word, 4 * at);
+    return new Promise((resolve) => {
+      const socket = connect({ ...this.#address, signal: AbortSignal.timeout(CLOSE_MILLIS) });
+      socket
+        .on("error", ignore)
+        .on("close", () => resolve())
+        .resume()
+        .write(request);
+    });
+  }
+}
+
+function send(protocol: Protocol, statements: string | readonly Statement[]): void {
+  if (typeof statements === "string") {
+    protocol.query(statements);
+    return;
+  }
+  protocol.stream.cork();
+  for (const { text, values = [] } of statements) {
+    protocol.parse({ name: "", text, types: [] }, true);
+    protocol.bind({ values: values.map(parameter) }, true);
+    protocol.execute({}, true);
+  }
+  protocol.sync();
+  protocol.stream.uncork();
+}
+
+function parameter(value: Value): Buffer | string | null {
+  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.length);
+  return value === undefined ? null : String(value);
+}
+
+function ignore(): void {}

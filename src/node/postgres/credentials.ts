@@ -1,0 +1,87 @@
+// Reads the password file and the TLS files by libpq's rules. Nothing is cached, so they can be replaced while a
+// replica runs.
+import { readFile, stat } from "node:fs/promises";
+import { type ConnectionOptions, createSecureContext, type SecureVersion } from "node:tls";
+import { errorText } from "../../base/error-text.ts";
+import { JournalError } from "../../ports/journal.ts";
+import type { Host, Target } from "./url.ts";
+
+/** Where the distributions' builds, and PostgreSQL's own, put the server's socket. */
+export const SOCKET_DIRECTORIES: readonly string[] = ["/var/run/postgresql", "/tmp"];
+const PASSWORD_LINE = new RegExp(`^${Array(5).fill(String.raw`((?:\\.|\\$|[^:\\])*)`).join(":")}`);
+
+export async function passwordFor({ parameters, home }: Target, { name, port }: Host): Promise<string> {
+  const { password, passfile, dbname, user } = parameters;
+  if (password) return password;
+  const path = passfile || `${home}/.pgpass`;
+  const text = await readIfPresent(path);
+  if (text !== undefined) await requirePrivate(path);
+  const wanted = [
+    name === "" || name === SOCKET_DIRECTORIES[0] ? "localhost" : name,
+    `${port}`,
+    dbname,
+    user,
+  ];
+  const plain = (field: string): string => field.replace(/\\(.)/g, "$1");
+  for (const line of text?.split(/\r?\n/) ?? []) {
+    const fields = PASSWORD_LINE.exec(line)?.slice(1);
+    if (
+      fields !== undefined &&
+      wanted.every((value, at) => fields[at] === "*" || plain(fields[at]!) === value)
+    )
+      return plain(fields[4]!);
+  }
+  throw new JournalError(
+    "denied",
+    `the server asks for a password: add a line to ${path}, or set PGPASSWORD`,
+  );
+}
+
+export async function tlsOptions({ parameters, home }: Target): Promise<ConnectionOptions> {
+  const { sslmode = "", sslrootcert, sslpassword } = parameters;
+  // libpq skips a named file that is missing, and then checks less than the user has asked for.
+  const read = async (name: string, file: string, isNeeded: boolean): Promise<string | undefined> => {
+    const path = parameters[name] || `${home}/.postgresql/${file}`;
+    const text = await readIfPresent(path);
+    if (!text && (isNeeded || parameters[name]))
+      throw new JournalError("denied", `${path} is missing or empty: name the right file with ${name}`);
+    if (name === "sslkey") await requirePrivate(path);
+    return text || undefined;
+  };
+  const verifies = sslmode.startsWith("verify");
+  const ca = sslrootcert === "system" ? undefined : await read("sslrootcert", "root.crt", verifies);
+  const cert = await read("sslcert", "postgresql.crt", false);
+  const files = {
+    ca,
+    cert,
+    key: cert && (await read("sslkey", "postgresql.key", true)),
+    // Node reads only the first list of a text.
+    crl: (await read("sslcrl", "root.crl", false))?.split(/(?<=-----END X509 CRL-----)(?=.*-----BEGIN)/s),
+    passphrase: sslpassword,
+    minVersion: (parameters["ssl_min_protocol_version"] || "TLSv1.2") as SecureVersion,
+    maxVersion: (parameters["ssl_max_protocol_version"] || "TLSv1.3") as SecureVersion,
+  };
+  try {
+    return {
+      secureContext: createSecureContext(files),
+      rejectUnauthorized: verifies || ca !== undefined,
+      ...(sslmode === "verify-full" ? {} : { checkServerIdentity: () => undefined }),
+    };
+  } catch (error) {
+    throw new JournalError("denied", `check sslcert, sslkey, sslpassword and sslcrl: ${errorText(error)}`);
+  }
+}
+
+async function readIfPresent(path: string): Promise<string | undefined> {
+  if ((await stat(path).catch(() => undefined)) === undefined) return undefined;
+  return readFile(path, "utf8").catch((error: unknown) => {
+    throw new JournalError("denied", errorText(error));
+  });
+}
+
+/** A file of root may be readable by its group: that is how Kubernetes mounts a secret for another user. */
+async function requirePrivate(path: string): Promise<void> {
+  const { mode, uid } = await stat(path);
+  if ((mode & (uid === 0 ? 0o037 : 0o077)) !== 0)
+    throw new JournalError("denied", `${path} has group or world access: run chmod 0600 on it`);
+}

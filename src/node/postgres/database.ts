@@ -1,0 +1,160 @@
+// What the journal asks of a server: that it is a primary, durable enough, and has our tables. Every read and
+// write goes through this file, which must never report a commit that ended with a warning.
+import { JOURNAL_FORMAT, JournalError, type JournalFailure } from "../../ports/journal.ts";
+import type { Logger } from "../../ports/logger.ts";
+import type { Answer, Columns, Connection, Statement, Value } from "./connection.ts";
+import { type Durability, NO_FSYNC, NO_STANDBY, UNLOGGED } from "./durability.ts";
+import { DEFAULT_SCHEMA, PROCEDURES, type Procedure, quoteSchema, schemaSql, TABLES } from "./schema.ts";
+import { DEADLINE_MILLIS } from "./session.ts";
+
+/** The first with vacuum_truncate. */
+const VERSION_MIN = 12;
+/** `initialize` deletes the whole log. */
+const INITIALIZE_MILLIS = 300_000;
+/** It is on in recovery, too. */
+const SHOW_READ_ONLY: Statement = { text: "SHOW transaction_read_only" };
+const SHOW_STANDBYS: Statement = { text: "SHOW synchronous_standby_names" };
+const READ_ONLY = "it is a standby or read-only (transaction_read_only is on)";
+const SETTINGS = `SELECT current_setting('transaction_read_only'), current_setting('server_version_num'),
+  current_setting('fsync'), current_setting('synchronous_standby_names'), current_setting('full_page_writes'),
+  current_setting('autovacuum'), current_setting('search_path'), (SELECT nspname FROM pg_namespace WHERE nspname = current_user)`;
+const OBJECTS = TABLES.length + PROCEDURES.length;
+
+export class Database {
+  readonly #needsStandby: boolean;
+  readonly #logger: Logger;
+  /** If none was given, the first server decides it for good. */
+  #schema: string | undefined;
+  #lastServer = "";
+
+  constructor(schema: string | undefined, durability: Durability, logger: Logger) {
+    if (schema !== undefined) quoteSchema(schema);
+    this.#schema = schema;
+    this.#needsStandby = durability === "standby";
+    this.#logger = logger;
+  }
+
+  async admit(connection: Connection, millis: number): Promise<void> {
+    const { rows } = await connection.exchange(SETTINGS, millis);
+    const [readOnly, version, fsync, standbys, fullPages, autovacuum, searchPath, ownSchema] = rows[0]!;
+    if (readOnly !== "off") refuse(connection, "unreachable", READ_ONLY);
+    if (Number(version) < VERSION_MIN * 10_000)
+      refuse(connection, "format", `PostgreSQL ${VERSION_MIN} or later is needed`);
+    if (fsync !== "on") refuse(connection, "durability", NO_FSYNC);
+    if (this.#needsStandby && standbys === "") refuse(connection, "durability", NO_STANDBY);
+    this.#schema ??= defaultSchema(searchPath!, ownSchema ?? undefined);
+    await this.#inspect(connection);
+    const { server } = connection;
+    if (server === this.#lastServer) return;
+    this.#lastServer = server;
+    this.#logger.info("connected to the journal's database", { server, schema: this.#schema });
+    if (fullPages !== "on")
+      this.#logger.warn("full_page_writes is off: turn it on unless the storage never tears a page", {
+        server,
+      });
+    if (autovacuum !== "on")
+      this.#logger.warn("autovacuum is off: turn it on, or the journal's tables keep growing", { server });
+  }
+
+  async install(connection: Connection): Promise<void> {
+    if (await this.#inspect(connection)) return;
+    // One message, so the lock never waits for this process. It makes replicas that start together take turns.
+    const script = `BEGIN ISOLATION LEVEL READ COMMITTED;
+      SET LOCAL synchronous_commit = on; SET LOCAL client_min_messages = warning; SET LOCAL lock_timeout = '4s';
+      SELECT pg_advisory_xact_lock(hashtext('cairn'), hashtext('${this.#schema}'));
+      DO $install$ BEGIN IF (SELECT count(*) FROM (${this.#objects()}) objects) < ${OBJECTS} THEN
+        ${schemaSql(this.#schema)}
+      END IF; END $install$; COMMIT`;
+    const answer = await connection.exchange(script, DEADLINE_MILLIS).catch((error: JournalError) => {
+      if (error.reason !== "denied") throw error;
+      const step =
+        'name a schema that this role owns with --journal-schema, or let an owner run the output of "cairn journal schema"';
+      throw new JournalError(
+        "denied",
+        `${error.message}; cannot create the tables in the schema "${this.#schema}": ${step}`,
+      );
+    });
+    requireClean(connection, answer);
+  }
+
+  /** `query` gets the quoted schema. Behind a pooler, an open connection can lead to a standby at any time. */
+  async read(
+    connection: Connection,
+    query: (schema: string) => string,
+    values: readonly Value[] = [],
+  ): Promise<Columns[]> {
+    const statement = { text: query(`"${this.#schema}"`), values };
+    const { rows } = await connection.exchange([SHOW_READ_ONLY, statement], DEADLINE_MILLIS);
+    if (rows.shift()![0] !== "off") refuse(connection, "unreachable", READ_ONLY);
+    return rows;
+  }
+
+  /** True if the procedure has committed, false if it has changed nothing. */
+  async write(connection: Connection, name: Procedure, values: readonly Value[]): Promise<boolean> {
+    let text = `CALL "${this.#schema}".${name}(NULL, ${this.#needsStandby}`;
+    for (let n = 1; n <= values.length; n++) text += `, $${n}`;
+    const call = { text: `${text})`, values };
+    // Emptying the setting releases waiting commits without a warning. A backend sees that at its next statement.
+    const statements = this.#needsStandby ? [call, SHOW_STANDBYS] : [call];
+    const answer = await connection.exchange(
+      statements,
+      name === "initialize" ? INITIALIZE_MILLIS : DEADLINE_MILLIS,
+    );
+    requireClean(connection, answer);
+    if (answer.rows[1]?.[0] === "") refuse(connection, "durability", NO_STANDBY);
+    return answer.rows[0]![0] === "t";
+  }
+
+  /** True if nothing is missing. Refuses tables that are not ours, or not durable. */
+  async #inspect(connection: Connection): Promise<boolean> {
+    const objects = await this.read(connection, () => this.#objects());
+    if (objects.length === 0) return false;
+    const hasMeta = objects.some(([name]) => name === "meta");
+    const [meta] = hasMeta
+      ? await this.read(connection, (s) => `SELECT to_jsonb(m) ->> 'format' FROM ${s}.meta m LIMIT 1`)
+      : [];
+    if (!meta?.[0])
+      refuse(
+        connection,
+        "format",
+        `the schema "${this.#schema}" has "${objects[0]![0]}", but no journal's row in "meta": choose another one with --journal-schema`,
+      );
+    requireFormat(meta[0]);
+    for (const [name, persistence] of objects)
+      if (persistence !== "p") refuse(connection, "durability", `"${this.#schema}".${name} ${UNLOGGED}`);
+    return objects.length >= OBJECTS;
+  }
+
+  #objects(): string {
+    const namespace = `to_regnamespace('${quoteSchema(this.#schema!)}')`;
+    return `SELECT relname, relpersistence FROM pg_class WHERE relnamespace = ${namespace} AND relname = ANY ('{${TABLES}}')
+      UNION SELECT proname, 'p' FROM pg_proc WHERE pronamespace = ${namespace} AND proname = ANY ('{${PROCEDURES}}')`;
+  }
+}
+
+export function requireFormat(format: string): void {
+  if (Number(format) !== JOURNAL_FORMAT)
+    throw new JournalError(
+      "format",
+      `the journal has format ${format}, not ${JOURNAL_FORMAT}: use the version of Cairn that wrote it`,
+    );
+}
+
+/** A schema that the path names counts even if it is missing: otherwise two clusters could meet in the default. */
+export function defaultSchema(searchPath: string, ownSchema: string | undefined): string {
+  for (const [word, quoted] of searchPath.matchAll(/"((?:[^"]|"")*)"|[^\s,]+/g)) {
+    const entry = quoted ?? word.toLowerCase();
+    if (entry === "public") break;
+    const name = entry === "$user" ? ownSchema : entry;
+    if (name && !name.startsWith("pg_")) return name;
+  }
+  return DEFAULT_SCHEMA;
+}
+
+function requireClean(connection: Connection, { warning }: Answer): void {
+  if (warning !== undefined) refuse(connection, "unconfirmed", warning);
+}
+
+function refuse({ server }: Connection, reason: JournalFailure, problem: string): never {
+  throw new JournalError(reason, `${server}: ${problem}`);
+}

@@ -1,0 +1,34 @@
+// Turns the errors of PostgreSQL, PgBouncer, `pg` and sockets into the journal's failures. It must never copy an
+// error's detail, which can quote a row.
+import { errorText } from "../../base/error-text.ts";
+import { JournalError, type JournalFailure } from "../../ports/journal.ts";
+
+/** The SQLSTATE with which the journal's procedures refuse a database that is not durable enough. */
+export const NOT_DURABLE = "CJ001";
+
+/** By SQLSTATE, or by Node's code. */
+const REASONS: readonly (readonly [RegExp, JournalFailure])[] = [
+  [new RegExp(NOT_DURABLE), "durability"],
+  [/^(28...|3D000|42501|42704|22023)$|CERT|CRL|^ERR_SSL|^UNABLE_TO_|^INVALID_(CA|PURPOSE)/, "denied"],
+  [/^(42...|3F000)$/, "format"],
+  [/^53100$/, "full"],
+  [/^(57014|55P03|40P01)$/, "timeout"],
+];
+/** PgBouncer has one SQLSTATE for everything, and `pg` has none. */
+const DENIED =
+  /authentication failed|no such (user|database)|unsupported startup|SSL required|not support SSL|^SASL/;
+
+/** The result's `cause` is the error's code. */
+export function failureOf(error: unknown, server: string): JournalError {
+  const code = String((error as { code?: unknown }).code);
+  const text = errorText(error);
+  const reason =
+    error instanceof JournalError
+      ? error.reason
+      : (REASONS.find(([codes]) => codes.test(code))?.[1] ?? (DENIED.test(text) ? "denied" : "unreachable"));
+  return Object.assign(new JournalError(reason, `${server}: ${text}`), { cause: code });
+}
+
+export function isMissingTable(error: unknown): boolean {
+  return error instanceof JournalError && (error.cause === "42P01" || error.cause === "3F000");
+}

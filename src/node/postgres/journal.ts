@@ -1,0 +1,145 @@
+// The journal's contract in terms of the tables and procedures of schema.ts. Each read is one statement, so it is
+// consistent at any isolation level.
+import type {
+  Journal,
+  JournalPage,
+  JournalRow,
+  JournalSnapshot,
+  SnapshotStore,
+} from "../../ports/journal.ts";
+import type { Columns, Value } from "./connection.ts";
+import { type Database, requireFormat } from "./database.ts";
+import { isMissingTable } from "./failure.ts";
+import type { Procedure } from "./schema.ts";
+import type { Session } from "./session.ts";
+
+/** A page ends with the row that reaches this size. */
+const PAGE_BYTES = 4 << 20;
+
+export function postgresJournal(database: Database, main: Session, side: Session): Journal {
+  const { read, write } = callsOn(main, database);
+  return {
+    prepare: () => main.run((connection) => database.install(connection)),
+    initialize: ({ identity, row, snapshot }, expected) =>
+      write("initialize", [
+        expected?.generation,
+        expected?.last ?? -1,
+        identity.clusterId,
+        identity.generation,
+        ...rowValues(row),
+        ...snapshotValues(snapshot),
+      ]),
+    append: async (row, previousHash) =>
+      (await write("append", [...rowValues(row), previousHash])) ? "committed" : "refused",
+    read: async (seq, rowsMax) => pageOf(await read(pageQuery, [seq, rowsMax])),
+    async raiseAlarm({ replica, index, revision, problem }) {
+      await write("raise_alarm", [replica, index, revision, problem]);
+    },
+    reconnect() {
+      main.reconnect();
+      side.reconnect();
+    },
+    snapshots: snapshotStore(side, database),
+    async close() {
+      await Promise.all([main.close(), side.close()]);
+    },
+  };
+}
+
+function snapshotStore(session: Session, database: Database): SnapshotStore {
+  const { read, write } = callsOn(session, database);
+  return {
+    async list() {
+      const rows = await read(
+        (s) => `SELECT id, seq, encode(hash, 'hex'), chunks, bytes, encode(checksum, 'hex')
+          FROM ${s}.snapshots WHERE state = 'finished' ORDER BY seq DESC, id`,
+      );
+      return rows.map(([id, seq, hash, chunks, bytes, checksum]) => ({
+        id: Number(id),
+        seq: Number(seq),
+        hash: bytesOf(hash),
+        chunks: Number(chunks),
+        bytes: Number(bytes),
+        checksum: bytesOf(checksum),
+      }));
+    },
+    async begin(id) {
+      await write("begin_snapshot", [id]);
+    },
+    async writeChunk(id, n, body) {
+      await write("write_chunk", [id, n, body]);
+    },
+    async readChunk(id, n) {
+      const [row] = await read(
+        (s) => `SELECT encode(body, 'hex') FROM ${s}.chunks WHERE id = $1 AND n = $2`,
+        [id, n],
+      );
+      return row && bytesOf(row[0]);
+    },
+    finish: (snapshot) => write("finish_snapshot", snapshotValues(snapshot)),
+    trim: () => write("trim", []),
+    async usage() {
+      const [sizes] = await read(
+        (s) => `SELECT pg_total_relation_size('${s}.log'), pg_total_relation_size('${s}.chunks')`,
+      );
+      return { logBytes: Number(sizes?.[0] ?? 0), snapshotBytes: Number(sizes?.[1] ?? 0) };
+    },
+  };
+}
+
+function callsOn(session: Session, database: Database) {
+  return {
+    /** A missing table reads as an empty one. */
+    read: (query: (schema: string) => string, values: readonly Value[] = []): Promise<Columns[]> =>
+      session
+        .run((connection) => database.read(connection, query, values))
+        .catch((error: unknown) => (isMissingTable(error) ? [] : Promise.reject(error))),
+    write: (name: Procedure, values: readonly Value[]): Promise<boolean> =>
+      session.run((connection) => database.write(connection, name, values)),
+  };
+}
+
+/** The log's rows, and one row without a hash for everything else. `length` does not fetch a large body. */
+function pageQuery(s: string): string {
+  return `SELECT (SELECT min(seq) FROM ${s}.log), (SELECT max(seq) FROM ${s}.log), NULL,
+      json_build_array(format::text, cluster_id::text, generation, ARRAY(
+        SELECT json_build_object('replica', replica, 'index', applied_index, 'revision', revision, 'problem', problem)
+        FROM ${s}.alarms ORDER BY replica))::text
+    FROM (SELECT * FROM ${s}.meta WHERE generation IS NOT NULL LIMIT 1) meta
+    UNION ALL SELECT seq, epoch, encode(hash, 'hex'), encode(body, 'hex') FROM (
+      SELECT *, row_number() OVER w AS place, sum(length(body)) OVER w - length(body) AS bytes_before
+      FROM ${s}.log WHERE seq >= $1 WINDOW w AS (ORDER BY seq ROWS UNBOUNDED PRECEDING) ORDER BY seq LIMIT $2
+    ) page WHERE place <= 2 OR bytes_before < ${PAGE_BYTES}`;
+}
+
+function pageOf(answer: readonly Columns[]): JournalPage | undefined {
+  const head = answer.find(([, , hash]) => hash === null);
+  if (head === undefined) return undefined;
+  const [format, clusterId, generation, alarms] = JSON.parse(head[3]!);
+  requireFormat(format);
+  const rows = answer
+    .filter((columns) => columns !== head)
+    .map(([seq, epoch, hash, body]) => ({
+      seq: Number(seq),
+      epoch: Number(epoch),
+      hash: bytesOf(hash),
+      body: bytesOf(body),
+    }))
+    .sort((a, b) => a.seq - b.seq);
+  const identity = { clusterId: BigInt(clusterId ?? 0), generation };
+  return { identity, first: Number(head[0] ?? -1), last: Number(head[1] ?? -1), rows, alarms };
+}
+
+function rowValues({ seq, epoch, hash, body }: JournalRow): Value[] {
+  return [seq, epoch, hash, body];
+}
+
+function snapshotValues({ id, seq, hash, chunks, bytes, checksum }: Partial<JournalSnapshot> = {}): Value[] {
+  return [id, seq, hash, chunks, bytes, checksum];
+}
+
+/** Not a Buffer, whose `slice` does not copy. */
+function bytesOf(hex: string | null | undefined): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.from(hex ?? "", "hex");
+  return new Uint8Array(buffer, byteOffset, length);
+}

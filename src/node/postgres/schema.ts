@@ -1,0 +1,204 @@
+// The journal's tables, and the procedures that write them (decision 173). Each procedure commits by itself, so a
+// replica that freezes never holds a lock. Databases keep this text: changing it changes JOURNAL_FORMAT.
+import { JOURNAL_FORMAT, JournalError } from "../../ports/journal.ts";
+import { NO_FSYNC, NO_STANDBY, UNLOGGED } from "./durability.ts";
+import { NOT_DURABLE } from "./failure.ts";
+
+export const DEFAULT_SCHEMA = "cairn";
+export const TABLES: readonly string[] = ["meta", "log", "alarms", "snapshots", "chunks"];
+export const PROCEDURES = [
+  "append",
+  "initialize",
+  "raise_alarm",
+  "begin_snapshot",
+  "write_chunk",
+  "finish_snapshot",
+  "trim",
+] as const;
+export type Procedure = (typeof PROCEDURES)[number];
+
+/** One step of trimming takes some milliseconds. */
+const TRIM_ROWS_MAX = 4096;
+const TRIM_BYTES_MAX = 8 << 20;
+const TRIM_CHUNKS_MAX = 32;
+/** Vacuum after each trim, whatever the table's size. Truncation would take a lock that stops appends. */
+const VACUUM = [
+  "autovacuum_vacuum_scale_factor = 0",
+  "autovacuum_vacuum_threshold = 100",
+  "autovacuum_vacuum_cost_limit = 2000",
+  "vacuum_truncate = off",
+]
+  .map((setting) => `\n  ${setting}, toast.${setting}`)
+  .join(",");
+
+/** Throws a JournalError for a name that would need escaping, or that PostgreSQL would shorten. */
+export function quoteSchema(schema: string): string {
+  if (/^(?!pg_)[\w.@-]{1,63}$/.test(schema)) return `"${schema}"`;
+  const rule = "1 to 63 letters, digits or _ . @ -, and not begin with pg_";
+  throw new JournalError("denied", `the schema's name (--journal-schema) must have ${rule}`);
+}
+
+/** Creates what is missing, and keeps all data. */
+export function schemaSql(schema: string = DEFAULT_SCHEMA): string {
+  const s = quoteSchema(schema);
+  return `${[tables(s), ...logProcedures(s), ...snapshotProcedures(s)].join("\n\n")}
+
+-- A role that does not own the schema needs:
+--   GRANT USAGE ON SCHEMA ${s} TO the_role;
+--   GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA ${s} TO the_role;
+--   GRANT EXECUTE ON ALL PROCEDURES IN SCHEMA ${s} TO the_role;
+`;
+}
+
+function tables(s: string): string {
+  return `-- CREATE SCHEMA IF NOT EXISTS would need a privilege on the database even if the schema exists.
+DO $$ BEGIN IF to_regnamespace('${s}') IS NULL THEN CREATE SCHEMA ${s}; END IF; END $$;
+
+CREATE TABLE IF NOT EXISTS ${s}.meta (format integer PRIMARY KEY, cluster_id numeric(20), generation bigint);
+INSERT INTO ${s}.meta SELECT ${JOURNAL_FORMAT} WHERE NOT EXISTS (SELECT FROM ${s}.meta);
+
+CREATE TABLE IF NOT EXISTS ${s}.log (
+  seq bigint PRIMARY KEY, epoch bigint NOT NULL, hash bytea NOT NULL, body bytea NOT NULL
+) WITH (toast_tuple_target = 8160,${VACUUM});
+ALTER TABLE ${s}.log ALTER hash SET STORAGE PLAIN, ALTER body SET STORAGE EXTERNAL;
+
+CREATE TABLE IF NOT EXISTS ${s}.alarms (
+  replica text PRIMARY KEY, applied_index bigint NOT NULL, revision bigint NOT NULL, problem text NOT NULL
+) WITH (vacuum_truncate = off);
+
+CREATE TABLE IF NOT EXISTS ${s}.snapshots (
+  id bigint PRIMARY KEY, state text NOT NULL CHECK (state IN ('uploading', 'finished', 'discarded')),
+  seq bigint, hash bytea, chunks integer, bytes bigint, checksum bytea
+) WITH (vacuum_truncate = off);
+
+CREATE TABLE IF NOT EXISTS ${s}.chunks (
+  id bigint, n integer, body bytea NOT NULL, PRIMARY KEY (id, n)
+) WITH (${VACUUM});
+ALTER TABLE ${s}.chunks ALTER body SET STORAGE EXTERNAL;`;
+}
+
+/**
+ * Commits if `body` sets `done`. The settings last for the transaction, so no role or pooler can weaken the commit
+ * or hide its warning. Without enable_seqscan, a plan that was made for a small table stays as the table grows.
+ */
+function procedure(s: string, name: Procedure, parameters: string, body: string): string {
+  return `CREATE OR REPLACE PROCEDURE ${s}.${name}(
+  INOUT done boolean, needs_standby boolean${parameters && `,\n  ${parameters}`}
+) LANGUAGE plpgsql AS $$
+DECLARE settings text;
+BEGIN
+  IF current_setting('transaction_isolation') <> 'read committed' THEN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  END IF;
+  settings := set_config('synchronous_commit', 'on', true) || set_config('client_min_messages', 'warning', true)
+    || set_config('lock_timeout', '4s', true) || set_config('enable_seqscan', 'off', true)
+    || set_config('jit', 'off', true);
+  IF current_setting('fsync') <> 'on' THEN
+    RAISE '${NO_FSYNC}' USING ERRCODE = '${NOT_DURABLE}';
+  ELSIF needs_standby AND current_setting('synchronous_standby_names') = '' THEN
+    RAISE '${NO_STANDBY}' USING ERRCODE = '${NOT_DURABLE}';
+  END IF;${body}
+  IF done THEN COMMIT; ELSE ROLLBACK; END IF;
+END $$;`;
+}
+
+const ROW = "new_seq bigint, new_epoch bigint, new_hash bytea, new_body bytea";
+const SNAPSHOT =
+  "upload bigint, at_seq bigint, at_hash bytea, chunk_count integer, size bigint, digest bytea";
+
+/** Every writer but `append` takes this lock first. It does not stop readers or a dump. */
+function lock(s: string): string {
+  return `LOCK ${s}.meta IN EXCLUSIVE MODE;`;
+}
+
+function finishSnapshot(s: string): string {
+  return `UPDATE ${s}.snapshots
+    SET state = 'finished', seq = at_seq, hash = at_hash, chunks = chunk_count, bytes = size, checksum = digest
+    WHERE id = upload AND state <> 'discarded'
+      AND chunk_count = (SELECT count(*) FROM ${s}.chunks WHERE id = upload AND n < chunk_count)
+      AND EXISTS (SELECT FROM ${s}.log WHERE seq = at_seq AND hash = at_hash);`;
+}
+
+function logProcedures(s: string): string[] {
+  const append = `
+  -- The primary key is the fence. Without the lock, a trim could free the number for a deposed leader.
+  INSERT INTO ${s}.log SELECT new_seq, new_epoch, new_hash, new_body FROM ${s}.log
+    WHERE seq = new_seq - 1 AND hash = previous_hash AND NOT EXISTS (SELECT FROM ${s}.alarms)
+    FOR KEY SHARE ON CONFLICT DO NOTHING;
+  done := FOUND;
+  PERFORM FROM pg_class WHERE oid = '${s}.log'::regclass AND relpersistence <> 'p';
+  IF FOUND THEN
+    RAISE '${s}.log ${UNLOGGED}' USING ERRCODE = '${NOT_DURABLE}';
+  END IF;`;
+  const initialize = `
+  ${lock(s)}
+  UPDATE ${s}.meta SET cluster_id = new_cluster, generation = new_generation
+    WHERE generation IS NOT DISTINCT FROM old_generation;
+  done := FOUND;
+  IF NOT done THEN RETURN; END IF;
+  LOCK ${s}.log IN EXCLUSIVE MODE;
+  done := old_last = (SELECT coalesce(max(seq), -1) FROM ${s}.log)
+    AND (old_generation IS NOT NULL OR NOT EXISTS (SELECT FROM ${s}.snapshots WHERE state = 'finished'));
+  IF NOT done THEN ROLLBACK; RETURN; END IF;
+  DELETE FROM ${s}.alarms;
+  DELETE FROM ${s}.log;
+  INSERT INTO ${s}.log VALUES (new_seq, new_epoch, new_hash, new_body);
+  UPDATE ${s}.snapshots SET state = 'discarded' WHERE id IS DISTINCT FROM upload;
+  ${finishSnapshot(s)}
+  done := FOUND OR upload IS NULL;`;
+  const raiseAlarm = `
+  ${lock(s)}
+  INSERT INTO ${s}.alarms VALUES (who, at_index, at_revision, what) ON CONFLICT (replica) DO UPDATE
+    SET applied_index = at_index, revision = at_revision, problem = coalesce(nullif(what, ''), alarms.problem);
+  done := true;`;
+  const identity = "old_generation bigint, old_last bigint, new_cluster numeric, new_generation bigint";
+  return [
+    procedure(s, "append", `${ROW}, previous_hash bytea`, append),
+    procedure(s, "initialize", [identity, ROW, SNAPSHOT].join(",\n  "), initialize),
+    procedure(s, "raise_alarm", "who text, at_index bigint, at_revision bigint, what text", raiseAlarm),
+  ];
+}
+
+function snapshotProcedures(s: string): string[] {
+  const begin = `
+  ${lock(s)}
+  UPDATE ${s}.snapshots SET state = 'discarded' WHERE state = 'uploading' AND id <> upload;
+  INSERT INTO ${s}.snapshots VALUES (upload, 'uploading') ON CONFLICT DO NOTHING;
+  done := true;`;
+  const writeChunk = `
+  ${lock(s)}
+  INSERT INTO ${s}.chunks SELECT id, new_n, new_body FROM ${s}.snapshots WHERE id = upload AND state = 'uploading'
+    ON CONFLICT (id, n) DO UPDATE SET body = new_body;
+  done := FOUND;`;
+  const finish = `
+  ${lock(s)}
+  ${finishSnapshot(s)}
+  done := FOUND;`;
+  const finished = `FROM ${s}.snapshots WHERE state = 'finished' ORDER BY seq DESC, id`;
+  const trim = `
+  ${lock(s)}
+  UPDATE ${s}.snapshots SET state = 'discarded' WHERE id IN (SELECT id ${finished} OFFSET 2);
+  DECLARE
+    obsolete bigint := (SELECT min(id) FROM ${s}.snapshots WHERE state = 'discarded');
+    kept bigint := (SELECT seq ${finished} OFFSET 1 LIMIT 1);
+  BEGIN
+    IF obsolete IS NOT NULL THEN
+      DELETE FROM ${s}.chunks
+        WHERE id = obsolete AND n < (SELECT min(n) FROM ${s}.chunks WHERE id = obsolete) + ${TRIM_CHUNKS_MAX};
+      IF NOT FOUND THEN DELETE FROM ${s}.snapshots WHERE id = obsolete; END IF;
+    ELSE
+      DELETE FROM ${s}.log WHERE seq <= (SELECT max(seq) FROM (
+        SELECT seq, sum(length(body)) OVER (ORDER BY seq) - length(body) AS bytes_before
+        FROM ${s}.log WHERE seq < kept ORDER BY seq LIMIT ${TRIM_ROWS_MAX}
+      ) oldest WHERE bytes_before < ${TRIM_BYTES_MAX});
+    END IF;
+  END;
+  done := FOUND;`;
+  return [
+    procedure(s, "begin_snapshot", "upload bigint", begin),
+    procedure(s, "write_chunk", "upload bigint, new_n integer, new_body bytea", writeChunk),
+    procedure(s, "finish_snapshot", SNAPSHOT, finish),
+    procedure(s, "trim", "", trim),
+  ];
+}

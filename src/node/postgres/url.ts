@@ -1,0 +1,180 @@
+// Reads a connection URL, the service file and the PG* variables as libpq does (decision 174). An error must never
+// quote the URL: with one unescaped character, any part of it can be a piece of the password.
+import { userInfo } from "node:os";
+import { JournalError } from "../../ports/journal.ts";
+import { readText } from "../read-text.ts";
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+const TLS_VERSIONS = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"];
+/** Each parameter's variable, then its supported values if they are few. */
+const PARAMETERS = {
+  host: ["PGHOST"],
+  hostaddr: ["PGHOSTADDR"],
+  port: ["PGPORT"],
+  dbname: ["PGDATABASE"],
+  user: ["PGUSER"],
+  password: ["PGPASSWORD"],
+  passfile: ["PGPASSFILE"],
+  service: ["PGSERVICE"],
+  options: ["PGOPTIONS"],
+  application_name: ["PGAPPNAME"],
+  fallback_application_name: [""],
+  client_encoding: [""],
+  connect_timeout: ["PGCONNECT_TIMEOUT"],
+  keepalives: [""],
+  keepalives_idle: [""],
+  keepalives_interval: [""],
+  keepalives_count: [""],
+  tcp_user_timeout: [""],
+  target_session_attrs: ["PGTARGETSESSIONATTRS", "any", "read-write", "primary"],
+  load_balance_hosts: ["PGLOADBALANCEHOSTS", "disable", "random"],
+  gssencmode: ["PGGSSENCMODE", "disable", "prefer"],
+  channel_binding: ["PGCHANNELBINDING", "disable", "prefer", "require"],
+  sslmode: ["PGSSLMODE", "disable", "allow", "prefer", "require", "verify-ca", "verify-full"],
+  sslnegotiation: ["PGSSLNEGOTIATION", "postgres", "direct"],
+  sslrootcert: ["PGSSLROOTCERT"],
+  sslcert: ["PGSSLCERT"],
+  sslkey: ["PGSSLKEY"],
+  sslpassword: [""],
+  sslcrl: ["PGSSLCRL"],
+  sslsni: ["PGSSLSNI", "1"],
+  ssl_min_protocol_version: ["PGSSLMINPROTOCOLVERSION", ...TLS_VERSIONS],
+  ssl_max_protocol_version: ["PGSSLMAXPROTOCOLVERSION", ...TLS_VERSIONS],
+} as const;
+/** They ask for checks that are not made, so they must not be ignored. */
+const REFUSED_VARIABLES = ["PGREQUIREAUTH", "PGREQUIREPEER", "PGREQUIRESSL", "PGSSLCRLDIR", "PGSSLCERTMODE"];
+const ESCAPE_HINT = "percent-encode @ / ? & = and % in names and passwords";
+
+export type Host = {
+  /** A host name, an address, the directory of a socket, or "" for the default socket. */
+  readonly name: string;
+  /** Used instead of looking the name up, unless it is "". */
+  readonly address: string;
+  readonly port: number;
+};
+
+export type Target = {
+  readonly hosts: readonly Host[];
+  /** By libpq's names; "" if not set. */
+  readonly parameters: Readonly<Record<string, string>>;
+  readonly home: string;
+};
+
+/** Throws a JournalError. */
+export function parseTarget(url: string, environment: Environment): Target {
+  const given = urlParameters(url);
+  const home = environment["HOME"] || account().homedir;
+  const service = serviceParameters(given.get("service") ?? environment["PGSERVICE"], home, environment);
+  const parameters: Record<string, string> = {};
+  for (const [name, [variable, ...choices]] of Object.entries<readonly [string, ...string[]]>(PARAMETERS)) {
+    const value = given.get(name) ?? service.get(name) ?? environment[variable] ?? "";
+    if (value !== "" && choices.length > 0 && !choices.includes(value))
+      refuse(`${name} (or ${variable}) must be one of: ${choices.join(", ")}`);
+    parameters[name] = value;
+  }
+  for (const name of REFUSED_VARIABLES) if (environment[name]) refuse(`${name} is not supported: unset it`);
+  for (const name of ["connect_timeout", "keepalives", "keepalives_idle"])
+    if (!/^(-?\d{1,6})?$/.test(parameters[name]!)) refuse(`${name} must be a whole number`);
+  parameters["user"] ||= account().username || refuse("it names no user");
+  parameters["dbname"] ||= parameters["user"];
+  const trustsSystem = parameters["sslrootcert"] === "system";
+  parameters["sslmode"] ||= trustsSystem ? "verify-full" : "prefer";
+  if (trustsSystem && parameters["sslmode"] !== "verify-full")
+    refuse("sslrootcert=system needs sslmode=verify-full");
+  if (parameters["sslnegotiation"] === "direct" && !/^(require|verify)/.test(parameters["sslmode"]))
+    refuse("sslnegotiation=direct needs sslmode=require or stronger");
+  return { hosts: hostsOf(parameters), parameters, home };
+}
+
+function urlParameters(url: string): Map<string, string> {
+  const parts = /^postgres(?:ql)?:\/\/(?:([^@/:]*)(?::([^@/]*))?@)?([^/?]*)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(
+    url,
+  );
+  if (parts === null) refuse("it must have the form postgres://USER@HOST:PORT/DATABASE");
+  const [, user = "", password = "", hosts = "", dbname = "", query = ""] = parts;
+  if (`${hosts}${dbname}`.includes("@") || user.includes("?")) refuse(`it is ambiguous: ${ESCAPE_HINT}`);
+  const pairs = hosts
+    .split(",")
+    .map((text) => /^(?:\[([^\]]+)\]|([^:[]*))(?::(.*))?$/.exec(text) ?? refuse("a host is malformed"));
+  const host = pairs.map((pair) => pair[1] ?? pair[2]).join(",");
+  const port = pairs.map((pair) => pair[3] ?? "").join(",");
+  const given = new Map<string, string>();
+  for (const [name, value] of Object.entries({ user, password, host, port, dbname }))
+    if (value !== "") given.set(name, decode(value));
+  let mayQuote = !query.includes("@");
+  for (const pair of query === "" ? [] : query.replace(/&$/, "").split("&")) {
+    const [name = "", value, extra] = (pair === "ssl=true" ? "sslmode=require" : pair).split("=").map(decode);
+    if (value === undefined || extra !== undefined) refuse(`a parameter is not NAME=VALUE: ${ESCAPE_HINT}`);
+    if (!Object.hasOwn(PARAMETERS, name))
+      refuse(
+        `${mayQuote ? `the parameter "${name}"` : "a parameter"} is not supported: see docs/postgres.md`,
+      );
+    mayQuote &&= !name.endsWith("password");
+    given.set(name, value);
+  }
+  return given;
+}
+
+function serviceParameters(
+  service: string | undefined,
+  home: string,
+  environment: Environment,
+): Map<string, string> {
+  if (!service) return new Map();
+  const paths = [
+    environment["PGSERVICEFILE"] || `${home}/.pg_service.conf`,
+    `${environment["PGSYSCONFDIR"] || "/etc/postgresql-common"}/pg_service.conf`,
+  ];
+  const sections = paths.flatMap((path) =>
+    readText(path)
+      .split(/^\s*\[/m)
+      .slice(1),
+  );
+  const section = sections.find((text) => text.startsWith(`${service}]`));
+  if (section === undefined) refuse(`the service "${service}" is not in ${paths.join(" or ")}`);
+  const parameters = new Map<string, string>();
+  for (const line of section.split("\n").slice(1)) {
+    const [name = "", ...value] = line.trim().split("=");
+    if (name === "" || name.startsWith("#") || parameters.has(name)) continue;
+    if (!Object.hasOwn(PARAMETERS, name)) refuse(`the service "${service}" has an unsupported parameter`);
+    parameters.set(name, value.join("="));
+  }
+  return parameters;
+}
+
+function hostsOf({ host = "", hostaddr = "", port = "" }: Target["parameters"]): Host[] {
+  const [names, addresses, ports] = [host.split(","), hostaddr.split(","), port.split(",")];
+  const length = hostaddr === "" ? names.length : addresses.length;
+  if ((host !== "" && names.length !== length) || (ports.length > 1 && ports.length !== length))
+    refuse("host, hostaddr and port must be lists of the same length");
+  return Array.from({ length }, (_, at) => {
+    const text = (ports[at] ?? ports[0]) || "5432";
+    if (!/^\d+$/.test(text) || Number(text) < 1 || Number(text) > 65535)
+      refuse("a port must be a number from 1 to 65535");
+    const address = addresses[at] ?? "";
+    return { name: names[at] || address, address, port: Number(text) };
+  });
+}
+
+function decode(text: string): string {
+  if (text.includes("%00")) refuse("it contains %00");
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return refuse(`it has a malformed escape: ${ESCAPE_HINT}`);
+  }
+}
+
+function account(): { username: string; homedir: string } {
+  try {
+    return userInfo();
+  } catch {
+    // In a container the user often has no entry in /etc/passwd.
+    return { username: "", homedir: "" };
+  }
+}
+
+function refuse(problem: string): never {
+  throw new JournalError("denied", `cannot use the database's URL: ${problem}`);
+}

@@ -1,0 +1,26 @@
+// Opens the journal that --journal-url names, and closes it when its server stops or fails to start.
+import type { NodeLogger } from "../../node/logger/logger.ts";
+import { openPostgresJournal } from "../../node/postgres/open.ts";
+import type { Journal } from "../../ports/journal.ts";
+import type { Config } from "../config/config.ts";
+import type { Server } from "./running-server.ts";
+import { cannotStartFor } from "./start-error.ts";
+
+export async function withJournal(
+  config: Config,
+  logger: NodeLogger,
+  start: (journal: Journal | undefined) => Promise<Server>,
+): Promise<Server> {
+  if (config.journal === undefined) return start(undefined);
+  const options = { ...config.journal, logger: logger.named("node/postgres/database.ts") };
+  const journal = await openPostgresJournal(options).catch((error: unknown) =>
+    cannotStartFor("failed to open the journal", error),
+  );
+  try {
+    const server = await start(journal);
+    return { ...server, close: () => server.close().finally(() => journal.close()) };
+  } catch (error) {
+    await journal.close();
+    throw error;
+  }
+}
