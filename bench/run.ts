@@ -10,8 +10,9 @@ import { makeRunDir } from "../interop/lib/paths.ts";
 import { runProgram } from "../interop/lib/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
 import { errorText } from "../src/base/error-text.ts";
+import { postgresWorkloads } from "./postgres.ts";
 import { type Measures, withSession } from "./session.ts";
-import { metrics, type Workload, workloads } from "./workloads.ts";
+import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
 
 interface Row {
   readonly name: string;
@@ -52,7 +53,7 @@ function median(numbers: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-function rowsOf(workload: Workload, ours: readonly Measures[], peer: readonly Measures[]): Row[] {
+function rowsOf(workload: Workload | StandaloneWorkload, { ours, peer }: Comparison): Row[] {
   const main = workload.main ?? "rate";
   const names = Object.keys(ours[0]!).sort((a, b) => Number(b === main) - Number(a === main));
   return names.map((metric) => {
@@ -90,12 +91,16 @@ function printRow({ name, unit, ours, peer, ratio, ratioMin, ratioMax }: Row): v
 }
 
 async function runWorkload(
-  workload: Workload,
+  workload: Workload | StandaloneWorkload,
   ours: ServerCommand,
   peer: ServerCommand,
   tls: Certificates,
   pairs: number,
 ): Promise<Row[]> {
+  if ("compare" in workload) {
+    const log = (text: string): void => console.error(`  ${workload.name}: ${text}`);
+    return rowsOf(workload, await workload.compare({ command: ours, pairs, quick: values.quick, log }));
+  }
   const sides: [ServerCommand, Measures[]][] = [
     [ours, []],
     [peer, []],
@@ -109,7 +114,7 @@ async function runWorkload(
       measured.push(await withSession(command, options, (session) => workload.run(session)));
     }
   }
-  return rowsOf(workload, sides[0]![1], sides[1]![1]);
+  return rowsOf(workload, { ours: sides[0]![1], peer: sides[1]![1] });
 }
 
 async function main(): Promise<void> {
@@ -118,11 +123,12 @@ async function main(): Promise<void> {
     return;
   }
   const only = values.only?.split(",");
+  const all = [...workloads, ...postgresWorkloads];
   // A word that is a complete name selects only that workload: put-1 does not select put-1000.
-  const isName = (word: string): boolean => workloads.some(({ name }) => name === word);
-  const chosen = workloads.filter(
-    ({ name }) => only?.some((word) => (isName(word) ? name === word : name.includes(word))) ?? true,
-  );
+  const isName = (word: string): boolean => all.some(({ name }) => name === word);
+  const chosen = all
+    .filter((one) => !("onlyByName" in one) || values.list || only?.includes(one.name))
+    .filter(({ name }) => only?.some((word) => (isName(word) ? name === word : name.includes(word))) ?? true);
   if (values.list) {
     for (const { name } of chosen) console.log(name);
     return;
@@ -135,7 +141,7 @@ async function main(): Promise<void> {
   const tls = await makeCertificates(makeRunDir("bench-tls"));
   const pairs = Number(values.pairs ?? (values.quick ? 1 : 3));
   console.log(
-    `ours: ${ours.argv.join(" ")}\npeer: etcd 3.7.4\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}, ${pairs} pairs`,
+    `ours: ${ours.argv.join(" ")}\npeer: etcd 3.7.4, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}, ${pairs} pairs`,
   );
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}`);
   const rows: Row[] = [];

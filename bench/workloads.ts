@@ -2,6 +2,7 @@
 // new server. Names with "own" use our generator, the others etcd's `benchmark` tool.
 
 import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range, txnPut } from "../interop/lib/load/requests.ts";
+import type { ServerCommand } from "../interop/lib/server.ts";
 import { catchUp, failover } from "./cluster.ts";
 import { keepAliveStreams } from "./keepalive.ts";
 import { million } from "./million.ts";
@@ -31,6 +32,21 @@ export const metrics: Readonly<Record<string, Metric>> = {
   serving: { unit: "s", lessIsBetter: true },
   failover: { unit: "ms without writes", lessIsBetter: true },
   loopBlock: { unit: "ms", lessIsBetter: true },
+  creates: { unit: "op/s", lessIsBetter: false },
+  updates: { unit: "op/s", lessIsBetter: false },
+  reads: { unit: "op/s", lessIsBetter: false },
+  createAlone: { unit: "ms", lessIsBetter: true },
+  updateAlone: { unit: "ms", lessIsBetter: true },
+  readAlone: { unit: "ms", lessIsBetter: true },
+  list: { unit: "ms", lessIsBetter: true },
+  watchDelay: { unit: "ms", lessIsBetter: true },
+  watchDelayP99: { unit: "ms", lessIsBetter: true },
+  tables: { unit: "MiB at most", lessIsBetter: true },
+  written: { unit: "MiB", lessIsBetter: false },
+  tenantRss: { unit: "MiB/cluster", lessIsBetter: true },
+  tenantCpu: { unit: "ms/s/cluster", lessIsBetter: true },
+  tenantCommits: { unit: "commits/s/cluster", lessIsBetter: true },
+  tenantConnections: { unit: "per cluster", lessIsBetter: true },
 };
 
 export interface Workload {
@@ -42,6 +58,21 @@ export interface Workload {
   readonly main?: string;
   run(session: Session): Promise<Measures>;
 }
+
+/** A workload that starts its own servers, and whose peer is not etcd. */
+export interface StandaloneWorkload extends Pick<Workload, "name" | "main"> {
+  /** It takes so long that it runs only when `--only` has its whole name. */
+  readonly onlyByName?: true;
+  compare(options: ComparisonOptions): Promise<Comparison>;
+}
+
+export interface ComparisonOptions extends Pick<Session, "quick" | "log"> {
+  readonly command: ServerCommand;
+  readonly pairs: number;
+}
+
+/** One result of each side per pair. The peer's is empty if there is no peer. */
+export type Comparison = Record<"ours" | "peer", Measures[]>;
 
 const value256 = Buffer.alloc(256, "v");
 const many = ["--clients=1000", "--conns=100"];

@@ -46,6 +46,8 @@ const peers = {
   "clientv3-suite": { module: "interop", package: "./clientv3", coldSeconds: 30 },
   differential: { module: "interop", package: "./differential", coldSeconds: 30 },
   clusterload: { module: "interop", package: "./clusterload", coldSeconds: 30 },
+  history: { module: "interop/history", package: ".", coldSeconds: 30 },
+  kubeload: { module: "interop", package: "./kubeload", coldSeconds: 30, rare: true },
   conformance: {
     module: "interop/conformance",
     package: "go.etcd.io/etcd/tests/v3/common",
