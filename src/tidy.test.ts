@@ -218,16 +218,18 @@ test("tools do not import the server", () => {
   none(wrong);
 });
 
-test("only member/open.ts knows which engine a member runs on", () => {
+test("only the wiring knows which engine a member runs on", () => {
+  const wiring = /^src\/(member\/(open[-.]|consensus\/)|server\/(embed|metrics)\/|sim\/)/;
   const wrong = product
-    .filter(({ path }) => path !== "src/member/open.ts" && !path.startsWith("src/member/consensus/"))
-    .filter((source) => importsOf(source).includes("src/member/consensus/raft-engine.ts"))
-    .map(({ path }) => `${path} imports raft-engine.ts: use the Engine of member/consensus/engine.ts`);
+    .filter(({ path }) => !wiring.test(path))
+    .filter((source) => importsOf(source).some((path) => /\/(raft|journal)-engine\.ts$/.test(path)))
+    .map(({ path }) => `${path} imports an engine: use the Engine of member/consensus/engine.ts`);
   none(wrong);
 });
 
 test("jobs and services get the parts that they need, never the whole member", () => {
-  const wiring = /^src\/(member\/open\.ts|server\/(embed|metrics)\/|sim\/|testkit\/|main\.ts)/;
+  const wiring =
+    /^src\/(member\/(open|open-journal|assembly)\.ts|server\/(embed|metrics)\/|sim\/|testkit\/|main\.ts)/;
   const wrong = product
     .filter((source) => !wiring.test(source.path) && importsOf(source).includes("src/member/member.ts"))
     .map(({ path }) => `${path} imports member.ts: take the replica, or the few parts that it needs`);

@@ -12,7 +12,7 @@ import { convertV2EntryData } from "../storage/etcdfile/v2-request.ts";
 import { type Entry, EntryType } from "../storage/log/contract.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
 import { ApplyTimer } from "./apply-timer.ts";
-import { applyMemberChange, NO_CHANGE } from "./membership/member-change.ts";
+import type { AppliedChange, ChangeApplier } from "./membership/member-change.ts";
 import type { VersionMonitor } from "./membership/version-monitor.ts";
 import type { Pending } from "./proposals.ts";
 import type { Replica } from "./replica.ts";
@@ -30,6 +30,7 @@ type ApplyParts = {
   readonly compaction: Pick<Compaction, "begin">;
   readonly leases: Pick<LeaseKeeper, "revoked">;
   readonly versions: Pick<VersionMonitor, "versionSet">;
+  readonly changes: () => ChangeApplier;
   readonly memberChanged: (change: MemberChange) => void;
   readonly skippedEntries: readonly SkippedEntry[];
 };
@@ -112,15 +113,14 @@ export class ApplyLoop {
     });
   }
 
-  /** For a skipped change, raft gets a change without a member, as for a refused one. */
-  #tryMemberChange(entry: Entry): ReturnType<typeof applyMemberChange> | undefined {
+  #tryMemberChange(entry: Entry): AppliedChange | undefined {
     const replica = this.#replica;
     try {
-      return applyMemberChange(replica, entry, this.#parts.memberChanged);
+      return this.#parts.changes().apply(entry, this.#parts.memberChanged);
     } catch (error) {
       if (!(error instanceof InapplicableError)) throw error;
       this.#halted = !mayBeSkipped(replica, this.#parts.skippedEntries, entry, error);
-      if (!this.#halted) replica.engine.applyConfChange(NO_CHANGE);
+      if (!this.#halted) this.#parts.changes().skipped?.();
       return undefined;
     }
   }

@@ -118,7 +118,7 @@ for (const [what, type, nodeId, context, why] of CHANGES) {
     const data = encodeConfChange({ version: 1, id: 1n, type, nodeId: id, context: utf8ToBytes(context) });
     const index = (replica.log.raft.lastIndex() + 1) as Entry["index"];
     const entry = { index, term: replica.engine.term as Entry["term"], type: EntryType.ConfChange, data };
-    assert.equal(replica.engine.proposeConfChange(data), undefined);
+    assert.equal(replica.engine.proposeMemberChange(data), undefined);
     await stopsUntilSkipped(serving, entry, why, [command("show", entry), command("skip", entry)]);
     assert.equal(await serving.put("after", "1"), 2);
     assert.equal(serving.machine.member.replica.membership.members().length, 1);
@@ -136,7 +136,7 @@ test("a change of an unknown or removed member is refused without reading the re
       nodeId: STRANGER,
       context: utf8ToBytes("{"),
     });
-    assert.equal(engine.proposeConfChange(data), undefined);
+    assert.equal(engine.proposeMemberChange(data), undefined);
     await serving.put("k", "v");
   }
 });

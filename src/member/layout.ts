@@ -25,6 +25,10 @@ export const RESTORE_UNFINISHED = `${MARKER}/snapshot-restore-is-unfinished`;
  * name (etcdmain/etcd.go, 3.7).
  */
 export const RESTORE_FENCE = "proxy";
+/** Only a replica of a journal has it (journal/directory.ts). */
+export const JOURNAL_FILE = "member/journal";
+/** Holds the former directories of such a replica. */
+export const SET_ASIDE = "set-aside";
 /** Of the log's directory, while an import builds it. */
 export const IMPORT_SUFFIX = ".import";
 

@@ -1,7 +1,7 @@
 // One member: creates its jobs and services around a replica, starts and stops them, and passes the engine's
 // events on to them. It decides nothing about data. Services and jobs get the parts that they need, never the
 // member.
-import { assert } from "../base/assert.ts";
+import { assert, must } from "../base/assert.ts";
 import type { MemberId } from "../base/brand.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
@@ -9,6 +9,7 @@ import { AlarmType } from "../core/cluster/alarms.ts";
 import { hexId } from "../core/cluster/ids.ts";
 import type { Lineage } from "../core/cluster/lineage.ts";
 import type { ClusterMember, MemberChange } from "../core/cluster/membership.ts";
+import { quorumOf } from "../core/cluster/quorum.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
@@ -17,20 +18,18 @@ import { ApplyLoop } from "./apply-loop.ts";
 import { Callers } from "./callers.ts";
 import type { Engine, EngineEvents } from "./consensus/engine.ts";
 import { transferBeforeStop } from "./consensus/leadership.ts";
-import { rootToken } from "./grant-token.ts";
 import { every, type Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
 import type { LineageFile } from "./membership/lineage-file.ts";
 import { LineageGuard } from "./membership/lineage-guard.ts";
-import { proposeMemberChange } from "./membership/member-change.ts";
-import { Reconfiguration } from "./membership/reconfiguration.ts";
+import type { ChangeApplier } from "./membership/member-change.ts";
+import type { MemberRequests } from "./membership/reconfiguration.ts";
 import { logRecoveredMembership, VersionMonitor } from "./membership/version-monitor.ts";
 import { LeaderWatch } from "./network/leader-watch.ts";
 import type { Network } from "./network/network.ts";
 import { Peers } from "./network/peers.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import type { SkippedEntry } from "./skipped-entries.ts";
-import type { SnapshotHandler } from "./snapshot/handler.ts";
 import { stalledMillis } from "./troubles.ts";
 import { AlarmRaiser } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
@@ -43,12 +42,25 @@ import { LeaseKeeper } from "./upkeep/lease-keeper.ts";
 import { WatchPacer } from "./watch-pacer.ts";
 
 export type MemberParts = Omit<ReplicaParts, "onCorruption"> & {
+  /** Default: raises the CORRUPT alarm. */
+  readonly onCorruption?: (error: Error) => void;
   readonly digest: Digest;
   readonly random: (bound: number) => number;
   readonly lineage: { readonly file: LineageFile; readonly known: Lineage } | undefined;
   readonly skippedEntries: readonly SkippedEntry[];
   readonly passwords: Passwords;
   readonly signedTokens: SignedTokens | undefined;
+};
+
+/** What differs between the engines. */
+export type Replication = {
+  readonly engine: Engine;
+  readonly startEngine: () => void;
+  readonly network: Network;
+  readonly changes: ChangeApplier;
+  readonly requests: MemberRequests;
+  /** The members to talk to until the log names some. */
+  readonly initial: readonly ClusterMember[];
 };
 
 export class Member implements EngineEvents {
@@ -62,7 +74,6 @@ export class Member implements EngineEvents {
   readonly compaction: Compaction;
   readonly housekeeping: Housekeeping;
   readonly leases: LeaseKeeper;
-  readonly reconfiguration: Reconfiguration;
   readonly leaderWatch: LeaderWatch;
   readonly corruptionCheck: CorruptionCheck;
   readonly watchPacer: WatchPacer;
@@ -84,12 +95,12 @@ export class Member implements EngineEvents {
   /** When the current leader was elected. */
   #leaderSince = 0;
   #lastLeader = 0n;
-  #started = false;
+  #replication: Replication | undefined;
 
   constructor(parts: MemberParts) {
     const replica = new Replica({
       ...parts,
-      onCorruption: () => this.alarms.raise(AlarmType.Corrupt),
+      onCorruption: parts.onCorruption ?? (() => this.alarms.raise(AlarmType.Corrupt)),
       onFatal: (error) => {
         if (!this.#departure.ignores(error)) parts.onFatal(error);
       },
@@ -107,11 +118,6 @@ export class Member implements EngineEvents {
     this.fullDevice = new FullDevice(replica, this.alarms);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica);
-    this.reconfiguration = new Reconfiguration(
-      replica,
-      (change, waiter) => proposeMemberChange(replica, change, waiter),
-      () => rootToken(this),
-    );
     this.leaderWatch = new LeaderWatch(replica);
     this.#versions = new VersionMonitor(replica);
     this.corruptionCheck = new CorruptionCheck(replica, {
@@ -135,6 +141,7 @@ export class Member implements EngineEvents {
       compaction: this.compaction,
       leases: this.leases,
       versions: this.#versions,
+      changes: () => this.#started.changes,
       memberChanged: (change) => this.#memberChanged(change),
       skippedEntries: parts.skippedEntries,
     });
@@ -142,14 +149,10 @@ export class Member implements EngineEvents {
   }
 
   /** Call it once. The engine and the network need the member for their own creation, so they come later. */
-  start(
-    engine: Engine,
-    network: Network,
-    snapshots: SnapshotHandler,
-    initial: readonly ClusterMember[],
-  ): void {
-    assert(!this.#started, "a member is started once");
-    this.#started = true;
+  start(replication: Replication): void {
+    assert(this.#replication === undefined, "a member is started once");
+    this.#replication = replication;
+    const { engine, network, initial } = replication;
     const { replica } = this;
     const { membership, options, logger, store } = replica;
     replica.connect(engine, network);
@@ -161,9 +164,17 @@ export class Member implements EngineEvents {
     });
     this.#peers.sync(initial);
     logRecoveredMembership(replica);
-    engine.start(network.transport, snapshots);
+    replication.startEngine();
     for (const job of this.#jobs) job.start();
     if (store.compactionPending) this.compaction.resume();
+  }
+
+  get reconfiguration(): MemberRequests {
+    return this.#started.requests;
+  }
+
+  get #started(): Replication {
+    return must(this.#replication, "the member is started");
   }
 
   /** Stops without a last checkpoint, and leaves the directory open; see close. */
@@ -210,21 +221,24 @@ export class Member implements EngineEvents {
   }
 
   roleChanged(): void {
-    const { engine, counters, clock, lessor } = this.replica;
+    const { engine, counters, clock } = this.replica;
     if (engine.leader !== this.#lastLeader && engine.leader !== 0n) {
       counters.leaderChanges++;
       this.#lastLeader = engine.leader;
     }
     if (engine.leader !== 0n) this.#leaderSince = clock.now();
-    if (engine.isLeader || !lessor.isPrimary) return;
-    lessor.demote();
-    this.leases.demoted();
+    if (!engine.isLeader) this.leadershipProved(false);
   }
 
-  leadershipProved(): void {
+  leadershipProved(isProved: boolean): void {
     const { lessor, clock, options } = this.replica;
-    lessor.promote(clock.now(), options.electionMillis);
-    this.#versions.firstCommit();
+    if (isProved) {
+      lessor.promote(clock.now(), options.electionMillis);
+      this.#versions.firstCommit();
+    } else if (lessor.isPrimary) {
+      lessor.demote();
+      this.leases.demoted();
+    }
   }
 
   restored(): void {
@@ -250,13 +264,13 @@ export class Member implements EngineEvents {
 
   /** etcd's parseProposeCtxErr: the most likely reason why a proposal timed out. */
   #timeoutReason(started: number): EtcdError {
-    const { engine, options } = this.replica;
+    const { engine, options, membership } = this.replica;
     const lost = this.#leaderSince - 2 * options.electionMillis;
     if (started > lost && started < this.#leaderSince) return errors.timeoutDueToLeaderFail;
     const peers = this.#peers;
     if (peers === undefined || engine.leader === 0n) return errors.timeout;
     const connected = engine.isLeader
-      ? peers.isConnectedToQuorumSince(started)
+      ? peers.connectedSince(started) >= (engine.quorum ?? quorumOf(membership.members().length))
       : peers.isConnectedSince(engine.leader, started);
     return connected ? errors.timeout : errors.timeoutDueToConnectionLost;
   }

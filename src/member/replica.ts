@@ -24,7 +24,7 @@ import { type MemberOptions, requestTimeoutMillis } from "./options.ts";
 import { PacedWork } from "./paced-work.ts";
 import { Proposals, type Waiter } from "./proposals.ts";
 import { RangeTimer } from "./range-timer.ts";
-import { encodeRequest, type RequestField, RequestIds, requestName } from "./request.ts";
+import { encodeRequest, type RequestField, requestName } from "./request.ts";
 import { SlowLog } from "./slow-log.ts";
 import { Timings } from "./timings.ts";
 
@@ -39,10 +39,12 @@ export type ReplicaParts = {
   readonly membership: Membership;
   readonly applyContext: ApplyContext;
   readonly metrics: Metrics;
+  /** Ids of requests count up from here. No other process of the cluster may reach them. */
+  readonly firstRequestId: bigint;
   /** Ends the process, because continuing could break a guarantee. */
   readonly onFatal: (error: Error) => void;
   /** Data read from disk differs from what was written. */
-  readonly onCorruption: () => void;
+  readonly onCorruption: (error: Error) => void;
 };
 
 /**
@@ -80,9 +82,9 @@ export class Replica {
    * than what was served before the restart.
    */
   settled = true;
-  readonly #ids: RequestIds;
+  #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
-  readonly #onCorruption: () => void;
+  readonly #onCorruption: (error: Error) => void;
   /** The device of this member's log is full. */
   deviceFull = false;
   #engine: Engine | undefined;
@@ -106,7 +108,7 @@ export class Replica {
     this.rangeTimer = new RangeTimer(parts.clock, this.timings);
     this.slowLog = new SlowLog(parts.options.warningApplyMillis, parts.logger, this.counters);
     this.pacedWork = new PacedWork(parts.clock, (error) => this.foundCorruption(error));
-    this.#ids = new RequestIds(parts.membership.localId, parts.clock.wall());
+    this.#lastRequestId = parts.firstRequestId;
   }
 
   /** Call it once, before anything is proposed. The engine and the network need an existing replica. */
@@ -145,7 +147,7 @@ export class Replica {
   }
 
   nextRequestId(): RequestId {
-    return this.#ids.next();
+    return ++this.#lastRequestId as RequestId;
   }
 
   /**
@@ -172,7 +174,7 @@ export class Replica {
       waiter.failed(caller.refusal);
       return;
     }
-    const id = this.#ids.next();
+    const id = this.nextRequestId();
     const data = encodeRequest(field, body, id, caller);
     if (data.length > this.options.requestBytesMax) {
       this.counters.onLimit("message-size");
@@ -211,7 +213,7 @@ export class Replica {
   /** Call this when data read from disk fails its checksum. Such data must not be served. */
   foundCorruption(error: Error): void {
     this.logger.error("found corrupt data", { error: error.message });
-    this.#onCorruption();
+    this.#onCorruption(error);
   }
 
   fatal(error: unknown): void {

@@ -83,18 +83,9 @@ function encodeUser({ name, revision }: Pick<Caller, "name" | "revision">): Uint
  * etcd's idutil: 2 bytes of the member's id, 5 bytes of its start time in ms, and 1 byte of counter that
  * carries into the time.
  */
-export class RequestIds {
-  #next: bigint;
-
-  constructor(memberId: bigint, wallMillis: number) {
-    const time = BigInt(Math.trunc(wallMillis)) & 0xff_ffff_ffffn;
-    this.#next = (BigInt.asUintN(16, memberId) << 48n) | (time << 8n);
-  }
-
-  next(): RequestId {
-    this.#next++;
-    return this.#next as RequestId;
-  }
+export function etcdRequestId(memberId: bigint, wallMillis: number): bigint {
+  const time = BigInt(Math.trunc(wallMillis)) & 0xff_ffff_ffffn;
+  return (BigInt.asUintN(16, memberId) << 48n) | (time << 8n);
 }
 
 const NAMES: ReadonlyMap<number, string> = new Map(

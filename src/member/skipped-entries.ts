@@ -55,7 +55,7 @@ export function mayBeSkipped(
     error instanceof CorruptionError
       ? damagedAdvice(replica.options, entry, error)
       : inapplicableAdvice(replica.options, entry, error.message);
-  replica.fatal(new CannotGoOnError(message, { index, term, ...fields }));
+  replica.fatal(new CannotGoOnError(message, { index, term, ...fields }, error));
   return false;
 }
 

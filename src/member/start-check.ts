@@ -10,6 +10,7 @@ import {
   FROZEN_DATABASE,
   IMPORT_SUFFIX,
   isMarked,
+  JOURNAL_FILE,
   lastLogDirectory,
   MARKER,
   namesIn,
@@ -47,6 +48,17 @@ export async function refuseIncomplete(disk: Disk, data: string, wal: string): P
   } catch (error) {
     throw asOpenError(error, data);
   }
+}
+
+/** On Raft, the directory of a replica would begin a second history beside its journal. */
+export async function refuseReplica(disk: Disk, data: string): Promise<void> {
+  if (!(await disk.exists(`${data}/${JOURNAL_FILE}`))) return;
+  throw new EtcdDataError(
+    "incomplete",
+    data,
+    `${data} belongs to a replica of a journal: start it with --journal-url. To move to Raft, run cairn journal ` +
+      "export and restore that snapshot into a new directory. Nothing was changed",
+  );
 }
 
 /** gardener's initializer marks its volume (pkg/initializer/validator), and would delete our data at its next run. */

@@ -22,14 +22,19 @@ const TIMEOUT_DISK_STALLED = etcdError(
 
 /**
  * The cluster's alarms, and NOSPACE of this member while its device is full. That alarm is not raised through
- * the log while a quorum has space, because it would make all members refuse writes.
+ * the log while a quorum has space, because it would make all members refuse writes. Nor can CORRUPT be, when
+ * the replicated log itself is at fault.
  */
 export function shownAlarms(replica: Troubled, type: number = AlarmType.None): readonly Alarm[] {
-  const { applyContext, localId, deviceFull } = replica;
+  const { applyContext, localId, deviceFull, engine } = replica;
   const raised = applyContext.alarms.get(type);
-  if (!deviceFull || type === AlarmType.Corrupt) return raised;
-  const isOwn = ({ memberId, alarm }: Alarm): boolean => memberId === localId && alarm === AlarmType.NoSpace;
-  return raised.some(isOwn) ? raised : [...raised, { memberId: localId, alarm: AlarmType.NoSpace }];
+  const own = [
+    ...(deviceFull ? [AlarmType.NoSpace] : []),
+    ...(engine.trouble?.isCorrupt ? [AlarmType.Corrupt] : []),
+  ]
+    .filter((alarm) => type === AlarmType.None || type === alarm)
+    .filter((alarm) => !raised.some((each) => each.memberId === localId && each.alarm === alarm));
+  return [...raised, ...own.map((alarm) => ({ memberId: localId, alarm }))];
 }
 
 /** How long the current write of the log has taken, if longer than an election timeout; else 0. */
@@ -45,6 +50,8 @@ export function stalledMillis({ engine, clock, options, deviceFull }: Troubled):
 export function troubles(replica: Troubled): string[] {
   const found: string[] = [];
   if (replica.engine.leader === 0n) found.push(errors.noLeader.message);
+  const { trouble } = replica.engine;
+  if (trouble !== undefined) found.push(trouble.text);
   if (replica.deviceFull) found.push("no space left on the device of this member's log");
   const stalled = stalledMillis(replica);
   if (stalled > 0)

@@ -114,8 +114,11 @@ export interface Journal {
    * exist and are asked for. Undefined if there are no tables or no identity.
    */
   read(seq: number, rowsMax: number): Promise<JournalPage | undefined>;
-  /** Replaces the alarm of the same replica, but keeps its problem if the new one has none. Always writes. */
-  raiseAlarm(alarm: JournalAlarm): Promise<void>;
+  /**
+   * Replaces the alarm of the same replica, but keeps its problem if the new one has none. Always writes, unless
+   * the journal is no longer of `generation`: a late alarm must not stop a recovered cluster.
+   */
+  raiseAlarm(alarm: JournalAlarm, generation: number): Promise<void>;
   /** Makes later calls connect anew, to the next host first: this one may be a former primary. */
   reconnect(): void;
   /** On a second connection, so that appends do not wait. */

@@ -4,7 +4,7 @@ import { computeMemberId } from "../core/cluster/ids.ts";
 import type { ClusterMember } from "../core/cluster/membership.ts";
 import { parsePeerUrls } from "../core/cluster/peer-urls.ts";
 import type { Callers } from "../member/callers.ts";
-import type { MembersWaiter, Reconfiguration } from "../member/membership/reconfiguration.ts";
+import type { MemberRequests, MembersWaiter } from "../member/membership/reconfiguration.ts";
 import type { Replica } from "../member/replica.ts";
 import type { Method, ServerCall } from "../ports/call.ts";
 import type { Digest } from "../ports/digest.ts";
@@ -30,7 +30,7 @@ type ClusterParts = {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly digest: Pick<Digest, "sha1">;
-  readonly reconfiguration: Reconfiguration;
+  readonly reconfiguration: MemberRequests;
 };
 
 export class ClusterService {

@@ -103,9 +103,9 @@ export class MaintenanceService {
       call.fail(refused);
       return;
     }
-    if (this.#replica.deviceFull && action === AlarmAction.GET) {
-      // A member with a full device cannot append to the log, and its own alarm is not in the log either. So it
-      // answers from memory.
+    const { deviceFull, engine } = this.#replica;
+    if ((deviceFull || engine.trouble?.isCorrupt) && action === AlarmAction.GET) {
+      // This member cannot append to the log, and its own alarm is not in the log either. So it answers from memory.
       const alarms = [...shownAlarms(this.#replica, alarm)];
       call.send(encodeAlarmResponse({ header: this.#headers.current(), alarms }));
       call.end();

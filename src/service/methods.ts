@@ -2,7 +2,7 @@
 import { HeldMemory } from "../base/held-memory.ts";
 import type { Callers } from "../member/callers.ts";
 import type { TokenGranter } from "../member/grant-token.ts";
-import type { Reconfiguration } from "../member/membership/reconfiguration.ts";
+import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
 import type { Replica } from "../member/replica.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
@@ -40,7 +40,7 @@ export type ServedParts = TokenGranter & {
   readonly digest: Digest;
   readonly housekeeping: Housekeeping;
   readonly leases: LeaseKeeper;
-  readonly reconfiguration: Reconfiguration;
+  readonly reconfiguration: MemberRequests;
   readonly watchPacer: WatchPacer;
 };
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoDataError } from "../member/open.ts";
+import { raftOf } from "./raft-of.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 test("an interrupted first start either kept its cluster or reports that there is no data", async () => {
@@ -21,7 +22,7 @@ test("an interrupted first start either kept its cluster or reports that there i
     try {
       await cluster.finish("a start", machine!.start());
       assert.equal(machine!.member.replica.membership.clusterId, initialCluster?.clusterId);
-      assert.equal(machine!.member.replica.engine.confState.voters.length, 3);
+      assert.equal(raftOf(machine!.member.replica.engine).confState.voters.length, 3);
     } catch (error) {
       assert(error instanceof NoDataError, String(error));
       asked++;

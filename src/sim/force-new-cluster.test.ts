@@ -13,6 +13,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { putRequest } from "./client.ts";
 import type { Machine } from "./machine.ts";
+import { raftOf } from "./raft-of.ts";
 import { type Cluster, others, started } from "./testing/cluster.ts";
 
 async function pass(cluster: Cluster, millis: number): Promise<void> {
@@ -43,7 +44,7 @@ test("the survivor of three becomes a single-member cluster with exactly its com
     [leader.id],
   );
   assert.equal(membership.removed.length, 2);
-  assert.deepEqual(engine.confState.voters, [leader.id]);
+  assert.deepEqual(raftOf(engine).confState.voters, [leader.id]);
   assert.equal(leader.member.replica.membership.clusterId, clusterId);
   const name = leader.memberOptions.name;
   assert.ok(cluster.lines.includes(`${name} discarding uncommitted WAL entries`));

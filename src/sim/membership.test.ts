@@ -98,7 +98,7 @@ test("a learner joins, refuses linearizable reads, is promoted through a followe
   const { engine } = leader.member.replica;
   await cluster.until(
     "the leader knows",
-    () => engine.status.progress.get(learner.id)!.match >= engine.appliedIndex,
+    () => engine.progress().get(learner.id)!.match >= engine.appliedIndex,
   );
   const follower = others(cluster, leader)[0]!;
   const promotion = encodeMemberPromoteRequest({ id: learner.id });

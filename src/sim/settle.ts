@@ -10,6 +10,7 @@ import {
 import type { SimClient } from "./client.ts";
 import { leading, type SimContext, sleep } from "./context.ts";
 import type { Machine } from "./machine.ts";
+import { raftOf } from "./raft-of.ts";
 
 const PROMOTIONS_MAX = 20;
 
@@ -52,7 +53,7 @@ export function checkConfigurations(sim: SimContext): void {
   for (const machine of sim.members) {
     if (!machine.up) continue;
     const { member } = machine;
-    const { confState } = member.replica.engine;
+    const { confState } = raftOf(member.replica.engine);
     const members = member.replica.membership.members();
     const ids = (learners: boolean): string =>
       members

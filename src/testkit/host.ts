@@ -82,8 +82,8 @@ export class Host {
   /** Whether it runs and reaches a majority. */
   get hasQuorum(): boolean {
     if (this.member === undefined) return false;
-    const { engine, localId } = this.member.replica;
-    const { voters } = engine.confState;
+    const { membership, localId } = this.member.replica;
+    const voters = membership.voters.map(({ id }) => id);
     const ids = voters.length > 0 ? voters : this.plan.cluster.members.map(({ id }) => id);
     return 2 * ids.filter((id) => this.#around.links.reaches(localId, id)).length > ids.length;
   }

@@ -142,6 +142,11 @@ export class Membership {
     }
   }
 
+  /** Removes a member that may come back under the same id. */
+  forget(id: MemberId): void {
+    this.#members.delete(id);
+  }
+
   /**
    * Sets the attributes that a member publishes when it starts. Ignored for a removed or unknown member, as
    * in etcd.

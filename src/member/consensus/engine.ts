@@ -1,13 +1,8 @@
 // The contract of the replicated log: proposals in, committed entries out in order, and proof that a read is
-// linearizable. RaftEngine implements it. Services depend on this file alone.
+// linearizable. RaftEngine and JournalEngine implement it. Services depend on this file alone.
 import type { MemberId } from "../../base/brand.ts";
 import type { EtcdError } from "../../base/errors.ts";
-import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
-import type { ConfState } from "../../core/raft/message.ts";
-import type { Status } from "../../core/raft/status.ts";
 import type { Entry } from "../../storage/log/contract.ts";
-import type { Transport } from "../network/transport.ts";
-import type { SnapshotHandler } from "../snapshot/handler.ts";
 
 export interface EngineEvents {
   /**
@@ -18,15 +13,20 @@ export interface EngineEvents {
   /** This member won or lost the leadership, or the cluster's leader changed. */
   roleChanged(): void;
   /**
-   * This member leads and has applied every entry of earlier terms, so it may act as the leader (expire
-   * leases).
+   * True: this member leads and has applied every entry of earlier terms, so it may act as the leader (expire
+   * leases). False: it may still lead, but must prove that again first.
    */
-  leadershipProved(): void;
+  leadershipProved(isProved: boolean): void;
   /** A snapshot has replaced the state. */
   restored(): void;
   /** The best target of a leadership transfer; undefined = no voter is connected. */
   successor(): MemberId | undefined;
 }
+
+/** `match` is the last entry that the member has acknowledged. */
+export type MemberProgress = { readonly match: number; readonly recentActive: boolean };
+
+export type EngineTrouble = { readonly text: string; readonly isCorrupt: boolean };
 
 export interface Engine {
   /**
@@ -48,26 +48,25 @@ export interface Engine {
   barrier(ready: () => void, failed: (error: EtcdError) => void): void;
   readonly leader: MemberId;
   readonly isLeader: boolean;
-  /** A leader that recently heard from a quorum: it may prolong leases without another round. */
+  /** A leader that was confirmed recently: it may prolong leases without another round. */
   readonly isActive: boolean;
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;
   readonly appliedTerm: number;
-  readonly confState: ConfState;
-  readonly status: Status;
-  /** Index of the snapshot that raft has accepted and that is not installed yet; 0 = none. */
-  readonly pendingSnapshotIndex: number;
+  /** How many members must work for the cluster to work; undefined = a majority. */
+  readonly quorum?: number;
+  /** Empty unless this member leads. */
+  progress(): ReadonlyMap<MemberId, MemberProgress>;
+  /** What the engine needs at a restart from a checkpoint of the applied state. */
+  checkpointState(): Uint8Array;
+  /** A problem other than a missing leader or the local disk. */
+  readonly trouble?: EngineTrouble | undefined;
   /** When the log write under way started; undefined = none. */
   readonly flushingSince: number | undefined;
-  /** raft's state, in the form of etcd's /debug/vars. */
+  /** For /debug/vars. */
   statusJson(): string;
-  proposeConfChange(encoded: Uint8Array): EtcdError | undefined;
-  /** Makes a committed membership change effective in raft. */
-  applyConfChange(change: ConfChange | ConfChangeV2): void;
+  proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
   transferLeader(to: MemberId): void;
-  /** Starts ticking and processing. Committed entries and role changes are reported through EngineEvents. */
-  start(transport: Transport, snapshots: SnapshotHandler): void;
   stop(): void;
-  describe(): string;
 }

@@ -26,11 +26,12 @@ import { describeStatus, type Status } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
+import { confStateToBytes } from "../conf-state.ts";
 import type { Transport } from "../network/transport.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { elections } from "./elections.ts";
-import type { Engine, EngineEvents } from "./engine.ts";
+import type { Engine, EngineEvents, MemberProgress } from "./engine.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { LogThread } from "./log-thread.ts";
 import { removes } from "./own-removal.ts";
@@ -227,7 +228,7 @@ export class RaftEngine implements Engine {
     return undefined;
   }
 
-  proposeConfChange(encoded: Uint8Array): EtcdError | undefined {
+  proposeMemberChange(encoded: Uint8Array): EtcdError | undefined {
     if (this.#stopped) return errors.stopped;
     this.#transferIfRemoved([{ type: EntryType.ConfChange, data: encoded }]);
     this.#proposals.add(EntryType.ConfChange, encoded);
@@ -296,6 +297,14 @@ export class RaftEngine implements Engine {
     return this.#confState;
   }
 
+  checkpointState(): Uint8Array {
+    return confStateToBytes(this.#confState);
+  }
+
+  progress(): ReadonlyMap<MemberId, MemberProgress> {
+    return this.status.progress;
+  }
+
   get canReadNow(): boolean {
     return this.#readableTerm === this.#node.term && this.isLeader && this.#isSoleVoter;
   }
@@ -351,11 +360,6 @@ export class RaftEngine implements Engine {
   /** raft's status as JSON, in etcd's form. */
   statusJson(): string {
     return describeStatus(this.#node.status());
-  }
-
-  describe(): string {
-    const leader = this.leader.toString(16);
-    return `raft: term ${this.term}, leader ${leader}, committed ${this.committedIndex}, applied ${this.#appliedIndex}`;
   }
 
   get #isSoleVoter(): boolean {
@@ -495,7 +499,7 @@ export class RaftEngine implements Engine {
     this.#appliedTerm = last.term;
     if (this.isLeader && last.term === this.#node.term && this.#readableTerm !== last.term) {
       this.#readableTerm = last.term;
-      this.#events.leadershipProved();
+      this.#events.leadershipProved(true);
       if (this.#isSoleVoter) this.#reads.releaseAll();
       else this.#reads.leaderKnown(this.leader);
     }

@@ -10,8 +10,8 @@ export class CannotGoOnError extends Error {
   override readonly name = "CannotGoOnError";
   readonly fields: Fields;
 
-  constructor(message: string, fields: Fields) {
-    super(message);
+  constructor(message: string, fields: Fields, cause?: Error) {
+    super(message, cause && { cause });
     this.fields = fields;
   }
 }

@@ -33,7 +33,7 @@ export interface ChangeWaiter {
 export function proposeMemberChange(replica: Replica, change: MemberChange, waiter: ChangeWaiter): void {
   const { engine, proposals, clock, options } = replica;
   const id = replica.nextRequestId();
-  const refused = engine.proposeConfChange(encodeConfChange(encodeMemberChange(change, id)));
+  const refused = engine.proposeMemberChange(encodeConfChange(encodeMemberChange(change, id)));
   if (refused !== undefined) {
     waiter.failed(refused);
     return;
@@ -48,8 +48,8 @@ export function proposeMemberChange(replica: Replica, change: MemberChange, wait
 }
 
 /** Entry data of a change without a waiter. */
-export function memberChangeEntry(change: MemberChange): Uint8Array {
-  return encodeConfChange(encodeMemberChange(change, requestId(0n)));
+export function memberChangeEntry(change: MemberChange, id: RequestId = requestId(0n)): Uint8Array {
+  return encodeConfChange(encodeMemberChange(change, id));
 }
 
 function encodeMemberChange(change: MemberChange, id: RequestId): ConfChange {
@@ -94,7 +94,7 @@ export function memberWithUrls(data: Uint8Array): ClusterMember | undefined {
 }
 
 /** A change that affects no member. raft gets it in place of a refused change. */
-export const NO_CHANGE: ConfChange = {
+const NO_CHANGE: ConfChange = {
   version: 1,
   id: 0n,
   type: ConfChangeType.AddNode,
@@ -111,17 +111,40 @@ export function decodeChangeEntry({ type, data }: Pick<Entry, "type" | "data">):
   return change;
 }
 
+/** `id` is that of the request. */
+export type AppliedChange = { readonly id: bigint; readonly error: EtcdError | undefined };
+
+/** Applies committed membership entries by the rules of one engine. */
+export interface ChangeApplier {
+  /** Throws an InapplicableError, and changes nothing then. */
+  apply(entry: Entry, changed: (change: MemberChange) => void): AppliedChange;
+  /** The operator had such an entry skipped. */
+  skipped?(): void;
+}
+
+type Configured = { applyConfChange(change: ConfChange): void };
+
+export function raftChanges(
+  replica: Pick<Replica, "membership" | "logger">,
+  raft: Configured,
+): ChangeApplier {
+  return {
+    apply: (entry, changed) => applyMemberChange(replica, raft, entry, changed),
+    skipped: () => raft.applyConfChange(NO_CHANGE),
+  };
+}
+
 /**
  * Applies a committed change. When validation fails, raft gets a change without a member in its place. Throws
  * an InapplicableError and changes nothing where etcd panics: for undecodable data, and for a change that
  * raft refuses, such as the removal of the last voter.
  */
-export function applyMemberChange(
-  replica: Pick<Replica, "engine" | "membership" | "logger">,
+function applyMemberChange(
+  { membership, logger }: Pick<Replica, "membership" | "logger">,
+  raft: Configured,
   entry: Entry,
   changed: (change: MemberChange) => void,
-): { readonly id: bigint; readonly error: EtcdError | undefined } {
-  const { engine, membership, logger } = replica;
+): AppliedChange {
   const change = decodeChangeEntry(entry);
   const meant = validChange(membership, change);
   if (isEtcdError(meant)) {
@@ -129,11 +152,11 @@ export function applyMemberChange(
       shouldApplyV3: true,
       error: REFUSALS.get(meant) ?? meant.message,
     });
-    engine.applyConfChange({ ...change, nodeId: NOBODY });
+    raft.applyConfChange({ ...change, nodeId: NOBODY });
     return { id: change.id, error: meant };
   }
   checkMemberId(change, meant);
-  engine.applyConfChange(change);
+  raft.applyConfChange(change);
   const before = membership.member(change.nodeId as MemberId);
   membership.apply(meant);
   logChange(logger, membership, meant, before);

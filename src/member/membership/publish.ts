@@ -48,6 +48,8 @@ export function publish(
     };
     // A snapshot may contain the entry. Then it is never applied here, and its waiter gets no result.
     const forget = replica.replaced.add(() => {
+      // Nothing of this process can be in it before a leader is known.
+      if (replica.engine.leader === 0n) return;
       const known = replica.membership.member(localId);
       if (known?.name === options.name && String(known.clientUrls) === String(clientUrls)) published();
     });

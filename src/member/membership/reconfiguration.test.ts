@@ -46,9 +46,7 @@ function setup({ members, connected = {}, matches, leader = 1, strict = true, pr
     membership,
     engine: {
       leader: id(leader),
-      status: {
-        progress: new Map(Object.entries(matches ?? {}).map(([n, match]) => [id(Number(n)), { match }])),
-      },
+      progress: () => new Map(Object.entries(matches ?? {}).map(([n, match]) => [id(Number(n)), { match }])),
     },
     network: {
       transport: {

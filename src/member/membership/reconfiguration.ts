@@ -34,7 +34,7 @@ export interface ReconfigurationHost extends ForwardingHost {
   readonly engine: {
     readonly leader: MemberId;
     /** On a leader: the last log index that each member has acknowledged. */
-    readonly status: { readonly progress: ReadonlyMap<MemberId, { readonly match: number }> };
+    progress(): ReadonlyMap<MemberId, { readonly match: number }>;
   };
   readonly network: Network;
   readonly counters: Pick<Counters, "learnersPromoted" | "promotionsFailed">;
@@ -67,6 +67,9 @@ const CHANGE_TYPES = {
   update: "ConfChangeUpdateNode",
   remove: "ConfChangeRemoveNode",
 } as const;
+
+/** The membership calls of clients. */
+export type MemberRequests = Pick<Reconfiguration, "add" | "remove" | "update" | "promote">;
 
 export class Reconfiguration {
   readonly #host: ReconfigurationHost;
@@ -237,7 +240,7 @@ export class Reconfiguration {
   /** That the member is a learner is checked when the change is applied. */
   #isLearnerReady(id: MemberId): EtcdError | undefined {
     const { engine, localId, logger } = this.#host;
-    const { progress } = engine.status;
+    const progress = engine.progress();
     const own = progress.get(localId);
     if (own === undefined) return errors.notLeader;
     const learner = progress.get(id);

@@ -2,7 +2,6 @@
 // connected.
 import type { MemberId } from "../../base/brand.ts";
 import type { ClusterMember, MemberChange, Membership } from "../../core/cluster/membership.ts";
-import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Transport } from "./transport.ts";
 
 export class Peers {
@@ -65,12 +64,11 @@ export class Peers {
     return active !== undefined && active < since;
   }
 
-  /** Whether a majority of the members has been connected since then. */
-  isConnectedToQuorumSince(since: number): boolean {
+  /** How many members have been connected since then, including this one. */
+  connectedSince(since: number): number {
     const members = this.#membership.members();
     const { localId } = this.#membership;
-    const connected = members.filter(({ id }) => id === localId || this.isConnectedSince(id, since)).length;
-    return connected >= quorumOf(members.length);
+    return members.filter(({ id }) => id === localId || this.isConnectedSince(id, since)).length;
   }
 
   #add(id: MemberId, peerUrls: readonly string[]): void {

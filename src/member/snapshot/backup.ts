@@ -8,7 +8,6 @@ import type { ValueReader } from "../../core/mvcc/contract.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
 import type { KeyValueHash } from "../../core/mvcc/key-value-hash.ts";
 import type { StoredRows } from "../../core/mvcc/stored-rows.ts";
-import { type ConfState, EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import type { BucketSource, RowCursor } from "../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { type BackendTables, BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
@@ -58,15 +57,9 @@ export function stoppedBuckets({
   lastIndex,
   lastTerm,
 }: StoppedState): readonly BucketSource[] {
-  const ids = (learners: boolean) =>
-    tables.membership
-      .members()
-      .filter(({ isLearner }) => isLearner === learners)
-      .map(({ id }) => id);
   // Never released: nothing compacts this store.
   store.hold();
-  const confState = { ...EMPTY_CONF_STATE, voters: ids(false), learners: ids(true) };
-  const engine = { confState, appliedIndex: lastIndex, appliedTerm: lastTerm };
+  const engine = { appliedIndex: lastIndex, appliedTerm: lastTerm };
   return backendBuckets(
     backendTables({ ...tables, store, engine, applyContext: tables }),
     () => new StoreRows(store.storedRows(store.currentRevision), reader),
@@ -76,7 +69,6 @@ export function stoppedBuckets({
 type TableSource = Pick<Replica, "membership" | "lessor" | "store"> & {
   readonly applyContext: Pick<Tables, "access" | "alarms">;
   readonly engine: {
-    readonly confState: ConfState;
     readonly appliedIndex: number;
     readonly appliedTerm: number;
   };
@@ -84,17 +76,23 @@ type TableSource = Pick<Replica, "membership" | "lessor" | "store"> & {
 
 function backendTables(replica: TableSource): BackendTables {
   const { membership, lessor, applyContext, engine, store } = replica;
-  const { autoLeave } = engine.confState;
   const auth = applyContext.access.store.state;
-  const [voters, learners] = [[...engine.confState.voters], [...engine.confState.learners]];
-  const [votersOutgoing, learnersNext] = [
-    [...engine.confState.votersOutgoing],
-    [...engine.confState.learnersNext],
-  ];
+  const ids = (learners: boolean) =>
+    membership
+      .members()
+      .filter(({ isLearner }) => isLearner === learners)
+      .map(({ id }) => id);
   return {
     consistentIndex: engine.appliedIndex,
     term: engine.appliedTerm,
-    confState: { voters, learners, votersOutgoing, learnersNext, autoLeave },
+    // Members change one at a time, so a configuration is never joint.
+    confState: {
+      voters: ids(false),
+      learners: ids(true),
+      votersOutgoing: [],
+      learnersNext: [],
+      autoLeave: false,
+    },
     scheduledCompactRevision: store.scheduledCompaction === 0 ? undefined : store.scheduledCompaction,
     finishedCompactRevision: store.finishedCompaction === 0 ? undefined : store.finishedCompaction,
     storageVersion: membership.storageVersion,

@@ -2,39 +2,29 @@
 // leader, and replaces the member's state when raft has accepted one. Received snapshots that raft does not
 // accept are deleted at once.
 
-import type { Index, MemberId, Millis } from "../../base/brand.ts";
+import type { Index, MemberId } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import type { Message, Snapshot } from "../../core/raft/message.ts";
-import type { Digest } from "../../ports/digest.ts";
-import type { Disk } from "../../ports/disk.ts";
-import { isDiskErrorCode } from "../../storage/log/errors.ts";
-import { leaseSecondsMin } from "../options.ts";
+import type { ConfState, Message, Snapshot } from "../../core/raft/message.ts";
 import type { Replica } from "../replica.ts";
 import type { SnapshotHandler } from "./handler.ts";
-import { replaceState, whenUnread } from "./replace-state.ts";
+import { installStaged, type StageWorld, stageOptions } from "./replace-state.ts";
 import { currentSnapshot, SnapshotSender } from "./snapshot-sender.ts";
 import { type Cancellation, logSourceOf, type StagedState, stageSnapshot } from "./snapshot-stage.ts";
 
 /** Limit of bodies received at a time, including those that a newer one has cancelled. */
 const RECEIVING_MAX = 4;
-/** Pause before the next attempt when the device has no space to install an accepted snapshot. */
-const FULL_PAUSE_MILLIS = 10_000;
 
-export type PeerSnapshotsOptions = {
+export type PeerSnapshotsOptions = StageWorld & {
   readonly replica: Replica;
-  readonly disk: Disk;
-  readonly digest: Digest;
-  /** The directory of the log. */
-  readonly directory: string;
-  readonly seed: () => number;
   /** raft, as the engine gives access to it. */
   readonly raft: SnapshotRaft;
 };
 
 export type SnapshotRaft = {
   step(message: Message): "removed" | undefined;
+  confState(): ConfState;
   /** RawNode.pendingSnapshotIndex. */
   pendingSnapshotIndex(): number;
   reportSnapshot(id: MemberId, failed: boolean): void;
@@ -58,7 +48,7 @@ export class PeerSnapshots implements SnapshotHandler {
   }
 
   current(): Snapshot | "temporarilyUnavailable" {
-    return currentSnapshot(this.#replica);
+    return currentSnapshot(this.#replica, this.#options.raft.confState());
   }
 
   send(message: Message): void {
@@ -84,7 +74,12 @@ export class PeerSnapshots implements SnapshotHandler {
     };
     logger.info("receiving database snapshot", fields);
     try {
-      const staged = await stageSnapshot(metadata, body, receiving, this.#stageOptions());
+      const staged = await stageSnapshot(
+        metadata,
+        body,
+        receiving,
+        stageOptions(this.#replica, this.#options),
+      );
       if (this.#replica.stopped) await staged.rows.discard();
       else await this.#step(message, staged);
     } catch (error) {
@@ -108,8 +103,13 @@ export class PeerSnapshots implements SnapshotHandler {
     }
     this.#staged.delete(index);
     this.#installing = index;
-    this.#replica.counters.snapshotsApplying++;
-    this.#install(staged, done).catch((error: unknown) => this.#replica.fatal(error));
+    const installed = (): void => {
+      this.#installing = 0;
+      done();
+    };
+    installStaged(this.#replica, staged, logSourceOf(staged), installed).catch((error: unknown) =>
+      this.#replica.fatal(error),
+    );
   }
 
   /** A newer snapshot cancels older ones that are still being received. */
@@ -141,67 +141,5 @@ export class PeerSnapshots implements SnapshotHandler {
       await each.rows.discard();
     }
     if (removed !== undefined) throw new Error("the sender is no member of the cluster");
-  }
-
-  async #install(staged: StagedState, done: () => void): Promise<void> {
-    const { log, clock, logger, membership } = this.#replica;
-    const { index, term, rows } = staged;
-    const fields = { "incoming-leader-snapshot-index": index, "incoming-leader-snapshot-term": term };
-    const before = { "current-applied-index": this.#replica.engine.appliedIndex };
-    logger.info("applying snapshot", { ...before, ...fields });
-    const old = this.#replica.store;
-    const unpin = log.pin();
-    log.adoptRuns(rows.files);
-    const installed = (): void => {
-      replaceState(this.#replica, staged);
-      this.#installing = 0;
-      this.#replica.counters.snapshotsApplying--;
-      done();
-    };
-    while (!(await this.#tryInstall(staged, installed))) {
-      await new Promise<void>((resolve) => clock.after(FULL_PAUSE_MILLIS as Millis, resolve));
-      if (this.#replica.stopped) return;
-    }
-    whenUnread(old, clock, unpin);
-    logger.info("applied snapshot", {
-      ...fields,
-      "local-member-id": hexId(membership.localId as MemberId),
-      members: membership.members().length,
-    });
-  }
-
-  /**
-   * Returns false when the device is full. raft waits, and this member continues to serve reads from its old
-   * state.
-   */
-  async #tryInstall(staged: StagedState, installed: () => void): Promise<boolean> {
-    try {
-      await this.#replica.log.installSnapshot(staged, logSourceOf(staged), installed);
-      return true;
-    } catch (error) {
-      if (!isDiskErrorCode(error, "ENOSPC")) throw error;
-      this.#replica.logger.warn("no space to install a snapshot; trying again", { error: errorText(error) });
-      return false;
-    }
-  }
-
-  #stageOptions(): Parameters<typeof stageSnapshot>[3] {
-    const { disk, digest, directory, seed } = this.#options;
-    const { log, clock, logger, membership, options } = this.#replica;
-    const { clusterId, localId } = membership;
-    return {
-      disk,
-      digest,
-      directory,
-      seed: seed(),
-      log,
-      clock,
-      logger,
-      clusterId,
-      localId,
-      learnersMax: options.learnersMax,
-      leaseSecondsMin: leaseSecondsMin(options),
-      stopped: () => this.#replica.stopped,
-    };
   }
 }

@@ -2,12 +2,19 @@
 // members, versions, alarms and users. A request that is answered over several turns keeps the store that it started
 // with, whose values stay readable until then.
 import type { Millis } from "../../base/brand.ts";
+import { errorText } from "../../base/error-text.ts";
+import { hexId } from "../../core/cluster/ids.ts";
 import type { Membership } from "../../core/cluster/membership.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Digest } from "../../ports/digest.ts";
+import type { Disk } from "../../ports/disk.ts";
+import type { LogSource } from "../../storage/log/contract.ts";
+import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { eventEncoder } from "../event-encoder.ts";
+import { leaseSecondsMin } from "../options.ts";
 import type { Replica } from "../replica.ts";
-import type { StagedState } from "./snapshot-stage.ts";
+import type { StagedState, StageOptions } from "./snapshot-stage.ts";
 
 /**
  * How often readers of the old store are checked, and after how many checks unfinished lists from it are
@@ -15,8 +22,90 @@ import type { StagedState } from "./snapshot-stage.ts";
  */
 const READERS_INTERVAL_MILLIS = 100;
 const CHECKS_MAX = 600;
+/** Pause before the next attempt when the device has no space to install an accepted snapshot. */
+const FULL_PAUSE_MILLIS = 10_000;
 
-export function replaceState(replica: Replica, staged: StagedState): void {
+/** Makes a staged state durable and the member's own. Calls `done` in the turn of the replacement. */
+export async function installStaged(
+  replica: Replica,
+  staged: StagedState,
+  source: LogSource,
+  done: () => void,
+): Promise<void> {
+  const { log, clock, logger, membership } = replica;
+  const { index, term, rows } = staged;
+  const fields = { "incoming-leader-snapshot-index": index, "incoming-leader-snapshot-term": term };
+  const before = { "current-applied-index": replica.engine.appliedIndex };
+  logger.info("applying snapshot", { ...before, ...fields });
+  replica.counters.snapshotsApplying++;
+  const old = replica.store;
+  const unpin = log.pin();
+  log.adoptRuns(rows.files);
+  const installed = (): void => {
+    replaceState(replica, staged);
+    replica.counters.snapshotsApplying--;
+    done();
+  };
+  while (!(await tryInstall(replica, staged, source, installed))) {
+    await new Promise<void>((resolve) => clock.after(FULL_PAUSE_MILLIS as Millis, resolve));
+    if (replica.stopped) return;
+  }
+  whenUnread(old, clock, unpin);
+  logger.info("applied snapshot", {
+    ...fields,
+    "local-member-id": hexId(membership.localId),
+    members: membership.members().length,
+  });
+}
+
+/**
+ * Returns false when the device is full. The engine waits, and this member continues to serve reads from its old
+ * state.
+ */
+async function tryInstall(
+  replica: Replica,
+  staged: StagedState,
+  source: LogSource,
+  installed: () => void,
+): Promise<boolean> {
+  try {
+    await replica.log.installSnapshot(staged, source, installed);
+    return true;
+  } catch (error) {
+    if (!isDiskErrorCode(error, "ENOSPC")) throw error;
+    replica.logger.warn("no space to install a snapshot; trying again", { error: errorText(error) });
+    return false;
+  }
+}
+
+export type StageWorld = {
+  readonly disk: Disk;
+  readonly digest: Digest;
+  /** The directory of the log. */
+  readonly directory: string;
+  readonly seed: () => number;
+};
+
+export function stageOptions(replica: Replica, { disk, digest, directory, seed }: StageWorld): StageOptions {
+  const { log, clock, logger, membership, options } = replica;
+  const { clusterId, localId } = membership;
+  return {
+    disk,
+    digest,
+    directory,
+    seed: seed(),
+    log,
+    clock,
+    logger,
+    clusterId,
+    localId,
+    learnersMax: options.learnersMax,
+    leaseSecondsMin: leaseSecondsMin(options),
+    stopped: () => replica.stopped,
+  };
+}
+
+function replaceState(replica: Replica, staged: StagedState): void {
   const { lessor, membership, applyContext, hub, reader } = replica;
   lessor.replaceBy(staged.lessor);
   applyContext.alarms.restore(staged.alarms.get(0));

@@ -19,6 +19,7 @@ import { type ProcessClock, SimClock } from "../../sim/clock.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { SIM_LOG_LIMITS, SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { simPasswords } from "../../sim/passwords.ts";
+import { raftOf } from "../../sim/raft-of.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import {
   createPutRequest,
@@ -257,7 +258,7 @@ function describe(member: Member): string {
   const job = store.hashKv(0 as never);
   assert.ok(!isEtcdError(job));
   while (!job.step(1000, reader));
-  const { voters, learners } = engine.confState;
+  const { voters, learners } = raftOf(engine).confState;
   const parts = [
     store.currentRevision,
     job.result,

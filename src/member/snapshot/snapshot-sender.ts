@@ -7,7 +7,7 @@ import { utf8ToBytes } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { type Message, newSnapshot, type Snapshot } from "../../core/raft/message.ts";
+import { type ConfState, type Message, newSnapshot, type Snapshot } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Digest } from "../../ports/digest.ts";
 import { encodeV2Store } from "../../storage/etcdfile/v2-store.ts";
@@ -38,28 +38,28 @@ const ASK_TIMEOUT_MILLIS = 1000;
  * The snapshot of the state as applied now, filled as in etcd 3.6 and 3.7. etcd 3.6 panics when `data` is
  * missing.
  */
-export function currentSnapshot(replica: Replica): Snapshot | "temporarilyUnavailable" {
+export function currentSnapshot(replica: Replica, confState: ConfState): Snapshot | "temporarilyUnavailable" {
   const { engine, log, membership } = replica;
   const index = engine.appliedIndex as Index;
   const term = log.raft.term(index);
   if (index === 0 || typeof term !== "number") return "temporarilyUnavailable";
   const data = encodeV2Store(membership.members(), membership.removed, membership.version);
-  return newSnapshot(index, term, engine.confState, utf8ToBytes(data));
+  return newSnapshot(index, term, confState, utf8ToBytes(data));
 }
 
-type ReportSnapshot = { reportSnapshot(id: MemberId, failed: boolean): void };
+type SendingRaft = { confState(): ConfState; reportSnapshot(id: MemberId, failed: boolean): void };
 
 export class SnapshotSender {
   readonly #replica: Replica;
   readonly #digest: Digest;
-  readonly #raft: ReportSnapshot;
+  readonly #raft: SendingRaft;
   /** The newest waiting message for each receiver. */
   readonly #waiting = new Map<MemberId, Message>();
   /** Members whose last snapshot has failed. */
   readonly #failedFor = new Set<MemberId>();
   #underWay = 0;
 
-  constructor(replica: Replica, digest: Digest, raft: ReportSnapshot) {
+  constructor(replica: Replica, digest: Digest, raft: SendingRaft) {
     this.#replica = replica;
     this.#digest = digest;
     this.#raft = raft;
@@ -98,7 +98,9 @@ export class SnapshotSender {
     let body: PeerBody | undefined;
     try {
       const takesCopies = await this.#takesCopies(message.to);
-      const snapshot = isObsolete() ? "temporarilyUnavailable" : currentSnapshot(replica);
+      const snapshot = isObsolete()
+        ? "temporarilyUnavailable"
+        : currentSnapshot(replica, this.#raft.confState());
       if (snapshot !== "temporarilyUnavailable") {
         body = this.#open(message.to, takesCopies, snapshot.metadata.index);
         if (await body.plan(isObsolete)) {
@@ -267,7 +269,7 @@ function sizeOf(bytes: number | undefined): { bytes?: number; size?: string } {
 }
 
 /** Yields to other work. While there are writes, the pause is as long as the slice was. */
-async function pauseAfterSlice({ clock, proposals }: Replica, tookMillis: number): Promise<void> {
+export async function pauseAfterSlice({ clock, proposals }: Replica, tookMillis: number): Promise<void> {
   if (proposals.size === 0) await clock.yield();
   else await pause(clock, Math.max(1, tookMillis));
 }

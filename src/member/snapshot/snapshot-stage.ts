@@ -215,15 +215,18 @@ async function importBody(
 }
 
 /** The staged state as the source of the next checkpoint. */
-export function logSourceOf(staged: StagedState): LogSource {
-  const { index, term, confState, rows, image } = staged;
+export function logSourceOf(
+  staged: StagedState,
+  engineState: Uint8Array = confStateToBytes(staged.confState),
+): LogSource {
+  const { index, term, rows, image } = staged;
   return {
     store: reclaimStore(rows.store),
     appliedIndex: index,
     checkpoint: () => ({
       appliedIndex: index,
       appliedTerm: term,
-      confState: confStateToBytes(confState),
+      confState: engineState,
       tables: encodeTables(staged),
       image: image ?? rows.store.checkpoint(),
     }),

@@ -3,7 +3,13 @@
 import assert from "node:assert/strict";
 import { type MemberId, memberId, millis } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
-import { type Message, MessageType, newMessage } from "../../core/raft/message.ts";
+import {
+  type ConfState,
+  EMPTY_CONF_STATE,
+  type Message,
+  MessageType,
+  newMessage,
+} from "../../core/raft/message.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -11,6 +17,7 @@ import { silentLogger } from "../../ports/logger.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { simPasswords } from "../../sim/passwords.ts";
+import { raftOf } from "../../sim/raft-of.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import {
@@ -113,7 +120,7 @@ export async function snapshotOf(
   member: Member,
   form: Form,
 ): Promise<{ message: Message; body: Uint8Array }> {
-  const snapshot = currentSnapshot(member.replica);
+  const snapshot = currentSnapshot(member.replica, raftOf(member.replica.engine).confState);
   assert.ok(snapshot !== "temporarilyUnavailable");
   const message = newMessage(MessageType.MsgSnap, member.replica.localId);
   message.from = LEADER;
@@ -150,6 +157,10 @@ export class Raft {
   pendingSnapshotIndex(): number {
     return this.taken;
   }
+  confState(): ConfState {
+    return EMPTY_CONF_STATE;
+  }
+
   reportSnapshot(_id: MemberId, _failed: boolean): void {}
 }
 

@@ -25,7 +25,7 @@ function setup(peers: readonly State[], matches: readonly number[] = [5, 5]) {
     membership: { voters: members },
     engine: {
       isLeader: true,
-      status: { progress } as never,
+      progress: () => progress as never,
       transferLeader: (id) => void transferees.push(id),
     },
     network: {

@@ -84,7 +84,7 @@ export class FullDevice implements Job {
   }
 
   #judge(withSpace: readonly MemberId[]): void {
-    const quorum = quorumOf(this.#replica.membership.voters.length);
+    const quorum = this.#replica.engine.quorum ?? quorumOf(this.#replica.membership.voters.length);
     this.#transferLeadership(withSpace);
     if (withSpace.length >= quorum) {
       this.#checksWithoutQuorum = 0;
@@ -98,7 +98,7 @@ export class FullDevice implements Job {
   #transferLeadership(withSpace: readonly MemberId[]): void {
     const { engine, logger } = this.#replica;
     if (!engine.isLeader || withSpace.length === 0) return;
-    const { progress } = engine.status;
+    const progress = engine.progress();
     let best: MemberId | undefined;
     let most = -1;
     for (const id of withSpace) {

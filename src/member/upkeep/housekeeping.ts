@@ -7,7 +7,6 @@ import { DiskError } from "../../ports/disk.ts";
 import type { Histogram } from "../../ports/metrics.ts";
 import type { CheckpointInput, LogSource } from "../../storage/log/contract.ts";
 import { CorruptionError, diskStep } from "../../storage/log/errors.ts";
-import { confStateToBytes } from "../conf-state.ts";
 import { EtcdFault } from "../fault.ts";
 import { every, type Job } from "../job.ts";
 import type { Replica } from "../replica.ts";
@@ -120,7 +119,7 @@ function checkpointInput(replica: Replica): CheckpointInput {
   return {
     appliedIndex: engine.appliedIndex as never,
     appliedTerm: engine.appliedTerm as never,
-    confState: confStateToBytes(engine.confState),
+    confState: engine.checkpointState(),
     tables: encodeTables(applyContext),
     image: store.checkpoint(),
   };

@@ -32,8 +32,8 @@ export function postgresJournal(database: Database, main: Session, side: Session
     append: async (row, previousHash) =>
       (await write("append", [...rowValues(row), previousHash])) ? "committed" : "refused",
     read: async (seq, rowsMax) => pageOf(await read(pageQuery, [seq, rowsMax])),
-    async raiseAlarm({ replica, index, revision, problem }) {
-      await write("raise_alarm", [replica, index, revision, problem]);
+    async raiseAlarm({ replica, index, revision, problem }, generation) {
+      await write("raise_alarm", [replica, index, revision, problem, generation]);
     },
     reconnect() {
       main.reconnect();

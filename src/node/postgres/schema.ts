@@ -149,14 +149,20 @@ function logProcedures(s: string): string[] {
   done := FOUND OR upload IS NULL;`;
   const raiseAlarm = `
   ${lock(s)}
-  INSERT INTO ${s}.alarms VALUES (who, at_index, at_revision, what) ON CONFLICT (replica) DO UPDATE
+  INSERT INTO ${s}.alarms SELECT who, at_index, at_revision, what FROM ${s}.meta WHERE generation = in_generation
+    ON CONFLICT (replica) DO UPDATE
     SET applied_index = at_index, revision = at_revision, problem = coalesce(nullif(what, ''), alarms.problem);
   done := true;`;
   const identity = "old_generation bigint, old_last bigint, new_cluster numeric, new_generation bigint";
   return [
     procedure(s, "append", `${ROW}, previous_hash bytea`, append),
     procedure(s, "initialize", [identity, ROW, SNAPSHOT].join(",\n  "), initialize),
-    procedure(s, "raise_alarm", "who text, at_index bigint, at_revision bigint, what text", raiseAlarm),
+    procedure(
+      s,
+      "raise_alarm",
+      "who text, at_index bigint, at_revision bigint, what text, in_generation bigint",
+      raiseAlarm,
+    ),
   ];
 }
 

@@ -4,6 +4,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { compareIds } from "../../core/raft/quorum/majority.ts";
 import type { History } from "../history.ts";
 import type { Machine } from "../machine.ts";
+import { raftOf } from "../raft-of.ts";
 
 export class MembersCheck {
   readonly #history: History;
@@ -21,8 +22,9 @@ export class MembersCheck {
       if (member === undefined) continue;
       const { engine, membership } = member.replica;
       // While a member starts or installs a snapshot, the two may differ.
-      if (!membership.isKnown || engine.appliedIndex === 0 || engine.pendingSnapshotIndex !== 0) continue;
-      const { confState } = engine;
+      if (!membership.isKnown || engine.appliedIndex === 0 || raftOf(engine).pendingSnapshotIndex !== 0)
+        continue;
+      const { confState } = raftOf(engine);
       if (this.#compared.get(machine) === confState) continue;
       this.#compared.set(machine, confState);
       this.#compare(machine);
@@ -36,7 +38,7 @@ export class MembersCheck {
       members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
       members.filter(({ isLearner }) => isLearner).map(({ id }) => id),
     );
-    const { voters, learners } = engine.status.config;
+    const { voters, learners } = raftOf(engine).status.config;
     const counted = describe([...voters.incoming, ...voters.outgoing], learners);
     if (listed !== counted)
       this.#history.violation(

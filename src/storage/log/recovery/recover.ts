@@ -463,7 +463,7 @@ async function isZero(file: DiskFile, from: number): Promise<boolean> {
  * term. It did not vote in that term, because the vote would be on disk.
  */
 function raiseHardState(state: HardState | undefined, index: Index, term: Term): HardState | undefined {
-  if (index === 0) return state;
+  if ((state?.commit ?? 0) >= index) return state;
   if (state === undefined || state.term < term) return { term, vote: 0n, commit: index };
-  return state.commit < index ? { ...state, commit: index } : state;
+  return { ...state, commit: index };
 }

@@ -1,0 +1,243 @@
+// The chain of rows as one replica knows it. A row is applied only with a proof that it is durable: this process
+// has committed it or a later one, its writer has sent it, or a later row says that it was acknowledged. That it
+// can be read proves nothing. Every read also checks that the database still has what was acknowledged.
+import { hexId } from "../../core/cluster/ids.ts";
+import type { Journal, JournalAlarm, JournalIdentity, JournalPage, JournalRow } from "../../ports/journal.ts";
+import { advice, CannotGoOnError } from "../membership/advice.ts";
+import type { LocalLog } from "./local-log.ts";
+import { decodeRow, follows, type Hasher, isSameRow, type Row, shortHash } from "./row.ts";
+import { BadSnapshotError } from "./snapshot-transfer.ts";
+import type { JournalSnapshots } from "./snapshots.ts";
+
+const PAGE_ROWS_MAX = 1024;
+/** Limits of rows that arrived after a gap. The oldest are dropped, and read from the table later. */
+const INBOX_ROWS_MAX = 4096;
+const INBOX_BYTES_MAX = 32 << 20;
+
+/** The database contradicts this replica, or another replica has said so. */
+export class DivergenceError extends Error {
+  override readonly name = "DivergenceError";
+  /** Undefined if the database holds no journal of this cluster, and so must not be written to. */
+  readonly page: JournalPage | undefined;
+  readonly isOwnFinding: boolean;
+
+  constructor(message: string, page: JournalPage | undefined, isOwnFinding = true) {
+    super(message);
+    this.page = page;
+    this.isOwnFinding = isOwnFinding;
+  }
+}
+
+export type ChainOptions = {
+  readonly journal: Pick<Journal, "read" | "snapshots">;
+  readonly identity: JournalIdentity;
+  readonly hasher: Hasher;
+  readonly local: LocalLog;
+  readonly snapshots: Pick<JournalSnapshots, "install">;
+  /** The head has moved, other than by `committed`. */
+  readonly onFollowed: () => void;
+};
+
+export class Chain {
+  /** The newest applied row. Undefined until it is found in the journal, and while a snapshot is installed. */
+  head: Row | undefined;
+  readonly #options: ChainOptions;
+  readonly #inbox = new Map<number, Row>();
+  #inboxBytes = 0;
+  /** A row of another replica that did not fit here. It was acknowledged, so the database must have it. */
+  #witness: Row | undefined;
+  #acknowledged = 0;
+
+  constructor(options: ChainOptions) {
+    this.#options = options;
+  }
+
+  /** True while only `read` can make progress. */
+  get needsRead(): boolean {
+    return this.head === undefined || this.#witness !== undefined;
+  }
+
+  get lagRows(): number {
+    return Math.max(0, this.#acknowledged - (this.head?.seq ?? 0));
+  }
+
+  /** This process has cleanly committed the last of these rows, which follow the head. */
+  committed(rows: readonly Row[]): void {
+    for (const row of rows) this.#apply(row);
+  }
+
+  /** Takes an acknowledged row from its writer. */
+  received(row: Row): void {
+    const { head } = this;
+    this.#acknowledged = Math.max(this.#acknowledged, row.seq);
+    if (head !== undefined && row.seq <= head.seq) {
+      if (row.mark !== head.mark || row.epoch !== head.epoch) this.#witness ??= row;
+      return;
+    }
+    this.#forget(row.seq);
+    this.#inbox.set(row.seq, row);
+    this.#inboxBytes += row.body.length;
+    this.#drain();
+    if (!isSameRow(row, this.head)) this.#witness ??= row;
+    for (const seq of this.#inbox.keys()) {
+      if (this.#inbox.size <= INBOX_ROWS_MAX && this.#inboxBytes <= INBOX_BYTES_MAX) break;
+      this.#forget(seq);
+    }
+  }
+
+  /**
+   * Applies what the journal proves to be acknowledged, and returns the rows after it: the tail, which may yet
+   * vanish. Undefined if the end was not reached. Rejects with a JournalError or a DivergenceError.
+   */
+  async read(): Promise<Row[] | undefined> {
+    await this.#checkWitness();
+    if (this.head === undefined) await this.#findHead();
+    const tail: Row[] = [];
+    while (this.head !== undefined && this.#options.local.hasRoom) {
+      const head: Row = this.head;
+      const from = tail.at(-1) ?? head;
+      const page = await this.#page(from.seq, PAGE_ROWS_MAX);
+      const isThere = isSameRow(from, page.rows[0]);
+      if (!isThere && from === head && page.first <= from.seq) throw lost(from.seq, page);
+      if (page.alarms.length > 0) throw new DivergenceError(describeAlarms(page.alarms), page, false);
+      if (this.head !== head || (!isThere && from !== head)) return undefined;
+      if (!isThere) {
+        await this.#restore(page);
+        continue;
+      }
+      this.#acknowledged = Math.max(this.#acknowledged, page.last - 1);
+      for (const stored of page.rows.slice(1)) this.#extend(tail, stored, page);
+      if (this.#drain()) return undefined;
+      if (page.rows.at(-1)!.seq < page.last) continue;
+      this.#acknowledged = this.head.seq;
+      return tail;
+    }
+    return undefined;
+  }
+
+  #extend(tail: Row[], stored: JournalRow, page: JournalPage): void {
+    const previous = tail.at(-1) ?? this.head!;
+    const row = decodeRow(stored);
+    if (row === undefined || !follows(previous, row, this.#options.hasher))
+      throw broken(previous.seq + 1, page);
+    tail.push(row);
+    const proven = isSameRow(row, this.#inbox.get(row.seq)) ? row.seq : row.acknowledged;
+    while (tail.length > 0 && tail[0]!.seq <= proven) {
+      this.#apply(tail.shift()!);
+      this.#options.onFollowed();
+    }
+  }
+
+  /** Returns whether it has applied a row. */
+  #drain(): boolean {
+    const { local, hasher, onFollowed } = this.#options;
+    const before = this.head;
+    while (this.head !== undefined && local.hasRoom) {
+      const row = this.#inbox.get(this.head.seq + 1);
+      if (row === undefined || !follows(this.head, row, hasher)) break;
+      this.#apply(row);
+      onFollowed();
+    }
+    return this.head !== before;
+  }
+
+  #apply(row: Row): void {
+    this.#forget(row.seq);
+    this.head = row;
+    this.#options.local.append(row);
+  }
+
+  #forget(seq: number): void {
+    this.#inboxBytes -= this.#inbox.get(seq)?.body.length ?? 0;
+    this.#inbox.delete(seq);
+  }
+
+  async #checkWitness(): Promise<void> {
+    const witness = this.#witness;
+    if (witness === undefined) return;
+    const page = await this.#page(witness.seq, 1);
+    if (page.first <= witness.seq && !isSameRow(witness, page.rows[0])) throw lost(witness.seq, page);
+    this.#witness = undefined;
+  }
+
+  async #findHead(): Promise<void> {
+    const { local } = this.#options;
+    await local.replay();
+    const { position } = local;
+    const page = await this.#page(position?.seq ?? 0, 1);
+    if (position === undefined || page.first > position.seq) return this.#restore(page);
+    const stored = page.rows[0];
+    if (stored?.seq !== position.seq) throw lost(position.seq, page);
+    const row = decodeRow(stored);
+    if (row !== undefined && shortHash(row) !== position.hash) throw lost(position.seq, page);
+    if (row?.index !== local.appliedIndex) throw broken(position.seq, page);
+    this.#begin(row);
+  }
+
+  /** Continues from the newest usable snapshot or, in a young cluster, from the first row of `oldest`. */
+  async #restore(oldest: JournalPage): Promise<void> {
+    const { journal, local, snapshots } = this.#options;
+    this.head = undefined;
+    let problem = "it has no snapshot for its oldest row";
+    for (const snapshot of await journal.snapshots.list()) {
+      const page = await this.#page(snapshot.seq, 1);
+      const row = isSameRow(snapshot, page.rows[0]) ? decodeRow(page.rows[0]!) : undefined;
+      if (row === undefined) continue;
+      if (row.index < local.appliedIndex) throw lost(local.position!.seq, page);
+      try {
+        await snapshots.install(snapshot, row, () => local.restored(row));
+        return this.#begin(row);
+      } catch (error) {
+        if (!(error instanceof BadSnapshotError)) throw error;
+        problem = error.message;
+      }
+    }
+    const first = oldest.first === 0 ? decodeRow(oldest.rows[0]!) : undefined;
+    if (first?.index !== 0) throw new BadSnapshotError(`cannot rebuild from the journal: ${problem}`);
+    this.#begin(first);
+  }
+
+  #begin(row: Row): void {
+    this.head = row;
+    for (const seq of this.#inbox.keys()) if (seq <= row.seq) this.#forget(seq);
+    this.#options.onFollowed();
+  }
+
+  async #page(seq: number, rowsMax: number): Promise<JournalPage> {
+    const { journal, identity } = this.#options;
+    const page = await journal.read(seq, rowsMax);
+    if (page === undefined) throw new DivergenceError("the database no longer holds a journal", undefined);
+    const { clusterId, generation } = page.identity;
+    if (clusterId !== identity.clusterId)
+      throw new DivergenceError(
+        `the database holds the journal of another cluster, ${hexId(clusterId)}`,
+        undefined,
+      );
+    if (generation < identity.generation)
+      throw new DivergenceError("the database has gone back to before the last import or recovery", page);
+    if (generation === identity.generation) return page;
+    throw new CannotGoOnError(
+      "the content of the journal was replaced",
+      advice("cairn journal import or recover has run", [
+        "start this replica again: it sets its data aside and rebuilds",
+      ]),
+    );
+  }
+}
+
+function lost(seq: number, page: JournalPage): DivergenceError {
+  const found = page.last < seq ? `ends at row ${page.last}` : "has another history there";
+  return new DivergenceError(
+    `acknowledged rows are gone: row ${seq} was acknowledged, and the database ${found}`,
+    page,
+  );
+}
+
+function broken(seq: number, page: JournalPage): DivergenceError {
+  return new DivergenceError(`the hash chain is broken: row ${seq} is missing or damaged`, page);
+}
+
+function describeAlarms(alarms: readonly JournalAlarm[]): string {
+  const { replica, problem } = alarms.find((alarm) => alarm.problem !== "") ?? alarms[0]!;
+  return `replica ${replica} has raised an alarm: ${problem}`;
+}

@@ -1,0 +1,104 @@
+// Whether the database works for this replica, judged by the calls that the engine makes anyway, and the alarm
+// with which a replica stops the cluster when the database contradicts it.
+import { type Journal, JournalError } from "../../ports/journal.ts";
+import { advice, CannotGoOnError } from "../membership/advice.ts";
+import type { Replica } from "../replica.ts";
+import type { DivergenceError } from "./chain.ts";
+
+const STOPPED = "the journal contradicts what was acknowledged; this cluster is stopped";
+const WAY_OUT = [
+  "keep every replica's data directory: it may be the newest copy",
+  "check that --journal-url leads to the one current primary; if it does not, correct that",
+  "cairn journal status shows which replica knows most",
+  "stop that replica and run cairn journal recover --data-dir DIR; or cairn journal recover --accept-loss",
+];
+/** A lasting failure is logged this often. */
+const LOG_INTERVAL_MILLIS = 10_000;
+
+export class DatabaseHealth {
+  /** Why the cluster is stopped; else undefined. */
+  alarm: string | undefined;
+  readonly #replica: Replica;
+  readonly #onTrouble: () => void;
+  /** Apart, because a database without its standby still answers reads. */
+  readonly #failures = new Map<"read" | "append", string>();
+  #callSince: number | undefined;
+  #loggedAt: number | undefined;
+
+  /** `onTrouble`: a call has failed or takes longer than an election timeout. */
+  constructor(replica: Replica, onTrouble: () => void) {
+    this.#replica = replica;
+    this.#onTrouble = onTrouble;
+  }
+
+  get problem(): string | undefined {
+    const failure = this.#failures.get("read") ?? this.#failures.get("append");
+    return failure ?? (this.#isOverdue ? "the database does not answer" : undefined);
+  }
+
+  /** Watches a call, one at a time. Never resolves after the replica has stopped. */
+  async watch<T>(kind: "read" | "append", call: Promise<T>): Promise<T> {
+    this.#callSince = this.#replica.clock.now();
+    try {
+      const result = await call;
+      if (this.#replica.stopped) throw new JournalError("unreachable", "the replica has stopped");
+      this.tick();
+      return result;
+    } catch (error) {
+      if (error instanceof JournalError && kind === "append") this.failed(kind, error);
+      throw error;
+    } finally {
+      this.#callSince = undefined;
+    }
+  }
+
+  tick(): void {
+    if (this.#isOverdue) this.#onTrouble();
+  }
+
+  failed(kind: "read" | "append", error: Error): void {
+    const { clock, logger, stopped } = this.#replica;
+    if (stopped) return;
+    this.#failures.set(kind, error.message);
+    this.#onTrouble();
+    if (this.#loggedAt !== undefined && clock.now() - this.#loggedAt < LOG_INTERVAL_MILLIS) return;
+    this.#loggedAt = clock.now();
+    logger.warn("the journal is unavailable; retrying", { error: error.message });
+  }
+
+  /** "append": some leader's row was acknowledged. "read": the database agrees with this replica. */
+  worked(kind: "read" | "append"): void {
+    if (kind === "read") this.alarm = undefined;
+    if (!this.#failures.delete(kind) || this.#failures.size > 0) return;
+    this.#loggedAt = undefined;
+    this.#replica.logger.info("the journal is available again");
+  }
+
+  /**
+   * A former primary lacks rows too, but cannot commit without its standby. So the cluster stops only once the
+   * alarm is committed, and the next read tries another host. Rejects with a JournalError, and with a
+   * CannotGoOnError if this replica has nothing to serve.
+   */
+  async diverged(
+    { message, page, isOwnFinding }: DivergenceError,
+    journal: Journal,
+    serves: boolean,
+  ): Promise<void> {
+    const { options, engine, store, logger } = this.#replica;
+    const isRaised = this.alarm === message && page?.alarms.some(({ replica }) => replica === options.name);
+    if (page !== undefined && !isRaised) {
+      const position = { index: engine.appliedIndex, revision: store.currentRevision };
+      const alarm = { replica: options.name, ...position, problem: isOwnFinding ? message : "" };
+      await journal.raiseAlarm(alarm, page.identity.generation);
+    }
+    journal.reconnect();
+    if (!serves) throw new CannotGoOnError(STOPPED, advice(message, WAY_OUT));
+    if (this.alarm === undefined) logger.error(STOPPED, advice(message, WAY_OUT));
+    this.alarm = message;
+  }
+
+  get #isOverdue(): boolean {
+    const { clock, options } = this.#replica;
+    return this.#callSince !== undefined && clock.now() - this.#callSince > options.electionMillis;
+  }
+}

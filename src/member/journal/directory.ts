@@ -1,0 +1,69 @@
+// The file that ties a data directory to a journal, and setting a directory aside. A replica's directory can be
+// rebuilt, but it may be the only evidence of rows that the database has lost, so it is moved, not deleted.
+import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import type { Disk } from "../../ports/disk.ts";
+import type { JournalIdentity } from "../../ports/journal.ts";
+import { logDirectory } from "../../storage/log/files/paths.ts";
+import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
+import { lockDirectory } from "../../storage/log/recovery/open-error.ts";
+import { JOURNAL_FILE, namesIn, SET_ASIDE } from "../layout.ts";
+
+export type JournalFile = JournalIdentity & {
+  /** A process has found damage that opening the log does not find. */
+  readonly isDamaged?: boolean;
+};
+
+/** Undefined if this is no directory of a replica. */
+export async function readJournalFile(
+  disk: Disk,
+  data: string,
+): Promise<JournalFile | "unreadable" | undefined> {
+  const bytes = await readWholeFile(disk, `${data}/${JOURNAL_FILE}`);
+  if (bytes === undefined) return undefined;
+  const match = /^\{"clusterId":"([0-9a-f]+)","generation":(\d+)(,"isDamaged":true)?\}\s*$/.exec(
+    utf8FromBytes(bytes),
+  );
+  if (match === null) return "unreadable";
+  return {
+    clusterId: BigInt(`0x${match[1]}`),
+    generation: Number(match[2]),
+    isDamaged: match[3] !== undefined,
+  };
+}
+
+export async function writeJournalFile(
+  disk: Disk,
+  data: string,
+  { clusterId, generation, isDamaged }: JournalFile,
+): Promise<void> {
+  const text = JSON.stringify({ clusterId: hexId(clusterId), generation, isDamaged: isDamaged || undefined });
+  const [folder, name] = JOURNAL_FILE.split("/") as [string, string];
+  await disk.makeDirectory(`${data}/${folder}`);
+  await replaceFile(disk, `${data}/${folder}`, name, utf8ToBytes(`${text}\n`));
+  await disk.syncDirectory(data);
+}
+
+/**
+ * Returns the new place, which is a data directory itself. Of damaged copies only the newest keeps its log, so that
+ * a bad device does not fill up. Rejects with a LogOpenError while another process uses the directory.
+ */
+export async function setAside(disk: Disk, data: string, why: "damaged" | "replaced"): Promise<string> {
+  const lock = await lockDirectory(disk, logDirectory(data, ""));
+  try {
+    const parent = `${data}/${SET_ASIDE}`;
+    const earlier = (await namesIn(disk, parent)) ?? [];
+    const place = `${parent}/${Math.max(0, ...earlier.map((name) => Number.parseInt(name, 10) || 0)) + 1}-${why}`;
+    for (const name of earlier) {
+      if (why !== "damaged" || !name.endsWith(why)) continue;
+      const log = logDirectory(`${parent}/${name}`, "");
+      for (const file of (await namesIn(disk, log)) ?? []) await disk.remove(`${log}/${file}`);
+    }
+    await disk.makeDirectory(place);
+    await disk.rename(`${data}/member`, `${place}/member`);
+    for (const directory of [place, parent, data]) await disk.syncDirectory(directory);
+    return place;
+  } finally {
+    await lock.unlock();
+  }
+}

@@ -1,0 +1,118 @@
+// Decides at a start which journal a data directory belongs to. It creates the journal in an empty database, but
+// never for a directory with data: that database has lost its content, or is the wrong one.
+import type { Millis } from "../../base/brand.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
+import type { Random } from "../../ports/random.ts";
+import { logDirectory } from "../../storage/log/files/paths.ts";
+import { recover } from "../../storage/log/recovery/recover.ts";
+import { advice, CannotGoOnError } from "../membership/advice.ts";
+import { layoutOf } from "../start-check.ts";
+import type { World } from "../world.ts";
+import { readJournalFile, setAside, writeJournalFile } from "./directory.ts";
+import { firstRow } from "./row.ts";
+
+const RETRY_MILLIS = 1000 as Millis;
+
+export function random64(random: Random): bigint {
+  return new DataView(Uint8Array.from(random.bytes(8)).buffer).getBigUint64(0);
+}
+
+/** Waits for the database. Afterwards the directory is empty or of the returned identity. */
+export async function joinJournal(journal: Journal, data: string, world: World): Promise<JournalIdentity> {
+  const { disk } = world;
+  const file = await readJournalFile(disk, data);
+  const layout = await layoutOf(disk, data, "");
+  if (file === undefined && layout.format !== undefined)
+    throw refusal(`${data} holds a member of a Raft cluster`, [
+      "give the replica an empty --data-dir",
+      "to move that cluster's data into the journal: etcdctl snapshot save FILE, then cairn journal import FILE",
+    ]);
+  const hasData = (): Promise<boolean> =>
+    layout.format === undefined ? Promise.resolve(false) : holdsEntries(data, world);
+  const found = await patiently(world, async () => {
+    const page = await journal.read(0, 1);
+    return page?.identity ?? ((await hasData()) ? undefined : create(journal, world));
+  });
+  const own = file === "unreadable" ? undefined : file;
+  const isForeign = own !== undefined && own.clusterId !== found?.clusterId;
+  if (found === undefined || (isForeign && (await hasData()))) {
+    const there = found === undefined ? "no journal" : `that of another cluster, ${hexId(found.clusterId)}`;
+    throw refusal(`${data} holds a replica's data, and the database holds ${there}`, [
+      "check --journal-url and --journal-schema",
+      `if the database has lost its content: cairn journal recover --data-dir ${data}`,
+      `to do without this data: move ${data} away`,
+    ]);
+  }
+  if (file === undefined) await writeJournalFile(disk, data, found);
+  else if (own === undefined) await startAnew(data, found, "damaged", world);
+  else if (isForeign || own.generation < found.generation) await startAnew(data, found, "replaced", world);
+  else {
+    // If the directory is of a later generation, the engine raises the alarm.
+    const identity = { clusterId: own.clusterId, generation: own.generation };
+    if (own.isDamaged || layout.problem !== undefined) await startAnew(data, identity, "damaged", world);
+    return identity;
+  }
+  return found;
+}
+
+export async function startAnew(
+  data: string,
+  identity: JournalIdentity,
+  why: "damaged" | "replaced",
+  { disk, logger }: World,
+): Promise<void> {
+  const path = await setAside(disk, data, why);
+  logger.warn("set the local data aside; rebuilding from the journal", {
+    why,
+    path,
+    "next-step": "delete that path when the cluster is well",
+  });
+  await writeJournalFile(disk, data, identity);
+}
+
+/** A log that cannot be read may hold some. */
+async function holdsEntries(data: string, { disk, digest }: World): Promise<boolean> {
+  const log = await recover({ directory: logDirectory(data, ""), disk, digest, expected: undefined }).catch(
+    () => undefined,
+  );
+  if (log === undefined) return true;
+  for (const file of [...log.files, log.active, log.spare]) await file?.disk.close();
+  return log.table.lastIndex > 0;
+}
+
+async function create(journal: Journal, { clock, random, digest, logger }: World): Promise<JournalIdentity> {
+  await journal.prepare();
+  const identity = { clusterId: random64(random), generation: Math.trunc(clock.wall()) };
+  const row = firstRow(identity.generation, 0, 0, digest);
+  if (await journal.initialize({ identity, row, snapshot: undefined }, undefined)) {
+    logger.info("created the journal of a new cluster", { "cluster-id": hexId(identity.clusterId) });
+    return identity;
+  }
+  const page = await journal.read(0, 1);
+  if (page === undefined)
+    throw new JournalError("format", "the journal has rows, but its table meta is empty");
+  return page.identity;
+}
+
+/** Repeats `attempt` until the database answers. A mistake in the set-up ends the start. */
+async function patiently<T>({ clock, logger }: World, attempt: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof JournalError)) throw error;
+      if (["denied", "durability", "format"].includes(error.reason))
+        throw new CannotGoOnError("cannot use the journal", { error: error.message });
+      logger.warn("waiting for the journal", { error: error.message });
+      await new Promise<void>((resolve) => clock.after(RETRY_MILLIS, resolve));
+    }
+  }
+}
+
+function refusal(why: string, steps: readonly string[]): CannotGoOnError {
+  return new CannotGoOnError(
+    "the data directory does not belong to this journal",
+    advice(`${why}. Nothing was changed`, steps),
+  );
+}

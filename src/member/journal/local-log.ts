@@ -1,0 +1,142 @@
+// A replica's own log. It takes acknowledged rows only, so nobody waits for its flushes: it holds the values that
+// the index points to, shortens a restart, and is evidence when the database has lost rows.
+
+import { assert } from "../../base/assert.ts";
+import type { Index, Millis, Term } from "../../base/brand.ts";
+import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { formatBigJson, jsonObject, jsonUint64, parseBigJson } from "../../base/go/json.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Entry } from "../../storage/log/contract.ts";
+import type { Log } from "../../storage/log/log.ts";
+import { type Row, shortHash } from "./row.ts";
+
+/** A flush starts after this time, or for this many bytes. */
+const FLUSH_MILLIS = 50 as Millis;
+const FLUSH_BYTES = 4 << 20;
+/** Unflushed bytes stay in memory. Beyond this, the replica takes no more rows. */
+const BACKLOG_BYTES_MAX = 64 << 20;
+const REPLAY_BYTES = 256 << 10;
+
+/** Names a row, with its `shortHash`. */
+export type Position = { readonly seq: number; readonly hash: bigint };
+
+export function positionOf(row: Row): Position {
+  return { seq: row.seq, hash: shortHash(row) };
+}
+
+/** For a checkpoint, in the place of Raft's configuration; as that it reads as empty. */
+export function encodePosition(position: Position | undefined): Uint8Array {
+  return utf8ToBytes(
+    formatBigJson(position === undefined ? {} : { seq: BigInt(position.seq), hash: position.hash }),
+  );
+}
+
+/** The last row with entries in a log that was just opened. */
+export function storedPosition({
+  hardState,
+  checkpointMeta,
+}: Pick<Log, "hardState" | "checkpointMeta">): Position | undefined {
+  if (hardState !== undefined && hardState.commit > (checkpointMeta?.appliedIndex ?? 0))
+    return { seq: hardState.term, hash: hardState.vote };
+  if (checkpointMeta === undefined || checkpointMeta.appliedIndex === 0) return undefined;
+  const { seq, hash } = jsonObject(parseBigJson(utf8FromBytes(checkpointMeta.confState)), "position");
+  return { seq: Number(jsonUint64(seq, "seq")), hash: jsonUint64(hash, "hash") };
+}
+
+export type LocalLogOptions = {
+  readonly log: Log;
+  readonly clock: Clock;
+  readonly apply: (entries: readonly Entry[]) => void;
+  readonly onFlushed: (millis: number, writtenMillis: number) => void;
+};
+
+export class LocalLog {
+  /** The last row with entries. Empty rows are not stored, so an idle replica leaves its disk alone. */
+  position: Position | undefined;
+  appliedIndex: number;
+  appliedTerm: number;
+  flushingSince: number | undefined;
+  readonly #options: LocalLogOptions;
+  #flushedBytes = 0;
+  #timer: Timer | undefined;
+  #stopped = false;
+
+  constructor(options: LocalLogOptions) {
+    this.#options = options;
+    const { log } = options;
+    this.position = storedPosition(log);
+    this.appliedIndex = log.checkpointMeta?.appliedIndex ?? 0;
+    this.appliedTerm = log.checkpointMeta?.appliedTerm ?? 0;
+  }
+
+  get hasRoom(): boolean {
+    return this.#backlogBytes < BACKLOG_BYTES_MAX;
+  }
+
+  /** Applies the whole rows after the checkpoint. The entries of a torn row are overwritten later. */
+  async replay(): Promise<void> {
+    const { log, clock } = this.#options;
+    const end = (log.hardState?.commit ?? 0) + 1;
+    while (!this.#stopped && this.appliedIndex + 1 < end) {
+      const entries = log.raft.entries((this.appliedIndex + 1) as Index, end as Index, REPLAY_BYTES);
+      assert(typeof entries !== "string", "the log has the entries after its checkpoint");
+      this.#apply(entries);
+      await clock.yield();
+    }
+  }
+
+  /** Stores and applies the next acknowledged row. */
+  append(row: Row): void {
+    if (row.entries.length === 0 || this.#stopped) return;
+    this.position = positionOf(row);
+    // Nobody votes, so the hard state is free to name the row. It follows the entries: it never names a torn row.
+    const state = { term: row.seq as Term, vote: this.position.hash, commit: row.index as Index };
+    this.#options.log.writer.append(row.entries, state);
+    this.#apply(row.entries);
+    this.#planFlush();
+  }
+
+  /** A snapshot of the state after `row` has replaced the log. */
+  restored(row: Row): void {
+    this.position = positionOf(row);
+    this.appliedIndex = row.index;
+    this.appliedTerm = row.epoch;
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  get #backlogBytes(): number {
+    return this.#options.log.writer.appendedBytes - this.#flushedBytes;
+  }
+
+  #apply(entries: readonly Entry[]): void {
+    this.#options.apply(entries);
+    const last = entries[entries.length - 1]!;
+    this.appliedIndex = last.index;
+    this.appliedTerm = last.term;
+  }
+
+  #planFlush(): void {
+    if (this.#stopped || this.flushingSince !== undefined || this.#backlogBytes === 0) return;
+    if (this.#backlogBytes >= FLUSH_BYTES) this.#flush();
+    else this.#timer ??= this.#options.clock.after(FLUSH_MILLIS, () => this.#flush());
+  }
+
+  #flush(): void {
+    const { log, clock, onFlushed } = this.#options;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    const started = clock.now();
+    const bytes = log.writer.appendedBytes;
+    this.flushingSince = started;
+    log.writer.flush(() => {
+      this.flushingSince = undefined;
+      this.#flushedBytes = bytes;
+      onFlushed(clock.now() - started, log.writer.writtenMillis);
+      this.#planFlush();
+    });
+  }
+}

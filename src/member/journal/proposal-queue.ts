@@ -1,0 +1,59 @@
+// Proposals that wait for the next row, or for a leader to send them to. Each leaves the queue once and is never
+// repeated, so nothing is applied twice.
+import { newEntry } from "../../core/raft/message.ts";
+import type { Entry } from "../../storage/log/contract.ts";
+import type { Proposal } from "./row.ts";
+
+/** Of a row or a message, unless it has one larger entry. A row is applied in one turn. */
+const BATCH_BYTES_MAX = 1 << 20;
+const BATCH_ENTRIES_MAX = 2048;
+/** Twice what a member accepts from its own clients. */
+const QUEUED_BYTES_MAX = 512 << 20;
+const QUEUED_MAX = 200_000;
+
+type Queued = { readonly entry: Entry; readonly deadline: number; readonly isLeaderOnly: boolean };
+
+export class ProposalQueue {
+  #queued: Queued[] = [];
+  #bytes = 0;
+
+  get isEmpty(): boolean {
+    return this.#queued.length === 0;
+  }
+
+  /** Deadlines must not fall. Returns false when the queue is full. */
+  add({ type, data }: Proposal, deadline: number, isLeaderOnly: boolean): boolean {
+    if (this.#queued.length >= QUEUED_MAX || this.#bytes + data.length > QUEUED_BYTES_MAX) return false;
+    this.#queued.push({ entry: newEntry(0, 0, type, data), deadline, isLeaderOnly });
+    this.#bytes += data.length;
+    return true;
+  }
+
+  takeBatch(): Entry[] {
+    const batch: Entry[] = [];
+    let bytes = 0;
+    for (const { entry } of this.#queued) {
+      if (batch.length === BATCH_ENTRIES_MAX || (bytes > 0 && bytes + entry.data.length > BATCH_BYTES_MAX))
+        break;
+      bytes += entry.data.length;
+      batch.push(entry);
+    }
+    this.#queued.splice(0, batch.length);
+    this.#bytes -= bytes;
+    return batch;
+  }
+
+  /** Drops proposals whose callers already got a timeout. */
+  expire(now: number): void {
+    if (!this.isEmpty && this.#queued[0]!.deadline <= now) this.#keep(({ deadline }) => deadline > now);
+  }
+
+  dropLeaderOnly(): void {
+    this.#keep(({ isLeaderOnly }) => !isLeaderOnly);
+  }
+
+  #keep(isKept: (queued: Queued) => boolean): void {
+    this.#queued = this.#queued.filter(isKept);
+    this.#bytes = this.#queued.reduce((sum, { entry }) => sum + entry.data.length, 0);
+  }
+}

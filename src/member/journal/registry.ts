@@ -1,0 +1,171 @@
+// The members of a cluster on a journal. They count for no quorum: a replica registers itself through the log,
+// replaces whoever had its name or address, and is dropped after a long absence.
+import { type MemberId, memberId, requestId } from "../../base/brand.ts";
+import { Code, errors, etcdError } from "../../base/errors.ts";
+import { inapplicable } from "../../base/inapplicable.ts";
+import { AlarmType } from "../../core/cluster/alarms.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import type { ClusterMember, MemberChange } from "../../core/cluster/membership.ts";
+import { ConfChangeType } from "../../core/raft/conf-change.ts";
+import { type Entry, EntryType } from "../../storage/log/contract.ts";
+import { advice, CannotGoOnError } from "../membership/advice.ts";
+import {
+  type AppliedChange,
+  type ChangeApplier,
+  decodeChangeEntry,
+  memberChangeEntry,
+  memberWithUrls,
+  proposeMemberChange,
+} from "../membership/member-change.ts";
+import type { MemberRequests } from "../membership/reconfiguration.ts";
+import type { Replica } from "../replica.ts";
+import type { Proposal } from "./row.ts";
+
+const ABSENT_MILLIS_MAX = 600_000;
+
+const REGISTERS_ITSELF = etcdError(
+  Code.FailedPrecondition,
+  "etcdserver: replicas of a journal register themselves; start the replica with --journal-url and its own addresses",
+);
+const STILL_RUNS = etcdError(
+  Code.FailedPrecondition,
+  "etcdserver: this replica is running and would register again; stop it first",
+);
+
+export class Registry implements ChangeApplier {
+  /** An entry of this process is applied, so its state is no older than its start. */
+  hasRegistered = false;
+  readonly #replica: Replica;
+  readonly #mark: bigint;
+  readonly #absentSince = new Map<MemberId, number>();
+  /** Index of each member's last registration that this process has applied. */
+  readonly #registeredAt = new Map<MemberId, number>();
+
+  constructor(replica: Replica, mark: bigint) {
+    this.#replica = replica;
+    this.#mark = mark;
+  }
+
+  get others(): readonly ClusterMember[] {
+    const { membership, localId } = this.#replica;
+    return membership.members().filter(({ id }) => id !== localId);
+  }
+
+  /** This process's registration; undefined if none is needed. */
+  registration(): Proposal | undefined {
+    const { membership, localId, options } = this.#replica;
+    if (this.hasRegistered && membership.local !== undefined) return undefined;
+    const { name, peerUrls, clientUrls } = options;
+    const member = { id: localId, name, peerUrls, clientUrls, isLearner: false };
+    return {
+      type: EntryType.ConfChange,
+      data: memberChangeEntry({ kind: "add", member }, requestId(this.#mark)),
+    };
+  }
+
+  /**
+   * True if `id` has registered after entry `index`. A delayed registration of a dead process would otherwise end
+   * its replacement.
+   */
+  hasRegisteredAfter(id: MemberId, index: number): boolean {
+    return (this.#registeredAt.get(id) ?? 0) > index;
+  }
+
+  /** Call it regularly. Returns the removals that a leader should propose. */
+  removalsDue(): Proposal[] {
+    const { clock, network } = this.#replica;
+    const due: Proposal[] = [];
+    for (const { id } of this.others) {
+      const since = this.#absentSince.get(id);
+      if (network.transport.activeSince(id) !== undefined) this.#absentSince.delete(id);
+      else if (since === undefined) this.#absentSince.set(id, clock.now());
+      else if (clock.now() - since >= ABSENT_MILLIS_MAX) {
+        this.#absentSince.delete(id);
+        due.push({ type: EntryType.ConfChange, data: memberChangeEntry({ kind: "remove", id }) });
+      }
+    }
+    return due;
+  }
+
+  /** A snapshot has replaced the members, and may hide the registration of a replacement. */
+  restored(): void {
+    const { membership, options } = this.#replica;
+    const { local } = membership;
+    if (local !== undefined && !sharesUrl(local, options)) this.#replacedBy(local);
+  }
+
+  apply(entry: Entry, changed: (change: MemberChange) => void): AppliedChange {
+    const { membership, localId, options, logger } = this.#replica;
+    const { id, type, nodeId } = decodeChangeEntry(entry);
+    if (type === ConfChangeType.RemoveNode) {
+      const known = membership.member(memberId(nodeId));
+      if (known !== undefined) this.#drop(known, changed);
+      return { id, error: known === undefined ? errors.memberNotFound : undefined };
+    }
+    const member = memberWithUrls(entry.data) ?? inapplicable("it registers no replica");
+    for (const other of membership.members())
+      if (other.id !== member.id && sharesUrl(other, member)) this.#drop(other, changed);
+    membership.apply({ kind: "add", member });
+    changed({ kind: "add", member });
+    this.#registeredAt.set(member.id, entry.index);
+    this.#absentSince.delete(member.id);
+    logger.info("registered replica", fieldsOf(member));
+    if (id === this.#mark) this.hasRegistered = true;
+    else if (member.id === localId || sharesUrl(member, options)) this.#replacedBy(member);
+    return { id, error: undefined };
+  }
+
+  #drop(member: ClusterMember, changed: (change: MemberChange) => void): void {
+    const { membership, localId, logger, applyContext } = this.#replica;
+    const { id } = member;
+    membership.forget(id);
+    // Only its owner would clear this alarm.
+    applyContext.alarms.deactivate(id, AlarmType.NoSpace);
+    this.#absentSince.delete(id);
+    this.#registeredAt.delete(id);
+    logger.info("dropped replica", fieldsOf(member));
+    if (id !== localId) changed({ kind: "remove", id });
+  }
+
+  #replacedBy({ name, peerUrls }: ClusterMember): void {
+    if (!this.hasRegistered) return;
+    const why = `replica ${name} at ${peerUrls.join(",")} has registered with this one's name or peer URL`;
+    const step = "if both should run, give each its own --name and --initial-advertise-peer-urls";
+    this.#replica.fatal(
+      new CannotGoOnError("a newer process has replaced this replica", advice(why, [step])),
+    );
+  }
+}
+
+/** Of etcd's membership calls, only the removal of an absent replica has a meaning. */
+export function replicaRequests(replica: Replica): MemberRequests {
+  return {
+    add: (_member, waiter) => waiter.failed(REGISTERS_ITSELF),
+    update: (_id, _peerUrls, waiter) => waiter.failed(REGISTERS_ITSELF),
+    promote: (id, waiter) =>
+      waiter.failed(
+        replica.membership.member(id) === undefined ? errors.memberNotFound : errors.memberNotLearner,
+      ),
+    remove(id, waiter) {
+      if (id === replica.localId || replica.network.transport.activeSince(id) !== undefined)
+        waiter.failed(STILL_RUNS);
+      else
+        proposeMemberChange(
+          replica,
+          { kind: "remove", id },
+          {
+            changed: () => waiter.changed(replica.membership.members()),
+            failed: (error) => waiter.failed(error),
+          },
+        );
+    },
+  };
+}
+
+function sharesUrl(member: ClusterMember, { peerUrls }: Pick<ClusterMember, "peerUrls">): boolean {
+  return member.peerUrls.some((url) => peerUrls.includes(url));
+}
+
+function fieldsOf({ id, name, peerUrls }: ClusterMember) {
+  return { "replica-id": hexId(id), name, "peer-urls": peerUrls };
+}

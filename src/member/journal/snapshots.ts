@@ -1,0 +1,147 @@
+// Keeps the journal short: the leader uploads a snapshot when the rows since the last one outgrow the data, and
+// trims. Also replaces this replica's state by a snapshot, when the rows that it needs are gone.
+import type { Index, Millis, Term } from "../../base/brand.ts";
+import { errorText } from "../../base/error-text.ts";
+import { errors } from "../../base/errors.ts";
+import { databaseBytes } from "../../core/apply/quota.ts";
+import { AlarmType } from "../../core/cluster/alarms.ts";
+import { EMPTY_CONF_STATE } from "../../core/raft/message.ts";
+import { type Journal, JournalError, type JournalSnapshot } from "../../ports/journal.ts";
+import type { BoltWriter } from "../../storage/bbolt/writer.ts";
+import { EtcdFault } from "../fault.ts";
+import type { Replica } from "../replica.ts";
+import { openBackup } from "../snapshot/backup.ts";
+import { installStaged, type StageWorld, stageOptions } from "../snapshot/replace-state.ts";
+import { pauseAfterSlice } from "../snapshot/snapshot-sender.ts";
+import { logSourceOf, stageSnapshot } from "../snapshot/snapshot-stage.ts";
+import { encodePosition, positionOf } from "./local-log.ts";
+import { decodeRow, type Row } from "./row.ts";
+import { BadSnapshotError, CHUNK_BYTES, downloadSnapshot, uploadSnapshot } from "./snapshot-transfer.ts";
+
+const LOG_BYTES_MIN = 64 << 20;
+const ROWS_PER_SLICE = 4096;
+/** After a failure. A full database is not helped by more uploads. */
+const RETRY_ELECTIONS = 30;
+const TRIM_PAUSE_MILLIS = 10 as Millis;
+
+export type JournalSnapshotsOptions = StageWorld & {
+  readonly replica: Replica;
+  readonly journal: Journal;
+  readonly logBytesMin: number | undefined;
+};
+
+export class JournalSnapshots {
+  readonly #options: JournalSnapshotsOptions;
+  /** `logBytes` of the newest snapshot's row, as far as this process knows. */
+  #coveredBytes = 0;
+  #notBefore = 0;
+
+  constructor(options: JournalSnapshotsOptions) {
+    this.#options = options;
+  }
+
+  /** Call it regularly on the leader. `head` returns the newest applied row. */
+  maintain(head: () => Row | undefined): void {
+    const { replica } = this.#options;
+    const { clock, logger, options } = replica;
+    if (clock.now() < this.#notBefore || !this.#isDue(head())) return;
+    this.#notBefore = Number.POSITIVE_INFINITY;
+    this.#maintain(head).then(
+      () => {
+        this.#notBefore = 0;
+      },
+      (error: unknown) => {
+        if (replica.stopped) return;
+        if (!(error instanceof JournalError || error instanceof BadSnapshotError))
+          return replica.fatal(error);
+        logger.warn("failed to save a snapshot in the journal; retrying later", { error: error.message });
+        this.#notBefore = clock.now() + RETRY_ELECTIONS * options.electionMillis;
+      },
+    );
+  }
+
+  /** Rejects with a JournalError or a BadSnapshotError, and changes nothing then. */
+  async install(snapshot: JournalSnapshot, row: Row, installed: () => void): Promise<void> {
+    const { replica, journal, digest } = this.#options;
+    const fields = { row: row.seq, index: row.index, bytes: snapshot.bytes };
+    replica.logger.info("loading a snapshot from the journal", fields);
+    const staged = await stageSnapshot(
+      { index: row.index as Index, term: row.epoch as Term, confState: EMPTY_CONF_STATE },
+      downloadSnapshot(journal.snapshots, snapshot, digest),
+      { cancelled: undefined },
+      stageOptions(replica, this.#options),
+    ).catch((error: unknown) => {
+      if (error instanceof JournalError) throw error;
+      replica.logger.warn("failed to load a snapshot from the journal", {
+        ...fields,
+        error: errorText(error),
+      });
+      throw new BadSnapshotError(errorText(error));
+    });
+    if (replica.stopped) await staged.rows.discard();
+    else
+      await installStaged(replica, staged, logSourceOf(staged, encodePosition(positionOf(row))), installed);
+    this.#requireRunning();
+  }
+
+  #isDue(head: Row | undefined): head is Row {
+    const { replica, logBytesMin = LOG_BYTES_MIN } = this.#options;
+    // A snapshot of damaged data would in the end replace the good ones.
+    if (head === undefined || replica.applyContext.alarms.has(AlarmType.Corrupt)) return false;
+    return head.logBytes - this.#coveredBytes >= Math.max(logBytesMin, databaseBytes(replica.store));
+  }
+
+  async #maintain(head: () => Row | undefined): Promise<void> {
+    const { journal } = this.#options;
+    // An earlier leader may have left work, and a full database needs the space first.
+    await this.#trim();
+    const [newest] = await journal.snapshots.list();
+    const stored = newest && (await journal.read(newest.seq, 1))?.rows[0];
+    this.#coveredBytes = (stored && decodeRow(stored)?.logBytes) ?? 0;
+    const row = head();
+    if (!this.#isDue(row)) return;
+    await this.#upload(row);
+    await this.#trim();
+    this.#coveredBytes = row.logBytes;
+  }
+
+  /** `row` must be the newest applied one. */
+  async #upload(row: Row): Promise<void> {
+    const { replica, journal, digest, seed } = this.#options;
+    this.#requireRunning();
+    const backup = openBackup(replica, CHUNK_BYTES);
+    const name = { id: seed() * 2 ** 21 + (seed() % 2 ** 21), seq: row.seq, hash: row.hash };
+    const chunks = this.#chunks(backup.writer);
+    const snapshot = await uploadSnapshot(journal.snapshots, name, chunks, digest).finally(backup.release);
+    if (!(await journal.snapshots.finish(snapshot))) throw new BadSnapshotError("the upload was discarded");
+    replica.logger.info("saved a snapshot in the journal", {
+      row: row.seq,
+      index: row.index,
+      bytes: snapshot.bytes,
+    });
+  }
+
+  async *#chunks(writer: BoltWriter): AsyncGenerator<Uint8Array> {
+    const { replica } = this.#options;
+    for (let isPlanned = false; ; ) {
+      this.#requireRunning();
+      const began = replica.clock.now();
+      if (isPlanned) {
+        const chunk = new Uint8Array(writer.nextChunkBytes());
+        if (chunk.length === 0) return;
+        yield chunk.subarray(0, writer.fill(chunk));
+      } else isPlanned = writer.plan(ROWS_PER_SLICE);
+      await pauseAfterSlice(replica, replica.clock.now() - began);
+    }
+  }
+
+  async #trim(): Promise<void> {
+    const { replica, journal } = this.#options;
+    while (!replica.stopped && (await journal.snapshots.trim()))
+      await new Promise<void>((resolve) => replica.clock.after(TRIM_PAUSE_MILLIS, resolve));
+  }
+
+  #requireRunning(): void {
+    if (this.#options.replica.stopped) throw new EtcdFault(errors.stopped);
+  }
+}

@@ -1,0 +1,61 @@
+// The appends of one leader in one epoch. When the outcome of an append is unknown, the same row is offered again;
+// if it turns out to be there, an empty row is committed after it, because only a clean commit of a new row proves
+// that the standby has it.
+import type { MemberId } from "../../base/brand.ts";
+import { NONE } from "../../core/raft/message.ts";
+import { type Hasher, isSameRow, nextRow, type Proposal, type Row } from "./row.ts";
+
+export class Tenure {
+  /** Named in the next row, which then ends this tenure. */
+  successor: MemberId = NONE;
+  /** When the last acknowledged append was sent. */
+  confirmedAt: number;
+  /** The database has failed or hung since then, so keepalives may have failed. */
+  isInDoubt = true;
+  /** True from an append until its outcome is known, or the journal was read. */
+  needsRead = false;
+  /** The context of each member's newest read round that has no answer yet. */
+  readonly reads = new Map<MemberId, Uint8Array>();
+  readonly #hasher: Hasher;
+  /** Rows that were sent and are not acknowledged. Only the first has entries. */
+  #offered: Row[] = [];
+  /** How many of them the database showed at the last read. */
+  #visible = 0;
+
+  constructor(confirmedAt: number, hasher: Hasher) {
+    this.confirmedAt = confirmedAt;
+    this.#hasher = hasher;
+  }
+
+  /** True when a row must be appended even without proposals. */
+  get owesRow(): boolean {
+    return this.isInDoubt || this.#offered.length > 0 || this.reads.size > 0 || this.successor !== NONE;
+  }
+
+  /** Returns rows that follow `head`, a row of this tenure. Append the last: its commit proves them all. */
+  offer(head: Row, takeBatch: () => readonly Proposal[]): readonly Row[] {
+    const offered = this.#offered;
+    if (this.#visible === offered.length) {
+      const { epoch, writer, mark, seq: acknowledged } = head;
+      const entries = offered.length === 0 ? takeBatch() : [];
+      const content = { epoch, writer, mark, acknowledged, successor: this.successor, entries };
+      offered.push(nextRow(offered.at(-1) ?? head, content, this.#hasher));
+    }
+    this.needsRead = true;
+    return offered.slice(0, this.#visible + 1);
+  }
+
+  committed(sentAt: number): void {
+    this.confirmedAt = sentAt;
+    this.needsRead = false;
+    this.#offered = [];
+    this.#visible = 0;
+  }
+
+  /** Takes the rows that the database shows after the head. Returns false if one is another leader's. */
+  survives(tail: readonly Row[]): boolean {
+    this.needsRead = false;
+    this.#visible = tail.length;
+    return tail.every((row, at) => isSameRow(row, this.#offered[at]));
+  }
+}

@@ -1,0 +1,9 @@
+// Raft's own state, for checks that compare it with what the member shows.
+import { assert } from "../base/assert.ts";
+import type { Engine } from "../member/consensus/engine.ts";
+import type { RaftEngine } from "../member/consensus/raft-engine.ts";
+
+export function raftOf(engine: Engine): RaftEngine {
+  assert("confState" in engine, "the member runs on Raft");
+  return engine as RaftEngine;
+}
