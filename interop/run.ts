@@ -37,6 +37,8 @@ import { gatewayCases } from "./cases/gateway.ts";
 import { importCases } from "./cases/import.ts";
 import { inspectCases } from "./cases/inspect.ts";
 import { installCases } from "./cases/install.ts";
+import { journalMoveCases } from "./cases/journal-moves.ts";
+import { kineCases } from "./cases/kine.ts";
 import { labCases } from "./cases/lab.ts";
 import { memberRecoveryCases } from "./cases/member-recovery.ts";
 import { memoryCases } from "./cases/memory.ts";
@@ -69,6 +71,8 @@ const all: readonly Case[] = [
   ...etcdctlClusterCases,
   ...etcdctlInputCases,
   ...snapshotCases,
+  ...journalMoveCases,
+  ...kineCases,
   ...backupCases,
   ...backupRestoreCases,
   ...backupS3Cases,

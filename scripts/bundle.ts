@@ -51,6 +51,7 @@ const { metafile } = await build({
     inspect: "dist/src/tools/repair/inspect.js",
     export: "dist/src/tools/repair/export.js",
     entry: "dist/src/tools/repair/entry.js",
+    journal: "dist/src/tools/journal/main.js",
     dashboard: "dist/src/tools/dashboard/main.js",
     doctor: "dist/src/tools/doctor/main.js",
     lab: "dist/src/tools/lab/main.js",

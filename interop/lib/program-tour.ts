@@ -190,6 +190,11 @@ async function tools(program: Programs): Promise<void> {
     await prints(program("cairn", "dashboard", ...server.clientFlags, `--listen=${dashboard}`), /in use/);
     await prints(program("cairn", "lab", "status", `--dir=${dir}/lab`), /no lab runs/);
     await doctor(program, server, dir);
+    writeFileSync(`${dir}/state.db`, "");
+    await prints(
+      program("cairn", "journal", "from-kine", `--endpoint=${dir}/state.db`, `${dir}/kine.db`),
+      /no such table: kine/,
+    );
   });
 }
 

@@ -24,6 +24,19 @@ const COMMON_JS = {
 /** The scripts check with it that the project is built. */
 const BUILD_CHECK = 'import { existsSync } from "node:fs";';
 
+/** SQLite's loader reads its WebAssembly from the disk, unless Emscripten's `Module` already has it. */
+const embeddedSqlite: Plugin = {
+  name: "embedded-sqlite",
+  setup({ onLoad }) {
+    onLoad({ filter: /node-sqlite3-wasm\.js$/ }, ({ path }) => {
+      const binary = readFileSync(path.replace(/js$/, "wasm"), "base64");
+      return {
+        contents: `var Module = { wasmBinary: Buffer.from("${binary}", "base64") };\n${readFileSync(path, "utf8")}`,
+      };
+    });
+  },
+};
+
 /** Reads the built project in `root`, and writes the files that only the executable has into `scratch`. */
 export async function collectContents(root: string, scratch: string): Promise<Contents> {
   const launcher = join(root, "dist/scripts/executable/launcher.js");
@@ -72,7 +85,7 @@ async function bundlePackages(root: string, outdir: string): Promise<string[]> {
     entryPoints: names.map((name) => ({ in: name, out: name })),
     outdir,
     metafile: true,
-    plugins: [required],
+    plugins: [required, embeddedSqlite],
   });
   return Object.keys(metafile.inputs);
 }

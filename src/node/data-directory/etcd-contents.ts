@@ -1,6 +1,7 @@
 // Reads a directory of etcd 3.5 to 3.7 as an import would, but leaves the values where they are. If that fails,
 // it notes what the database and the log still say, each on its own, and throws the first error.
 import { clusterId, memberId } from "../../base/brand.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import { FormatError, malformed } from "../../base/format-error.ts";
 import type { FileNumber, ValueReader } from "../../core/mvcc/contract.ts";
@@ -77,24 +78,36 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   if (problem !== undefined) malformed(0, problem);
 }
 
-function storeOf(cursor: KeyCursor, { tables, rowCheck }: Pick<EtcdData, "tables" | "rowCheck">): Store {
-  const add = () => ({
-    file: (DATABASE_FILE + Math.floor(cursor.valueOffset / PART_BYTES)) as FileNumber,
-    offset: cursor.valueOffset % PART_BYTES,
-  });
+/** The place, for `valuesOf`, of this offset of the database. */
+export function placeAt(offset: number): { file: FileNumber; offset: number } {
+  return {
+    file: (DATABASE_FILE + Math.floor(offset / PART_BYTES)) as FileNumber,
+    offset: offset % PART_BYTES,
+  };
+}
+
+/** Indexes the rows of a database, whose values stay in it. */
+export function storeOf(
+  cursor: KeyCursor,
+  { tables, rowCheck }: Pick<EtcdData, "tables" | "rowCheck">,
+): Store {
+  const add = () => placeAt(cursor.valueOffset);
   return indexRows(cursor, tables, { add }, { seed: nodeRandom().below(2 ** 31), rowCheck });
 }
 
-function replay(entries: readonly Entry[], tables: Tables, store: Store, database?: ByteSource): void {
-  const bytes = Buffer.concat(entries.map(({ data }) => data));
+export function valuesOf(database: ByteSource | undefined, entries: Uint8Array = EMPTY): ValueReader {
   const values: ValueReader = {
     readValue: (file, offset, length) =>
       file < DATABASE_FILE || database === undefined
-        ? bytes.subarray(offset, offset + length)
+        ? entries.subarray(offset, offset + length)
         : database.read((file - DATABASE_FILE) * PART_BYTES + offset, length),
     copyValue: (file, offset, length, into, at) => into.set(values.readValue(file, offset, length), at),
   };
-  const apply = replayer(tables, store, values);
+  return values;
+}
+
+function replay(entries: readonly Entry[], tables: Tables, store: Store, database?: ByteSource): void {
+  const apply = replayer(tables, store, valuesOf(database, Buffer.concat(entries.map(({ data }) => data))));
   let offset = 0;
   for (const entry of entries) {
     apply(entry as LogEntry, ENTRIES_FILE, offset);

@@ -235,7 +235,7 @@ async function readDatabase(disk: Disk, path: string, open: DiskFile[]): Promise
   }
 }
 
-function refuseNewerVersion(database: Database): void {
+export function refuseNewerVersion(database: Pick<Database, "path" | "tables">): void {
   const version = database.tables.storageVersion;
   if (version === undefined) return;
   const [major, minor] = version.split(".").map(Number);

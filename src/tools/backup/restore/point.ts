@@ -39,6 +39,11 @@ export function raisedRevision(catalog: Catalog, restoredBefore: number): number
     ...recorded,
     ...[...catalog.pieces.keys()].map((each) => catalog.witnessed(each)),
   );
+  return revisionAbove(highest);
+}
+
+/** A round revision that no client has seen, if `highest` is the highest known one. */
+export function revisionAbove(highest: number): number {
   return (Math.floor(highest / BUMP) + 2) * BUMP;
 }
 

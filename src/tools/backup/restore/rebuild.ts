@@ -141,7 +141,7 @@ async function copyLog(
 }
 
 /** The positions of the rows that hold the keys at `revision`. */
-function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<Set<number>> {
+export function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<Set<number>> {
   const newest = new Map<string, number>();
   const fields = new KeyValueFields();
   let position = 0;
@@ -157,7 +157,7 @@ function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<Set
   return new Set(newest.values());
 }
 
-function* writeSnapshot(
+export function* writeSnapshot(
   buckets: readonly BucketSource[],
   out: ScratchFile,
   work: Work,

@@ -1,0 +1,71 @@
+// Goal: the snapshot has exactly kine's current keys, or no file is left.
+// Method: a SQLite file whose rows are all in its WAL. interop/cases/kine.ts uses a real kine.
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import sqlite from "node-sqlite3-wasm";
+import { decodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+import { openDatabase, withDatabase } from "../../datafile/database.ts";
+import { readState } from "../state.ts";
+import { convertKine } from "./convert.ts";
+import { type KineSource, openKine } from "./source.ts";
+
+const root = fs.mkdtempSync(join(tmpdir(), "cairn-kine-test-"));
+after(() => fs.rmSync(root, { recursive: true, force: true }));
+const task = { signal: new AbortController().signal, progress() {}, print() {} };
+const source = join(root, "state.db");
+
+const live = new sqlite.Database(join(root, "live"));
+// Old releases of kine declare the name as INTEGER.
+live.exec(`PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL;
+  CREATE TABLE kine (id INTEGER PRIMARY KEY, name INTEGER, created, deleted, create_revision, lease, value BLOB);
+  INSERT INTO kine VALUES (1, 'compact_rev_key', 1, 0, 0, 0, NULL), (2, '/a', 1, 0, 0, 5, x'01'),
+    (3, 'gap-3', 0, 1, 0, 0, NULL), (4, '/a', 0, 0, 2, 60, x'00ff'), (5, 'gap-year', 1, 0, 0, 0, NULL),
+    (6, '7', 1, 0, 0, 0, x''), (7, 'compact_rev_key_apiserver', 1, 0, 0, 0, x'01'),
+    (8, '/b', 1, 0, 0, 0, x'02'), (5000000000, '/b', 0, 1, 8, 0, x'02')`);
+for (const suffix of ["", "-wal"]) fs.copyFileSync(join(root, `live${suffix}`), source + suffix);
+live.close();
+
+async function convert(name: string, change = (kine: KineSource) => kine): Promise<void> {
+  const kine = await openKine(`sqlite://${source}?_journal=WAL`);
+  await convertKine(change(kine), { path: join(root, name), quietMillis: 0 }, task).finally(() =>
+    kine.close(),
+  );
+}
+
+test("keys keep their revisions and leases, and kine's files stay as they are", async () => {
+  const files = () => ["", "-wal"].map((suffix) => fs.readFileSync(source + suffix));
+  const before = files();
+  await convert("good");
+  assert.deepEqual(files(), before);
+  await withDatabase(await openDatabase(join(root, "good"), "shared", 0), async (saved) => {
+    const state = await readState(saved.source, task);
+    const keys = [...state.currentRows()].map((row) => {
+      const { key, value, createRevision, modRevision, lease } = decodeKeyValue(row.value);
+      return `${Buffer.from(key)} [${[...value]}] ${createRevision} ${modRevision} ${lease}`;
+    });
+    assert.deepEqual(keys, ["/a [0,255] 2 4 60", "gap-year [] 5 5 0", "7 [] 6 6 0"]);
+    assert.deepEqual([state.revision, state.compacted], [5e9, 5e9]);
+    assert.deepEqual(
+      state.tables.leases.map(({ ttl }) => ttl),
+      [60],
+    );
+  });
+});
+
+test("a value that reads differently, or a write meanwhile, leaves no file", async () => {
+  let queries = 0;
+  const unsteady = (kine: KineSource): KineSource => ({
+    ...kine,
+    query: (sql) => kine.query(sql.replace("CAST(value", `CAST(${queries++}`)),
+  });
+  await assert.rejects(convert("bad", unsteady), /differs from a second reading/);
+  const written = (kine: KineSource): KineSource => {
+    fs.appendFileSync(`${source}-wal`, "x");
+    return kine;
+  };
+  await assert.rejects(convert("bad", written), /still writes/);
+  assert.doesNotMatch(fs.readdirSync(root).join(), /bad/);
+});

@@ -1,0 +1,122 @@
+// Runs queries on kine's database, PostgreSQL or SQLite. It never writes there: SQLite is read from a copy,
+// because the library's locks are not those of kine (decision 177).
+import * as fs from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import type * as Sqlite from "node-sqlite3-wasm";
+import { errorText } from "../../../base/error-text.ts";
+import { fileCall } from "../../../cli/exit.ts";
+import { filesOpenForWriting, hostProcesses } from "../../../node/host/processes.ts";
+import { isSamePath } from "../../../node/host/same-path.ts";
+import { driverFor } from "../../../node/postgres/open.ts";
+import { Session } from "../../../node/postgres/session.ts";
+import { JournalError } from "../../../ports/journal.ts";
+import { refuse } from "../task.ts";
+
+export type Columns = readonly unknown[];
+
+export type KineSource = {
+  /** Selects the columns `name` and `value`, as bytes or as base64. */
+  readonly nameAndValue: string;
+  query(sql: string): Promise<readonly Columns[]>;
+  /** Whether kine has written since the source was opened. */
+  hasChanged(): Promise<boolean>;
+  close(): Promise<void>;
+};
+
+/** One query counts all keys. */
+const QUERY_MILLIS = 600_000;
+
+export const STILL_RUNS = "stop kine (or k3s) on every machine, then run this command again";
+
+/** `endpoint` is kine's --endpoint, or the path of a SQLite file. */
+export async function openKine(endpoint: string): Promise<KineSource> {
+  if (/^postgres(ql)?:\/\//.test(endpoint)) return await openPostgres(endpoint);
+  if (endpoint.startsWith("sqlite://")) return openSqlite(endpoint.replace(/^sqlite:\/\/(file:)?|\?.*/g, ""));
+  // Not quoted: it may be a mistyped URL with a password.
+  if (!fs.existsSync(endpoint))
+    refuse("--endpoint is neither postgres://..., sqlite://... nor a file that this user can see");
+  return openSqlite(endpoint);
+}
+
+function unreadable(error: unknown): never {
+  return refuse(
+    `kine's table cannot be read: ${errorText(error).replaceAll("--journal-url", "--endpoint")}. Check --endpoint`,
+  );
+}
+
+async function openPostgres(url: string): Promise<KineSource> {
+  const session = new Session({
+    ...(await driverFor(url).catch(unreadable)),
+    admit: async (connection, millis) => {
+      if ((await connection.exchange("SELECT pg_is_in_recovery()", millis)).rows[0]?.[0] !== "f")
+        throw new JournalError("unreachable", "it is a standby, which may lack the newest rows");
+    },
+  });
+  const query = async (sql: string): Promise<Columns[]> =>
+    (await session.run((connection) => connection.exchange(sql, QUERY_MILLIS)).catch(unreadable)).rows;
+  // The count shows a row that commits after one with a higher id.
+  const mark = async (): Promise<string> => (await query("SELECT max(id), count(*) FROM kine")).join();
+  const before = await mark();
+  return {
+    nameAndValue: "encode(convert_to(name, 'UTF8'), 'base64'), encode(value, 'base64')",
+    query,
+    hasChanged: async () => (await mark()) !== before,
+    close: () => session.close(),
+  };
+}
+
+function openSqlite(typed: string): KineSource {
+  // The WAL lies beside the target of a link.
+  const path = fileCall("open", typed, () => fs.realpathSync(typed));
+  const user = hostProcesses().find(({ pid }) =>
+    filesOpenForWriting(pid).some(
+      (open) => basename(open.path) === basename(path) && isSamePath(open.link, path),
+    ),
+  );
+  if (user !== undefined) refuse(`process ${user.pid} has ${path} open: ${STILL_RUNS}`);
+  const stat = (suffix: string) => fs.statSync(path + suffix, { bigint: true, throwIfNoEntry: false });
+  if (stat("-journal")?.size)
+    refuse(`${path} has an unfinished transaction: start kine once and stop it, then run this command again`);
+  const mark = (): string =>
+    ["", "-wal"]
+      .map(stat)
+      .map((file) => `${file?.size} ${file?.mtimeNs}`)
+      .join();
+  const before = mark();
+  const folder = fileCall("mkdir", tmpdir(), () => fs.mkdtempSync(join(tmpdir(), "cairn-kine-")));
+  try {
+    const copy = join(folder, "db");
+    for (const suffix of ["", "-wal"].filter(stat))
+      fileCall("copy to TMPDIR", path + suffix, () => {
+        fs.copyFileSync(path + suffix, copy + suffix, fs.constants.COPYFILE_FICLONE);
+        fs.chmodSync(copy + suffix, 0o600);
+      });
+    if (mark() !== before) refuse(`kine still writes: ${STILL_RUNS}`);
+    const { Database } = createRequire(import.meta.url)("node-sqlite3-wasm") as typeof Sqlite;
+    const database = new Database(copy, { fileMustExist: true });
+    const all = (sql: string): Columns[] => {
+      try {
+        return database.all(sql).map(Object.values);
+      } catch (error) {
+        return unreadable(error);
+      }
+    };
+    // Without shared memory, SQLite reads a WAL only in this mode. Leaving WAL mode merges it into the copy.
+    all("PRAGMA locking_mode = EXCLUSIVE");
+    all("PRAGMA journal_mode = OFF");
+    const verdict = all("PRAGMA quick_check(1)")[0]?.[0];
+    if (verdict !== "ok")
+      refuse(`${path} is damaged (${verdict}): use a backup, or the .recover command of sqlite3`);
+    return {
+      nameAndValue: "CAST(name AS BLOB), CAST(value AS BLOB)",
+      query: async (sql) => all(sql),
+      hasChanged: async () => mark() !== before,
+      close: async () => database.close(),
+    };
+  } finally {
+    // The open copy stays readable, and its secrets do not outlive the process.
+    fs.rmSync(folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,25 @@
+// Goal: no mistake on the command line prints a password, or chooses the way that loses data.
+// Method: the real program, without a database.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { ownCommand } from "../../node/own-files.ts";
+
+const URL = "postgres://me:hunter2@127.0.0.1:1/db";
+
+for (const [line, expected] of [
+  [`status ${URL}`, /a URL belongs after/],
+  [`status --journal-url ${URL}`, /127.0.0.1:1/],
+  [`from-kine out.db --endpoint=${URL}`, /kine's table cannot be read/],
+  ["from-kine out.db --endpoint=mysql://me:hunter2@db", /is neither/],
+  [`recover --data-dir= --accept-loss --journal-url=${URL}`, /--data-dir is empty/],
+] as const)
+  test(`cairn journal ${line}`, () => {
+    const [node, program] = ownCommand("cairn");
+    const { status, stdout, stderr } = spawnSync(node, [program, "journal", ...line.split(" ")], {
+      encoding: "utf8",
+    });
+    assert.notEqual(status, 0);
+    assert.match(stderr, expected);
+    assert.doesNotMatch(stdout + stderr, /hunter2/);
+  });

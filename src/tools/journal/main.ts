@@ -1,0 +1,256 @@
+// `cairn journal`: the command tree. A URL may hold a password, so none is ever printed.
+import { FormatError } from "../../base/format-error.ts";
+import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
+import { Exit, fail } from "../../cli/exit.ts";
+import type { FlagSet } from "../../cli/flag-set.ts";
+import { runCommands } from "../../cli/run-commands.ts";
+import { bool, type Run, string } from "../../cli/specs.ts";
+import { usageText } from "../../cli/usage.ts";
+import { BadSnapshotError } from "../../member/journal/snapshot-transfer.ts";
+import { DURABILITIES } from "../../node/postgres/durability.ts";
+import { openPostgresJournal } from "../../node/postgres/open.ts";
+import { schemaSql } from "../../node/postgres/schema.ts";
+import { reportUnexpected } from "../../node/unexpected.ts";
+import { type Journal, JournalError } from "../../ports/journal.ts";
+import { EtcdDataError } from "../../storage/etcdfile/import.ts";
+import { isExpected } from "../backup/errors.ts";
+import { progressLines } from "../backup/progress.ts";
+import { convertKine } from "./kine/convert.ts";
+import { openKine } from "./kine/source.ts";
+import { recoverFromDirectory, recoverFromJournal } from "./recover.ts";
+import { exportFile, importFile } from "./snapshot-files.ts";
+import { requireAbsent } from "./state.ts";
+import { printStatus } from "./status.ts";
+import type { Task } from "./task.ts";
+
+const SCHEMA_FLAG = string(
+  "journal-schema",
+  "the schema of the cluster's tables, as the replicas have it (or ETCD_JOURNAL_SCHEMA)",
+);
+const JOURNAL_FLAGS = [
+  string("journal-url", "postgres://user@host/database, as the replicas have it (or ETCD_JOURNAL_URL)"),
+  SCHEMA_FLAG,
+  string(
+    "journal-durability",
+    "what a command that writes expects: standby, storage or single-copy (or ETCD_JOURNAL_DURABILITY)",
+    "standby",
+  ),
+];
+const SAVE_FLAG = string(
+  "save-to",
+  "the new file for the content that is replaced (default ./journal-replaced-TIME.db)",
+);
+
+/** The flag, or else the variable from which the server reads it. */
+function setting(flags: FlagSet, name: string, prefix = "ETCD"): string {
+  const variable = process.env[`${prefix}_${name.toUpperCase().replaceAll("-", "_")}`];
+  return flags.changed(name) ? flags.string(name) : variable || flags.string(name);
+}
+
+function savePathOf(flags: FlagSet): string {
+  const path =
+    flags.string("save-to") || `journal-replaced-${new Date().toISOString().replace(/[-:.]/g, "")}.db`;
+  requireAbsent(path);
+  return path;
+}
+
+function withTask(run: (invocation: Invocation, task: Task) => Promise<void>): Run {
+  return async (invocation) => {
+    const { output } = invocation;
+    try {
+      await run(invocation, {
+        signal: new AbortController().signal,
+        progress: progressLines((line) => output.err(`${line}\n`)),
+        print: (line) => output.out(`${line}\n`),
+      });
+    } catch (error) {
+      if (error instanceof BadSnapshotError || error instanceof FormatError)
+        fail(
+          Exit.Error,
+          `${error.message}: stop all replicas, check the database, and run this command again`,
+        );
+      if (error instanceof JournalError || error instanceof EtcdDataError || isExpected(error))
+        fail(Exit.Error, error.message);
+      throw error;
+    }
+  };
+}
+
+function withJournal(
+  access: "read" | "write",
+  run: (journal: Journal, invocation: Invocation, task: Task) => Promise<void>,
+): Run {
+  return withTask(async (invocation, task) => {
+    const { flags } = invocation;
+    const url = setting(flags, "journal-url") || fail(Exit.BadArgs, "--journal-url is needed");
+    const expected =
+      DURABILITIES.find((each) => each === setting(flags, "journal-durability")) ??
+      fail(Exit.BadArgs, `--journal-durability must be one of ${DURABILITIES.join(", ")}`);
+    // A database that has lost its standby is the one that most needs to be looked at.
+    const durability = access === "read" ? "single-copy" : expected;
+    const journal = await openPostgresJournal({
+      url,
+      schema: setting(flags, "journal-schema") || undefined,
+      durability,
+    });
+    await run(journal, invocation, task).finally(() => journal.close());
+  });
+}
+
+const SCHEMA: CommandSpec = {
+  use: "schema",
+  short: "Prints the SQL that creates the tables, for a role that may not create any",
+  example: "  cairn journal schema --journal-schema prod | psql",
+  args: args.none,
+  flags: [SCHEMA_FLAG],
+  run: withTask(async ({ flags }, { print }) =>
+    print(schemaSql(setting(flags, "journal-schema") || undefined)),
+  ),
+};
+
+const STATUS: CommandSpec = {
+  use: "status",
+  short: "Shows rows, snapshots, sizes and alarms",
+  long: `Shows rows, snapshots, sizes and alarms, from the database alone. With an alarm it names the next
+step and exits with 1. It does not check the hashes of the rows; export does.`,
+  example: "  cairn journal status --journal-url postgres://cairn@db/cairn",
+  args: args.none,
+  flags: [...JOURNAL_FLAGS, bool("json", "print JSON")],
+  run: withJournal("read", (journal, { flags }, task) => printStatus(journal, flags.bool("json"), task)),
+};
+
+const IMPORT: CommandSpec = {
+  use: "import FILE",
+  short: "Loads a snapshot of etcd or Cairn into a journal",
+  long: `Loads a snapshot of etcd or Cairn into a journal: keys with their history, leases, users and roles.
+Then reads the journal back and compares. Run it while no replica runs.`,
+  example: "  cairn journal import backup.db --journal-url postgres://cairn@db/cairn",
+  args: args.exactly(1),
+  flags: [
+    ...JOURNAL_FLAGS,
+    bool("replace", "replace a journal that has data: saves that data first, and raises the revision"),
+    SAVE_FLAG,
+    bool(
+      "raise-revision",
+      "raise the revision and mark it compacted: for a snapshot that is older than what clients have seen",
+    ),
+    bool("skip-hash-check", "accept a file without a checksum, such as a copy of etcd's member/snap/db"),
+  ],
+  run: withJournal("write", (journal, { args: [path = ""], flags }, task) => {
+    const options = {
+      path,
+      savePath: savePathOf(flags),
+      replace: flags.bool("replace"),
+      raiseRevision: flags.bool("raise-revision"),
+      skipHashCheck: flags.bool("skip-hash-check"),
+    };
+    return importFile(journal, options, task);
+  }),
+};
+
+const EXPORT: CommandSpec = {
+  use: "export FILE",
+  short: "Saves a journal as a snapshot of etcd",
+  long: `Saves a journal as a snapshot of etcd, from the database alone, and checks the hash of each row that
+it uses. Replicas may run: the file then has every write that was acknowledged before the command
+started. The etcdutl of etcd or of Cairn restores it.`,
+  example: "  cairn journal export backup.db --journal-url postgres://cairn@db/cairn",
+  args: args.exactly(1),
+  flags: [
+    ...JOURNAL_FLAGS,
+    bool("accept-loss", "save what can be read of a journal that is damaged or has an alarm"),
+  ],
+  run: withJournal("read", (journal, { args: [path = ""], flags }, task) =>
+    exportFile(journal, { path, acceptLoss: flags.bool("accept-loss") }, task),
+  ),
+};
+
+const RECOVER: CommandSpec = {
+  use: "recover (--data-dir DIR | --accept-loss)",
+  short: "Ends the alarm after the database has lost or damaged rows",
+  long: `Ends the alarm after the database has lost or damaged rows, or was emptied. Stop all replicas first.
+
+With --data-dir the cluster goes on from that replica's data; cairn journal status names the one
+that knows most. With --accept-loss it goes on from what the database has. With both, it goes on
+from the directory even if a newer copy is known.
+
+The journal's content is saved to a file first, and the directory is only read. If writes may be
+lost, the revision is raised and marked compacted, so that watchers list again.`,
+  example: "  cairn journal recover --data-dir /var/lib/etcd --journal-url postgres://cairn@db/cairn",
+  args: args.none,
+  flags: [
+    ...JOURNAL_FLAGS,
+    string("data-dir", "the data directory of the stopped replica that knows most"),
+    string("wal-dir", "that replica's --wal-dir, if it has one"),
+    bool("accept-loss", "give up acknowledged writes"),
+    SAVE_FLAG,
+  ],
+  run: withJournal("write", async (journal, { flags }, task) => {
+    const place = { dataDirectory: flags.string("data-dir"), walDirectory: flags.string("wal-dir") };
+    const [acceptLoss, savePath] = [flags.bool("accept-loss"), savePathOf(flags)];
+    if (place.dataDirectory !== "")
+      return await recoverFromDirectory(journal, { ...place, acceptLoss, savePath }, task);
+    // An unset shell variable must not choose the way that loses more.
+    if (flags.changed("data-dir")) fail(Exit.BadArgs, "--data-dir is empty");
+    if (!acceptLoss) fail(Exit.BadArgs, "--data-dir or --accept-loss is needed: see cairn journal status");
+    await recoverFromJournal(journal, savePath, task);
+  }),
+};
+
+const FROM_KINE: CommandSpec = {
+  use: "from-kine --endpoint SOURCE FILE",
+  short: "Saves kine's table, from PostgreSQL or SQLite, as a snapshot of etcd",
+  long: `Saves kine's table as a snapshot for cairn journal import or etcdutl snapshot restore, and compares
+every key. Stop kine (or k3s) first. Its database is only read; SQLite needs its -wal file beside it.
+
+Keys keep their revisions, so Kubernetes' objects keep their resourceVersion. Older revisions count
+as compacted, versions start at 1, and keys with a lifetime start it again.`,
+  example: `  cairn journal from-kine --endpoint /var/lib/rancher/k3s/server/db/state.db kine.db
+  cairn journal from-kine --endpoint postgres://kine@db/kubernetes kine.db`,
+  args: args.exactly(1),
+  flags: [
+    string("endpoint", "postgres://user@host/database, sqlite://PATH or a path (or KINE_ENDPOINT)"),
+    // kube-apiserver renews its own Lease object every ten seconds.
+    {
+      name: "quiet-time",
+      kind: "duration",
+      usage: "how long the table must stay unchanged",
+      value: 12_000_000_000n,
+    },
+  ],
+  run: withTask(async ({ args: [path = ""], flags }, task) => {
+    requireAbsent(path);
+    const kine = await openKine(
+      setting(flags, "endpoint", "KINE") || fail(Exit.BadArgs, "--endpoint is needed"),
+    );
+    await convertKine(kine, { path, quietMillis: flags.durationMillis("quiet-time") }, task).finally(() =>
+      kine.close(),
+    );
+  }),
+};
+
+const ROOT: CommandSpec = {
+  use: "cairn",
+  commands: [
+    {
+      use: "journal <subcommand>",
+      short: "Inspects, fills, saves and recovers a cluster's journal in PostgreSQL",
+      long: `Inspects, fills, saves and recovers a cluster's journal in PostgreSQL. No replica has to run.
+Give passwords in PGPASSWORD or ~/.pgpass. TMPDIR needs room for three times the data.`,
+      args: args.none,
+      commands: [SCHEMA, STATUS, IMPORT, EXPORT, RECOVER, FROM_KINE],
+      run: ({ command }) => fail(Exit.BadArgs, `a subcommand is needed\n${usageText(command)}`),
+    },
+  ],
+};
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn journal");
+  // Anywhere else, an error would quote the URL as an unknown command, flag or file.
+  const isMisplaced = (word: string, at: number): boolean =>
+    word.includes("://") &&
+    ![word, `${words[at - 1]}=`].some((text) => /^--(journal-url|endpoint)=([^=]*:\/\/|$)/.test(text));
+  if (!words.some(isMisplaced)) return await runCommands(ROOT, words);
+  process.stderr.write("Error: a URL belongs after --journal-url, or after --endpoint of from-kine\n");
+  return Exit.BadArgs;
+}

@@ -1,0 +1,141 @@
+// `cairn journal recover`: the way out of an alarm (decision 176). It never changes a data directory, never drops
+// known writes without --accept-loss, and raises the revision unless the evidence shows that nothing is lost.
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { compareBytes } from "../../base/bytes.ts";
+import { fileCall } from "../../cli/exit.ts";
+import { hexId } from "../../cli/format.ts";
+import { readJournalFile } from "../../member/journal/directory.ts";
+import type { DataPlace } from "../../node/data-directory/facts.ts";
+import { readOnlyDisk } from "../../node/data-directory/read-only-disk.ts";
+import type { Journal, JournalIdentity } from "../../ports/journal.ts";
+import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
+import { keyRows } from "../backup/restore/rebuild.ts";
+import { openDatabase, withDatabase } from "../datafile/database.ts";
+import { exportSnapshot } from "../datafile/export.ts";
+import { type Content, withContent } from "./content.ts";
+import { startGeneration } from "./generation.ts";
+import { readState, type State, stateText } from "./state.ts";
+import { newestAlarm } from "./status.ts";
+import { refuse, type Task } from "./task.ts";
+
+export type RecoverOptions = DataPlace & { readonly acceptLoss: boolean; readonly savePath: string };
+
+/** What a stopped replica has. */
+export type Copy = {
+  readonly state: State;
+  readonly origin: JournalIdentity;
+  readonly memberId: bigint | undefined;
+};
+
+export async function recoverFromJournal(journal: Journal, savePath: string, task: Task): Promise<void> {
+  await withContent(journal, task, async (old) => {
+    if (old?.state === undefined)
+      refuse(
+        `the database has no state to go on from (${old?.damage ?? "no journal"}): give a replica's --data-dir, or load a backup with cairn journal import --replace --raise-revision`,
+      );
+    const { state } = old;
+    await startGeneration(journal, { state, old, savePath, raiseBecause: "writes may be lost" }, task);
+    const alarm = newestAlarm(old.head.alarms);
+    if (alarm !== undefined && alarm.revision > state.revision)
+      task.print(
+        `Revisions ${state.revision + 1} to ${alarm.revision} are given up. To keep a copy, run cairn export on replica ${alarm.replica} before it starts.`,
+      );
+  });
+}
+
+export async function recoverFromDirectory(
+  journal: Journal,
+  options: RecoverOptions,
+  task: Task,
+): Promise<void> {
+  await withCopy(options, task, (copy) =>
+    withContent(journal, task, async (old) => {
+      const raiseBecause = judge(copy, old, options.acceptLoss);
+      await startGeneration(journal, { ...copy, old, savePath: options.savePath, raiseBecause }, task);
+    }),
+  );
+}
+
+async function withCopy(place: DataPlace, task: Task, use: (copy: Copy) => Promise<void>): Promise<void> {
+  const origin = await originOf(place.dataDirectory);
+  const folder = fileCall("mkdir", tmpdir(), () => mkdtempSync(join(tmpdir(), "cairn-export-")));
+  const path = join(folder, "db");
+  const { memberId, database } = await exportSnapshot(place, path)
+    .then(async (contents) => ({ ...contents, database: await openDatabase(path, "shared", 0) }))
+    // The open file stays readable.
+    .finally(() => rmSync(folder, { recursive: true, force: true }));
+  await withDatabase(database, async ({ source }) => {
+    const state = await readState(source, task);
+    task.print(`${place.dataDirectory} has entry ${state.tables.consistentIndex}, ${stateText(state)}.`);
+    await use({ state, origin, memberId });
+  });
+}
+
+async function originOf(directory: string): Promise<JournalIdentity> {
+  const file = await readJournalFile(readOnlyDisk(), directory).catch(() => undefined);
+  if (typeof file !== "object")
+    refuse(
+      `${directory} is not the directory of a replica on a journal, or cannot be read: check --data-dir, or use sudo`,
+    );
+  if (file.isDamaged) refuse(`its replica has found ${directory} damaged: use another replica's directory`);
+  return file;
+}
+
+/** Refuses the copy, or returns why the revision must be raised, if it must. */
+export function judge(copy: Copy, old: Content | undefined, acceptLoss: boolean): string | undefined {
+  if (old === undefined) return "the database is empty, and cannot show that this replica knew most";
+  const { state, origin } = copy;
+  const { identity, alarms } = old.head;
+  if (origin.clusterId !== identity.clusterId)
+    refuse(
+      `the directory belongs to cluster ${hexId(origin.clusterId)}, the journal to ${hexId(identity.clusterId)}: check both, or recover into a new --journal-schema`,
+    );
+  const newer = newerThan(copy, old);
+  if (newer !== undefined) {
+    if (acceptLoss) return newer;
+    refuse(
+      `the directory is not the newest copy: ${newer}. See cairn journal status; to give up what is newer, add --accept-loss`,
+    );
+  }
+  if (origin.generation !== identity.generation) return "the database was set back to an older generation";
+  if (old.state === undefined || !continues(state, old.state))
+    return "the journal has other writes than the directory, or too little history to compare";
+  const silent = state.tables.members.find(
+    ({ id, name }) => id !== copy.memberId && !alarms.some(({ replica }) => replica === name),
+  );
+  return silent && `replica ${silent.name} has not reported what it knew`;
+}
+
+function newerThan({ state, origin }: Copy, old: Content): string | undefined {
+  const { identity, alarms, newest } = old.head;
+  if (origin.generation < identity.generation) return "the journal has a later generation";
+  const index = state.tables.consistentIndex;
+  const alarm = alarms.find((each) => each.index > index || each.revision > state.revision);
+  if (alarm !== undefined)
+    return `replica ${alarm.replica} has entry ${alarm.index} and revision ${alarm.revision}`;
+  const last = Math.max(newest?.index ?? 0, old.state?.tables.consistentIndex ?? 0);
+  return origin.generation === identity.generation && last > index
+    ? `the journal has entry ${last}`
+    : undefined;
+}
+
+/** True if `later` has the same revisions as `earlier`, as far as both have kept them. */
+function continues(later: State, earlier: State): boolean {
+  if (later.revision < earlier.revision) return false;
+  if (later.compacted >= earlier.revision && later.compacted !== earlier.compacted) return false;
+  function* shared({ file }: State): Generator<Uint8Array, undefined> {
+    for (const { key, value } of keyRows(file)) {
+      const { main } = decodeRevision(key);
+      if (main > Math.max(later.compacted, earlier.compacted) && main <= earlier.revision)
+        yield* [key, value];
+    }
+  }
+  const others = shared(later);
+  for (const bytes of shared(earlier)) {
+    const other = others.next().value;
+    if (other === undefined || compareBytes(bytes, other) !== 0) return false;
+  }
+  return others.next().done === true;
+}

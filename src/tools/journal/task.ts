@@ -1,0 +1,9 @@
+// What every `cairn journal` command works with, and how it refuses.
+import { Exit, fail } from "../../cli/exit.ts";
+import type { Work } from "../backup/progress.ts";
+
+export type Task = Work & { print(line: string): void };
+
+export function refuse(reason: string): never {
+  return fail(Exit.Error, `${reason}. Nothing was changed`);
+}
