@@ -40,7 +40,7 @@ const peers = {
   "etcd-3.5": { module: "interop/etcd35", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60, rare: true },
   "etcdutl-3.6": { module: "interop/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: { module: "interop/h2spec", package: "github.com/summerwind/h2spec/cmd/h2spec", coldSeconds: 20 },
-  kine: { module: "interop/kine", package: ".", coldSeconds: 60 },
+  kine: { module: "interop/kine", package: ".", coldSeconds: 30 },
   certificates: { module: "interop", package: "./certificates", coldSeconds: 10 },
   certfuzz: { module: "interop", package: "./certfuzz", coldSeconds: 10 },
   "clientv3-suite": { module: "interop", package: "./clientv3", coldSeconds: 30 },
