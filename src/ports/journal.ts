@@ -36,6 +36,9 @@ export type JournalAlarm = {
   readonly problem: string;
 };
 
+/** An acknowledged row that a read did not show. `hash` may be only the first bytes of its hash. */
+export type MissedRow = Pick<JournalRow, "seq" | "hash">;
+
 /** One consistent view of a writable database. */
 export type JournalPage = {
   readonly identity: JournalIdentity;
@@ -116,9 +119,11 @@ export interface Journal {
   read(seq: number, rowsMax: number): Promise<JournalPage | undefined>;
   /**
    * Replaces the alarm of the same replica, but keeps its problem if the new one has none. Always writes, unless
-   * the journal is no longer of `generation`: a late alarm must not stop a recovered cluster.
+   * the journal is no longer of `generation`: a late alarm must not stop a recovered cluster. Nor does it write
+   * if it has the row `missed`, or has trimmed it: a pooler may have sent the read to a former primary. Returns
+   * whether it wrote.
    */
-  raiseAlarm(alarm: JournalAlarm, generation: number): Promise<void>;
+  raiseAlarm(alarm: JournalAlarm, generation: number, missed?: MissedRow): Promise<boolean>;
   /** Makes later calls connect anew, to the next host first: this one may be a former primary. */
   reconnect(): void;
   /** On a second connection, so that appends do not wait. */

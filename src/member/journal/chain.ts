@@ -2,10 +2,17 @@
 // has committed it or a later one, its writer has sent it, or a later row says that it was acknowledged. That it
 // can be read proves nothing. Every read also checks that the database still has what was acknowledged.
 import { hexId } from "../../core/cluster/ids.ts";
-import type { Journal, JournalAlarm, JournalIdentity, JournalPage, JournalRow } from "../../ports/journal.ts";
+import type {
+  Journal,
+  JournalAlarm,
+  JournalIdentity,
+  JournalPage,
+  JournalRow,
+  MissedRow,
+} from "../../ports/journal.ts";
 import { advice, CannotGoOnError } from "../membership/advice.ts";
 import type { LocalLog } from "./local-log.ts";
-import { decodeRow, follows, type Hasher, isSameRow, type Row, shortHash } from "./row.ts";
+import { decodeRow, follows, type Hasher, isSameRow, type Row, shortHash, shortHashBytes } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
 
@@ -20,11 +27,13 @@ export class DivergenceError extends Error {
   /** Undefined if the database holds no journal of this cluster, and so must not be written to. */
   readonly page: JournalPage | undefined;
   readonly isOwnFinding: boolean;
+  readonly missed: MissedRow | undefined;
 
-  constructor(message: string, page: JournalPage | undefined, isOwnFinding = true) {
+  constructor(message: string, page: JournalPage | undefined, isOwnFinding = true, missed?: MissedRow) {
     super(message);
     this.page = page;
     this.isOwnFinding = isOwnFinding;
+    this.missed = missed;
   }
 }
 
@@ -98,7 +107,7 @@ export class Chain {
       const from = tail.at(-1) ?? head;
       const page = await this.#page(from.seq, PAGE_ROWS_MAX);
       const isThere = isSameRow(from, page.rows[0]);
-      if (!isThere && from === head && page.first <= from.seq) throw lost(from.seq, page);
+      if (!isThere && from === head && page.first <= from.seq) throw lost(from.seq, page, from.hash);
       if (page.alarms.length > 0) throw new DivergenceError(describeAlarms(page.alarms), page, false);
       if (this.head !== head || (!isThere && from !== head)) return undefined;
       if (!isThere) {
@@ -156,7 +165,8 @@ export class Chain {
     const witness = this.#witness;
     if (witness === undefined) return;
     const page = await this.#page(witness.seq, 1);
-    if (page.first <= witness.seq && !isSameRow(witness, page.rows[0])) throw lost(witness.seq, page);
+    if (page.first <= witness.seq && !isSameRow(witness, page.rows[0]))
+      throw lost(witness.seq, page, witness.hash);
     this.#witness = undefined;
   }
 
@@ -167,9 +177,10 @@ export class Chain {
     const page = await this.#page(position?.seq ?? 0, 1);
     if (position === undefined || page.first > position.seq) return this.#restore(page);
     const stored = page.rows[0];
-    if (stored?.seq !== position.seq) throw lost(position.seq, page);
+    if (stored?.seq !== position.seq) throw lost(position.seq, page, shortHashBytes(position.hash));
     const row = decodeRow(stored);
-    if (row !== undefined && shortHash(row) !== position.hash) throw lost(position.seq, page);
+    if (row !== undefined && shortHash(row) !== position.hash)
+      throw lost(position.seq, page, shortHashBytes(position.hash));
     if (row?.index !== local.appliedIndex) throw broken(position.seq, page);
     this.#begin(row);
   }
@@ -225,11 +236,13 @@ export class Chain {
   }
 }
 
-function lost(seq: number, page: JournalPage): DivergenceError {
+function lost(seq: number, page: JournalPage, hash?: Uint8Array): DivergenceError {
   const found = page.last < seq ? `ends at row ${page.last}` : "has another history there";
   return new DivergenceError(
     `acknowledged rows are gone: row ${seq} was acknowledged, and the database ${found}`,
     page,
+    true,
+    hash && { seq, hash },
   );
 }
 

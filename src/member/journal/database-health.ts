@@ -80,7 +80,7 @@ export class DatabaseHealth {
    * CannotGoOnError if this replica has nothing to serve.
    */
   async diverged(
-    { message, page, isOwnFinding }: DivergenceError,
+    { message, page, isOwnFinding, missed }: DivergenceError,
     journal: Journal,
     serves: boolean,
   ): Promise<void> {
@@ -89,7 +89,8 @@ export class DatabaseHealth {
     if (page !== undefined && !isRaised) {
       const position = { index: engine.appliedIndex, revision: store.currentRevision };
       const alarm = { replica: options.name, ...position, problem: isOwnFinding ? message : "" };
-      await journal.raiseAlarm(alarm, page.identity.generation);
+      if (!(await journal.raiseAlarm(alarm, page.identity.generation, missed)))
+        throw new JournalError("unreachable", "a read was out of date; a former primary may still answer");
     }
     journal.reconnect();
     if (!serves) throw new CannotGoOnError(STOPPED, advice(message, WAY_OUT));

@@ -18,7 +18,7 @@ import { DatabaseHealth } from "./database-health.ts";
 import { encodePosition, LocalLog } from "./local-log.ts";
 import { Kind, rowMessage, rowOf } from "./messages.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
-import type { Registry } from "./registry.ts";
+import { isRegistryChange, type Registry } from "./registry.ts";
 import { type Hasher, isSameRow, nextRow, type Proposal, type Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
@@ -72,6 +72,8 @@ export class JournalEngine implements Engine {
   #leader: MemberId = NONE;
   /** The newest row that was seen, and since when the database has worked and shown no other. */
   #quiet: { readonly row: Row; readonly since: number } | undefined;
+  /** The end of the journal when this process first reached it. */
+  #seqAtStart: number | undefined;
   #progressAt = NEVER;
   #heardAt = NEVER;
   #readAt = NEVER;
@@ -177,10 +179,11 @@ export class JournalEngine implements Engine {
         this.#receiveRow(rowOf(message));
         break;
       case Kind.Proposals:
-        for (const entry of entries) if (entry.type <= EntryType.ConfChange) this.#enqueue(entry, false);
+        for (const entry of entries)
+          if (entry.type === EntryType.Normal || isRegistryChange(entry)) this.#enqueue(entry, false);
         break;
       case Kind.Registration:
-        if (entries[0]?.type === EntryType.ConfChange && !registry.hasRegisteredAfter(from, index))
+        if (entries[0] && isRegistryChange(entries[0]) && !registry.hasRegisteredAfter(from, index))
           this.#enqueue(entries[0], true);
         break;
       case Kind.Read:
@@ -413,6 +416,8 @@ export class JournalEngine implements Engine {
     if (this.#replica.stopped) return;
     if (error instanceof JournalError || error instanceof BadSnapshotError) {
       this.#health.failed("read", error);
+      // The second connection may lead to a former primary, which lacks the newer snapshots.
+      if (error instanceof BadSnapshotError) this.#options.journal.reconnect();
       this.#pause(error instanceof JournalError ? Elections.Retry : Elections.Check);
     } else this.#replica.fatal(error);
   }
@@ -485,12 +490,15 @@ export class JournalEngine implements Engine {
     const { mark, registry } = this.#options;
     if (this.#quiet === undefined || !isSameRow(newest, this.#quiet.row))
       this.#quiet = { row: newest, since: clock.now() };
+    this.#seqAtStart ??= newest.seq;
     // Replicas with space come first.
     if (this.#hasPassed(Elections.Takeover * (deviceFull ? 2 : 1), this.#quiet.since)) return true;
     if (newest.successor !== NONE) return newest.successor === localId;
     if (newest.writer === NONE || newest.mark === mark) return true;
-    // Others might know of rows that the database has lost, and need the time to say so.
-    return newest.writer === localId && registry.others.length === 0;
+    if (newest.writer !== localId || registry.hasRegistered) return false;
+    // An older process of this name leads. If it still appends, only a takeover can end it. If it is dead, others
+    // might know of rows that the database has lost, and need the time to say so.
+    return newest.seq > this.#seqAtStart || registry.others.length === 0;
   }
 
   async #takeOver(head: Row, tail: readonly Row[]): Promise<void> {

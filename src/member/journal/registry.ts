@@ -7,6 +7,7 @@ import { AlarmType } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember, MemberChange } from "../../core/cluster/membership.ts";
 import { ConfChangeType } from "../../core/raft/conf-change.ts";
+import { decodeConfChange } from "../../core/raft/conf-change-codec.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import { advice, CannotGoOnError } from "../membership/advice.ts";
 import {
@@ -135,6 +136,12 @@ export class Registry implements ChangeApplier {
       new CannotGoOnError("a newer process has replaced this replica", advice(why, [step])),
     );
   }
+}
+
+/** True if `Registry.apply` accepts the entry. Any other membership entry in the journal would stop every replica. */
+export function isRegistryChange({ type, data }: Proposal): boolean {
+  if (type !== EntryType.ConfChange) return false;
+  return decodeConfChange(data)?.type === ConfChangeType.RemoveNode || memberWithUrls(data) !== undefined;
 }
 
 /** Of etcd's membership calls, only the removal of an absent replica has a meaning. */

@@ -127,6 +127,12 @@ export function shortHash({ hash }: Pick<JournalRow, "hash">): bigint {
   return viewOf(hash).getBigUint64(0, true);
 }
 
+export function shortHashBytes(short: bigint): Uint8Array {
+  const bytes = new Uint8Array(8);
+  viewOf(bytes).setBigUint64(0, short, true);
+  return bytes;
+}
+
 /** The bytes to hash, with room for the body at their end. */
 function newLinked(previousHash: Uint8Array, seq: number, epoch: number, bodyBytes: number): Uint8Array {
   const linked = allocate(LINK_BYTES + bodyBytes);

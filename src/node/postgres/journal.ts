@@ -32,8 +32,8 @@ export function postgresJournal(database: Database, main: Session, side: Session
     append: async (row, previousHash) =>
       (await write("append", [...rowValues(row), previousHash])) ? "committed" : "refused",
     read: async (seq, rowsMax) => pageOf(await read(pageQuery, [seq, rowsMax])),
-    async raiseAlarm({ replica, index, revision, problem }, generation) {
-      await write("raise_alarm", [replica, index, revision, problem, generation]);
+    raiseAlarm({ replica, index, revision, problem }, generation, missed) {
+      return write("raise_alarm", [replica, index, revision, problem, generation, missed?.seq, missed?.hash]);
     },
     reconnect() {
       main.reconnect();

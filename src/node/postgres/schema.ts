@@ -150,9 +150,11 @@ function logProcedures(s: string): string[] {
   const raiseAlarm = `
   ${lock(s)}
   INSERT INTO ${s}.alarms SELECT who, at_index, at_revision, what FROM ${s}.meta WHERE generation = in_generation
+      AND NOT EXISTS (SELECT FROM ${s}.log WHERE seq = missed_seq AND position(missed_hash IN hash) = 1)
+      AND (missed_seq < (SELECT min(seq) FROM ${s}.log)) IS NOT TRUE
     ON CONFLICT (replica) DO UPDATE
     SET applied_index = at_index, revision = at_revision, problem = coalesce(nullif(what, ''), alarms.problem);
-  done := true;`;
+  done := FOUND;`;
   const identity = "old_generation bigint, old_last bigint, new_cluster numeric, new_generation bigint";
   return [
     procedure(s, "append", `${ROW}, previous_hash bytea`, append),
@@ -160,7 +162,7 @@ function logProcedures(s: string): string[] {
     procedure(
       s,
       "raise_alarm",
-      "who text, at_index bigint, at_revision bigint, what text, in_generation bigint",
+      "who text, at_index bigint, at_revision bigint, what text, in_generation bigint,\n  missed_seq bigint, missed_hash bytea",
       raiseAlarm,
     ),
   ];
