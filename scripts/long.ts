@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 const STEPS = [
   "node dist/scripts/test.js",
   "node dist/scripts/fuzz.js --minutes 10",
+  `node dist/scripts/sim.js --journal --minutes 10 --seed ${randomInt(1, 1e9)}`,
   `node dist/scripts/sim.js --minutes 20 --seed ${randomInt(1, 1e9)}`,
   "node dist/scripts/planted.js",
   "node dist/scripts/fuzz-edge.js --minutes 10",

@@ -8,10 +8,10 @@ import { errorText } from "../src/base/error-text.ts";
 import { nodeDigest } from "../src/node/digest.ts";
 import { type SimulationResult, simulate } from "../src/sim/simulation.ts";
 
-type Report = SimulationResult & { readonly seed: number; readonly members: number };
+type Report = SimulationResult & Task;
 
 const SEEDS = 200;
-type Task = { readonly seed: number; readonly members: number };
+type Task = { readonly seed: number; readonly members: number; readonly journal: boolean };
 
 /**
  * Histories create many short-lived objects. A larger young generation halves the work of the garbage
@@ -29,8 +29,10 @@ const PROGRESS_MILLIS = 10_000;
 
 /** Half of the histories have one member; most of the others have three. */
 const MEMBERS_BY_TURNS = [1, 3, 1, 5, 1, 3, 1, 3] as const;
+/** On a journal the seed chooses the number of replicas. */
+const REPLICAS_BY_SEED = [1, 2, 3, 2, 1, 2, 3, 4] as const;
 
-async function simulateSeed({ seed, members }: Task): Promise<Report> {
+async function simulateSeed(task: Task): Promise<Report> {
   let turns = 0;
   // A nextTick callback also runs after all microtasks.
   const turn = (): Promise<void> =>
@@ -38,7 +40,10 @@ async function simulateSeed({ seed, members }: Task): Promise<Report> {
       if (++turns % EVENTS_PER_TURN === 0) setImmediate(resolve);
       else process.nextTick(resolve);
     });
-  return { seed, members, ...(await simulate({ seed, members, digest: nodeDigest(), turn })) };
+  return {
+    ...task,
+    ...(await simulate({ ...task, journal: task.journal ? {} : undefined, digest: nodeDigest(), turn })),
+  };
 }
 
 /** Runs in a job process: receives seeds one by one and reports each result. */
@@ -64,6 +69,7 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
   --seeds N     number of histories (${SEEDS})
   --minutes M   runs histories until the time is over
   --members N   number of members; by default alternates between one, three and five
+  --journal     one to four replicas on a hostile journal, in place of Raft
   --jobs N      processes that simulate (one per core)`;
 
 const OPTIONS = {
@@ -71,6 +77,7 @@ const OPTIONS = {
   seeds: { type: "string" },
   minutes: { type: "string" },
   members: { type: "string" },
+  journal: { type: "boolean" },
   jobs: { type: "string" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -80,7 +87,7 @@ function fail(problem: string): never {
   process.exit(2);
 }
 
-function readOptions(): (name: Exclude<keyof typeof OPTIONS, "help">) => number | undefined {
+function readOptions(): (name: Exclude<keyof typeof OPTIONS, "help" | "journal">) => number | undefined {
   try {
     const { values } = parseArgs({ options: OPTIONS });
     if (values.help === true) {
@@ -107,6 +114,7 @@ function main(): void {
     ? 1
     : (numberOption("seeds") ?? (minutes === undefined ? SEEDS : Number.POSITIVE_INFINITY));
   const members = numberOption("members");
+  const journal = process.argv.includes("--journal");
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;
@@ -119,7 +127,8 @@ function main(): void {
       return undefined;
     }
     const byTurns = one ? 1 : MEMBERS_BY_TURNS[next % MEMBERS_BY_TURNS.length]!;
-    const task = { seed: first + next++, members: members ?? byTurns };
+    const usual = journal ? REPLICAS_BY_SEED[(first + next) % REPLICAS_BY_SEED.length]! : byTurns;
+    const task = { seed: first + next++, members: members ?? usual, journal };
     job.send(task);
     return task;
   };
@@ -171,7 +180,7 @@ class Tally {
       return;
     }
     this.#failed++;
-    const cluster = report.members === 1 ? "" : `--members ${report.members} `;
+    const cluster = `${report.journal ? "--journal " : ""}--members ${report.members} `;
     console.log(`FAILED: npm run sim -- ${cluster}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);

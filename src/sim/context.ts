@@ -4,6 +4,7 @@ import type { Millis } from "../base/brand.ts";
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
 import type { SimClock } from "./clock.ts";
 import type { History } from "./history.ts";
+import type { SimDatabase } from "./journal/database.ts";
 import type { Machine } from "./machine.ts";
 import type { SimNetwork } from "./network.ts";
 import type { SeededRandom } from "./random.ts";
@@ -28,6 +29,8 @@ export type SimContext = {
   readonly members: readonly Machine[];
   /** Undefined for a single member. */
   readonly network: SimNetwork | undefined;
+  /** Undefined on Raft. */
+  readonly database: SimDatabase | undefined;
   /** A random machine that is up; undefined when there is none. */
   serving(): Machine | undefined;
   readonly history: History;

@@ -134,6 +134,15 @@ export class SimDisk implements Disk {
     };
   }
 
+  /** Replaces the disk of a machine that is off with an empty one. */
+  wipe(): void {
+    this.#names.clear();
+    this.#durableNames.clear();
+    this.#pendingNames = [];
+    this.#directories.clear();
+    this.#directories.add("/").add(".");
+  }
+
   flipBit(path: string, offset: number, bit: number): void {
     this.#inode(path).flip(offset, bit);
   }

@@ -11,6 +11,7 @@ import type { MemberOptions } from "../member/options.ts";
 import type { World } from "../member/world.ts";
 import type { MethodTable, RequestStream } from "../ports/call.ts";
 import type { Digest } from "../ports/digest.ts";
+import type { Journal } from "../ports/journal.ts";
 import { type Logger, silentLogger } from "../ports/logger.ts";
 import { HealthService } from "../service/health.ts";
 import { LocalCall, type LocalCallOptions } from "../service/local-call.ts";
@@ -18,6 +19,8 @@ import { methodTable } from "../service/methods.ts";
 import { LOG_LIMITS, type LogLimits } from "../storage/log/disk-budget.ts";
 import type { ClockDrift, ProcessClock, SimClock } from "./clock.ts";
 import { type Fault, type OperationKind, SimDisk } from "./disk.ts";
+import type { SimDatabase } from "./journal/database.ts";
+import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
 import { simPasswords } from "./passwords.ts";
 import type { SeededRandom } from "./random.ts";
@@ -79,6 +82,17 @@ export type MachineOptions = {
   readonly network?: SimNetwork;
   /** The speed of its clock relative to true time; 1 by default. */
   readonly clockRate?: number;
+  /** Undefined for a member on Raft. */
+  readonly journal?: JournalSettings | undefined;
+};
+
+export type JournalSettings = {
+  readonly database: SimDatabase;
+  readonly snapshotBytes: number;
+  /** The deadline of a call. */
+  readonly timeoutMillis: number;
+  /** Lets a test change what the journal answers. */
+  readonly wrap?: ((journal: Journal) => Journal) | undefined;
 };
 
 type Process = {
@@ -114,8 +128,8 @@ export class Machine {
   /** False: the process keeps running after its member was removed, and the test stops it. */
   endsWhenRemoved = true;
   readonly clockDrift: ClockDrift;
-  /** The member's id, computed from its options. */
-  readonly id: MemberId;
+  /** The member's id, computed from its options. On a journal it is known only after the first start. */
+  id: MemberId;
 
   constructor(options: MachineOptions) {
     this.#options = options;
@@ -211,8 +225,10 @@ export class Machine {
     const process: Process = { clock, alive: true, network: undefined, ended: new Set() };
     this.#process = process;
     try {
-      const member = await openMember(this.memberOptions, this.#createWorld(process));
-      if (!process.alive) return false;
+      // A start that waits for the journal never resolves when the process dies.
+      const died = new Promise<undefined>((resolve) => process.ended.add(() => resolve(undefined)));
+      const member = await Promise.race([openMember(this.memberOptions, this.#createWorld(process)), died]);
+      if (member === undefined || !process.alive) return false;
       this.#running = { member, methods: methodTable(member, new HealthService()) };
       member.wasRemoved.add(() => {
         if (this.endsWhenRemoved) this.remove();
@@ -314,6 +330,7 @@ export class Machine {
       logger: this.#options.logger ?? silentLogger,
       logLimits: SIM_LOG_LIMITS,
       ...this.#networkFor(process),
+      ...this.#journalFor(process),
       lockDatabase: async () => ({ unlock: async () => {} }),
       onFatal: (error) => {
         if (!process.alive) return;
@@ -325,11 +342,26 @@ export class Machine {
     };
   }
 
+  #journalFor(process: Process): Pick<World, "journal" | "journalSnapshotBytes"> {
+    if (this.#options.journal === undefined) return {};
+    const { database, snapshotBytes, timeoutMillis, wrap } = this.#options.journal;
+    const replica = this.memberOptions.name;
+    const journal = simJournal({
+      database,
+      replica,
+      trueClock: this.clock,
+      processClock: process.clock,
+      timeoutMillis,
+    });
+    return { journal: wrap?.(journal) ?? journal, journalSnapshotBytes: snapshotBytes };
+  }
+
   #networkFor(process: Process): Pick<World, "connect"> {
     const { network } = this.#options;
     if (network === undefined) return {};
     return {
       connect: (receiver, service) => {
+        this.id = receiver.localId;
         process.network = network.attach(receiver, service, this.memberOptions.peerUrls, process.clock);
         return process.network;
       },

@@ -1,9 +1,12 @@
-// The workloads and faults of simulated histories, for a single member and for clusters.
+// The workloads and faults of simulated histories, for a single member, for clusters and for replicas on a
+// journal.
 import type { FaultKind, Workload } from "./context.ts";
 import { bitFlip } from "./fault/bit-flip.ts";
+import { cutFromDatabase, databaseStorm, failover, lostStandby, outage } from "./fault/database.ts";
 import { diskFull, failedFlush, slowFlush } from "./fault/disk.ts";
 import { lateKeepAlive } from "./fault/late-keep-alive.ts";
 import { leaveBehind } from "./fault/leave-behind.ts";
+import { damage, wipe } from "./fault/lost-disk.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
@@ -52,4 +55,32 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   lateKeepAlive,
   splitVote,
   storm,
+];
+
+/** Replicas on a journal register by themselves, so no operator changes the membership. */
+export const JOURNAL_WORKLOADS: readonly Workload[] = [...WORKLOADS, leaderMoves, leaderHunt];
+
+/** Faults of replicas on a journal. */
+export const REPLICA_FAULTS: readonly FaultKind[] = [
+  ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, failedFlush].map(onSomeMember),
+  ...[wipe, wipe, damage].map(onSomeMember),
+  killMany,
+  restartAll,
+  pause,
+  pause,
+  partition,
+  lateKeepAlive,
+  storm,
+];
+
+/** They overlap with the faults of the replicas. */
+export const DATABASE_FAULTS: readonly FaultKind[] = [
+  failover,
+  failover,
+  failover,
+  databaseStorm,
+  databaseStorm,
+  lostStandby,
+  outage,
+  onSomeMember(cutFromDatabase),
 ];

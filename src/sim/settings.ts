@@ -3,7 +3,8 @@
 import { newCluster } from "../member/membership/initial-cluster.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { Digest } from "../ports/digest.ts";
-import { SIM_MEMBER_OPTIONS } from "./machine.ts";
+import { SimDatabase } from "./journal/database.ts";
+import { type JournalSettings, SIM_MEMBER_OPTIONS } from "./machine.ts";
 import type { SeededRandom } from "./random.ts";
 
 export function memberOptions(random: SeededRandom, isCluster: boolean): MemberOptions {
@@ -26,6 +27,19 @@ function clusterSettings(random: SeededRandom): Partial<MemberOptions> {
     fastLeaseKeepAlive: random.once(2),
     corruptCheckMillis: random.pick([0, 0, 1500]),
     compactHashCheckMillis: random.pick([0, 0, 1500]),
+  };
+}
+
+/** Short timeouts, so that a short history has many takeovers. */
+export function journalTimes(random: SeededRandom): Partial<MemberOptions> {
+  return { electionMillis: random.pick([300, 500]) };
+}
+
+export function journalSettings(random: SeededRandom, { electionMillis }: MemberOptions): JournalSettings {
+  return {
+    database: new SimDatabase(random.fork()),
+    snapshotBytes: random.pick([2000, 20_000, 1 << 20]),
+    timeoutMillis: electionMillis * random.pick([1, 2, 5]),
   };
 }
 

@@ -69,3 +69,12 @@ export function checkConfigurations(sim: SimContext): void {
   if (lists.size > 1)
     sim.history.violation(`members differ about who is one: ${[...lists.keys()].join(" | ")}`);
 }
+
+/** Every replica of a journal must list all replicas. */
+export function checkRegistrations({ members, history }: SimContext): void {
+  for (const machine of members) {
+    const listed = machine.memberIfAny?.replica.membership.members().length;
+    if (listed !== members.length)
+      history.violation(`${machine.process} lists ${listed} replicas at the end`);
+  }
+}

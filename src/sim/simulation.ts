@@ -6,6 +6,7 @@ import type { Digest } from "../ports/digest.ts";
 import { decodeLeaseLeasesResponse, encodeLeaseLeasesRequest } from "../wire/generated/etcdserverpb.ts";
 import { audit } from "./audit.ts";
 import { CommittedCheck } from "./check/committed.ts";
+import { DurableCheck } from "./check/durable.ts";
 import { checkCompactions, checkKeyValues, checkMonotone } from "./check/key-value.ts";
 import { LeaderCheck } from "./check/leader.ts";
 import { checkLeases } from "./check/lease.ts";
@@ -15,18 +16,29 @@ import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { type FaultKind, leading, type SimContext, sleep, type Workload } from "./context.ts";
 import { History } from "./history.ts";
-import { Machine } from "./machine.ts";
+import { EARLY_FAILOVERS } from "./journal/database.ts";
+import { type JournalSettings, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
 import { SeededRandom } from "./random.ts";
-import { CLUSTER_FAULTS, CLUSTER_WORKLOADS, FAULTS, WORKLOADS } from "./repertoire.ts";
-import { clusterOptions, memberOptions } from "./settings.ts";
-import { checkConfigurations, settle } from "./settle.ts";
+import {
+  CLUSTER_FAULTS,
+  CLUSTER_WORKLOADS,
+  DATABASE_FAULTS,
+  FAULTS,
+  JOURNAL_WORKLOADS,
+  REPLICA_FAULTS,
+  WORKLOADS,
+} from "./repertoire.ts";
+import { clusterOptions, journalSettings, journalTimes, memberOptions } from "./settings.ts";
+import { checkConfigurations, checkRegistrations, settle } from "./settle.ts";
 import { byRevision, WatchClient } from "./watch-client.ts";
 
 export type SimulationOptions = {
   readonly seed: number;
   /** 1 by default. */
   readonly members?: number;
+  /** Runs the members as replicas on a simulated journal, in place of Raft. */
+  readonly journal?: Pick<JournalSettings, "wrap"> | undefined;
   readonly digest: Digest;
   /** Resolves when all microtasks are done; usually setImmediate. */
   readonly turn: () => Promise<void>;
@@ -51,6 +63,8 @@ const HELD_MILLIS = 50;
 const SECONDS = [3, 6, 12] as const;
 /** Shorter for clusters, because several members are more work. */
 const CLUSTER_SECONDS = [3, 4, 6, 10] as const;
+/** Shorter again, because their election timeouts are. */
+const JOURNAL_SECONDS = [2, 3, 4, 6] as const;
 /** The maximal deviation of a clock's speed: more than that of any real clock. */
 const CLOCK_DRIFT_MAX = 0.02;
 /**
@@ -70,6 +84,9 @@ const END_TIMEOUT_MILLIS = 120_000;
  * Without pre-vote a returning member may disrupt several elections before a member with all entries wins.
  */
 const LEADERLESS_MILLIS_MAX = 30_000;
+
+/** What the injected faults of disks cause. */
+const EXPECTED_FATALS = /injected at|no space left|local data is damaged/;
 
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   return new Simulation(options).run();
@@ -92,10 +109,20 @@ class Simulation {
     this.#options = options;
     this.#random = new SeededRandom(options.seed);
     const members = options.members ?? 1;
-    const settings = memberOptions(this.#random.fork(), members > 1);
+    const isCluster = members > 1 || options.journal !== undefined;
+    const settings = {
+      ...memberOptions(this.#random.fork(), isCluster),
+      ...(options.journal && journalTimes(this.#random)),
+    };
+    const journal = options.journal && { ...journalSettings(this.#random, settings), ...options.journal };
     this.#settings = settings;
-    this.#checks =
-      members > 1 ? [LeaderCheck, CommittedCheck, MembersCheck].map((Check) => new Check(this.#history)) : [];
+    if (journal !== undefined)
+      this.#checks = [new LeaderCheck(this.#history), new DurableCheck(this.#history, journal.database)];
+    else
+      this.#checks =
+        members > 1
+          ? [LeaderCheck, CommittedCheck, MembersCheck].map((Check) => new Check(this.#history))
+          : [];
     const clocks = this.#random.fork();
     const drift = members > 1 && clocks.once(3) ? CLOCK_DRIFT_MAX : 0;
     const newMachine = (member = settings, network?: SimNetwork): Machine =>
@@ -104,10 +131,11 @@ class Simulation {
         random: this.#random.fork(),
         digest: options.digest,
         member,
+        journal,
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
         ...(network === undefined ? {} : { network }),
       });
-    const network = members > 1 ? new SimNetwork(this.#clock, this.#random.fork()) : undefined;
+    const network = isCluster ? new SimNetwork(this.#clock, this.#random.fork()) : undefined;
     const machines =
       network === undefined
         ? [newMachine()]
@@ -122,6 +150,7 @@ class Simulation {
         return machines.filter(({ gone }) => !gone);
       },
       network,
+      database: journal?.database,
       serving: () => {
         const up = machines.filter((machine) => machine.up);
         return up.length <= 1 || dice === undefined ? up[0] : dice.pick(up);
@@ -169,6 +198,8 @@ class Simulation {
       }
       await this.#options.turn();
       for (let i = 0; i < this.#checks.length; i++) this.#checks[i]!.look(this.#machines);
+      // An alarm has stopped the cluster for good.
+      if (this.#sim.database?.primary.durable.alarms.length) return this.#result();
     }
     if (!ended && steps <= stepsMax) this.#history.violation("nothing happens any more");
     return this.#result();
@@ -179,14 +210,13 @@ class Simulation {
     const random = this.#random;
     for (const machine of this.#machines) this.#startSupervisor(machine);
     this.#observeAll();
-    const chosen = random.pick(this.#isCluster ? CLUSTER_SECONDS : SECONDS);
+    const chosen = random.pick(this.#repertoire.seconds);
     const seconds = this.#options.seconds ?? chosen;
-    const usual = this.#isCluster ? CLUSTER_WORKLOADS : WORKLOADS;
-    const workloads = (this.#options.workloads ?? usual).map((workload) =>
+    const usual = this.#repertoire;
+    const workloads = (this.#options.workloads ?? usual.workloads).map((workload) =>
       this.#start(workload, random.fork()),
     );
-    // In a cluster two faults may overlap.
-    const nemeses = (this.#isCluster ? [0, 1] : [0]).map(() => this.#nemesis(random.fork()));
+    const nemeses = usual.faults.map((faults) => this.#nemesis(faults, random.fork()));
     await sleep(sim, seconds * 1000);
     sim.running = false;
     await Promise.race([Promise.all([...workloads, ...nemeses]), this.#endTimeout()]);
@@ -196,6 +226,27 @@ class Simulation {
     if (sim.callsWaiting > 0) this.#history.violation(`${sim.callsWaiting} calls are never answered`);
     if (this.#history.violations.length === 0) await this.#checkEnd();
     this.#finished = true;
+  }
+
+  /** Faults of different lists may overlap. */
+  get #repertoire(): {
+    seconds: readonly number[];
+    workloads: readonly Workload[];
+    faults: (readonly FaultKind[])[];
+  } {
+    if (this.#sim.database !== undefined)
+      return {
+        seconds: JOURNAL_SECONDS,
+        workloads: JOURNAL_WORKLOADS,
+        faults: [REPLICA_FAULTS, DATABASE_FAULTS],
+      };
+    if (this.#isCluster)
+      return {
+        seconds: CLUSTER_SECONDS,
+        workloads: CLUSTER_WORKLOADS,
+        faults: [CLUSTER_FAULTS, CLUSTER_FAULTS],
+      };
+    return { seconds: SECONDS, workloads: WORKLOADS, faults: [FAULTS] };
   }
 
   #start(workload: Workload, random: SeededRandom): Promise<void> {
@@ -209,13 +260,12 @@ class Simulation {
   }
 
   /** Injects a random selection of the faults, one at a time. */
-  async #nemesis(random: SeededRandom): Promise<void> {
+  async #nemesis(usual: readonly FaultKind[], random: SeededRandom): Promise<void> {
     const sim = this.#sim;
-    const usual = this.#isCluster ? CLUSTER_FAULTS : FAULTS;
     const faults = (this.#options.faults ?? usual).filter(
       () => this.#options.faults !== undefined || random.once(2),
     );
-    const pace = random.pick([100, 500, 2000]);
+    const pace = random.pick([0.1, 0.5, 2]) * this.#settings.electionMillis;
     while (sim.running && faults.length > 0) {
       await sleep(sim, random.below(pace));
       const fault = random.pick(faults);
@@ -233,6 +283,7 @@ class Simulation {
 
   #removeFaults(): void {
     this.#sim.network?.heal();
+    this.#sim.database?.heal();
     for (const machine of this.#sim.machines) {
       machine.resume();
       machine.fault = undefined;
@@ -276,12 +327,28 @@ class Simulation {
     while (!this.#finished) {
       await machine.whenOff();
       if (machine.gone) return;
+      if (sim.database !== undefined) this.#checkFatal(machine);
       if (sim.held.has(machine)) await sleep(sim, HELD_MILLIS);
       else {
         await sleep(sim, random.below(300));
         if (!machine.on && !machine.gone && !sim.held.has(machine)) await this.#startMachine(machine);
       }
     }
+  }
+
+  /** A restart would hide that a replica has ended itself for no good reason. */
+  #checkFatal({ fatal }: Machine): void {
+    if (fatal === undefined || EXPECTED_FATALS.test(`${fatal.message} ${fatal.cause}`)) return;
+    if (this.#hasMetOtherJournal(fatal)) return;
+    this.#history.violation(`a replica has ended itself: ${JSON.stringify(fatal)} ${fatal.stack}`);
+  }
+
+  /** After a failover during the journal's creation, the hosts differ. A start may then end; the next one works. */
+  #hasMetOtherJournal(error: unknown): boolean {
+    return (
+      this.#sim.database?.counts.has(EARLY_FAILOVERS) === true &&
+      /the database (no longer )?holds/.test(JSON.stringify(error))
+    );
   }
 
   async #startMachine(machine: Machine): Promise<void> {
@@ -291,15 +358,19 @@ class Simulation {
     try {
       if (!(await machine.start())) return;
     } catch (error) {
-      // Only a full disk may refuse a start.
-      if (wasFull || isFull()) await sleep(this.#sim, 200);
+      // Only a full disk or another journal may refuse a start.
+      if (wasFull || isFull() || this.#hasMetOtherJournal(error)) await sleep(this.#sim, 200);
       else this.#reportError("a start", error);
       return;
     }
     // A learner, or a member that has not joined yet, does not serve requests.
     if (this.#isCluster && machine.up && machine.member.replica.membership.local?.isLearner !== false) return;
+    const compacted = (): number | undefined => machine.memberIfAny?.replica.store.compactedRevision;
+    const compactedBefore = compacted();
     const read = await audit(machine);
     if (read === undefined) {
+      // A replica catches up so fast that a compaction can overtake the audit.
+      if (this.#sim.database !== undefined && compacted() !== compactedBefore) return;
       if (machine.up) this.#history.violation("a started member does not deliver what it has");
       return;
     }
@@ -339,7 +410,7 @@ class Simulation {
     const client = new SimClient(sim, Number.POSITIVE_INFINITY);
     if (this.#isCluster) {
       await this.#until(LEADERLESS_MILLIS_MAX, () => leading(sim) !== undefined);
-      await settle(sim, client);
+      if (sim.database === undefined) await settle(sim, client);
       // A newly elected leader restarts the full TTL of every lease.
       await this.#until(QUIET_MILLIS, () => sim.members.every(hasNoLease));
     }
@@ -350,7 +421,8 @@ class Simulation {
     await this.#until(2000, () => this.#haveAllApplied);
     const revision = sim.observed;
     await this.#compareHashes(client, revision);
-    if (this.#isCluster) checkConfigurations(sim);
+    if (sim.database !== undefined) checkRegistrations(sim);
+    else if (this.#isCluster) checkConfigurations(sim);
     for (const machine of sim.members) {
       await machine.stop();
       while (!machine.up) await sleep(sim, 10);
@@ -423,12 +495,12 @@ class Simulation {
         hash = (Math.imul(hash, 31) + part) >>> 0;
     }
     const fingerprint = `${records.length} calls, ${newestRevision} revisions, ${events} events, ${hash.toString(16)}`;
-    const { faults, network } = this.#sim;
+    const { faults, network, database } = this.#sim;
+    for (const [name, times] of database?.counts ?? []) faults.set(`journal: ${name}`, times);
     if (network !== undefined) {
       const { lost, doubled, cut, snapshots, copies } = network.counts;
       faults.set("messages lost", lost).set("messages doubled", doubled).set("messages cut off", cut);
-      faults.set("snapshots sent", snapshots);
-      faults.set("copies among them", copies);
+      if (database === undefined) faults.set("snapshots sent", snapshots).set("copies among them", copies);
     }
     return {
       violations,

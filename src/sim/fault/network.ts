@@ -27,7 +27,10 @@ export const killMany: FaultKind = {
     const { members } = sim;
     const first = random.below(members.length);
     const isSlow = random.once(2);
-    const count = isSlow && !random.once(3) ? members.length : random.between(2, members.length);
+    const count =
+      isSlow && !random.once(3)
+        ? members.length
+        : random.between(Math.min(2, members.length), members.length);
     if (isSlow) await fillSlowDisks(sim, random);
     for (let n = 0; n < count; n++) {
       const machine = members[(first + n) % members.length]!;
@@ -61,7 +64,7 @@ export const pause: FaultKind = {
     const machine = victim(sim, random);
     if (!machine.up) return;
     machine.pause();
-    countFault(sim, "pause");
+    countFault(sim, machine.leadsTerm > 0 ? "pause (leader)" : "pause");
     await sleep(sim, random.pick([100, 700, 1500, 4000]));
     machine.resume();
   },

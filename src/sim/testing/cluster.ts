@@ -16,7 +16,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { putRequest, rangeRequest } from "../client.ts";
 import { SimClock } from "../clock.ts";
-import { Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
+import { type JournalSettings, Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
 import { SimNetwork } from "../network.ts";
 import { SeededRandom } from "../random.ts";
 import { clusterOptions } from "../settings.ts";
@@ -30,11 +30,13 @@ export class Cluster {
   /** All log lines, each prefixed with its member's name. */
   readonly lines: string[] = [];
   readonly #random = new SeededRandom(7);
+  readonly #journal: JournalSettings | undefined;
 
-  constructor(members: number, settings: Partial<MemberOptions> = {}) {
+  constructor(members: number, settings: Partial<MemberOptions> = {}, journal?: JournalSettings) {
+    this.#journal = journal;
     this.network = new SimNetwork(this.clock, this.#random.fork());
     const all = { ...SIM_MEMBER_OPTIONS, ...settings };
-    for (const options of clusterOptions(all, members, nodeDigest())) this.#add(options);
+    for (const options of clusterOptions(all, members, nodeDigest())) this.add(options);
   }
 
   /**
@@ -42,18 +44,20 @@ export class Cluster {
    */
   async join(name: string, url: string, initialCluster: InitialCluster): Promise<Machine> {
     const settings = this.machines[0]!.memberOptions;
-    const machine = this.#add({ ...settings, name, peerUrls: [url], initialCluster });
+    const machine = this.add({ ...settings, name, peerUrls: [url], initialCluster });
     await this.finish("a start", machine.start());
     return machine;
   }
 
-  #add(member: MemberOptions): Machine {
+  /** Adds a machine that is off. */
+  add(member: MemberOptions): Machine {
     const log = (message: string): void => void this.lines.push(`${member.name} ${message}`);
     const machine = new Machine({
       clock: this.clock,
       random: this.#random.fork(),
       digest: nodeDigest(),
       member,
+      journal: this.#journal,
       network: this.network,
       logger: { ...silentLogger, info: log, warn: log, error: log },
     });
@@ -69,6 +73,15 @@ export class Cluster {
       assert.ok(this.clock.step(), "something happens");
       await turn();
     }
+  }
+
+  async pass(millis: number): Promise<void> {
+    let over = false;
+    this.clock.after(millis as never, () => {
+      over = true;
+    });
+    await turn();
+    await this.until("time passes", () => over, 2 * millis);
   }
 
   async finish<T>(what: string, promise: Promise<T>): Promise<T> {

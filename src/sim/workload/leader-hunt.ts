@@ -4,6 +4,8 @@ import { putRequest, rangeRequest, SimClient } from "../client.ts";
 import { sleep, type Workload } from "../context.ts";
 
 const POLL_MILLIS = 5;
+/** On a journal a new leader has applied everything, so only old leaders matter, and they last longer. */
+const JOURNAL_POLL_MILLIS = 25;
 /** How many puts are sent through one new leader while an old one still believes that it leads. */
 const PUTS_MAX = 5;
 
@@ -15,7 +17,7 @@ export const leaderHunt: Workload = {
     let newest = 0;
     let puts = 0;
     for (let n = 1; sim.running; n++) {
-      await sleep(sim, POLL_MILLIS);
+      await sleep(sim, sim.database === undefined ? POLL_MILLIS : JOURNAL_POLL_MILLIS);
       const leaders = sim.members.filter(({ up, leadsTerm }) => up && leadsTerm > 0);
       leaders.sort((a, b) => b.leadsTerm - a.leadsTerm);
       const [present, former] = leaders;

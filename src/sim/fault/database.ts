@@ -1,0 +1,78 @@
+// Faults of the database that keeps the journal. None of them loses an acknowledged row, so none may stop the
+// cluster. Durations are multiples of the election timeout, as the engine's own times are.
+import { countFault, type FaultKind, type SimContext, sleep } from "../context.ts";
+import { GOOD_DATABASE, type SimDatabase } from "../journal/database.ts";
+import type { SeededRandom } from "../random.ts";
+
+type Scene = {
+  readonly sim: SimContext;
+  readonly database: SimDatabase;
+  readonly random: SeededRandom;
+  /** Waits for less or more than a takeover needs. */
+  readonly wait: () => Promise<void>;
+};
+
+function databaseFault(name: string, inject: (scene: Scene) => Promise<void>): FaultKind {
+  return {
+    name,
+    inject: (sim, random) => {
+      countFault(sim, name);
+      const { electionMillis } = sim.machine.memberOptions;
+      const wait = (): Promise<void> => sleep(sim, electionMillis * random.pick([0.3, 1, 2.5, 6]));
+      return inject({ sim, database: sim.database!, random, wait });
+    },
+  };
+}
+
+function disturb({ conditions, random }: SimDatabase): void {
+  conditions.delayMillisMax = random.pick([1, 10, 60]);
+  conditions.lostAnswerOneIn = random.pick([0, 3, 10]);
+  conditions.lateRequestOneIn = random.pick([0, 3, 10]);
+  conditions.warningOneIn = random.pick([0, 1, 3]);
+  conditions.otherHostOneIn = random.pick([0, 0, 3]);
+}
+
+export const databaseStorm: FaultKind = databaseFault("database storm", async ({ database, wait }) => {
+  disturb(database);
+  await wait();
+  Object.assign(database.conditions, GOOD_DATABASE);
+});
+
+export const outage: FaultKind = databaseFault("database outage", async ({ database, random, wait }) => {
+  const { primary } = database;
+  primary.state = random.pick(["down", "silent", "full"] as const);
+  await wait();
+  if (primary === database.primary) primary.state = "up";
+});
+
+export const lostStandby: FaultKind = databaseFault(
+  "database without standby",
+  async ({ database, wait }) => {
+    database.primary.hasStandby = false;
+    await wait();
+    database.primary.hasStandby = true;
+  },
+);
+
+/** Mostly the standby is cut off first, so that rows show and then vanish. The former primary may run on. */
+export const failover: FaultKind = databaseFault("database failover", async ({ database, random, wait }) => {
+  if (!random.once(4)) {
+    database.primary.hasStandby = false;
+    disturb(database);
+    await wait();
+  }
+  const former = database.promote();
+  if (random.once(2)) await wait();
+  former.state = "down";
+  Object.assign(database.conditions, GOOD_DATABASE);
+});
+
+export const cutFromDatabase: FaultKind = databaseFault(
+  "database cut off",
+  async ({ sim, database, wait }) => {
+    const { name } = sim.machine.memberOptions;
+    database.cutOff.add(name);
+    await wait();
+    database.cutOff.delete(name);
+  },
+);

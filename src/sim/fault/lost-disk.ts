@@ -1,0 +1,32 @@
+// Wipes or damages the local disks of replicas on a journal. They must rebuild themselves without an operator.
+import { countFault, type FaultKind } from "../context.ts";
+import { usedBytes } from "../flips.ts";
+import { DATA_DIRECTORY } from "../machine.ts";
+
+const DIRECTORY = `${DATA_DIRECTORY}/member/cairn`;
+
+export const wipe: FaultKind = {
+  name: "wipe",
+  inject: async (sim, random) => {
+    for (const machine of random.once(4) ? sim.members : [sim.machine]) {
+      machine.powerLoss();
+      machine.disk.wipe();
+      countFault(sim, "wipe");
+    }
+  },
+};
+
+export const damage: FaultKind = {
+  name: "damage",
+  inject: async (sim, random) => {
+    const { machine } = sim;
+    if (!machine.up) return;
+    machine.kill();
+    const { disk } = machine;
+    const path = `${DIRECTORY}/${random.pick(await disk.list(DIRECTORY))}`;
+    const size = usedBytes(disk.bytesOf(path));
+    if (size === 0) return;
+    disk.flipBit(path, random.below(size), random.below(8));
+    countFault(sim, "damage");
+  },
+};

@@ -1,0 +1,127 @@
+// One connection of a process to the simulated database. Statements run in turn. A request travels in true time,
+// so it may arrive after its call has failed or its process has died; an answer waits while the process is paused.
+import { type Millis, millis } from "../../base/brand.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { JournalError, type JournalFailure } from "../../ports/journal.ts";
+import type { DatabaseServer, SimDatabase } from "./database.ts";
+import type { Tables } from "./tables.ts";
+
+export type Link = {
+  readonly database: SimDatabase;
+  readonly replica: string;
+  readonly trueClock: Clock;
+  readonly processClock: Clock;
+  readonly timeoutMillis: number;
+};
+
+/** Returns the new tables and the answer. */
+type Statement<T> = (server: DatabaseServer) => readonly [Tables, T];
+type Outcome<T> = { readonly value: T } | JournalFailure;
+
+export class Connection {
+  readonly #link: Link;
+  #host: number;
+  #server: DatabaseServer | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  #abort: (() => void) | undefined;
+  #closed = false;
+
+  constructor(link: Link) {
+    this.#link = link;
+    this.#host = link.database.random.below(link.database.hosts.length);
+  }
+
+  run<T>(statement: Statement<T>): Promise<T> {
+    const call = (): Promise<T> => this.#call(statement);
+    const result = this.#last.then(call, call);
+    this.#last = result;
+    return result;
+  }
+
+  disconnect(): void {
+    this.#server = undefined;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#abort?.();
+  }
+
+  async #call<T>(statement: Statement<T>): Promise<T> {
+    const { processClock, timeoutMillis } = this.#link;
+    if (this.#closed) throw new JournalError("unreachable", "the journal is closed");
+    const outcome = await new Promise<Outcome<T>>((resolve) => {
+      const timer = processClock.after(millis(timeoutMillis), () => resolve("timeout"));
+      this.#abort = () => resolve("unreachable");
+      this.#send(this.#connect(), statement, (answer) =>
+        processClock.after(this.#delay(), () => {
+          timer.cancel();
+          resolve(answer);
+        }),
+      );
+    });
+    if (typeof outcome !== "string") return outcome.value;
+    this.disconnect();
+    throw new JournalError(outcome, `the simulated database failed: ${outcome}`);
+  }
+
+  #connect(): DatabaseServer {
+    const { hosts, conditions } = this.#link.database;
+    if (this.#server !== undefined && !this.#happens(conditions.otherHostOneIn)) return this.#server;
+    for (let tried = 0; tried < hosts.length; tried++) {
+      this.#host = (this.#host + 1) % hosts.length;
+      if (hosts[this.#host]!.state !== "down") break;
+    }
+    this.#server = hosts[this.#host]!;
+    return this.#server;
+  }
+
+  #send<T>(server: DatabaseServer, statement: Statement<T>, answer: (outcome: Outcome<T>) => void): void {
+    const { database, replica, trueClock, timeoutMillis } = this.#link;
+    const { conditions, random } = database;
+    if (database.cutOff.has(replica)) return;
+    const isLate = this.#happens(conditions.lateRequestOneIn);
+    if (!isLate && !this.#happens(conditions.lostAnswerOneIn)) {
+      trueClock.after(this.#delay(), () => this.#execute(server, statement, answer));
+      return;
+    }
+    const delay = isLate ? millis(random.below(random.pick([20, 200, 3 * timeoutMillis]))) : this.#delay();
+    // Without a reset of the connection, the caller waits for its deadline.
+    const reset = random.once(8) ? undefined : (): void => answer("unreachable");
+    if (isLate) reset?.();
+    trueClock.after(delay, () => {
+      const before = server.tables;
+      this.#execute(server, statement, () => {});
+      if (server.tables !== before) database.count(isLate ? "writes landed late" : "writes unanswered");
+      if (!isLate) reset?.();
+    });
+  }
+
+  #execute<T>(server: DatabaseServer, statement: Statement<T>, answer: (outcome: Outcome<T>) => void): void {
+    const { database } = this.#link;
+    if (server.state === "silent") return;
+    if (server.state === "down" || server.state === "not durable") {
+      answer(server.state === "down" ? "unreachable" : "durability");
+      return;
+    }
+    if (server !== database.primary) database.count("calls to a former primary");
+    const [tables, value] = statement(server);
+    // A statement that changes nothing does not wait for the standby.
+    if (tables === server.tables) answer({ value });
+    else if (server.state === "full") answer("full");
+    else if (this.#happens(database.conditions.warningOneIn)) {
+      server.commit(tables);
+      database.count("warnings");
+      answer("unconfirmed");
+    } else server.commit(tables, () => answer({ value }));
+  }
+
+  #happens(oneIn: number): boolean {
+    return oneIn > 0 && this.#link.database.random.once(oneIn);
+  }
+
+  #delay(): Millis {
+    const { random, conditions } = this.#link.database;
+    return millis((random.between(10, 100) * conditions.delayMillisMax) / 100);
+  }
+}

@@ -1,0 +1,119 @@
+// A simulated database: a primary with a synchronous standby, and perhaps a former primary. A change can be read
+// at once, but is sure to survive a failover only when the standby has it. It must never be safer than
+// ports/journal.ts promises.
+import type { SeededRandom } from "../random.ts";
+import { EMPTY_TABLES, lastSeq, type Tables } from "./tables.ts";
+
+/** Probabilities are one in N (0 = never). */
+export type DatabaseConditions = {
+  delayMillisMax: number;
+  /** The statement runs, and its answer is lost. */
+  lostAnswerOneIn: number;
+  /** The call fails, and its statement runs later. */
+  lateRequestOneIn: number;
+  /** A wait for the standby is cancelled, so the commit ends with a warning. */
+  warningOneIn: number;
+  /** A pooler sends the call to the other host, unnoticed. */
+  otherHostOneIn: number;
+};
+
+export const GOOD_DATABASE: Readonly<DatabaseConditions> = {
+  delayMillisMax: 1,
+  lostAnswerOneIn: 0,
+  lateRequestOneIn: 0,
+  warningOneIn: 0,
+  otherHostOneIn: 0,
+};
+
+export const EARLY_FAILOVERS = "failovers before the first row";
+
+export class DatabaseServer {
+  /** What statements see. */
+  tables: Tables;
+  /** What its standby has confirmed. */
+  durable: Tables;
+  /** A silent server drops packets. One that is not durable is configured without a standby. */
+  state: "up" | "down" | "silent" | "full" | "not durable" = "up";
+  /** Commits that wait for the standby, oldest first. */
+  readonly waiting: { readonly tables: Tables; readonly confirmed: () => void }[] = [];
+  #hasStandby = true;
+
+  constructor(tables: Tables) {
+    this.tables = tables;
+    this.durable = tables;
+  }
+
+  get hasStandby(): boolean {
+    return this.#hasStandby;
+  }
+
+  set hasStandby(has: boolean) {
+    this.#hasStandby = has;
+    this.#replicate();
+  }
+
+  commit(tables: Tables, confirmed: () => void = () => {}): void {
+    this.tables = tables;
+    this.waiting.push({ tables, confirmed });
+    this.#replicate();
+  }
+
+  #replicate(): void {
+    if (!this.#hasStandby) return;
+    for (const { tables, confirmed } of this.waiting.splice(0)) {
+      this.durable = tables;
+      confirmed();
+    }
+  }
+}
+
+export class SimDatabase {
+  /** The two hosts of the replicas' URL. A standby accepts no call, so it appears as a server that is down. */
+  readonly hosts: DatabaseServer[] = [new DatabaseServer(EMPTY_TABLES), new DatabaseServer(EMPTY_TABLES)];
+  readonly conditions: DatabaseConditions = { ...GOOD_DATABASE };
+  /** Names of the replicas whose calls do not arrive. */
+  readonly cutOff = new Set<string>();
+  /** What the replicas have really met, by name. */
+  readonly counts = new Map<string, number>();
+  readonly random: SeededRandom;
+  #primary = 0;
+
+  constructor(random: SeededRandom) {
+    this.random = random;
+    this.heal();
+  }
+
+  get primary(): DatabaseServer {
+    return this.hosts[this.#primary]!;
+  }
+
+  /**
+   * Promotes the other host with `tables`; by default those of the standby, which may have received commits that
+   * it has not confirmed. Returns the former primary, which still runs but has no standby.
+   */
+  promote(tables?: Tables): DatabaseServer {
+    const former = this.primary;
+    former.hasStandby = false;
+    const received = this.random.once(2)
+      ? former.waiting[this.random.below(former.waiting.length + 1)]
+      : undefined;
+    this.#primary ^= 1;
+    this.primary.state = "down";
+    this.hosts[this.#primary] = new DatabaseServer(tables ?? received?.tables ?? former.durable);
+    this.count("rows vanished", lastSeq(former.tables) - lastSeq(this.primary.tables));
+    if (former.durable.identity === undefined) this.count(EARLY_FAILOVERS);
+    return former;
+  }
+
+  /** Ends all faults, and stops a former primary. */
+  heal(): void {
+    for (const host of this.hosts) host.state = host === this.primary ? "up" : "down";
+    this.primary.hasStandby = true;
+    this.cutOff.clear();
+    Object.assign(this.conditions, GOOD_DATABASE);
+  }
+
+  count(name: string, times = 1): void {
+    if (times > 0) this.counts.set(name, (this.counts.get(name) ?? 0) + times);
+  }
+}
