@@ -2,6 +2,7 @@
 // `node`. If the system does not allow it, the old name stays; it must never prevent a start.
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
+import { hidePasswords } from "./hidden-passwords.ts";
 import { IS_EXECUTABLE } from "./own-files.ts";
 
 /** `args` is the program followed by its arguments. */
@@ -10,7 +11,7 @@ export function nameProcess(args: readonly string[]): void {
   const name = basename(command, ".js");
   // The long name (/proc/PID/cmdline). It must not be longer than the original command line, so the script's
   // path is used as typed.
-  process.title = [command.replace(/\.js$/, ""), ...args.slice(1)].join(" ");
+  process.title = [command.replace(/\.js$/, ""), ...hidePasswords(args.slice(1))].join(" ");
   if (process.platform !== "linux") return;
   try {
     // The short name, which `ps -C` and `pgrep` compare. Node has just set it to the start of the long name.

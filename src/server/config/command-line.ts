@@ -2,6 +2,7 @@
 // without a value. The first argument without a dash ends the flags. Error texts are those of Go and etcd.
 
 import { goQuote } from "../../base/go/quote.ts";
+import { hidePassword } from "../../node/hidden-passwords.ts";
 import { experimentalFlag } from "./experimental-flags.ts";
 import { FLAG_BY_NAME, IGNORED_FLAGS } from "./flag-table.ts";
 import type { FlagValues } from "./flag-values.ts";
@@ -29,7 +30,7 @@ export function readCommandLine(
     const kind = flagKind(flag.name);
     if (kind === undefined) {
       if (flag.name === "help" || flag.name === "h") return { kind: "help" };
-      return wrong(`flag provided but not defined: -${flag.name}`);
+      return wrong(`flag provided but not defined: -${splitFlag(hidePassword(name)).name}`);
     }
     let value = flag.value;
     if (value === undefined && kind === "switch") value = "true";
@@ -42,7 +43,7 @@ export function readCommandLine(
 }
 
 function wrong(message: string): CommandLine {
-  return { kind: "wrong", message };
+  return { kind: "wrong", message: hidePassword(message) };
 }
 
 function splitFlag(text: string): { name: string; value: string | undefined } {

@@ -2,6 +2,7 @@
 // fatal conflict, as in etcd.
 
 import { goQuote } from "../../base/go/quote.ts";
+import { hidePassword } from "../../node/hidden-passwords.ts";
 import { byteOrder } from "../../node/metrics/format.ts";
 import { storeFlag } from "./command-line.ts";
 import { experimentalNames } from "./experimental-flags.ts";
@@ -50,15 +51,17 @@ export function readEnvironment(
     else if (flag !== undefined && value !== "") settings.push({ flag, variable, value });
     else
       complaints.push(
-        line("warn", "unrecognized environment variable", { "environment-variable": `${variable}=${value}` }),
+        line("warn", "unrecognized environment variable", {
+          "environment-variable": hidePassword(`${variable}=${value}`),
+        }),
       );
   }
   let problem: string | undefined;
   for (const { flag, variable, value } of settings.sort((a, b) => byteOrder(a.flag, b.flag))) {
     const wrong = storeFlag(flag, value, values, experimental);
-    const fields = { "variable-name": variable, "variable-value": value };
+    const fields = { "variable-name": variable, "variable-value": hidePassword(value, variable) };
     if (wrong === undefined) lines.push(line("info", "recognized and used environment variable", fields));
-    else problem = `invalid value ${goQuote(value)} for ${variable}: ${wrong}`;
+    else problem = hidePassword(`invalid value ${goQuote(value)} for ${variable}: ${wrong}`);
   }
   // Nothing is logged after a fatal line.
   const fatal = complaints.findIndex(({ level }) => level === "fatal");

@@ -4,6 +4,7 @@
 import { basename } from "node:path";
 import { goQuote } from "../../base/go/quote.ts";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../base/version.ts";
+import { hidePassword, hidePasswords } from "../../node/hidden-passwords.ts";
 import type { LevelName } from "../../node/logger/format.ts";
 import { DEFAULT_LOGGING, type LoggingOptions } from "../../node/logger/logger.ts";
 import type { Fields } from "../../ports/logger.ts";
@@ -61,7 +62,8 @@ export function parseConfig(sources: Sources): Outcome {
   }
   const attempt = new Attempt(sources, values, experimental);
   const positional = line.rest[0];
-  if (positional !== undefined) return attempt.fail(`${goQuote(positional)} is not a valid flag`);
+  if (positional !== undefined)
+    return attempt.fail(`${goQuote(hidePassword(positional))} is not a valid flag`);
   if (values.bool("version"))
     return { kind: "printed", exitCode: 0, stdout: versionText(sources.args[0] ?? ""), stderr: "" };
   return attempt.run();
@@ -91,7 +93,7 @@ class Attempt {
     const values = this.#values;
     const problem = this.#validate(values, path);
     if (problem !== undefined) return problem;
-    this.#log("info", "Running: ", { args: this.#sources.args });
+    this.#log("info", "Running: ", { args: hidePasswords(this.#sources.args) });
     const unsupported = unsupportedProblem(values);
     if (unsupported !== undefined) return this.#fatal(unsupported);
     this.#applyDefaults(values);
@@ -110,7 +112,7 @@ class Attempt {
   fail(problem: string): Outcome {
     // If the configuration file is wrong, etcd logs with its default logger.
     const standard = this.#fromFile;
-    this.#log("info", "Running: ", { args: this.#sources.args }, standard);
+    this.#log("info", "Running: ", { args: hidePasswords(this.#sources.args) }, standard);
     this.#log("warn", PARSE_FAILED, { error: problem }, standard);
     if (problem === ADVERTISE_REQUIRED) {
       this.#log("warn", "advertise client URLs are not set", { error: problem }, standard);
@@ -149,8 +151,14 @@ class Attempt {
     const file = readConfigFile(path, this.#sources, fresh, this.#experimental);
     if (file.kind === "exit")
       return { kind: "printed", exitCode: file.code, stdout: "", stderr: file.stderr };
+    const ignoredUrl = this.#values.text("journal-url") || this.#sources.environment["ETCD_JOURNAL_URL"];
     this.#values.replaceWith(fresh);
     if (file.kind === "problem") return this.fail(file.problem);
+    // Ignoring it like the others would start an empty Raft cluster.
+    if (ignoredUrl && fresh.text("journal-url") === "")
+      return this.fail(
+        "with a configuration file, flags and variables are ignored: move journal-url into the file",
+      );
     this.#clientAllowedCommonNames = file.clientAllowedCommonNames;
     this.#ignoredInFile = file.ignored;
     return this.#applyExperimental(file.gatesText);

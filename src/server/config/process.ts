@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { goQuote } from "../../base/go/quote.ts";
 import { goFileError } from "../../node/go-file-error.ts";
+import { hidePasswords } from "../../node/hidden-passwords.ts";
 import { findDefaultHost } from "../../node/host/default-route.ts";
 import {
   createLogger,
@@ -64,7 +65,7 @@ function openLogger(options: LoggingOptions, standard: NodeLogger, args: readonl
     const path = error instanceof Error && "path" in error ? String(error.path) : undefined;
     const words = goFileError(error);
     const reason = path === undefined ? words : `open sink ${goQuote(path)}: open ${path}: ${words}`;
-    standard.info("Running: ", { args });
+    standard.info("Running: ", { args: hidePasswords(args) });
     standard.warn("failed to verify flags", { error: reason });
     standard.flushSync();
     return process.exit(1);

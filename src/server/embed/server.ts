@@ -10,6 +10,7 @@ import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
 import type { OpenDashboard } from "../../node/dashboard-host.ts";
+import { hidePasswords } from "../../node/hidden-passwords.ts";
 import { swapProblem } from "../../node/host/swap.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
@@ -42,7 +43,7 @@ export function startServer(
   openDashboard?: OpenDashboard,
 ): Promise<Server> {
   return withJournal(config, logger, (journal) =>
-    startParts(config, logger, { args, openDashboard, journal }),
+    startParts(config, logger, { args: hidePasswords(args), openDashboard, journal }),
   );
 }
 

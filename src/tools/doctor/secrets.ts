@@ -1,5 +1,6 @@
 // Removes secrets from an observation: passwords, tokens and private keys in flags, log lines, URLs and error
 // texts. The collectors read many sources that may quote one, so everything passes through here.
+import { hidePassword } from "../../node/hidden-passwords.ts";
 
 const MARK = "…";
 
@@ -22,7 +23,10 @@ export function withoutSecrets<T>(value: T): T {
 }
 
 function cleaned(value: unknown, name: string): unknown {
-  if (typeof value === "string") return SECRET_NAME.test(name) && value !== "" ? MARK : cleanText(value);
+  if (typeof value === "string")
+    return SECRET_NAME.test(name) && value !== ""
+      ? MARK
+      : cleanText(hidePassword(value, /journal.url/i.test(name) ? name : ""));
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map((one) => cleaned(one, name));
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, cleaned(one, key)]));

@@ -1,0 +1,34 @@
+// Hides passwords in arguments and variables before they are logged or shown. A URL may be malformed, so in doubt
+// too much is hidden. The result is never longer, because a process title cannot grow.
+
+const MARK = "*";
+
+/** `name` is that of the flag or variable whose value `text` is, unless `text` begins with it. */
+export function hidePassword(text: string, name = ""): string {
+  const whole = name === "" ? text : `${name}=${text}`;
+  let hidden = whole
+    .replace(/^([\w-]+[-_]password=).+/is, `$1${MARK}`)
+    .replace(/^([\w-]+[-_]user=[^:]*:).+/is, `$1${MARK}`);
+  const url = /postgres(?:ql)?:\/\//i.exec(hidden) ?? /journal[-_]url=(?:\w+:\/\/)?/i.exec(hidden);
+  if (url !== null) {
+    const start = url.index + url[0].length;
+    hidden = hidden.slice(0, start) + hideInUrl(hidden.slice(start));
+  }
+  return hidden.slice(whole.length - text.length);
+}
+
+export function hidePasswords(args: readonly string[]): string[] {
+  return args.map((word, at) =>
+    hidePassword(word, /^-[\w-]+$/.exec(word.startsWith("--") ? "" : (args[at - 1] ?? ""))?.[0]),
+  );
+}
+
+/** Hides from the first colon to the last @, and all after a parameter that is a password. */
+function hideInUrl(rest: string): string {
+  const parameter = /password\s*=(?=.)/is.exec(rest);
+  const end = parameter === null ? rest.length : parameter.index + parameter[0].length;
+  const [from, to] = [rest.indexOf(":") + 1, rest.lastIndexOf("@")];
+  const tail = parameter === null ? "" : MARK;
+  if (from === 0 || from >= Math.min(to, end)) return rest.slice(0, end) + tail;
+  return rest.slice(0, from) + MARK + (to < end ? rest.slice(to, end) + tail : "");
+}

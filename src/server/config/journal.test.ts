@@ -1,0 +1,90 @@
+// Goal: the journal's flags work from every source, and no output about the configuration has a password.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { hidePassword } from "../../node/hidden-passwords.ts";
+import { parseTarget } from "../../node/postgres/url.ts";
+import { type Outcome, parseConfig } from "./parse.ts";
+
+function run(args: string[], environment: Record<string, string> = {}, file = ""): Outcome {
+  return parseConfig({
+    args: ["etcd", ...args],
+    environment,
+    readFile: () => file,
+    defaultHost: () => ({ host: "192.0.2.7" }),
+  });
+}
+
+function output(outcome: Outcome): string {
+  return outcome.kind === "printed" ? outcome.stderr : JSON.stringify(outcome.logged.lines);
+}
+
+test("flags, variables and the file select the journal", () => {
+  const url = "postgres://db/a";
+  for (const outcome of [
+    run(["--journal-url", url, "--journal-schema=one"]),
+    run([], { ETCD_JOURNAL_URL: url, ETCD_JOURNAL_SCHEMA: "one" }),
+    run(["--config-file=f"], {}, `journal-url: ${url}\njournal-schema: one`),
+  ]) {
+    assert(outcome.kind === "config");
+    assert.deepEqual(outcome.config.journal, { url, schema: "one", durability: "standby" });
+    assert.doesNotMatch(output(outcome), /is ignored with/);
+  }
+});
+
+test("flags that contradict each other are refused, and those of Raft's first start are ignored", () => {
+  const url = "--journal-url=postgres://db/a";
+  for (const [outcome, kind, text] of [
+    [run(["--journal-url="]), "failed", /--journal-url is empty/],
+    [run(["--journal-durability=storage"]), "failed", /--journal-url is empty/],
+    [run([url, "--force-new-cluster"]), "failed", /cairn journal recover/],
+    [run(["--config-file=f"], {}, "journal-url: x\njournal-durability: none"), "failed", /single-copy/],
+    [run(["--config-file=f", url], {}, "name: a"), "failed", /into the file/],
+    [run(["--config-file=f"], { ETCD_JOURNAL_URL: "x" }, "name: a"), "failed", /into the file/],
+    [run([url, "--initial-cluster=a=http://b:1"]), "config", /--initial-cluster is ignored/],
+  ] as const) {
+    assert.equal(outcome.kind, kind);
+    assert.match(output(outcome), text);
+  }
+});
+
+test("no piece of a password is shown, however it is mistyped", () => {
+  for (const middle of ["", ..."@/?&=:% \"'\\#,\n", "://", "password=", "?a=", "/?", "@h/"]) {
+    const password = `SECRET${middle}SECRET`;
+    const urls = [
+      `postgres://u:${password}@h:1/d`,
+      `postgresql://h:1/d?password=${password}`,
+      `postgres://h?sslpassword=${password}`,
+    ];
+    for (const url of urls) {
+      for (const args of [
+        ["--journal-url", url],
+        [`-journal-url=${url}`],
+        [url],
+        [`--journal-url ${url}`],
+        ["--journal-durability", url],
+      ])
+        assert.doesNotMatch(output(run(args)), /SECRET/);
+      for (const name of ["ETCD_JOURNAL_URL", "ETCD_JORNAL_URL", "ETCD_JOURNAL_DURABILITY"])
+        assert.doesNotMatch(output(run([], { [name]: url })), /SECRET/);
+      let shown: string;
+      try {
+        const { hosts, parameters } = parseTarget(url, {});
+        shown = JSON.stringify([hosts, parameters["user"], parameters["dbname"]]);
+      } catch (error) {
+        shown = String(error);
+      }
+      assert.doesNotMatch(shown, /SECRET/, url);
+    }
+  }
+  for (const args of [
+    ["--journal-url", "host=h password=SECRET"],
+    ["--journal-url", "u:SECRET@h/d"],
+    ["--discovery-password", "SECRET", "--discovery-user=u:SECRET"],
+  ])
+    assert.doesNotMatch(output(run(args)), /SECRET/);
+  assert.equal(
+    hidePassword("postgres://u:p@a:1,b:2/d?sslmode=require"),
+    "postgres://u:*@a:1,b:2/d?sslmode=require",
+  );
+  assert.equal(hidePassword("postgres://u@a:1/d"), "postgres://u@a:1/d");
+});
