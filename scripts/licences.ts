@@ -1,6 +1,6 @@
 // Collects the licences of the packages that a bundle contains (decision 146). It has no list of packages: the
 // bundler says what it has read.
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 
 /** Written by every build, for dist/bin and dist/lib. */
@@ -23,10 +23,14 @@ function sectionOf(folder: string): string {
   const read = (file: string): string => readFileSync(resolve(folder, file), "utf8").trim();
   const { name, version, license } = JSON.parse(read("package.json"));
   const files = readdirSync(folder).filter((file) => /^(licen[sc]e|notice|copying)/i.test(file));
+  const texts = files.map(read);
+  // Some packages have the text only at the end of their README.
+  if (texts.length === 0 && existsSync(resolve(folder, "README.md")))
+    texts.push(...(/^Copyright .*Permission is hereby granted.*/ms.exec(read("README.md")) ?? []));
   // The text of Apache-2.0 names no owner, and ships as our own LICENSE.
-  if (files.length === 0 && license !== "Apache-2.0")
+  if (texts.length === 0 && license !== "Apache-2.0")
     throw new Error(
       `${name} has no licence text that could ship with it: use another package, or do not bundle it`,
     );
-  return [`== ${name} ${version} (${license})`, ...files.map(read), ""].join("\n\n");
+  return [`== ${name} ${version} (${license})`, ...texts, ""].join("\n\n");
 }
