@@ -148,7 +148,8 @@ export function isRegistryChange({ type, data }: Proposal): boolean {
 export function replicaRequests(replica: Replica): MemberRequests {
   return {
     add: (_member, waiter) => waiter.failed(REGISTERS_ITSELF),
-    update: (_id, _peerUrls, waiter) => waiter.failed(REGISTERS_ITSELF),
+    update: (id, _peerUrls, waiter) =>
+      waiter.failed(replica.membership.member(id) === undefined ? errors.memberNotFound : REGISTERS_ITSELF),
     promote: (id, waiter) =>
       waiter.failed(
         replica.membership.member(id) === undefined ? errors.memberNotFound : errors.memberNotLearner,
