@@ -10,6 +10,7 @@ import { BadSnapshotError } from "../../member/journal/snapshot-transfer.ts";
 import { DURABILITIES } from "../../node/postgres/durability.ts";
 import { openPostgresJournal } from "../../node/postgres/open.ts";
 import { schemaSql } from "../../node/postgres/schema.ts";
+import { nameProcess } from "../../node/process-name.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { type Journal, JournalError } from "../../ports/journal.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";
@@ -246,6 +247,8 @@ Give passwords in PGPASSWORD or ~/.pgpass. TMPDIR needs room for three times the
 
 export async function main(words: readonly string[]): Promise<number> {
   reportUnexpected("cairn journal");
+  // Hides a password from ps.
+  nameProcess(process.argv.slice(1));
   // Anywhere else, an error would quote the URL as an unknown command, flag or file.
   const isMisplaced = (word: string, at: number): boolean =>
     word.includes("://") &&
