@@ -37,7 +37,10 @@ import { gatewayCases } from "./cases/gateway.ts";
 import { importCases } from "./cases/import.ts";
 import { inspectCases } from "./cases/inspect.ts";
 import { installCases } from "./cases/install.ts";
+import { journalConnectCases } from "./cases/journal-connect.ts";
+import { journalDriverCases } from "./cases/journal-driver.ts";
 import { journalMoveCases } from "./cases/journal-moves.ts";
+import { journalSuiteCases } from "./cases/journal-suites.ts";
 import { kineCases } from "./cases/kine.ts";
 import { labCases } from "./cases/lab.ts";
 import { memberRecoveryCases } from "./cases/member-recovery.ts";
@@ -91,6 +94,9 @@ const all: readonly Case[] = [
   ...framingCases,
   ...garbageCases,
   ...gatewayCases,
+  ...journalDriverCases,
+  ...journalConnectCases,
+  ...journalSuiteCases,
   ...differentialCases,
   ...crashCases,
   ...clusterCases,

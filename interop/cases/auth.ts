@@ -14,7 +14,7 @@ import {
   encodeAuthenticateRequest,
 } from "../../src/wire/generated/etcdserverpb.ts";
 import { type AuthRequest, authRequests, EMPTY_LEASE, USED_LEASE } from "../lib/auth-requests.ts";
-import { type Case, check, equal, withBoth } from "../lib/case.ts";
+import { type Case, check, equal, type Settings, withBoth } from "../lib/case.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { withCluster } from "../lib/cluster-case.ts";
 import { mustRun } from "../lib/command.ts";
@@ -93,11 +93,17 @@ async function send(client: RawClient, { path, body, responses }: AuthRequest): 
 }
 
 /** Sends the same requests to both servers, one after the other, and returns the differences. */
-async function differences(clients: readonly [RawClient, RawClient], who: string): Promise<string[]> {
+async function differences(
+  clients: readonly [RawClient, RawClient],
+  who: string,
+  follows: boolean,
+): Promise<string[]> {
   const found: string[] = [];
   for (const request of authRequests()) {
     const [expected, got] = await Promise.all([send(clients[0], request), send(clients[1], request)]);
-    if (expected !== got) found.push(`${who}: ${request.name}: etcd "${expected}", subject "${got}"`);
+    // The etcd beside it leads, so it goes on to look at the target.
+    const wanted = follows ? expected.replace("bad leader transferee", "not leader") : expected;
+    if (wanted !== got) found.push(`${who}: ${request.name}: etcd "${expected}", subject "${got}"`);
   }
   return found;
 }
@@ -106,6 +112,7 @@ async function differences(clients: readonly [RawClient, RawClient], who: string
 async function compareCallers(
   servers: readonly [Server, Server],
   callers: ReadonlyMap<string, readonly [string | undefined, string | undefined]>,
+  follows: boolean,
 ): Promise<void> {
   const found: string[] = [];
   for (const [who, [first, second]] of callers) {
@@ -113,7 +120,7 @@ async function compareCallers(
       new RawClient(servers[0].endpoint, first),
       new RawClient(servers[1].endpoint, second),
     ] as const;
-    found.push(...(await differences(clients, who)));
+    found.push(...(await differences(clients, who, follows)));
     for (const client of clients) client.close();
   }
   const calls = callers.size * authRequests().length;
@@ -143,7 +150,7 @@ async function tokenOf(endpoint: string, name: string, password: string): Promis
     : `${status.code} ${status.message}`;
 }
 
-async function compareSimple(subject: ServerCommand): Promise<void> {
+async function compareSimple({ subject, replica }: Settings): Promise<void> {
   await withBoth(subject, { extra: CHEAP }, async (real, server) => {
     const both = [real, server] as const;
     await Promise.all(both.map(({ endpoint }) => createUsers(endpoint)));
@@ -165,7 +172,7 @@ async function compareSimple(subject: ServerCommand): Promise<void> {
     ]);
     for (const user of [...Object.keys(USERS), "admin", "root"])
       callers.set(user, [await logIn(real.endpoint, user), await logIn(server.endpoint, user)]);
-    await compareCallers(both, callers);
+    await compareCallers(both, callers, replica === "follower");
   });
 }
 
@@ -178,7 +185,7 @@ function jwt(secret: string, alg: string, claims: object): string {
   return `${signed}.${signature}`;
 }
 
-async function compareSigned(subject: ServerCommand): Promise<void> {
+async function compareSigned({ subject, replica }: Settings): Promise<void> {
   const dir = makeRunDir("jwt");
   const secret = "0123456789abcdef0123456789abcdef";
   const file = join(dir, "key");
@@ -210,7 +217,7 @@ async function compareSigned(subject: ServerCommand): Promise<void> {
       add("another algorithm", jwt(secret, "HS512", claims));
       add("another key", jwt("other", "HS256", claims));
       add("no claims", jwt(secret, "HS256", {}));
-      await compareCallers(both, callers);
+      await compareCallers(both, callers, replica === "follower");
       // A token that one server has signed is valid at the other.
       for (const [signer, other] of [both, [server, real]] as const) {
         const reader = new ServiceClient({
@@ -268,7 +275,7 @@ async function addLateUser(endpoint: string): Promise<void> {
 }
 
 /** Members of both programs apply the same requests, permitted or not, and stay equal. */
-async function mixedCluster(commands: readonly ServerCommand[]): Promise<void> {
+export async function mixedCluster(commands: readonly ServerCommand[]): Promise<void> {
   await withCluster(
     commands,
     async (cluster) => {
@@ -339,13 +346,13 @@ export const authCases: readonly Case[] = [
   {
     name: "auth: every call of every kind of user ends as in etcd",
     limitMs: 900_000,
-    run: ({ subject }) => compareSimple(subject),
+    run: compareSimple,
   },
   {
     name: "auth: every call with a signed token ends as in etcd",
     repeats: true,
     limitMs: 900_000,
-    run: ({ subject }) => compareSigned(subject),
+    run: compareSigned,
   },
   {
     name: "auth: two members and one of etcd keep equal users, roles and keys",

@@ -7,10 +7,11 @@ import { peer } from "../peers.ts";
 function suite(tls: boolean): Case {
   return {
     name: `clientv3: etcd's Go client and its packages${tls ? " under TLS" : ""}`,
-    run: ({ subject }) =>
-      withServer(subject, { tls }, async (server) => {
+    run: ({ subject, replica }) =>
+      withServer(subject, { tls, name: "tested" }, async (server) => {
         const certificates = server.options.tls;
         const argv = [await peer("clientv3-suite"), "-endpoint", server.clientUrl];
+        argv.push("-name=tested", `-follower=${replica === "follower"}`);
         if (certificates !== undefined) {
           argv.push(
             "-cacert",

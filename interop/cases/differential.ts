@@ -7,13 +7,15 @@ import { peer } from "../peers.ts";
 
 const advertise = { client: "http://127.0.0.1:24599", peer: "http://127.0.0.1:24598" };
 
-async function compare({ subject, seed, operations, quick }: Settings, tls: boolean): Promise<void> {
+async function compare({ subject, seed, operations, quick, replica }: Settings, tls: boolean): Promise<void> {
   const reference = await realEtcd();
   const count = tls ? Math.min(operations, quick ? 1_000 : 10_000) : operations;
   await withServer(reference, { tls, advertise }, async (real) => {
-    await withServer(subject, { tls, advertise }, async (server) => {
+    await withServer(subject, replica === undefined ? { tls, advertise } : { tls }, async (server) => {
       const argv = [await peer("differential"), "-reference", real.endpoint, "-subject", server.endpoint];
-      argv.push("-seed", `${seed}`, "-ops", `${count}`, "-strict-ids");
+      argv.push("-seed", `${seed}`, "-ops", `${count}`);
+      // A journal chooses its own ids and terms.
+      argv.push(`-strict-ids=${replica === undefined}`, `-follower=${replica === "follower"}`);
       if (tls) return checkTls(argv, real.options.tls!, server.options.tls!);
       await mustBeEqual(argv);
     });

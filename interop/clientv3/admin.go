@@ -26,7 +26,8 @@ func status(t *t) {
 	t.must(err)
 	t.check(strings.HasPrefix(s.Version, "3."), "version "+s.Version)
 	t.check(s.DbSize > 0 && s.DbSizeInUse > 0 && s.DbSizeInUse <= s.DbSize, fmt.Sprintf("sizes %d and %d", s.DbSize, s.DbSizeInUse))
-	t.equal(s.Leader, s.Header.MemberId, "leader of one member")
+	t.check(s.Leader != 0, "there is a leader")
+	t.equal(s.Leader != s.Header.MemberId, *follower, "another member leads")
 	t.check(s.RaftIndex > 0 && s.RaftAppliedIndex > 0 && s.RaftTerm > 0, "raft figures")
 }
 
@@ -61,13 +62,24 @@ func snapshot(t *t) {
 func members(t *t) {
 	list, err := t.client.MemberList(t)
 	t.must(err)
-	t.equal(len(list.Members), 1, "members")
-	t.equal(list.Members[0].Name, "default", "name")
+	count := 1
+	if *follower {
+		count = 2
+	}
+	t.equal(len(list.Members), count, "members")
+	var urls []string
+	names := map[uint64]string{}
+	for _, member := range list.Members {
+		urls = append(urls, member.ClientURLs...)
+		names[member.ID] = member.Name
+	}
+	t.equal(names[list.Header.MemberId], *memberName, "name")
+	defer t.client.SetEndpoints(t.client.Endpoints()...)
 	local, err := t.client.MemberList(t, clientv3.WithSerializable())
 	t.must(err)
 	t.equal(local.Members[0].ID, list.Members[0].ID, "serializable list")
 	t.must(t.client.Sync(t))
-	t.equal(t.client.Endpoints(), list.Members[0].ClientURLs, "synced endpoints")
+	t.equal(t.client.Endpoints(), urls, "synced endpoints")
 	t.put("after", "sync")
 }
 

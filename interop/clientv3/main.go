@@ -66,6 +66,11 @@ func (t *t) get(key string, options ...clientv3.OpOption) *clientv3.GetResponse 
 	return response
 }
 
+var (
+	memberName = flag.String("name", "default", "the server's name")
+	follower   = flag.Bool("follower", false, "the server follows a second member")
+)
+
 func main() {
 	endpoint := flag.String("endpoint", "127.0.0.1:2379", "the server")
 	authority := flag.String("cacert", "", "TLS: the authority")

@@ -18,6 +18,7 @@ type run struct {
 	seed      int64
 	operation int
 	strict    bool
+	follower  bool
 	verbose   bool
 	maxDiffs  int
 	diffs     int
@@ -38,6 +39,7 @@ func main() {
 	flag.Int64Var(&r.seed, "seed", time.Now().UnixNano()%1_000_000, "seed of the random requests")
 	flag.StringVar(&reference, "reference", "127.0.0.1:2379", "the real etcd, fresh")
 	flag.StringVar(&subject, "subject", "127.0.0.1:22379", "the server under test, fresh")
+	flag.BoolVar(&r.follower, "follower", false, "the subject does not lead: leave out MoveLeader")
 	flag.BoolVar(&r.strict, "strict-ids", false, "cluster id, member id and term must be equal too")
 	flag.BoolVar(&r.verbose, "verbose", false, "print every request")
 	flag.IntVar(&r.maxDiffs, "max-diffs", 10, "stop after this many differences")

@@ -151,6 +151,9 @@ func (r *run) oddCall() error {
 		urls := [][]string{nil, {""}, {"127.0.0.1:1"}, {"ftp://127.0.0.1:1"}, {"http://127.0.0.1"}}[r.gen.rng.Intn(5)]
 		return r.odd(clusterMethods+"MemberUpdate", &pb.MemberUpdateRequest{ID: unknown, PeerURLs: urls}, &pb.MemberUpdateResponse{})
 	case 5:
+		if r.follower {
+			return nil
+		}
 		return r.odd(maintenanceMethods+"MoveLeader", &pb.MoveLeaderRequest{TargetID: unknown}, &pb.MoveLeaderResponse{})
 	case 6:
 		action := pb.DowngradeRequest_DowngradeAction(r.gen.rng.Intn(4))

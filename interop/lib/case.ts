@@ -8,6 +8,8 @@ import { realEtcd, Server, type ServerCommand, type ServerOptions } from "./serv
 export interface Settings {
   /** The server under test. */
   readonly subject: ServerCommand;
+  /** Set if it runs on a journal: alone, or beside one replica that leads. */
+  readonly replica?: "leader" | "follower";
   readonly quick: boolean;
   readonly seed: number;
   /** Operations of the differential case. */

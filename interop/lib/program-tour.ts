@@ -13,6 +13,7 @@ import { check, equal, match, withServer } from "./case.ts";
 import { mustRun, runCommand } from "./command.ts";
 import { makeRunDir } from "./paths.ts";
 import { freePort } from "./ports.ts";
+import { onJournal, withPostgres } from "./postgres.ts";
 import type { Server } from "./server.ts";
 
 /** The command line of the program with this name. */
@@ -61,11 +62,22 @@ async function clients(program: Programs, server: Server, dir: string): Promise<
   equal(await etcdctl("--user=root:secret", "get", "greeting"), "greeting\nhello\n", "a read with a JWT");
 }
 
+function journal(program: Programs): Promise<void> {
+  return withPostgres((postgres) => {
+    const replica = onJournal({ label: "shipped", argv: program("etcd") }, postgres);
+    return withServer(replica, { readyTimeoutMs: 180_000 }, async (server) => {
+      equal(await postgres.sql("select max(seq) > 0 from cairn.log"), "t", "rows in the journal");
+      match(server.log(), /^(\{.*\}\n)*$/, "a log without Node's warnings");
+    });
+  });
+}
+
 /** The parts that an embedded server has too. */
 export async function tourOfServer(program: Programs): Promise<void> {
   const config = join(makeRunDir("config"), "etcd.yml");
   writeFileSync(config, "heartbeat-interval: 777\n");
   match((await runCommand(program("etcd", "--config-file", config))).stderr, /777/, "a value from YAML");
+  await journal(program);
   let spans = "";
   const collector = createHttp2Server((request, response) => {
     request.on("data", (chunk) => {
