@@ -7,6 +7,8 @@ export type PlantedBug = {
   readonly file: string;
   readonly from: string;
   readonly to: string;
+  /** Only replicas on a journal run this code. */
+  readonly journal?: true;
 };
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -129,5 +131,19 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     file: "core/apply/key-space.js",
     from: "let lease = request.lease;",
     to: "let lease = request.lease;\n    if (entry.index % 60 === Number(context.localId % 60n))\n        length >>= 1;",
+  },
+  {
+    name: "journal: a replica applies every row that it can read",
+    file: "member/journal/chain.js",
+    from: "? row.seq : row.acknowledged;",
+    to: "? row.seq : row.seq;",
+    journal: true,
+  },
+  {
+    name: "journal: a replica answers linearizable reads without a commit",
+    file: "member/journal/journal-engine.js",
+    from: "canReadNow = false;",
+    to: "get canReadNow() { return this.isLeader; }",
+    journal: true,
   },
 ];

@@ -38,7 +38,8 @@ async function plant(directory: string, bug: PlantedBug, seeds: number): Promise
   );
   let found: Found | undefined;
   let run = 0;
-  for (; found === undefined && run < seeds; run += SEEDS_AT_ONCE) found = await search(directory, run + 1);
+  for (; found === undefined && run < seeds; run += SEEDS_AT_ONCE)
+    found = await search(directory, bug, run + 1);
   writeFileSync(path, original);
   const columns = [
     bug.name,
@@ -57,9 +58,10 @@ type Found = { readonly failed: string; readonly seed: string; readonly message:
 let child: ChildProcess | undefined;
 
 /** Runs SEEDS_AT_ONCE seeds, beginning with `from`. */
-async function search(directory: string, from: number): Promise<Found | undefined> {
+async function search(directory: string, bug: PlantedBug, from: number): Promise<Found | undefined> {
   const options = { members: 3, seed: from, seeds: SEEDS_AT_ONCE };
   const arguments_ = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
+  if (bug.journal) arguments_.push("--journal");
   const command = [join(directory, "dist/scripts/sim.js"), ...arguments_];
   const stdout = await new Promise<string>((resolve) => {
     // The output is parsed; the exit code is not needed.

@@ -67,7 +67,12 @@ async function logContract(rivals: readonly Journal[]): Promise<void> {
     "a page of large rows",
   );
   const alarm = { replica: "it's ä", index: 2 ** 40, revision: 2, problem: "gone" };
-  await journal.raiseAlarm(alarm, IDENTITY.generation);
+  const { generation } = IDENTITY;
+  equal(await journal.raiseAlarm({ ...alarm, problem: "" }, generation), false, "joining no alarm");
+  for (const missed of [row(3), { seq: 3, hash: row(3).hash.subarray(0, 8) }, { ...row(3), seq: -1 }])
+    equal(await journal.raiseAlarm(alarm, generation, missed), false, "an alarm for a row that is not lost");
+  for (const missed of [row(24), { ...row(3), seq: 4 }])
+    check(await journal.raiseAlarm(alarm, generation, missed), "an alarm for a lost row");
   await journal.raiseAlarm({ ...alarm, revision: 3, problem: "" }, IDENTITY.generation);
   await journal.raiseAlarm({ ...alarm, replica: "of another generation" }, 1);
   equal((await journal.read(0, 0))!.alarms, [{ ...alarm, revision: 3 }], "alarms");

@@ -118,10 +118,9 @@ export interface Journal {
    */
   read(seq: number, rowsMax: number): Promise<JournalPage | undefined>;
   /**
-   * Replaces the alarm of the same replica, but keeps its problem if the new one has none. Always writes, unless
-   * the journal is no longer of `generation`: a late alarm must not stop a recovered cluster. Nor does it write
-   * if it has the row `missed`, or has trimmed it: a pooler may have sent the read to a former primary. Returns
-   * whether it wrote.
+   * Replaces the alarm of the same replica, but keeps its problem if the new one has none. Its cause may have been
+   * read before a recovery, or from a former primary. So it writes nothing and returns false if the journal is not
+   * of `generation`, if it has the row `missed` or has trimmed it, or if an alarm without a problem would be the first.
    */
   raiseAlarm(alarm: JournalAlarm, generation: number, missed?: MissedRow): Promise<boolean>;
   /** Makes later calls connect anew, to the next host first: this one may be a former primary. */

@@ -119,15 +119,17 @@ test("a former primary that answers reads raises no alarm, and holds no replica 
 
 test("no alarm stops the primary when a pooler sends some calls to a former one", async () => {
   const { cluster, database, leader, follower } = await replicas(2);
-  database.promote();
+  const former = database.promote();
   await cluster.put(leader, "k", "new");
   database.conditions.otherHostOneIn = 2;
-  for (let n = 0; n < 5; n++) {
+  for (let n = 0; n < 12; n++) {
     await cluster.pass(5000);
     assert.equal(follower.fatal, undefined);
     follower.kill();
+    if (n % 2 === 1) follower.disk.wipe();
     await cluster.finish("a start", follower.start());
   }
+  assert.notDeepEqual(former.tables.alarms, []);
   assert.deepEqual(database.primary.tables.alarms, []);
   database.heal();
   await converges(cluster);

@@ -161,6 +161,31 @@ test("a directory is rebuilt whichever file is damaged", async () => {
   }
 });
 
+test("a damaged digit of a directory's generation does not stop the cluster", async () => {
+  const { cluster, follower } = await replicas(2);
+  const path = `${DATA_DIRECTORY}/member/journal`;
+  follower.kill();
+  const text = Buffer.from(follower.disk.bytesOf(path)).toString();
+  assert.match(text, /"generation":1/);
+  follower.disk.place(path, Buffer.from(text.replace('"generation":1', '"generation":3')));
+  await converges(cluster);
+});
+
+test("idle replicas restart after their last row with entries was trimmed", async () => {
+  const { cluster, database, leader } = await replicas(2, SMALL);
+  await cluster.pass(5000);
+  const last = lastSeq(database.primary.tables);
+  for (let n = 0; database.primary.tables.rows[0]!.seq <= last; n++) {
+    assert.ok(n < 2000, "empty rows are trimmed");
+    await cluster.get(leader, "k");
+  }
+  for (let n = 0; n < 2; n++) {
+    for (const machine of cluster.machines) machine.powerLoss();
+    await converges(cluster);
+  }
+  assert.equal(await cluster.get(leader, "k"), "old");
+});
+
 for (const journal of ["is shorter", "has gone on without its rows"]) {
   test(`a directory is never wiped when the journal ${journal}`, async () => {
     const { cluster, database, leader, follower } = await replicas(2);

@@ -191,6 +191,8 @@ export class Chain {
     this.head = undefined;
     let problem = "it has no snapshot for its oldest row";
     for (const snapshot of await journal.snapshots.list()) {
+      // Only a former primary lists one whose row is trimmed.
+      if (snapshot.seq < oldest.first) continue;
       const page = await this.#page(snapshot.seq, 1);
       const row = isSameRow(snapshot, page.rows[0]) ? decodeRow(page.rows[0]!) : undefined;
       if (row === undefined) continue;

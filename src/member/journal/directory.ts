@@ -1,6 +1,7 @@
 // The file that ties a data directory to a journal, and setting a directory aside. A replica's directory can be
 // rebuilt, but it may be the only evidence of rows that the database has lost, so it is moved, not deleted.
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { JournalIdentity } from "../../ports/journal.ts";
@@ -21,15 +22,18 @@ export async function readJournalFile(
 ): Promise<JournalFile | "unreadable" | undefined> {
   const bytes = await readWholeFile(disk, `${data}/${JOURNAL_FILE}`);
   if (bytes === undefined) return undefined;
-  const match = /^\{"clusterId":"([0-9a-f]+)","generation":(\d+)(,"isDamaged":true)?\}\s*$/.exec(
+  const match = /^\{"clusterId":"([0-9a-f]+)","generation":(\d+),"crc":(\d+)(,"isDamaged":true)?\}\s*$/.exec(
     utf8FromBytes(bytes),
   );
   if (match === null) return "unreadable";
-  return {
-    clusterId: BigInt(`0x${match[1]}`),
-    generation: Number(match[2]),
-    isDamaged: match[3] !== undefined,
-  };
+  const identity = { clusterId: BigInt(`0x${match[1]}`), generation: Number(match[2]) };
+  if (checksumOf(identity) !== Number(match[3])) return "unreadable";
+  return { ...identity, isDamaged: match[4] !== undefined };
+}
+
+/** A damaged digit would look like a later generation, for which the replica stops the whole cluster. */
+function checksumOf({ clusterId, generation }: JournalIdentity): number {
+  return crc32c(utf8ToBytes(`${hexId(clusterId)} ${generation}`)) >>> 0;
 }
 
 export async function writeJournalFile(
@@ -37,7 +41,13 @@ export async function writeJournalFile(
   data: string,
   { clusterId, generation, isDamaged }: JournalFile,
 ): Promise<void> {
-  const text = JSON.stringify({ clusterId: hexId(clusterId), generation, isDamaged: isDamaged || undefined });
+  const crc = checksumOf({ clusterId, generation });
+  const text = JSON.stringify({
+    clusterId: hexId(clusterId),
+    generation,
+    crc,
+    isDamaged: isDamaged || undefined,
+  });
   const [folder, name] = JOURNAL_FILE.split("/") as [string, string];
   await disk.makeDirectory(`${data}/${folder}`);
   await replaceFile(disk, `${data}/${folder}`, name, utf8ToBytes(`${text}\n`));

@@ -150,6 +150,7 @@ function logProcedures(s: string): string[] {
   const raiseAlarm = `
   ${lock(s)}
   INSERT INTO ${s}.alarms SELECT who, at_index, at_revision, what FROM ${s}.meta WHERE generation = in_generation
+      AND (what <> '' OR EXISTS (SELECT FROM ${s}.alarms))
       AND NOT EXISTS (SELECT FROM ${s}.log WHERE seq = missed_seq AND position(missed_hash IN hash) = 1)
       AND (missed_seq < (SELECT min(seq) FROM ${s}.log)) IS NOT TRUE
     ON CONFLICT (replica) DO UPDATE

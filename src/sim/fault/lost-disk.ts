@@ -1,4 +1,5 @@
 // Wipes or damages the local disks of replicas on a journal. They must rebuild themselves without an operator.
+import { JOURNAL_FILE } from "../../member/layout.ts";
 import { countFault, type FaultKind } from "../context.ts";
 import { usedBytes } from "../flips.ts";
 import { DATA_DIRECTORY } from "../machine.ts";
@@ -23,7 +24,8 @@ export const damage: FaultKind = {
     if (!machine.up) return;
     machine.kill();
     const { disk } = machine;
-    const path = `${DIRECTORY}/${random.pick(await disk.list(DIRECTORY))}`;
+    const log = (await disk.list(DIRECTORY)).map((name) => `${DIRECTORY}/${name}`);
+    const path = random.pick([...log, `${DATA_DIRECTORY}/${JOURNAL_FILE}`]);
     const size = usedBytes(disk.bytesOf(path));
     if (size === 0) return;
     disk.flipBit(path, random.below(size), random.below(8));

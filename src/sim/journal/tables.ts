@@ -76,6 +76,7 @@ export function raiseAlarm(
       return tables;
   }
   if (tables.identity?.generation !== generation) return tables;
+  if (alarm.problem === "" && tables.alarms.length === 0) return tables;
   const old = tables.alarms.find(({ replica }) => replica === alarm.replica);
   const problem = alarm.problem || (old?.problem ?? "");
   return { ...tables, alarms: [...tables.alarms.filter((each) => each !== old), { ...alarm, problem }] };
