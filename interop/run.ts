@@ -51,6 +51,7 @@ import { overloadCases } from "./cases/overload.ts";
 import { packageCases } from "./cases/package.ts";
 import { peerCases } from "./cases/peer.ts";
 import { planCases } from "./cases/plans.ts";
+import { postgresFailoverCases } from "./cases/postgres-failover.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
@@ -105,6 +106,7 @@ const all: readonly Case[] = [
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
+  ...postgresFailoverCases,
   ...inspectCases,
   ...memberRecoveryCases,
   ...slipCases,

@@ -7,7 +7,7 @@ const tickMs = 10;
 /** CPU time of the process tree in milliseconds, user and system. */
 export function cpuMs(pid: number): number {
   let ticks = 0;
-  for (const one of tree(pid)) {
+  for (const one of processTree(pid)) {
     const fields = statFields(one);
     if (fields !== undefined) ticks += Number(fields[11]) + Number(fields[12]);
   }
@@ -17,14 +17,15 @@ export function cpuMs(pid: number): number {
 /** Resident memory in MiB, current or peak. */
 export function memoryMb(pid: number, kind: "VmRSS" | "VmHWM"): number {
   let kib = 0;
-  for (const one of tree(pid)) {
+  for (const one of processTree(pid)) {
     const status = read(`/proc/${one}/status`);
     kib += Number(new RegExp(`${kind}:\\s+(\\d+)`).exec(status)?.[1] ?? 0);
   }
   return kib / 1024;
 }
 
-function tree(root: number): number[] {
+/** The process, followed by its descendants. */
+export function processTree(root: number): number[] {
   const children = new Map<number, number[]>();
   for (const name of readdirSync("/proc")) {
     if (!/^\d+$/.test(name)) continue;

@@ -5,10 +5,15 @@ import { join } from "node:path";
 import { mustRun } from "./command.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 
-export async function withVolume(mebibytes: number, body: (volume: string) => Promise<void>): Promise<void> {
-  const dir = makeRunDir("small-volume");
+/** The volume is mounted in a new directory, which is made in `parent` if that is given. */
+export async function withVolume(
+  mebibytes: number,
+  body: (volume: string) => Promise<void>,
+  parent?: string,
+): Promise<void> {
+  const dir = parent === undefined ? makeRunDir("small-volume") : join(parent, "small-volume");
   const volume = join(dir, "volume");
-  mkdirSync(volume);
+  mkdirSync(volume, { recursive: true });
   await mustRun(["mount", "-t", "tmpfs", "-o", `size=${mebibytes}m`, "tmpfs", volume]);
   // Unmounts the volume even when the suite is interrupted. The processes on it are killed after this handler.
   const detach = (): void => void spawnSync("umount", ["--lazy", volume]);
