@@ -81,12 +81,15 @@ async function idleUsage(postgres: Postgres, servers: readonly Server[], seconds
     Number(await postgres.sql("select pg_snapshot_xmax(pg_current_snapshot())"));
   // Gives the replicas time to finish what the load has started.
   await delay(seconds * 1000);
-  const before = { commits: await nextTransaction(), cpu: sum(cpuMs) };
+  const sample = async () => ({ commits: await nextTransaction(), at: performance.now(), cpu: sum(cpuMs) });
+  const before = await sample();
   await delay(seconds * 1000);
+  const after = await sample();
+  const elapsed = (after.at - before.at) / 1000;
   const others = "backend_type = 'client backend' and pid <> pg_backend_pid()";
   return {
-    tenantCpu: (sum(cpuMs) - before.cpu) / seconds,
-    tenantCommits: ((await nextTransaction()) - before.commits) / seconds,
+    tenantCpu: (after.cpu - before.cpu) / elapsed,
+    tenantCommits: (after.commits - before.commits) / elapsed,
     tenantRss: sum((pid) => memoryMb(pid, "VmRSS")),
     tenantConnections: Number(await postgres.sql(`select count(*) from pg_stat_activity where ${others}`)),
   };
