@@ -7,6 +7,7 @@ import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Slot } from "../../core/mvcc/contract.ts";
 import { newSlotList } from "../../core/mvcc/slot-list.ts";
+import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Member } from "../../member/member.ts";
 import { storageVersionOf } from "../../member/membership/version-monitor.ts";
 import type { Replica } from "../../member/replica.ts";
@@ -14,6 +15,7 @@ import { shownAlarms, stalledMillis } from "../../member/troubles.ts";
 import type { HealthSource } from "../http/health-source.ts";
 
 const ALL_KEYS = Uint8Array.of(0);
+const JOURNAL_POLL_MILLIS = 50;
 
 /**
  * Reads one key from the store, as the health check of etcd does. Counted and timed like a client's range
@@ -34,6 +36,29 @@ function readOne({ store, rangeTimer, applyContext }: Replica): EtcdError | unde
   return problem;
 }
 
+/**
+ * A linearizable read that ends as soon as the journal fails: a prober gives up long before the request timeout.
+ * An idle replica learns of an outage only through this read.
+ */
+function readThroughJournal(replica: Replica, done: (error: EtcdError | undefined) => void): void {
+  let isDone = false;
+  const finish = (error: EtcdError | undefined): void => {
+    if (isDone) return;
+    isDone = true;
+    clearInterval(poll);
+    done(error);
+  };
+  const failure = (): EtcdError | undefined => {
+    const problem = replica.engine.trouble?.text;
+    return problem === undefined ? undefined : etcdError(Code.Unavailable, problem);
+  };
+  const poll = setInterval(() => {
+    const error = failure();
+    if (error !== undefined) finish(error);
+  }, JOURNAL_POLL_MILLIS).unref();
+  replica.read({ ready: () => finish(readOne(replica)), failed: (error) => finish(failure() ?? error) });
+}
+
 export function healthSource(member: Member): HealthSource {
   const { membership } = member.replica;
   return {
@@ -46,8 +71,10 @@ export function healthSource(member: Member): HealthSource {
     isLearner: () => membership.local?.isLearner ?? false,
     deviceFull: () => member.fullDevice.full,
     diskStalled: () => stalledMillis(member.replica) > 0,
+    journalProblem: () => member.replica.engine.trouble?.text,
     probe: (serializable, done) => {
       if (serializable) done(readOne(member.replica));
+      else if (member.replica.engine instanceof JournalEngine) readThroughJournal(member.replica, done);
       else member.replica.read({ ready: () => done(readOne(member.replica)), failed: done });
     },
     clusterVersion: () => membership.version,

@@ -5,6 +5,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Member } from "../../member/member.ts";
 import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
@@ -23,6 +24,7 @@ import { HealthService } from "../../service/health.ts";
 import type { Config } from "../config/config.ts";
 import { registerFeatureMetrics } from "../config/feature-metrics.ts";
 import { clientTlsContext } from "../config/listening.ts";
+import { JournalMetrics } from "../metrics/journal.ts";
 import { registerMember, registerTransport } from "../metrics/member.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
@@ -74,9 +76,15 @@ async function startParts(
     await peers.close();
     cannotStart(error);
   });
-  const member = await openNetworkedMember(peers, config, logger, { ...world, journal });
+  const journalMetrics = journal && new JournalMetrics(journal, metrics);
+  const member = await openNetworkedMember(peers, config, logger, {
+    ...world,
+    journal: journalMetrics?.measured,
+  });
   removal.watch(member);
   registerMember(metrics, member);
+  const { engine } = member.replica;
+  if (engine instanceof JournalEngine) journalMetrics?.observe(engine, config.journal!.durability);
   if (config.bootstrapDefragThresholdMegabytes > 0) skipDefragmentation(config, member.replica, logger);
   const health = new HealthService();
   const parts = { config, member, health, tls, metrics, processMetrics, logger, tracing, args };

@@ -28,6 +28,12 @@ test("a default start prints the next commands, relative to the current director
   assert.ok(text.includes(`Its data is in ${join(ROOT, "default.etcd")}`));
 });
 
+test("a replica names PostgreSQL, but not its password", () => {
+  const text = welcomeText(configOf("--journal-url", "postgres://cairn:hunter2@db/cairn"), ROOT);
+  assert.match(text, /Its data is in PostgreSQL \(durability: standby\), with a local copy in /);
+  assert.doesNotMatch(text, /hunter2/);
+});
+
 test("the commands contain the endpoint and the certificate flags that a client needs", () => {
   const elsewhere = welcomeText(
     configOf(

@@ -33,7 +33,7 @@ export function welcomeText(config: Config, directory: string): string {
   const lines = [
     "",
     `Cairn ${CAIRN_VERSION} is ready and answers as etcd ${SERVER_VERSION} on ${endpoint}`,
-    `Its data is in ${resolve(directory, config.dataDir)}`,
+    `Its data is in ${journalText(config)}${resolve(directory, config.dataDir)}`,
     "",
     "In another terminal, try",
     `  ${etcdctl} put greeting hello`,
@@ -44,6 +44,11 @@ export function welcomeText(config: Config, directory: string): string {
   if (!isUnix(url) && !isSecure(url)) lines.push(`  curl ${endpoint}/metrics`);
   lines.push("", "Press Ctrl-C to stop. The same command starts it again with its data.", "");
   return `${lines.join("\n")}\n`;
+}
+
+/** Without the URL, which may contain a password. */
+function journalText({ journal }: Config): string {
+  return journal === undefined ? "" : `PostgreSQL (durability: ${journal.durability}), with a local copy in `;
 }
 
 /** Returns an address that local clients can dial, even if the server listens on all addresses. */

@@ -16,6 +16,8 @@ export interface HealthSource {
   deviceFull(): boolean;
   /** A log write has been running for longer than an election timeout. */
   diskStalled?(): boolean;
+  /** Why a replica cannot use its journal now; else undefined. */
+  journalProblem?(): string | undefined;
   /**
    * Reads one key as root, through the quorum unless `serializable`. Calls `done` exactly once, with an error
    * if the read failed. The member applies its request timeout.

@@ -128,7 +128,7 @@ function judge(
   }
   if (!serializable && !source.hasLeader()) {
     logger.warn("serving /health false; no leader");
-    done("RAFT NO LEADER");
+    done(source.journalProblem?.() ?? "RAFT NO LEADER");
     return;
   }
   source.probe(serializable, (error: EtcdError | undefined) => {
