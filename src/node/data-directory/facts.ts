@@ -55,6 +55,8 @@ export type DirectoryFacts = DataPlace &
     readonly isMisplaced?: boolean;
     /** A `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
+    /** By its files or its settings, it is the local copy of a journal in PostgreSQL. */
+    readonly isReplica?: boolean;
     /** The user that the member runs as, by its files. */
     readonly owner: Owner | undefined;
     readonly use: Use;

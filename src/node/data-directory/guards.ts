@@ -7,7 +7,7 @@ import { isSamePath } from "../host/same-path.ts";
 import { settingsOf } from "../settings/discovery.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import type { DataPlace, DirectoryFacts, Owner } from "./facts.ts";
-import { inspectDirectory } from "./inspect.ts";
+import { inspectDirectory, isReplica } from "./inspect.ts";
 
 /** A directory must not be changed. The message names the next step. */
 export class DirectoryRefusal extends Error {
@@ -64,6 +64,12 @@ export function requireOwner({ dataDirectory, owner, condition, problem }: Direc
     refuse(
       `${dataDirectory} may hold the newest data, but cannot be read: ${problem}. Check --data-dir and its disk, or use sudo`,
     );
+}
+
+/** A replica's directory may have rows that its database has lost, and new files in it would not reach the journal. */
+export function refuseReplica(located: Located, instead: string): void {
+  if (isReplica(located))
+    refuse(`${located.dataDirectory} belongs to a replica, whose data is in PostgreSQL. ${instead}`);
 }
 
 export function requireRightPlace({ isMisplaced, problem }: DirectoryFacts): void {

@@ -2,7 +2,7 @@
 // never throws for what it finds there.
 import { existsSync, statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
-import { RESTORE_FENCE } from "../../member/layout.ts";
+import { JOURNAL_FILE, RESTORE_FENCE } from "../../member/layout.ts";
 import { refuseTwoHistories } from "../../member/snapshot/etcd-claim.ts";
 import { type Layout, layoutOf } from "../../member/start-check.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -19,6 +19,8 @@ import { useOf } from "./use.ts";
 
 /** A running member changes its files under the reader. Damage is what two readings in a row agree on. */
 const READINGS_MAX = 4;
+/** The end of the messages about damaged or missing files, which are written for members of Raft. */
+const RAFT_REPAIR = /\. (Keep the directory as it is|In a cluster,|If it is lost).*/s;
 
 type Found = Omit<DirectoryFacts, "owner" | "use">;
 type Note = (facts: Partial<Found>) => void;
@@ -53,6 +55,10 @@ export function ownerOf({ dataDirectory, walDirectory }: DataPlace): Owner | und
   return owners.find(({ uid }) => uid !== 0) ?? owners[0];
 }
 
+export function isReplica({ dataDirectory, settings }: Omit<Place, "walDirectory">): boolean {
+  return existsSync(`${dataDirectory}/${JOURNAL_FILE}`) || Boolean(settings?.flags["journal-url"]);
+}
+
 export function learnersMaxOf(settings: MemberSettings | undefined): number {
   return Number(settings?.flags["max-learners"] ?? settings?.flags["experimental-max-learners"] ?? 1);
 }
@@ -83,6 +89,11 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
     });
   }
   if (existsSync(`${dataDirectory}/${RESTORE_FENCE}`)) note({ isRestoring: true });
+  if (isReplica({ dataDirectory, settings }))
+    note({
+      isReplica: true,
+      problem: found.problem?.replace(RAFT_REPAIR, ". A replica rebuilds at its next start"),
+    });
   return found;
 }
 

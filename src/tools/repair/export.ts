@@ -5,6 +5,7 @@ import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { string } from "../../cli/specs.ts";
+import { isReplica } from "../../node/data-directory/inspect.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { syncDirectory } from "../datafile/database.ts";
 import { exportSnapshot } from "../datafile/export.ts";
@@ -60,6 +61,10 @@ async function run({ args, flags, output }: Invocation): Promise<void> {
     fileCall("rename", part, () => renameSync(part, path));
     syncDirectory(dirname(path));
     output.out(`Snapshot saved at ${path}: revision ${revision}, ${keys} keys.\n`);
+    if (isReplica(place))
+      return output.out(
+        "This is a replica's copy. The database may have newer data: cairn journal export.\n",
+      );
     if (members.length < 2) return;
     output.out("Other members may have newer data: compare them with cairn inspect.\n");
     if (lastIndex > commitIndex)

@@ -12,7 +12,13 @@ import { bool, string } from "../../cli/specs.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
-import { DirectoryRefusal, inspectBeforeChange, ownedDisk } from "../../node/data-directory/guards.ts";
+import {
+  DirectoryRefusal,
+  inspectBeforeChange,
+  locate,
+  ownedDisk,
+  refuseReplica,
+} from "../../node/data-directory/guards.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { DiskError } from "../../ports/disk.ts";
 import { AlarmType, type StatusResponse } from "../../wire/generated/etcdserverpb.ts";
@@ -39,6 +45,9 @@ const UNHEALTHY_LIMIT_MILLIS = 30_000;
 const RETRY_MILLIS = 1000;
 /** The wait for a member that should be stopped. */
 const PROBE_MILLIS = 1000;
+
+const FOR_REPLICAS =
+  "A replica needs no heal: it rebuilds a damaged or missing directory when it starts. If the database has lost rows, keep all directories and see cairn journal recover --help";
 
 const HEAL: CommandSpec = {
   use: "heal --data-dir DIR --endpoints URLS",
@@ -78,6 +87,11 @@ async function run(invocation: Invocation): Promise<void> {
   const id = flags.string("member-id").replace(/^0x/, "");
   if (id !== "" && !/^[0-9a-fA-F]{1,16}$/.test(id))
     throw new ExitError(Exit.BadArgs, "--member-id is a hexadecimal number; etcdctl member list shows it");
+  await locate({ dataDirectory, walDirectory: "" })
+    .then((located) => refuseReplica(located, FOR_REPLICAS))
+    .catch((error: unknown) => {
+      throw error instanceof DirectoryRefusal ? new ExitError(Exit.Error, error.message) : error;
+    });
   const context = await openContext(invocation);
   const named = flags.string("server") || undefined;
   const server = named === "endpoint" ? await serverAt(flags.strings("endpoints")[0]!, context) : named;
@@ -92,6 +106,9 @@ async function run(invocation: Invocation): Promise<void> {
       { dataDirectory, walDirectory: flags.string("wal-dir") },
       { mayLackLog: true },
     );
+    // A wiped directory does not tell.
+    if (stored.format === undefined && (await servesJournal(flags.strings("endpoints"), context)))
+      throw new HealError(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}. Nothing was changed`);
     if (stored.settings !== undefined) output.out(`Using the settings in ${stored.settings.source}.\n`);
     const options = {
       dataDirectory,
@@ -115,12 +132,22 @@ async function run(invocation: Invocation): Promise<void> {
   }
 }
 
-/** Both report etcd's version, but only Cairn has metrics with its name. */
-async function serverAt(endpoint: string, { options: { tls }, timeoutMillis }: Context): Promise<string> {
+async function metricsAt(endpoint: string, { options: { tls }, timeoutMillis }: Context): Promise<string> {
   const url = endpoint.includes("://") ? endpoint : `${tls === undefined ? "http" : "https"}://${endpoint}`;
   const page = await httpGet(`${url}/metrics`, timeoutMillis, tls);
-  if (page.ok && page.code === 200) return /^cairn_/m.test(page.body) ? "cairn" : "etcd";
-  throw new ExitError(Exit.Error, `${url} serves no metrics: give --server cairn or --server etcd`);
+  return page.ok && page.code === 200 ? page.body : "";
+}
+
+async function servesJournal(endpoints: readonly string[], context: Context): Promise<boolean> {
+  const pages = await Promise.all(endpoints.map((endpoint) => metricsAt(endpoint, context)));
+  return pages.some((page) => /^cairn_journal_info/m.test(page));
+}
+
+/** Both report etcd's version, but only Cairn has metrics with its name. */
+async function serverAt(endpoint: string, context: Context): Promise<string> {
+  const page = await metricsAt(endpoint, context);
+  if (page !== "") return /^cairn_/m.test(page) ? "cairn" : "etcd";
+  throw new ExitError(Exit.Error, `${endpoint} serves no metrics: give --server cairn or --server etcd`);
 }
 
 function clusterOf(client: ServiceClient, context: Context): HealCluster {

@@ -68,6 +68,7 @@ function textOf(facts: DirectoryFacts & { readonly settingsFrom: string | undefi
     condition: facts.condition,
     problem,
     format: facts.format,
+    journal: facts.isReplica ? "a replica's copy; PostgreSQL may have more: cairn journal status" : undefined,
     log: facts.logDirectory,
     settings: facts.settingsFrom,
     owner: owner && `user ${owner.uid}, group ${owner.gid}`,
@@ -75,7 +76,8 @@ function textOf(facts: DirectoryFacts & { readonly settingsFrom: string | undefi
     cluster: clusterId && hexId(clusterId),
     version: facts.clusterVersion,
     member: memberId && `${hexId(memberId)} ${name}`,
-    term: figure(facts.term),
+    // A replica keeps the number of a row in place of the term.
+    [facts.isReplica ? "row" : "term"]: figure(facts.term),
     "last entry": figure(lastIndex && `term ${facts.lastTerm}, index ${lastIndex}`),
     committed: figure(facts.commitIndex),
     revision: figure(facts.revision),

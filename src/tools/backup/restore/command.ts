@@ -34,6 +34,8 @@ The revision is raised and marked as compacted, so that running clients such as 
 list again. The old data is renamed, and only after the new data is checked. The cluster gets a
 new id, so members that were not restored with the same plan cannot join it.
 
+For replicas on PostgreSQL, write a file with --snapshot-out and give it to cairn journal import.
+
 With --prefix or --namespace it puts only those keys into the running cluster at --endpoints.
 Keys that exist stay as they are. A namespace comes from just before its deletion by default.`,
   example: `  cairn restore --store /backup --data-dir /var/lib/etcd --time 2026-03-01T09:30:00Z

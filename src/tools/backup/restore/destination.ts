@@ -8,6 +8,7 @@ import type { DirectoryFacts } from "../../../node/data-directory/facts.ts";
 import {
   type Located,
   locate,
+  refuseReplica,
   requireLogPlace,
   requireOwner,
   requireRightPlace,
@@ -20,6 +21,9 @@ import { BackupError } from "../errors.ts";
 import { isWithin } from "./data-directory.ts";
 import { type Attempt, readFence } from "./fence.ts";
 
+const INTO_JOURNAL =
+  "Restore with --snapshot-out FILE in place of --data-dir, stop the replicas, and run: cairn journal import FILE --replace --raise-revision --journal-url URL";
+
 export type Destination = DirectoryFacts & Located & { readonly unfinished: Attempt | undefined };
 
 export async function destinationOf(flags: FlagSet): Promise<Destination> {
@@ -27,6 +31,7 @@ export async function destinationOf(flags: FlagSet): Promise<Destination> {
   const unfinished = readFence(dataDirectory);
   const wal = flags.string("wal-dir") || (unfinished?.walDirectory ?? "");
   const located = await locate({ dataDirectory, walDirectory: wal && resolve(wal) });
+  refuseReplica(located, INTO_JOURNAL);
   if (located.walDirectory !== "" && isWithin(located.walDirectory, join(dataDirectory, "member")))
     throw new BackupError("--wal-dir holds the member's other data too: give it a directory of its own");
   if (unfinished?.walDirectory && !isSamePath(unfinished.walDirectory, located.walDirectory))
