@@ -12,6 +12,7 @@ const FINDINGS = new URL("../src/tools/doctor/findings/", import.meta.url);
 
 const AREAS: readonly (readonly [title: string, areas: readonly string[]])[] = [
   ["Members and quorum", ["quorum", "member", "leader", "learner"]],
+  ["Replicas on PostgreSQL", ["journal"]],
   ["Disk", ["disk"]],
   ["Database size", ["db", "req"]],
   ["Network between members", ["net", "snapshot"]],

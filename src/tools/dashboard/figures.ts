@@ -1,8 +1,10 @@
 // Turns the members' status and metrics into the figures of the overview. Where a member's status needs a user, its
 // metrics say the same.
+
+import { durabilityOf, troubleOf } from "../doctor/facts/journal-facts.ts";
 import { gauge, quantile, rate } from "../doctor/facts/metrics-view.ts";
 import type { MemberView } from "../doctor/observation.ts";
-import type { Figure, MemberRow, Point, Sample } from "./page/api.ts";
+import type { Figure, JournalFigures, MemberRow, Point, Sample } from "./page/api.ts";
 
 type Figures = readonly (Figure | undefined)[];
 
@@ -28,6 +30,7 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
   );
   return {
     clusterId,
+    journal: journalOf(views),
     spanSeconds: Math.round(highest(views.map(({ metrics }) => metrics?.seconds)) ?? 0),
     members,
     alarms: views.some(({ status }) => status !== undefined) ? [...new Set(alarms)] : null,
@@ -41,6 +44,21 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
       quota: highest(all("etcd_server_quota_backend_bytes")),
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
     },
+  };
+}
+
+function journalOf(views: readonly MemberView[]): JournalFigures | null {
+  const durability = [...new Set(views.flatMap((view) => durabilityOf(view) ?? []))].join(", ");
+  if (durability === "") return null;
+  const reasons = views.flatMap((view) => troubleOf(view)?.reason ?? []);
+  const figure = (name: string, labels = {}): Figure =>
+    highest(views.map(({ metrics }) => gauge(metrics, name, labels)));
+  return {
+    state: reasons.includes("stopped") ? "stopped" : reasons.length > 0 ? "unavailable" : "available",
+    durability,
+    sequence: figure("cairn_journal_sequence"),
+    logBytes: figure("cairn_journal_table_bytes", { table: "log" }),
+    snapshotBytes: figure("cairn_journal_table_bytes", { table: "snapshots" }),
   };
 }
 
@@ -83,7 +101,7 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     name: name || id,
     endpoint,
     role: roleOf(view),
-    note: error,
+    note: troubleOf(view)?.text ?? error,
     version:
       status?.version ??
       Object.keys(metrics?.last ?? {})
@@ -94,7 +112,11 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     bytes: status?.dbSize ?? gauge(metrics, "etcd_mvcc_db_total_size_in_bytes") ?? null,
     stages: {
       request: slowest("etcd_server_request_duration_seconds"),
-      flush: slowest("etcd_disk_wal_fsync_duration_seconds"),
+      flush: slowest(
+        durabilityOf(view) === undefined
+          ? "etcd_disk_wal_fsync_duration_seconds"
+          : "cairn_journal_append_duration_seconds",
+      ),
       peers: trip === undefined ? null : trip.value * 1000,
       apply: slowest("etcd_server_apply_duration_seconds"),
       read: slowest("etcd_server_range_duration_seconds"),

@@ -6,6 +6,7 @@ import type { Client } from "../../client/client.ts";
 import type { MemberListResponse } from "../../wire/generated/etcdserverpb.ts";
 import { withoutScheme } from "../doctor/addresses.ts";
 import { listed } from "../doctor/collect/member-calls.ts";
+import { troubleOf } from "../doctor/facts/journal-facts.ts";
 import type { ListedMember, MemberView } from "../doctor/observation.ts";
 import { pointOf, sampleOf } from "./figures.ts";
 import type { Overview, Point, Verdict } from "./page/api.ts";
@@ -47,6 +48,7 @@ export class Sampler {
       const state = JSON.stringify([
         sample.members.map(({ role }) => role),
         sample.alarms,
+        views.map((view) => troubleOf(view)?.reason),
         sample.spanSeconds > 0,
       ]);
       if (this.#verdict?.state !== state) this.#verdict = { state, result: new SharedResult(SPAN_MILLIS) };

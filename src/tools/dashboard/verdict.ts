@@ -37,7 +37,8 @@ export async function verdictOf(target: Target, members: readonly MemberView[]):
     text: isSilent ? "No member answers. Run cairn doctor on a member's machine." : verdict,
     passed: isSilent ? 0 : healthy,
     undecided: undecided.length,
-    problems: problems.map(row),
+    // Without an answer, not even the engine is known.
+    problems: isSilent ? [] : problems.map(row),
     advisories: advisories.map(row),
   };
 }

@@ -3,6 +3,7 @@
 
 import { errorText } from "../../base/error-text.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
+import { appliesTo } from "./facts/journal-facts.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { type Finding, type Occurrence, SEVERITIES, type Verdict } from "./finding.ts";
 import type { Gap, Observation } from "./observation.ts";
@@ -46,6 +47,7 @@ export function diagnose(
   for (const finding of findings) {
     // Without an EKS cluster, missing responses of AWS are not worth mentioning.
     if (seen.eks === undefined && finding.id.startsWith("eks.")) continue;
+    if (!appliesTo(finding.id, seen)) continue;
     const { occurrences, blind = [] } = judge(finding, seen);
     if (finding.isAdvisory === true && occurrences.length > 0)
       advisories.push({ finding, occurrence: merged(occurrences), follows: [] });

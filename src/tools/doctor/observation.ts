@@ -301,6 +301,7 @@ export type DirectoryView = {
   readonly format?: "cairn" | "etcd";
   readonly isLogMissing?: boolean;
   readonly isRestoring?: boolean;
+  readonly isReplica?: boolean;
   readonly owner?: Owner;
   readonly use?: Use;
   readonly clusterId?: string;

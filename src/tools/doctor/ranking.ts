@@ -33,6 +33,22 @@ export function matches(pattern: string, id: string): boolean {
 
 /** Strongest cause first. If several causes explain a finding, the first one in this table is used. */
 export const EXPLAINS: readonly Explains[] = [
+  // Without their database, replicas show every sign of a sick cluster.
+  ...["lost-rows", "refused", "full", "unreachable", "no-standby"].map(
+    (name): Explains => ({
+      cause: `journal.${name}`,
+      effects: [
+        "journal.*",
+        "data.revision-fell",
+        "net.*",
+        "api.*",
+        "ctrl.*",
+        "node.leases",
+        ...GENERAL_SYMPTOMS,
+      ],
+      where: "anywhere",
+    }),
+  ),
   {
     cause: "member.cannot-start",
     effects: [
@@ -190,6 +206,11 @@ export const EXPLAINS: readonly Explains[] = [
     where: "anywhere",
   },
   { cause: "db.full-soon", effects: ["db.who", "db.hot-key"], where: "anywhere" },
+  {
+    cause: "journal.slow",
+    effects: ["net.rtt", "net.timeouts", "api.storage-slow", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
   // Good disks with a long queue: the clients write too much. Members that are busy with it miss heartbeats.
   {
     cause: "load.proposals-pending",
@@ -207,6 +228,16 @@ export const EXPLAINS: readonly Explains[] = [
   {
     cause: "net.peer-path",
     effects: ["member.down", "quorum.*", "api.*", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  {
+    cause: "journal.cut-off",
+    effects: ["journal.lagging", "net.*", "api.*", ...GENERAL_SYMPTOMS],
+    where: "anywhere",
+  },
+  {
+    cause: "journal.absent",
+    effects: ["net.link-down", "net.buffer-full", "client.stuck", "api.*", ...GENERAL_SYMPTOMS],
     where: "anywhere",
   },
   { cause: "net.client-path", effects: ["member.down", "quorum.*"] },
@@ -407,9 +438,20 @@ export const EXPLAINS: readonly Explains[] = [
   { cause: "api.aggregated", effects: ["api.errors"], where: "anywhere" },
 ];
 
+/** These have the same causes as their counterparts under Raft. */
+const COUNTERPARTS: Readonly<Record<string, string>> = {
+  "journal.absent": "member.down",
+  "journal.cut-off": "net.partition",
+  "journal.lagging": "load.apply-lag",
+};
+
 export function explains(cause: string, effect: string): Explains | undefined {
   if (cause === effect) return undefined;
   return EXPLAINS.find(
-    (rule) => rule.cause === cause && rule.effects.some((pattern) => matches(pattern, effect)),
+    (rule) =>
+      rule.cause === cause &&
+      rule.effects.some(
+        (pattern) => matches(pattern, effect) || matches(pattern, COUNTERPARTS[effect] ?? ""),
+      ),
   );
 }

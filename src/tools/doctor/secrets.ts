@@ -5,7 +5,7 @@ import { hidePassword } from "../../node/hidden-passwords.ts";
 const MARK = "…";
 
 /** Names of flags and fields whose whole value is a secret. */
-const SECRET_NAME = /password|secret$|discovery-token|^token$/i;
+const SECRET_NAME = /password|secret$|discovery-token|journal-url|^token$/i;
 
 const PATTERNS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)/g, MARK],

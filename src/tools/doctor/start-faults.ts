@@ -23,7 +23,8 @@ export function startVerdict(seen: Observation, wanted: "cause" | "symptom"): Ve
     : faultsOf(node);
   const hasList = seen.members.some(({ memberList }) => memberList !== undefined);
   const fault = faults.find((one) => !reasonOf(one).isSymptom) ?? (hasList ? undefined : faults[0]);
-  if (fault === undefined) return { occurrences: [] };
+  // The findings journal.* report what the database has caused.
+  if (fault === undefined || fault.reason.startsWith("journal-")) return { occurrences: [] };
   const { says, pattern = "", isSymptom = false } = reasonOf(fault);
   if (isSymptom !== (wanted === "symptom") || node.log?.counts[pattern]) return { occurrences: [] };
   const name = node.memberName;

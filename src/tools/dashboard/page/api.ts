@@ -75,7 +75,17 @@ export type Verdict = {
   advisories: Verdict["problems"];
 };
 
+export type JournalFigures = {
+  state: "available" | "unavailable" | "stopped";
+  durability: string;
+  sequence: Figure;
+  logBytes: Figure;
+  snapshotBytes: Figure;
+};
+
 export type Sample = {
+  /** Null under Raft. With a journal, the stage `flush` is the commit in PostgreSQL. */
+  journal: JournalFigures | null;
   clusterId: string;
   spanSeconds: number;
   members: MemberRow[];

@@ -1,5 +1,12 @@
 // The first screen: the doctor's verdict, totals, members and plots. Old figures are marked as old.
-import { type MemberRow, type Overview, type Sample, STAGES, type Verdict } from "./api.ts";
+import {
+  type JournalFigures,
+  type MemberRow,
+  type Overview,
+  type Sample,
+  STAGES,
+  type Verdict,
+} from "./api.ts";
 import { useAnswer } from "./calls.ts";
 import { clockTime, count, counted, millis, short, size } from "./format.ts";
 import { Bar, Card, Icon, Pending } from "./parts.tsx";
@@ -17,6 +24,10 @@ const STAGE_NAMES = {
   apply: "Apply",
   read: "Read",
 };
+const RAFT_WORDS = { member: "Member", data: "Database", stages: STAGE_NAMES };
+/** Beside PostgreSQL, "database" would be ambiguous. */
+const JOURNAL_WORDS = { member: "Replica", data: "Data", stages: { ...STAGE_NAMES, flush: "Commit" } };
+type Worded = { words: typeof RAFT_WORDS };
 const TONES = {
   leader: "healthy",
   follower: "",
@@ -33,24 +44,33 @@ const LATENCIES = [
   ["request", "Request"],
   ["flush", "Disk flush"],
 ] as const;
+const JOURNAL_LATENCIES = [LATENCIES[0], ["flush", "Commit"]] as const;
 
 export function OverviewView() {
   const asked = useAnswer("overview", {}, true);
   const { answer, problem } = asked;
   if (answer === undefined) return <Pending of={asked} />;
-  const { points, clusterId, verdict } = answer;
+  const { points, clusterId, verdict, journal } = answer;
+  const words = journal ? JOURNAL_WORDS : RAFT_WORDS;
+  const member = words.member.toLowerCase();
   const notes = verdict.problems.filter(({ severity }) => severity === "info");
   return (
     <>
       <Pending of={asked} />
       <div class={problem ? "stack stale" : "stack"}>
         <Health overview={answer} isLive={!problem} />
-        <Totals {...answer} />
-        <Members {...answer} />
+        <Totals {...answer} words={words} />
+        {journal && <Journal {...journal} />}
+        <Members {...answer} words={words} />
         <div class="plots">
           <Plot title="Operations per second" points={points} series={RATES} format={short} />
-          <Plot title="Latency, slowest member" points={points} series={LATENCIES} format={millis} />
-          <Plot title="Database" points={points} series={[["bytes", "Largest member"]]} format={size} />
+          <Plot
+            title={`Latency, slowest ${member}`}
+            points={points}
+            series={journal ? JOURNAL_LATENCIES : LATENCIES}
+            format={millis}
+          />
+          <Plot title={words.data} points={points} series={[["bytes", `Largest ${member}`]]} format={size} />
         </div>
         {verdict.advisories.length > 0 && (
           <Card title="Advisories">
@@ -131,11 +151,11 @@ function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][
   );
 }
 
-function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: Sample) {
+function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms, words }: Sample & Worded) {
   return (
     <dl class="card totals">
       <div>
-        <dt>Database</dt>
+        <dt>{words.data}</dt>
         <dd>
           {size(bytes)}{" "}
           {quota !== null && quota > 0 && (
@@ -176,10 +196,35 @@ function Totals({ totals: { keys, revision, bytes, quota, watchers }, alarms }: 
   );
 }
 
-function Members({ members, spanSeconds }: Sample) {
+function Journal({ state, durability, sequence, logBytes, snapshotBytes }: JournalFigures) {
+  const figures = {
+    Durability: durability,
+    "Newest row": count(sequence),
+    Log: size(logBytes),
+    Snapshots: size(snapshotBytes),
+  };
+  return (
+    <dl class="card totals">
+      <div>
+        <dt>PostgreSQL</dt>
+        <dd>
+          <span class={`pill ${state === "available" ? "healthy" : "critical"}`}>{state}</span>
+        </dd>
+      </div>
+      {Object.entries(figures).map(([name, figure]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{figure}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+function Members({ members, spanSeconds, words }: Sample & Worded) {
   return (
     <Card
-      title="Members"
+      title={`${words.member}s`}
       note={
         spanSeconds > 0
           ? `Latency by stage: 99th percentile of the last ${spanSeconds} s`
@@ -189,14 +234,14 @@ function Members({ members, spanSeconds }: Sample) {
       <table class="members">
         <thead>
           <tr>
-            {["Member", "Role", "Lag", "Database", ...Object.values(STAGE_NAMES)].map((name) => (
+            {[words.member, "Role", "Lag", words.data, ...Object.values(words.stages)].map((name) => (
               <th key={name}>{name}</th>
             ))}
           </tr>
         </thead>
         <tbody>
           {members.map((member) => (
-            <Member key={member.id} {...member} />
+            <Member key={member.id} {...member} words={words} />
           ))}
         </tbody>
       </table>
@@ -204,7 +249,7 @@ function Members({ members, spanSeconds }: Sample) {
   );
 }
 
-function Member({ id, name, endpoint, role, note, version, lag, bytes, stages }: MemberRow) {
+function Member({ id, name, endpoint, role, note, version, lag, bytes, stages, words }: MemberRow & Worded) {
   return (
     <tr>
       <td>
@@ -215,14 +260,14 @@ function Member({ id, name, endpoint, role, note, version, lag, bytes, stages }:
         <span class={`pill ${TONES[role]}`}>{role}</span>
       </td>
       <td data-label="Lag">{lag ? `${count(lag)} behind` : lag === 0 ? "none" : "–"}</td>
-      <td data-label="Database">{size(bytes)}</td>
+      <td data-label={words.data}>{size(bytes)}</td>
       {note ? (
         <td colSpan={STAGES.length} class="quiet">
           {note}
         </td>
       ) : (
         STAGES.map((stage) => (
-          <td key={stage} data-label={STAGE_NAMES[stage]}>
+          <td key={stage} data-label={words.stages[stage]}>
             {millis(stages[stage])}
           </td>
         ))

@@ -12,6 +12,7 @@ const ENDS = [
   /"level": ?"(fatal|panic)"|\t(fatal|panic)\t| C \| |provided but not defined|invalid (boolean )?value .* for |flag needs an|bad flag syntax|failed to verify flags|"failed to start"|failed to bootstrap; discovery|"server error".*permanently removed|Refusing to run etcd/,
   CRASH,
   /level=fatal|oom-kill|OOM ?[kK]ill|of memory: Killed|20[03]\/(EXEC|CHDIR)|217\/USER|Failed to load environment|Dependency failed for|exec format error|executable file not found|ErrImagePull|ImagePullBackOff|flocked by another/,
+  REASONS["journal-unreachable"]!.texts!,
   REASONS["waiting"]!.texts!,
   /failed (liveness|startup) probe|start operation timed out/,
   /status=9\/KILL|received signal; shutting down|code=(exited|dumped), status=[1-9]/,

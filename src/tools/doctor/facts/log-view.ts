@@ -34,6 +34,8 @@ export function logView(lines: readonly string[], now: number, isRunning: boolea
   const counts: Record<string, number> = {};
   const samples: Record<string, string> = {};
   for (const { text, millis } of window) {
+    // PostgreSQL's errors say nothing about this machine's disk or certificates.
+    if (/"msg": ?"[^"]*the journal/.test(text)) continue;
     const isYoung = millis < run.startedAt + START_MILLIS;
     for (const [id, texts] of Object.entries(LOG_PATTERNS)) {
       if (isYoung && START_NOISE.has(id)) continue;

@@ -106,7 +106,7 @@ function describe({ kind, from, to, url, certificate, failure }: PathView): [rea
       ];
     default:
       if (failure?.isSilent === true)
-        return ["the port is open, but silent", "read the member's log: it hangs, or waits for a quorum"];
+        return ["the port is open, but silent", "read the member's log: it hangs, or is still starting"];
       return url.startsWith("https:")
         ? [
             "no etcd answers there with TLS",

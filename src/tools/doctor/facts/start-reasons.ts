@@ -15,6 +15,50 @@ export type Reason = {
 
 /** The first match counts. Errors of the machine are first: "failed to open WAL: permission denied" is no damage. */
 export const REASONS: Readonly<Record<string, Reason>> = {
+  // These quote PostgreSQL, whose disk and permissions are not this machine's. The findings journal.* advise.
+  "journal-stopped": { says: "the database has lost rows", texts: /the journal contradicts what/ },
+  "journal-durability": {
+    says: "the database is not durable",
+    texts: /cannot use the journal.*(fsync|synchronous_|UNLOGGED)/,
+  },
+  "journal-format": {
+    says: "the journal is of another version",
+    texts: /cannot use the journal.*the journal has/,
+  },
+  "journal-denied": { says: "the database refuses it", texts: /cannot use the journal(?!.*--wal-dir)/ },
+  "journal-full": {
+    says: "the database is full",
+    texts: /(waiting for the journal|journal is unavailable).*No space left/,
+  },
+  "journal-timeout": {
+    says: "the database confirms nothing",
+    texts: /(waiting for the journal|journal is unavailable).*no answer within 5 s/,
+  },
+  "journal-unreachable": {
+    says: "it waits for the database",
+    texts: /waiting for the journal|the journal is unavailable/,
+  },
+  "replica-url": {
+    says: "its --journal-url cannot be used",
+    remedy: "correct that setting.",
+    texts: /failed to open the journal/,
+  },
+  "replica-foreign": {
+    says: "its directory and its database do not belong together",
+    remedy: "keep the directory, which may be the only copy, and do what the quoted message says.",
+    texts: /does not belong to this journal/,
+  },
+  "replica-twice": {
+    says: "another process has its name or its peer URL",
+    remedy: "give each replica its own --name and peer URL.",
+    texts: /a newer process has replaced this replica/,
+  },
+  "replica-rebuild": {
+    says: "it has ended to rebuild its directory",
+    remedy: "start it again.",
+    texts: /the content of the journal was replaced|this replica's local data is damaged/,
+    isSymptom: true,
+  },
   space: {
     says: "its disk is full",
     remedy: "free space on its volume, outside the data directory.",
@@ -159,7 +203,7 @@ export const REASONS: Readonly<Record<string, Reason>> = {
   },
   timeout: {
     says: "systemd ends it before it is ready",
-    remedy: "start a majority of the members together; for a large database, raise TimeoutStartSec.",
+    remedy: "start the members together; for a large database, raise TimeoutStartSec.",
     texts: /start operation timed out/,
   },
   mount: {

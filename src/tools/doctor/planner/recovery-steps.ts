@@ -1,7 +1,10 @@
 // The one function that findings call for advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
+
+import { rebuildSteps } from "../advice/journal-steps.ts";
 import { compareHashes } from "../corrupt-member.ts";
 import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
+import { isJournal } from "../facts/journal-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
@@ -31,6 +34,7 @@ const OPENSHIFT: Step = {
 };
 
 export function recoverySteps(seen: Observation, concern: Concern): Step[] {
+  if (isJournal(seen)) return replicaSteps(seen, concern);
   const machines = machinesOf(seen);
   const member = "member" in concern ? concern.member : undefined;
   const subject = machines.find(
@@ -59,6 +63,33 @@ export function recoverySteps(seen: Observation, concern: Concern): Step[] {
     ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(seen, "alarm disarm") }] : []),
     ...kubernetesSteps(seen, has("force", "salvage", "restore") || concern.kind === "split"),
   ];
+}
+
+/** Replicas need no plan: each gets its data from the journal. */
+function replicaSteps(seen: Observation, concern: Concern): Step[] {
+  switch (concern.kind) {
+    case "unusable":
+      return rebuildSteps(seen, [concern.member]);
+    case "differs":
+      return rebuildSteps(seen, wrongMembers(seen));
+    case "split":
+      return [
+        {
+          text: "give all replicas of one cluster the same --journal-url and --journal-schema. One that changes its journal needs a new data directory; keep the old one.",
+        },
+      ];
+    case "revision":
+      return [
+        {
+          text: "the database went back in time: keep all data directories, and follow `cairn journal recover --help`.",
+        },
+        ...kubernetesSteps(seen, true),
+      ];
+    default:
+      return [
+        { text: "check the database with `cairn journal status`, and start any replica: one is enough." },
+      ];
+  }
 }
 
 /** A refused certificate, or a local member that runs and fails at its own URL. A rebuild would mend neither. */

@@ -12,7 +12,7 @@ export const apiEtcdUnready: Finding = {
   id: "api.etcd-unready",
   title: "The API server does not reach its etcd",
   symptom: "kubectl hangs or says `etcdserver: request timed out`; /readyz says `[-]etcd failed`.",
-  cause: "etcd is down or has no quorum, or the way from the API server to it is cut.",
+  cause: "etcd is down or cannot commit, or the way from the API server to it is cut.",
   effect: "Nothing can be written, controllers stand still, and nodes soon count as lost.",
   check: (seen) =>
     judgeApi(seen, ({ replicas }) => {
@@ -34,7 +34,7 @@ export const apiEtcdUnready: Finding = {
             evidence("connections with this answer", `${failed.length} of ${asked.length}`, "0"),
           ],
           against: isQuorate
-            ? ["etcd has a quorum and answers the doctor: look at the way between them"]
+            ? ["etcd has a leader and answers the doctor: look at the way between them"]
             : [],
           fix: [
             {

@@ -7,7 +7,7 @@ const MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 export const apiserverOneEndpoint: Finding = {
   id: "apiserver.one-endpoint",
   title: "The API server knows only one etcd member",
-  symptom: "One control-plane node fails together with its etcd member, though the cluster has a quorum.",
+  symptom: "One control-plane node fails together with its etcd member, though the cluster works.",
   cause: "kubeadm's default: --etcd-servers names the local member only.",
   effect: "When this member is down or slow, so is the API server beside it; a load balancer has to notice.",
   isAdvisory: true,

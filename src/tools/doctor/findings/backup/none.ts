@@ -7,9 +7,9 @@ import type { Finding } from "../../finding.ts";
 export const backupNone: Finding = {
   id: "backup.none",
   title: "There is no backup",
-  symptom: "Nothing, until the majority of the members has lost its data.",
+  symptom: "Nothing, until the cluster has lost its data.",
   cause: "No snapshots are saved, or they are kept elsewhere.",
-  effect: "When the majority's data is lost, everything is lost.",
+  effect: "Data that is lost or deleted cannot be brought back.",
   check: (seen) => {
     if (seen.backupStore !== undefined) return { occurrences: [] };
     const snapshots = snapshotsIn(seen);

@@ -14,7 +14,7 @@ export const diskFull: Finding = {
   title: "The disk is full",
   symptom: "A member ends with `no space left on device` and does not start again.",
   cause: "Logs, images, old snapshots or pods' temporary files fill the volume on which etcd keeps its data.",
-  effect: "etcd ends when it cannot write. When a majority has no room, the cluster refuses writes.",
+  effect: "etcd ends when it cannot write. When too many members have no room, the cluster refuses writes.",
   check: (seen) => {
     const { node } = seen;
     const remote = seen.members

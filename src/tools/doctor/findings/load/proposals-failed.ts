@@ -13,7 +13,7 @@ export const loadProposalsFailed: Finding = {
   id: "load.proposals-failed",
   title: "Writes fail",
   symptom: "`etcdserver: request timed out`, `etcdserver: leader changed`.",
-  cause: "Elections, a lost quorum, or a cluster that is too slow.",
+  cause: "Elections, an outage, or a cluster that is too slow.",
   effect: "Clients do not know whether their write has happened, and have to try again.",
   check: (seen) =>
     eachMember(seen, (member) => {

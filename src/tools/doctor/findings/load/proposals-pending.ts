@@ -19,7 +19,7 @@ export const loadProposalsPending: Finding = {
   id: "load.proposals-pending",
   title: "Writes are queueing",
   symptom: "Writes take long or time out.",
-  cause: "More is written than the disks and the network of a majority can take, or the leader is slow.",
+  cause: "More is written than the disks and the network can take, or the leader is slow.",
   effect: "Each write waits for all those before it.",
   check: (seen) =>
     eachMember(seen, (member) => {

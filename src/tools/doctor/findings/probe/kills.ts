@@ -11,7 +11,7 @@ export const probeKills: Finding = {
   title: "A probe restarts a healthy member",
   symptom: "The restart count of the etcd pod grows, most of all when the cluster has other trouble.",
   cause: "The liveness probe asks /health, which fails for an alarm or while there is no leader.",
-  effect: "Members are restarted when they are needed most, and a small trouble becomes a lost quorum.",
+  effect: "Members are restarted when they are needed most, and a small trouble becomes an outage.",
   check: (seen) => {
     const container = seen.node?.container;
     if (container === undefined)

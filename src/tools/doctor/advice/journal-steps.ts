@@ -1,0 +1,78 @@
+// Advice for replicas on PostgreSQL. It never changes the membership and never deletes a directory. Commands for the
+// database are in the texts, because an observation does not have its credentials.
+import { evidence } from "../evidence.ts";
+import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
+import { answers, type Trouble, troublesOf } from "../facts/journal-facts.ts";
+import { nodeOf } from "../facts/node-facts.ts";
+import type { Step, Verdict } from "../finding.ts";
+import type { Observation } from "../observation.ts";
+import { startStep, stopStep } from "./member-commands.ts";
+
+/** One occurrence for all replicas: they share the database. */
+export function databaseVerdict(
+  seen: Observation,
+  troubles: readonly Trouble[],
+  summary: string,
+  fix: readonly Step[],
+): Verdict {
+  if (troubles.length === 0)
+    return {
+      occurrences: [],
+      blind: seen.members.some(({ status, metrics }) => status ?? metrics) ? [] : ["no replica answers"],
+    };
+  const serving = seen.members
+    .filter(({ readMillis, readError }) => readMillis !== undefined && readError === undefined)
+    .map(nameOf)
+    .filter((name) => !troubles.some((trouble) => trouble.name === name));
+  const occurrence = {
+    severity: "critical",
+    summary,
+    evidence: troubles.map(({ name, text }) => evidence(`${name} says`, text)),
+    against:
+      serving.length === 0 ? [] : [`reads work on ${serving.join(", ")}: not all replicas are affected`],
+    fix,
+    verify: etcdctl(seen, "endpoint health --cluster"),
+  } as const;
+  return { occurrences: [occurrence] };
+}
+
+export const RECOVER_STEPS: readonly Step[] = [
+  { text: "keep every replica's data directory: it may have the only copy of the last writes." },
+  { text: "make sure that only one PostgreSQL server is primary, and that --journal-url leads to it." },
+  {
+    text: "stop all replicas, and find the one that knows most: `cairn journal status --journal-url URL`, and `cairn inspect DIR` for those that it does not list.",
+  },
+  {
+    text: "on that replica's machine, run `cairn journal recover --journal-url URL --data-dir DIR`. Only if no directory is left, use --accept-loss instead.",
+  },
+  { text: "start all replicas." },
+];
+
+/** For replicas whose local copy is wrong. Without names it is not known which. */
+export function rebuildSteps(seen: Observation, names: readonly string[]): Step[] {
+  if (troublesOf(seen, "stopped").length > 0) return [...RECOVER_STEPS];
+  const check = { text: "go on only if `cairn journal status --journal-url URL` shows no alarm." };
+  if (names.length === 0)
+    return [
+      check,
+      {
+        text: "start one more replica on an empty directory, and run the doctor again: it has the journal's data.",
+      },
+    ];
+  const isAlarmed = seen.members.some(({ alarms }) => alarms?.some(({ alarm }) => alarm === "CORRUPT"));
+  const rebuild = (on: string): Step[] => {
+    const node = nodeOf(seen, on);
+    if (!answers(seen, on) && node?.directory?.condition === "damaged")
+      return [startStep(seen, on, `start ${on}: it moves the damaged files aside, and loads the journal.`)];
+    return [
+      stopStep(seen, on),
+      { text: `rename ${node?.dataDirectory ?? "DATA-DIR"}/member, and keep it.`, on },
+      startStep(seen, on, `start ${on}: it loads the journal.`),
+    ];
+  };
+  return [
+    check,
+    ...names.flatMap(rebuild),
+    ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(seen, "alarm disarm") }] : []),
+  ];
+}

@@ -1,0 +1,108 @@
+// What is known of a cluster whose log is in PostgreSQL: from the replicas' metrics and status, and from the
+// settings, directory and log of one that does not answer.
+import type { MemberView, Observation } from "../observation.ts";
+import { nameOf } from "./cluster-facts.ts";
+import { gauge } from "./metrics-view.ts";
+import { nodesOf } from "./node-facts.ts";
+
+const PREFIX = "journal: ";
+/** These count votes, change the membership, or take a local disk for the only copy. */
+const RAFT_ONLY =
+  /^(quorum\.|learner\.|snapshot\.|net\.partition|disk\.kind|member\.(down|even|unstarted|change-refused|removed-runs|wiped|views-differ|peer-url))/;
+
+/** "stopped" is the alarm; the others are those of `cairn_journal_failing`. */
+export type Trouble = { readonly name: string; readonly reason: string; readonly text: string };
+
+export function isJournal(seen: Observation): boolean {
+  return (
+    seen.members.some((member) => durabilityOf(member) !== undefined || errorOf(member) !== undefined) ||
+    nodesOf(seen).some(
+      ({ flags, directory, log }) =>
+        flags["journal-url"] ||
+        directory?.isReplica ||
+        /^(journal|replica)-/.test(log?.endings?.[0]?.reason ?? ""),
+    )
+  );
+}
+
+/** Whether the finding with this id makes sense for the cluster's engine. */
+export function appliesTo(id: string, seen: Observation): boolean {
+  if (!isJournal(seen)) return !id.startsWith("journal.");
+  // Stopped replicas show CORRUPT, but their data is the best that is left.
+  return !RAFT_ONLY.test(id) && !(id === "data.corrupt-alarm" && troublesOf(seen, "stopped").length > 0);
+}
+
+/** The leader commits, so the trouble of another replica is its own, and no reason to touch the database. */
+export function isDatabaseWell({ members }: Observation): boolean {
+  return members.some(
+    ({ metrics, readError }) =>
+      gauge(metrics, "etcd_server_is_leader") === 1 &&
+      gauge(metrics, "cairn_journal_available") === 1 &&
+      readError === undefined,
+  );
+}
+
+export function expectsStandby(seen: Observation): boolean {
+  const said = seen.members.flatMap((member) => durabilityOf(member) ?? []);
+  return (said[0] ?? seen.node?.flags["journal-durability"] ?? "standby") === "standby";
+}
+
+export function durabilityOf(member: MemberView): string | undefined {
+  return labelOf(member, "cairn_journal_info", "durability", ["standby", "storage", "single-copy"]);
+}
+
+/** Undefined while the replica can use its database. */
+export function troubleOf(member: MemberView): Trouble | undefined {
+  const text = errorOf(member);
+  const reason =
+    member.metrics === undefined
+      ? text &&
+        !text.includes("reach the leader") &&
+        (member.alarms?.some(({ alarm }) => alarm === "CORRUPT") ? "stopped" : "unreachable")
+      : gauge(member.metrics, "cairn_journal_stopped") === 1
+        ? "stopped"
+        : labelOf(member, "cairn_journal_failing", "reason", [
+            "unreachable",
+            "timeout",
+            "unconfirmed",
+            "full",
+            "denied",
+            "durability",
+            "format",
+          ]);
+  return reason ? { name: nameOf(member), reason, text: text ?? reason } : undefined;
+}
+
+/** Of running replicas, and of local ones that do not start. */
+export function troublesOf(seen: Observation, ...reasons: readonly string[]): Trouble[] {
+  const unstarted = nodesOf(seen).flatMap(({ memberName: name, log, isRunning, isLogOnly }) => {
+    const ending = log?.endings?.[0];
+    if (!ending?.reason.startsWith("journal-") || answers(seen, name)) return [];
+    // A process that has ended waits for nothing.
+    if (isRunning === false && !isLogOnly && /unreachable|timeout|full/.test(ending.reason)) return [];
+    return [{ name, reason: ending.reason.slice("journal-".length), text: ending.text }];
+  });
+  return [...seen.members.flatMap((member) => troubleOf(member) ?? []), ...unstarted].filter(({ reason }) =>
+    reasons.includes(reason),
+  );
+}
+
+export function answers({ members }: Observation, name: string): boolean {
+  return members.some((member) => member.reachable && member.name === name);
+}
+
+function labelOf(
+  { metrics }: MemberView,
+  name: string,
+  label: string,
+  values: readonly string[],
+): string | undefined {
+  return values.find((value) => gauge(metrics, name, { [label]: value }) === 1);
+}
+
+function errorOf({ status, http }: MemberView): string | undefined {
+  return (
+    status?.errors.find((error) => error.startsWith(PREFIX))?.slice(PREFIX.length) ??
+    /failed: journal: (.*)/.exec(http?.["/readyz?verbose"]?.body ?? "")?.[1]
+  );
+}

@@ -1,0 +1,52 @@
+// journal.absent: a replica that is listed, or is set up on this machine, does not answer.
+
+import { logStep, restartStep, startStep } from "../../advice/member-commands.ts";
+import { evidence } from "../../evidence.ts";
+import { cluster, etcdctl } from "../../facts/cluster-facts.ts";
+import { answers } from "../../facts/journal-facts.ts";
+import { nodesOf } from "../../facts/node-facts.ts";
+import type { Finding } from "../../finding.ts";
+
+export const journalAbsent: Finding = {
+  id: "journal.absent",
+  title: "A replica does not answer",
+  symptom: "Connections to one replica are refused or hang.",
+  cause: "Its process has ended, its machine is off, or it was taken out of service.",
+  effect: "One replica is enough to serve. An absent one leaves the member list after ten minutes.",
+  check: (seen) => {
+    const isServed = seen.members.some(({ reachable }) => reachable);
+    const listed = cluster(seen).voters.filter(
+      ({ id }) => !seen.members.some((view) => view.id === id && view.reachable),
+    );
+    const local = nodesOf(seen).filter(
+      ({ isRunning, isLogOnly }) => !isLogOnly && (!isServed || isRunning === false),
+    );
+    const names = new Set([
+      ...listed.map(({ name, id }) => name || id),
+      ...local.map(({ memberName }) => memberName),
+    ]);
+    return {
+      occurrences: [...names]
+        .filter((name) => !answers(seen, name))
+        .map((name) => {
+          const error = seen.members.find((view) => view.name === name)?.error ?? "no answer";
+          const hasEnded =
+            /refused|reset/i.test(error) || local.some((node) => node.memberName === name && !node.isRunning);
+          return {
+            severity: isServed ? "warning" : "critical",
+            subject: name,
+            summary: `${name} does not answer${isServed ? "" : ", and no other replica does"}`,
+            evidence: [evidence(name, error)],
+            against: isServed ? ["if it was taken out of service, nothing needs to be done"] : [],
+            fix: [
+              hasEnded
+                ? startStep(seen, name, `start ${name}: it gets what it lacks from PostgreSQL.`)
+                : restartStep(seen, name, `restart ${name}, unless it is still loading the journal.`),
+              logStep(seen, name, "if it does not serve then, read why."),
+            ],
+            verify: etcdctl(seen, "endpoint status --cluster -w table"),
+          };
+        }),
+    };
+  },
+};
