@@ -14,6 +14,7 @@ import { endWithRun } from "../lib/children.ts";
 import { runCommand } from "../lib/command.ts";
 import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../lib/paths.ts";
+import { needsPostgres } from "../lib/postgres.ts";
 import { until } from "../lib/until.ts";
 import { peer } from "../peers.ts";
 
@@ -21,8 +22,11 @@ const LIMIT_MILLIS = 300_000;
 /** One of each kind: processes, data directories, data and network. */
 const SHORT = ["quorum-lost", "member-wiped", "corrupt-data", "partition-leader", "one-way"];
 
-async function run({ seed, quick }: Settings, etcd: readonly string[]): Promise<void> {
-  const lessons = quick ? SHORT.slice(0, 3) : SHORT;
+async function run(
+  { seed, quick }: Settings,
+  etcd: readonly string[],
+  lessons = quick ? SHORT.slice(0, 3) : SHORT,
+): Promise<void> {
   const dir = makeRunDir("lab");
   const report = join(dir, "report.json");
   const cairn = [ownProgram("cairn"), "lab"];
@@ -121,6 +125,13 @@ export const labCases: readonly Case[] = [
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: async (settings) => run(settings, [`--etcd=${await peer("etcd")}`]),
+  },
+  {
+    name: "lab: replicas outlive a failover of their database",
+    repeats: true,
+    limitMs: LIMIT_MILLIS,
+    cannotRun: needsPostgres,
+    run: (settings) => run(settings, [], ["database-failover"]),
   },
   {
     name: "lab: a node reaches nothing of the host, and lost writes are counted",

@@ -60,6 +60,8 @@ export function defaultDirectory(): string {
 export function paths(directory: string): {
   readonly state: string;
   readonly socket: string;
+  /** The control socket of PostgreSQL's helper. Absent under Raft. */
+  readonly database: string;
   readonly log: string;
   readonly pki: string;
   readonly ledger: string;
@@ -76,6 +78,7 @@ export function paths(directory: string): {
   return {
     state: at("lab.json"),
     socket: at("control"),
+    database: at("database"),
     log: at("lab.log"),
     pki: at("pki"),
     ledger: at("ledger"),

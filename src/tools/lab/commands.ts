@@ -7,7 +7,8 @@ import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { lastLines } from "../lab-state/files.ts";
 import { defaultDirectory, MEMBER_NAMES, memberPaths, NODE_PATHS, paths } from "../lab-state/layout.ts";
-import { ask, type MemberVerb } from "./engine/control.ts";
+import { ask, type DatabaseVerb, type MemberVerb } from "./engine/control.ts";
+import { controlDatabase, serveDatabase } from "./engine/database.ts";
 import { labCommand } from "./engine/environment.ts";
 import { Lab } from "./engine/lab.ts";
 import { whyNoNodes } from "./engine/namespaces.ts";
@@ -131,6 +132,13 @@ export async function stop({ flags, output }: Invocation): Promise<void> {
 export function member(verb: MemberVerb): (invocation: Invocation) => Promise<void> {
   return async ({ args, flags, output }) => {
     output.out(`${await Lab.open(directoryOf(flags)).member(verb, args[0]!)}\n`);
+  };
+}
+
+export function database(verb: DatabaseVerb | "serve"): (invocation: Invocation) => Promise<void> {
+  return async ({ flags, output }) => {
+    if (verb === "serve") await serveDatabase(directoryOf(flags));
+    else output.out(await controlDatabase(Lab.open(directoryOf(flags)).directory, verb));
   };
 }
 

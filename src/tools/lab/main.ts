@@ -16,6 +16,7 @@ const REPAIR_CAUSES: readonly RepairCause[] = [
   "certificates",
   "flags",
   "backup",
+  "database",
 ];
 
 type Commands = typeof import("./commands.ts");
@@ -81,6 +82,19 @@ const MEMBER: CommandSpec = {
   ],
 };
 
+const DATABASE: CommandSpec = {
+  use: "database",
+  short: "Operates PostgreSQL in the lesson database-failover",
+  args: args.none,
+  commands: [
+    command("status", "Shows the primary and the standby", ({ database }) => database("status")),
+    command("promote", "Makes the standby the primary", ({ database }) => database("promote")),
+    command("attach", "Starts a new synchronous standby", ({ database }) => database("attach")),
+    command("crash", "Crashes the primary", ({ database }) => database("crash")),
+    command("serve", "Runs both servers", ({ database }) => database("serve"), { hidden: true }),
+  ],
+};
+
 const LAB: CommandSpec = {
   use: "lab",
   short: "A local cluster in which faults are practised",
@@ -111,6 +125,7 @@ ${REPAIR_CAUSES.join(", ")}.`,
       { args: args.atLeast(1) },
     ),
     MEMBER,
+    DATABASE,
     command("unit VERB", "Serves the systemctl of a node", ({ unit }) => unit, { ...NAME, hidden: true }),
     command("run [NAMES]", "Lets the doctor find and fix faults, unattended", ({ run }) => run, {
       args: args.atLeast(0),

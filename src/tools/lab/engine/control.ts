@@ -6,6 +6,7 @@ import { commandContainment } from "../../../node/containment.ts";
 import type { LinkRule } from "./link-rules.ts";
 
 export type MemberVerb = "start" | "stop" | "kill" | "restart";
+export type DatabaseVerb = "status" | "crash" | "promote" | "attach";
 
 export type Request =
   | { readonly op: "status" }
@@ -26,6 +27,8 @@ export type Request =
   | { readonly op: "get"; readonly url: string; readonly ca: string; readonly token: string }
   /** A verb of systemctl for a node's own member. The socket on a node accepts nothing else. */
   | { readonly op: "unit"; readonly verb: string }
+  /** Only on the socket of database.ts. */
+  | { readonly op: "database"; readonly verb: DatabaseVerb }
   | { readonly op: "shutdown" };
 
 export type MemberStatus = {

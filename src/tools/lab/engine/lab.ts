@@ -23,6 +23,7 @@ import {
 import { type Flags, flagsText, parseFlags } from "../../lab-state/member-flags.ts";
 import { type Answer, ask, type MemberStatus, type MemberVerb, type Request } from "./control.ts";
 import { createLab, type LabOptions } from "./create-lab.ts";
+import { controlDatabase, databaseCommand } from "./database.ts";
 import { type Environment, nodeEnvironment } from "./environment.ts";
 import { acknowledged } from "./ledger.ts";
 import type { LinkRule } from "./link-rules.ts";
@@ -72,6 +73,10 @@ export class Lab {
         async () => (await lab.ask({ op: "status" }).catch(() => undefined)) !== undefined,
         "the lab's supervisor",
       );
+      if ("journal-url" in options.flags) {
+        await lab.ask({ op: "run", id: "database", command: databaseCommand(directory) });
+        await lab.until(async () => (await controlDatabase(directory, "status")) !== "", "PostgreSQL");
+      }
       await Promise.all(MEMBER_NAMES.map((name) => lab.member("start", name)));
       await lab.until(() => lab.isHealthy(), "three healthy members");
       // Recommended for operators as well: a member that loses its directory must not create a new cluster.
@@ -94,7 +99,7 @@ export class Lab {
       signalGroup(mark, "SIGKILL");
       while (isRunning(mark)) await pause(POLL_MILLIS);
     }
-    rmSync(directory, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
     return true;
   }
 

@@ -5,7 +5,15 @@ import { certify } from "./create-lab.ts";
 import { speedUp } from "./disk-faults.ts";
 import type { Lab } from "./lab.ts";
 
-export type RepairCause = "network" | "clock" | "disk" | "client" | "certificates" | "flags" | "backup";
+export type RepairCause =
+  | "network"
+  | "clock"
+  | "disk"
+  | "client"
+  | "certificates"
+  | "flags"
+  | "backup"
+  | "database";
 
 export type Repair = {
   readonly cause: RepairCause;

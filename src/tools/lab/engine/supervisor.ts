@@ -116,7 +116,8 @@ export class Supervisor {
         return answer.ok && answer.code === 200 ? {} : { error: `${url} is not ready` };
       }
       case "unit":
-        throw new Error("only a node has a unit");
+      case "database":
+        throw new Error(`a ${request.op} has a socket of its own`);
       case "shutdown":
         await this.#shutdown();
         setTimeout(() => process.exit(0), 20);

@@ -5,6 +5,7 @@ import { certificateExpired } from "./certificate-expired.ts";
 import { clockSkew } from "./clock-skew.ts";
 import { copiedFlags } from "./copied-flags.ts";
 import { corruptData } from "./corrupt-data.ts";
+import { databaseFailover } from "./database-failover.ts";
 import { diskFull } from "./disk-full.ts";
 import { diskSlow } from "./disk-slow.ts";
 import { diskStalled } from "./disk-stalled.ts";
@@ -72,4 +73,5 @@ export const LESSONS: readonly Lesson[] = [
   corruptData,
   restoreBackup,
   wrongRestore,
+  databaseFailover,
 ];

@@ -1,0 +1,40 @@
+// Three replicas on PostgreSQL, whose primary has crashed for good.
+import { controlDatabase, JOURNAL_URL } from "../engine/database.ts";
+import type { Lesson } from "../lesson.ts";
+import { findPostgres, POSTGRES_MISSING } from "../postgres.ts";
+
+export const databaseFailover: Lesson = {
+  name: "database-failover",
+  title: "The PostgreSQL primary of three replicas has crashed",
+  see: "All three replicas run, but writes time out and none is ready. Serializable reads and watches go on.",
+  diagnose: [
+    "cairn doctor",
+    "etcdctl endpoint status -w table   # errors that begin with journal:",
+    "cairn lab database status",
+  ],
+  fix: [
+    "Promote the standby: cairn lab database promote",
+    "Writes still wait, and the doctor says why. Give the new primary a standby: cairn lab database attach",
+  ],
+  verify: "etcdctl endpoint health --cluster   # without a restart of any replica",
+  takeaway:
+    "Name all servers in --journal-url, and leave the replicas alone. Promote only a synchronous standby. With a second standby, writes need not wait for a new one.",
+  expected: ["journal.unreachable"],
+  flags: { "journal-url": JOURNAL_URL },
+  needsIsolation: true,
+  impossible: (etcd) => {
+    if (etcd !== "") return "etcd does not run on PostgreSQL";
+    return findPostgres() === undefined ? POSTGRES_MISSING : undefined;
+  },
+  inject: async ({ directory }) => void (await controlDatabase(directory, "crash")),
+  byHand: {
+    cause: "database",
+    what: "the standby is promoted, and has a new standby",
+    do: async ({ directory }) => {
+      if (/^primary.*is down/.test(await controlDatabase(directory, "status")))
+        await controlDatabase(directory, "promote");
+      await controlDatabase(directory, "attach");
+    },
+    isDone: async ({ directory }) => !(await controlDatabase(directory, "status")).includes("is down"),
+  },
+};
