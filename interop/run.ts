@@ -41,6 +41,7 @@ import { journalConnectCases } from "./cases/journal-connect.ts";
 import { journalDriverCases } from "./cases/journal-driver.ts";
 import { journalMoveCases } from "./cases/journal-moves.ts";
 import { journalSuiteCases } from "./cases/journal-suites.ts";
+import { journalToolCases } from "./cases/journal-tools.ts";
 import { kineCases } from "./cases/kine.ts";
 import { labCases } from "./cases/lab.ts";
 import { memberRecoveryCases } from "./cases/member-recovery.ts";
@@ -118,6 +119,7 @@ const all: readonly Case[] = [
   ...quotaCases,
   ...overloadCases,
   ...labCases,
+  ...journalToolCases,
   ...dashboardCases,
   ...doctorCases,
   ...doctorMembersCases,
