@@ -4,12 +4,14 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres } from "../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
+import { runCommand } from "../lib/command.ts";
 import { fillMixed, hashKv } from "../lib/fill.ts";
 import { cairnJournal, etcdctl, withRestored } from "../lib/moves.ts";
 import { makeRunDir } from "../lib/paths.ts";
 import { journalFlags, needsPostgres, onJournal, withPostgres, withPostgresPair } from "../lib/postgres.ts";
 import { realEtcd, type Server } from "../lib/server.ts";
 import { until } from "../lib/until.ts";
+import { peer } from "../peers.ts";
 
 const ROOT = "--user=root:secret";
 const RAISED = /The revision is raised/;
@@ -150,11 +152,45 @@ async function damagedDatabase({ subject }: Settings, postgres: Postgres): Promi
   });
 }
 
+async function exportUnderLoad({ subject }: Settings, postgres: Postgres): Promise<void> {
+  await withServer(onJournal(subject, postgres), {}, async (replica, dir) => {
+    const put = [await peer("benchmark"), "put", ...replica.clientFlags, "--key-space-size=50"];
+    await runCommand([...put, "--total=700", "--val-size=100000", "--clients=4"], { timeoutMs: 120_000 });
+    const stop = new AbortController();
+    const load = runCommand([...put, "--total=10000", "--rate=50"], {
+      signal: stop.signal,
+      timeoutMs: 200_000,
+    });
+    try {
+      await postgres.waitFor("SELECT EXISTS (SELECT FROM cairn.snapshots WHERE state = 'finished')");
+      const acknowledged = JSON.parse(await etcdctl(replica, "put", "k", "v", "-w", "json")).header.revision;
+      await cairnJournal(
+        ["export", `${dir}/out.db`, ...journalFlags(postgres)],
+        0,
+        /has written more meanwhile/,
+      );
+      const exported = await withRestored(`${dir}/out.db`, hashKv);
+      check(exported.hash_revision >= acknowledged, "an acknowledged write is missing");
+      equal(exported, await hashKv(replica, exported.hash_revision), "HashKV of the export");
+    } finally {
+      stop.abort();
+      await load;
+    }
+  });
+}
+
 export const journalMoveCases: readonly Case[] = [
   {
     name: "journal moves: from a real etcd and back, with equal HashKV, leases and users",
     cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => roundTrip(settings, postgres)),
+  },
+  {
+    name: "journal moves: an export under load, from a replica's snapshot, has every acknowledged write",
+    repeats: true,
+    limitMs: 300_000,
+    cannotRun: needsPostgres,
+    run: (settings) => withPostgres((postgres) => exportUnderLoad(settings, postgres)),
   },
   {
     name: "journal moves: after a lagging standby is promoted, recover --data-dir keeps every write",

@@ -1,0 +1,158 @@
+// Goal: a journal is read whole or called damaged, and is never replaced in a way that loses writes in silence.
+// Method: rows written by hand into the simulated database, with faults between the steps of a command.
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, afterEach, beforeEach, test } from "node:test";
+import { memberId } from "../../base/brand.ts";
+import { firstRow, nextRow } from "../../member/journal/row.ts";
+import { uploadSnapshot } from "../../member/journal/snapshot-transfer.ts";
+import { nodeClock } from "../../node/clock.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import type { Journal } from "../../ports/journal.ts";
+import { SimDatabase } from "../../sim/journal/database.ts";
+import { simJournal } from "../../sim/journal/journal.ts";
+import { SeededRandom } from "../../sim/random.ts";
+import { EntryType } from "../../storage/log/contract.ts";
+import { type Content, readHead, withContent } from "./content.ts";
+import { type Copy, judge, recoverFromJournal } from "./recover.ts";
+import { exportFile } from "./snapshot-files.ts";
+import { chunksOf, DIGEST_BYTES } from "./state.ts";
+
+const root = mkdtempSync(join(tmpdir(), "cairn-journal-test-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+// The timers of nodeClock do not keep the process alive.
+let alive: NodeJS.Timeout;
+beforeEach(() => {
+  alive = setInterval(() => {}, 1000);
+});
+afterEach(() => clearInterval(alive));
+const task = { signal: new AbortController().signal, progress() {}, print() {} };
+const hasher = nodeDigest();
+const identity = { clusterId: 7n, generation: 5 };
+const newPath = (): string => join(mkdtempSync(join(root, "out-")), "db");
+
+/** One row for each letter, which puts it as a key. */
+async function put(journal: Journal, letters: string): Promise<void> {
+  for (const letter of Buffer.from(letters)) {
+    const last = (await readHead(journal))!.newest!;
+    // An InternalRaftRequest with a header and a put.
+    const entries = [
+      { type: EntryType.Normal, data: Uint8Array.of(0x22, 3, 0x0a, 1, letter, 0xa2, 6, 2, 8, 1) },
+    ];
+    const content = {
+      epoch: 1,
+      writer: memberId(1n),
+      mark: 1n,
+      acknowledged: last.seq,
+      successor: memberId(0n),
+    };
+    await journal.append(nextRow(last, { ...content, entries }, hasher), last.hash);
+  }
+}
+
+async function journalWith(letters: string): Promise<Journal> {
+  const clocks = { trueClock: nodeClock(), processClock: nodeClock(), timeoutMillis: 600_000 };
+  const journal = simJournal({ database: new SimDatabase(new SeededRandom(1)), replica: "tool", ...clocks });
+  await journal.initialize({ identity, row: firstRow(5, 0, 0, hasher), snapshot: undefined }, undefined);
+  await put(journal, letters);
+  return journal;
+}
+
+function read<T>(journal: Journal, use: (content: Content) => T | Promise<T>): Promise<T> {
+  return withContent(journal, task, async (content) => await use(content!));
+}
+
+function saveSnapshot(journal: Journal, id: number): Promise<boolean> {
+  return read(journal, async ({ head, state }) => {
+    async function* chunks() {
+      yield* chunksOf(state!.source, state!.source.size - DIGEST_BYTES);
+    }
+    const { snapshots } = journal;
+    return await snapshots.finish(await uploadSnapshot(snapshots, { id, ...head.newest! }, chunks(), hasher));
+  });
+}
+
+function withoutChunks(journal: Journal, isLost: (id: number) => boolean): Journal {
+  const readChunk = async (id: number, n: number) =>
+    isLost(id) ? undefined : await journal.snapshots.readChunk(id, n);
+  return { ...journal, snapshots: { ...journal.snapshots, readChunk } };
+}
+
+test("a trimmed journal is read from its newest whole snapshot, up to its unvouched last row", async () => {
+  const journal = await journalWith("ab");
+  for (const id of [1, 2]) {
+    await saveSnapshot(journal, id);
+    await put(journal, "cd");
+  }
+  while (await journal.snapshots.trim());
+  const figures = ({ state, damage, isTailUnvouched }: Content) => [
+    state?.revision,
+    state?.hashKv,
+    damage,
+    isTailUnvouched,
+  ];
+  const expected = [
+    7,
+    await read(await journalWith("abcdcd"), ({ state }) => state!.hashKv),
+    undefined,
+    true,
+  ];
+  assert.deepEqual(await read(journal, figures), expected);
+  assert.deepEqual(
+    await read(
+      withoutChunks(journal, (id) => id === 2),
+      figures,
+    ),
+    expected,
+  );
+  await assert.rejects(
+    exportFile(
+      withoutChunks(journal, () => true),
+      { path: newPath(), acceptLoss: true },
+      task,
+    ),
+    /no whole snapshot/,
+  );
+});
+
+test("a write or an alarm during a replacement stops it", async () => {
+  const alarm = { replica: "late", index: 9, revision: 9, problem: "a row is gone" };
+  for (const disturb of [
+    (one: Journal) => put(one, "z"),
+    (one: Journal) => one.raiseAlarm(alarm, identity.generation),
+  ]) {
+    const journal = await journalWith("a");
+    const begin = (id: number) => disturb(journal).then(() => journal.snapshots.begin(id));
+    const disturbed = { ...journal, snapshots: { ...journal.snapshots, begin } };
+    await assert.rejects(recoverFromJournal(disturbed, newPath(), task), /written to meanwhile/);
+    assert.deepEqual((await readHead(journal))?.identity, identity);
+  }
+});
+
+test("nothing is replaced that cannot be saved, and a replacement that vanishes is no success", async () => {
+  const journal = await journalWith("a");
+  await assert.rejects(recoverFromJournal(journal, join(root, "absent/db"), task), /no such file/);
+  assert.deepEqual((await readHead(journal))?.identity, identity);
+  const forgetful = { ...journal, initialize: async () => true };
+  await assert.rejects(recoverFromJournal(forgetful, newPath(), task), /does not hold what was written/);
+});
+
+test("a directory keeps its revision only if it continues the journal and all replicas have reported", async () => {
+  await read(await journalWith("abc"), async ({ state }) => {
+    const copy = { state: state!, origin: identity, memberId: 1n };
+    const verdict = async (letters: string, change: Partial<Copy> = {}, acceptLoss = false) =>
+      (await read(await journalWith(letters), (old) => judge({ ...copy, ...change }, old, acceptLoss))) ??
+      "kept";
+    for (const letters of ["", "ab", "abc"]) assert.equal(await verdict(letters), "kept");
+    for (const letters of ["x", "xb", "abx"]) assert.match(await verdict(letters), /other writes/);
+    await assert.rejects(verdict("abcd"), /not the newest copy: the journal has entry 4/);
+    assert.match(await verdict("abcd", {}, true), /has entry 4/);
+    assert.match(await verdict("ab", { origin: { ...identity, generation: 6 } }), /older generation/);
+    assert.match(await verdict("ab", { state: { ...copy.state, compacted: 4 } }), /too little history/);
+    const members = [{ id: memberId(2n), name: "two", peerUrls: [], clientUrls: [], isLearner: false }];
+    const tables = { ...copy.state.tables, members };
+    assert.match(await verdict("ab", { state: { ...copy.state, tables } }), /two has not reported/);
+  });
+});
