@@ -150,6 +150,16 @@ test("acknowledged rows that are gone stop all replicas with an alarm", async ()
   assert.equal(database.primary.tables.rows, backup.rows);
 });
 
+test("a first start survives a rival's journal that vanishes", async () => {
+  let calls = 0;
+  const wrap = (journal: Journal): Journal => ({
+    ...journal,
+    initialize: async (content, expected) => calls++ > 0 && journal.initialize(content, expected),
+  });
+  const { cluster, leader } = await replicas(1, { wrap });
+  assert.equal(await cluster.get(leader, "k"), "old");
+});
+
 test("a replica with data never fills an empty database", async () => {
   const { cluster, database, leader } = await replicas(1);
   await cluster.pass(200);

@@ -371,7 +371,9 @@ class Simulation {
     if (read === undefined) {
       // A replica catches up so fast that a compaction can overtake the audit.
       if (this.#sim.database !== undefined && compacted() !== compactedBefore) return;
-      if (machine.up) this.#history.violation("a started member does not deliver what it has");
+      // A replica that has found damage stops a moment before its process ends.
+      if (machine.up && !machine.member.replica.stopped)
+        this.#history.violation("a started member does not deliver what it has");
       return;
     }
     for (const [revision, changes] of read.changes)

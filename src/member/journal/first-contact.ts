@@ -13,6 +13,8 @@ import { readJournalFile, setAside, writeJournalFile } from "./directory.ts";
 import { firstRow } from "./row.ts";
 
 const RETRY_MILLIS = 1000 as Millis;
+/** Another replica's creation can refuse ours, and then vanish in a failover. */
+const CREATIONS_MAX = 5;
 
 export function random64(random: Random): bigint {
   return new DataView(Uint8Array.from(random.bytes(8)).buffer).getBigUint64(0);
@@ -82,17 +84,18 @@ async function holdsEntries(data: string, { disk, digest }: World): Promise<bool
 }
 
 async function create(journal: Journal, { clock, random, digest, logger }: World): Promise<JournalIdentity> {
-  await journal.prepare();
-  const identity = { clusterId: random64(random), generation: Math.trunc(clock.wall()) };
-  const row = firstRow(identity.generation, 0, 0, digest);
-  if (await journal.initialize({ identity, row, snapshot: undefined }, undefined)) {
-    logger.info("created the journal of a new cluster", { "cluster-id": hexId(identity.clusterId) });
-    return identity;
+  for (let attempt = 0; attempt < CREATIONS_MAX; attempt++) {
+    await journal.prepare();
+    const identity = { clusterId: random64(random), generation: Math.trunc(clock.wall()) };
+    const row = firstRow(identity.generation, 0, 0, digest);
+    if (await journal.initialize({ identity, row, snapshot: undefined }, undefined)) {
+      logger.info("created the journal of a new cluster", { "cluster-id": hexId(identity.clusterId) });
+      return identity;
+    }
+    const page = await journal.read(0, 1);
+    if (page !== undefined) return page.identity;
   }
-  const page = await journal.read(0, 1);
-  if (page === undefined)
-    throw new JournalError("format", "the journal has rows, but its table meta is empty");
-  return page.identity;
+  throw new JournalError("format", "the journal has rows, but its table meta is empty");
 }
 
 /** Repeats `attempt` until the database answers. A mistake in the set-up ends the start. */

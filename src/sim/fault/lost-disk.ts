@@ -21,7 +21,8 @@ export const damage: FaultKind = {
   name: "damage",
   inject: async (sim, random) => {
     const { machine } = sim;
-    if (!machine.up) return;
+    // Before the first entry the journal itself may vanish. An unreadable log of another cluster is rightly refused.
+    if (!machine.up || machine.member.replica.engine.appliedIndex === 0) return;
     machine.kill();
     const { disk } = machine;
     const log = (await disk.list(DIRECTORY)).map((name) => `${DIRECTORY}/${name}`);
