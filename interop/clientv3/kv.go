@@ -58,8 +58,13 @@ func selections(t *t) {
 
 func getStream(t *t) {
 	big := strings.Repeat("x", 10_000)
-	for i := range 300 {
-		t.put(fmt.Sprintf("s%03d", i), big)
+	for batch := range 6 {
+		var puts []clientv3.Op
+		for i := range 50 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprintf("%ss%d%02d", t.prefix, batch, i), big))
+		}
+		_, err := t.client.Txn(t).Then(puts...).Commit()
+		t.must(err)
 	}
 	want := t.get("s", clientv3.WithPrefix())
 	chunks, err := t.client.GetStream(t, t.prefix+"s", clientv3.WithPrefix())
