@@ -286,8 +286,14 @@ function fullDatabase({ subject }: Settings): Promise<void> {
           return postgres.log().includes("No space left on device");
         };
         await until(isFull, "a full volume");
-        await checkOutage(cluster, leader);
-        await until(() => /space|full/.test(leader.server.log()), "the cause in the leader's log");
+        // Small rows may still fit into the table's last page; the history judges those.
+        const [large] = await Promise.allSettled([addBallast(leader.server, 4_000)]);
+        equal(large.status, "rejected", "a write that has no space");
+        equal(await cluster.etcdctl(["get", "kept", "--consistency=s"]), "kept\n1\n", "a serializable read");
+        await until(
+          () => cluster.members.some(({ server }) => /space|full/.test(server.log())),
+          "the cause in a replica's log",
+        );
         await mustRun(["mount", "-o", "remount,size=256m", volume]);
         await checkIntact(cluster);
       });
