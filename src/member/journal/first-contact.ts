@@ -42,8 +42,11 @@ export async function joinJournal(journal: Journal, data: string, world: World):
     const there = found === undefined ? "no journal" : `that of another cluster, ${hexId(found.clusterId)}`;
     throw refusal(`${data} holds a replica's data, and the database holds ${there}`, [
       "check --journal-url and --journal-schema",
-      `if the database has lost its content: cairn journal recover --data-dir ${data}`,
-      `to do without this data: move ${data} away`,
+      found === undefined
+        ? `if the database has lost its content: cairn journal recover --data-dir ${data}`
+        : "if the database lost its content and a new replica began a cluster in it: stop that replica, run cairn journal " +
+          `recover --data-dir ${data} --journal-schema NEW, and start the old replicas with that schema`,
+      `only if this data is of no value, for it may be the last copy: move ${data} away`,
     ]);
   }
   if (file === undefined) await writeJournalFile(disk, data, found);
