@@ -7,6 +7,8 @@ import { HASH_BYTES, type Hasher } from "./row.ts";
 /** Small enough that hashing and decoding a chunk take about a millisecond. */
 export const CHUNK_BYTES: number = 256 << 10;
 
+export type UploadStore = Pick<SnapshotStore, "begin" | "writeChunk" | "readChunk">;
+
 /** A snapshot is incomplete or differs from what was written. */
 export class BadSnapshotError extends Error {
   override readonly name = "BadSnapshotError";
@@ -17,7 +19,7 @@ export class BadSnapshotError extends Error {
  * must stay valid until the next one is requested. Rejects with a JournalError or a BadSnapshotError.
  */
 export async function uploadSnapshot(
-  store: SnapshotStore,
+  store: UploadStore,
   { id, seq, hash }: Pick<JournalSnapshot, "id" | "seq" | "hash">,
   body: AsyncIterable<Uint8Array>,
   hasher: Hasher,
@@ -35,7 +37,7 @@ export async function uploadSnapshot(
 
 /** Use the chunks only after the last one: a BadSnapshotError for a wrong checksum is thrown then. */
 export async function* downloadSnapshot(
-  store: SnapshotStore,
+  store: Pick<SnapshotStore, "readChunk">,
   snapshot: JournalSnapshot,
   hasher: Hasher,
 ): AsyncGenerator<Uint8Array> {

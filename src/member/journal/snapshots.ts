@@ -6,7 +6,7 @@ import { errors } from "../../base/errors.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
 import { EMPTY_CONF_STATE } from "../../core/raft/message.ts";
-import { type Journal, JournalError, type JournalSnapshot } from "../../ports/journal.ts";
+import { type Journal, JournalError, type JournalSnapshot, type SnapshotStore } from "../../ports/journal.ts";
 import type { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Replica } from "../replica.ts";
@@ -16,13 +16,20 @@ import { pauseAfterSlice } from "../snapshot/snapshot-sender.ts";
 import { logSourceOf, stageSnapshot } from "../snapshot/snapshot-stage.ts";
 import { encodePosition, positionOf } from "./local-log.ts";
 import { decodeRow, type Row } from "./row.ts";
-import { BadSnapshotError, CHUNK_BYTES, downloadSnapshot, uploadSnapshot } from "./snapshot-transfer.ts";
+import {
+  BadSnapshotError,
+  CHUNK_BYTES,
+  downloadSnapshot,
+  type UploadStore,
+  uploadSnapshot,
+} from "./snapshot-transfer.ts";
 
 const LOG_BYTES_MIN = 64 << 20;
 const ROWS_PER_SLICE = 4096;
 /** After a failure. A full database is not helped by more uploads. */
 const RETRY_ELECTIONS = 30;
-const TRIM_PAUSE_MILLIS = 10 as Millis;
+/** Between two chunks, and two steps of trimming. */
+const PAUSE_MILLIS = 10 as Millis;
 
 export type JournalSnapshotsOptions = StageWorld & {
   readonly replica: Replica;
@@ -112,13 +119,31 @@ export class JournalSnapshots {
     const backup = openBackup(replica, CHUNK_BYTES);
     const name = { id: seed() * 2 ** 21 + (seed() % 2 ** 21), seq: row.seq, hash: row.hash };
     const chunks = this.#chunks(backup.writer);
-    const snapshot = await uploadSnapshot(journal.snapshots, name, chunks, digest).finally(backup.release);
+    const snapshot = await uploadSnapshot(this.#paced(journal.snapshots), name, chunks, digest).finally(
+      backup.release,
+    );
     if (!(await journal.snapshots.finish(snapshot))) throw new BadSnapshotError("the upload was discarded");
     replica.logger.info("saved a snapshot in the journal", {
       row: row.seq,
       index: row.index,
       bytes: snapshot.bytes,
     });
+  }
+
+  /** Appends queue behind chunks in the database's own log, so the upload pauses while clients write. */
+  #paced(store: SnapshotStore): UploadStore {
+    const { clock, engine } = this.#options.replica;
+    let index = engine.appliedIndex;
+    const pause = async (): Promise<void> => {
+      if (index === engine.appliedIndex) return;
+      index = engine.appliedIndex;
+      await new Promise<void>((resolve) => clock.after(PAUSE_MILLIS, resolve));
+    };
+    return {
+      begin: (id) => store.begin(id),
+      writeChunk: (id, n, body) => store.writeChunk(id, n, body).then(pause),
+      readChunk: (id, n) => pause().then(() => store.readChunk(id, n)),
+    };
   }
 
   async *#chunks(writer: BoltWriter): AsyncGenerator<Uint8Array> {
@@ -130,15 +155,17 @@ export class JournalSnapshots {
         const chunk = new Uint8Array(writer.nextChunkBytes());
         if (chunk.length === 0) return;
         yield chunk.subarray(0, writer.fill(chunk));
-      } else isPlanned = writer.plan(ROWS_PER_SLICE);
-      await pauseAfterSlice(replica, replica.clock.now() - began);
+      } else {
+        isPlanned = writer.plan(ROWS_PER_SLICE);
+        await pauseAfterSlice(replica, replica.clock.now() - began);
+      }
     }
   }
 
   async #trim(): Promise<void> {
     const { replica, journal } = this.#options;
     while (!replica.stopped && (await journal.snapshots.trim()))
-      await new Promise<void>((resolve) => replica.clock.after(TRIM_PAUSE_MILLIS, resolve));
+      await new Promise<void>((resolve) => replica.clock.after(PAUSE_MILLIS, resolve));
   }
 
   #requireRunning(): void {
