@@ -1,14 +1,17 @@
 // `npm run bench`: compares Cairn with a real etcd 3.7.4. Both run the same workload in turn, on the same
 // machine and disk, with new data each time.
-//   npm run bench -- [--only NAME,…] [--pairs N] [--quick] [--json FILE] [--ours CMD] [--list]
+//   npm run bench -- --help
 // A ratio is the median over the pairs; above 1 always means that Cairn is better.
 import { writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
+import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { type Certificates, makeCertificates } from "../interop/lib/certificates.ts";
-import { makeRunDir } from "../interop/lib/paths.ts";
+import { ownProgram } from "../interop/lib/own-programs.ts";
+import { cacheDir, makeRunDir } from "../interop/lib/paths.ts";
 import { runProgram } from "../interop/lib/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
+import { NODE_VERSION, nodeFolder } from "../scripts/executable/node-binary.ts";
 import { errorText } from "../src/base/error-text.ts";
 import { postgresWorkloads } from "./postgres.ts";
 import { type Measures, withSession } from "./session.ts";
@@ -33,7 +36,10 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
   --json FILE    also writes the results as JSON
-  --ours COMMAND measures another program instead of bin/etcd`;
+  --alone        does not run etcd
+  --logs DIR     stops the members cleanly, and keeps their output there
+  --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
+  --ours COMMAND measures another program instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships`;
 
 const { values } = parseArgs({
   options: {
@@ -42,6 +48,9 @@ const { values } = parseArgs({
     quick: { type: "boolean", default: false },
     json: { type: "string" },
     ours: { type: "string" },
+    alone: { type: "boolean", default: false },
+    logs: { type: "string" },
+    "node-flags": { type: "string" },
     list: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -57,10 +66,10 @@ function rowsOf(workload: Workload | StandaloneWorkload, { ours, peer }: Compari
   const main = workload.main ?? "rate";
   const names = Object.keys(ours[0]!).sort((a, b) => Number(b === main) - Number(a === main));
   return names.map((metric) => {
-    const { unit, lessIsBetter } = metrics[metric]!;
+    const { unit, lessIsBetter } = metrics[metric.split("@")[0]!]!;
     const left = ours.map((one) => one[metric]!);
     const right = peer.map((one) => one[metric]);
-    const known = right.every((one) => one !== undefined);
+    const known = right.length > 0 && right.every((one) => one !== undefined);
     const ratios = known ? left.map((one, i) => (lessIsBetter ? right[i]! / one : one / right[i]!)) : [];
     return {
       name: metric === main ? workload.name : `${workload.name} ${metric}`,
@@ -95,8 +104,8 @@ async function runWorkload(
   ours: ServerCommand,
   peer: ServerCommand,
   tls: Certificates,
-  pairs: number,
 ): Promise<Row[]> {
+  const pairs = Number(values.pairs ?? (values.quick ? 1 : (workload.pairs ?? 3)));
   if ("compare" in workload) {
     const log = (text: string): void => console.error(`  ${workload.name}: ${text}`);
     return rowsOf(workload, await workload.compare({ command: ours, pairs, quick: values.quick, log }));
@@ -106,15 +115,28 @@ async function runWorkload(
     [peer, []],
   ];
   for (let pair = 0; pair < pairs; pair++) {
-    for (const [command, measured] of sides) {
+    for (const [command, measured] of values.alone ? sides.slice(0, 1) : sides) {
       const who = `${workload.name}, pair ${pair + 1} of ${pairs}, ${command === ours ? "ours" : "peer"}`;
       const log = (text: string): void => console.error(`  ${who}: ${text}`);
       const { members = 1 } = workload;
-      const options = { quick: values.quick, members, log, ...(workload.tls === true ? { tls } : {}) };
+      const logPrefix = values.logs && join(values.logs, `${workload.name}-${command.label}-${pair + 1}`);
+      const options = {
+        quick: values.quick,
+        members,
+        log,
+        logPrefix,
+        ...(workload.tls === true ? { tls } : {}),
+      };
       measured.push(await withSession(command, options, (session) => workload.run(session)));
     }
   }
   return rowsOf(workload, { ours: sides[0]![1], peer: sides[1]![1] });
+}
+
+function cairnOnShippedNode(): ServerCommand {
+  // As the first lines of bin/etcd do when a shell starts it.
+  const node = ["env", "-u", "NODE_EXTRA_CA_CERTS", join(nodeFolder(process.arch, cacheDir), "bin/node")];
+  return { label: "cairn", argv: [...node, ...(values["node-flags"]?.split(" ") ?? []), ownProgram("etcd")] };
 }
 
 async function main(): Promise<void> {
@@ -136,19 +158,19 @@ async function main(): Promise<void> {
   if (chosen.length === 0) throw new Error(`no workload matches ${values.only}; --list shows all`);
   if (process.platform !== "linux")
     throw new Error("the bench reads CPU and memory from /proc, so it runs on Linux only");
-  const ours = await subject(values.ours);
+  const ours = values.ours === undefined ? cairnOnShippedNode() : await subject(values.ours);
   const peer = { ...(await realEtcd()), label: "peer" };
   const tls = await makeCertificates(makeRunDir("bench-tls"));
-  const pairs = Number(values.pairs ?? (values.quick ? 1 : 3));
+  const node = values.ours === undefined ? `v${NODE_VERSION}` : null;
   console.log(
-    `ours: ${ours.argv.join(" ")}\npeer: etcd 3.7.4, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}, ${pairs} pairs`,
+    `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: etcd 3.7.4, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}`);
   const rows: Row[] = [];
   const failed: string[] = [];
   for (const workload of chosen) {
     try {
-      const found = await runWorkload(workload, ours, peer, tls, pairs);
+      const found = await runWorkload(workload, ours, peer, tls);
       for (const row of found) printRow(row);
       rows.push(...found);
     } catch (error) {
@@ -159,7 +181,7 @@ async function main(): Promise<void> {
   const machine = {
     cores: availableParallelism(),
     model: cpus()[0]?.model ?? "unknown",
-    node: process.version,
+    node,
   };
   if (values.json !== undefined)
     writeFileSync(values.json, `${JSON.stringify({ machine, workloads: rows, failed }, null, 2)}\n`);

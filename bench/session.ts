@@ -1,5 +1,6 @@
 // A new server or cluster for one workload, and two ways to load it: etcd's own `benchmark` tool and our
 // closed loops. Both sides of a pair must get exactly the same calls.
+import { cpSync } from "node:fs";
 import type { Certificates } from "../interop/lib/certificates.ts";
 import { Cluster } from "../interop/lib/cluster.ts";
 import { mustRun } from "../interop/lib/command.ts";
@@ -34,13 +35,15 @@ export async function withSession<T>(
   options: {
     readonly tls?: Certificates;
     readonly members: number;
+    /** The start of the paths to which the members' output is copied. */
+    readonly logPrefix?: string | undefined;
     readonly quick: boolean;
     readonly log: (text: string) => void;
   },
   body: (session: Session) => Promise<T>,
 ): Promise<T> {
   const dir = makeRunDir(`bench-${command.label}`);
-  const tls = options.tls === undefined ? {} : { tls: options.tls };
+  const tls = options.tls === undefined ? {} : { tls: options.tls, peerTls: () => options.tls! };
   // The quota is larger than a million keys need, and the log level avoids lines that only one of the servers
   // would write.
   const extra = ["--quota-backend-bytes", `${8 * 1024 ** 3}`];
@@ -63,6 +66,13 @@ export async function withSession<T>(
       log: options.log,
     });
   } finally {
+    if (options.logPrefix !== undefined) {
+      for (const { name, server } of cluster.members) {
+        // Node writes its profiles only at a clean exit.
+        await server.stop();
+        cpSync(server.logFile, `${options.logPrefix}-${name}.log`);
+      }
+    }
     await cluster.stop();
     removeRunDir(dir);
   }

@@ -1,9 +1,10 @@
 // The workloads of the benchmark, their metrics, and whether more or less is better. Every workload gets a
-// new server. Names with "own" use our generator, the others etcd's `benchmark` tool.
+// new server. Names with "own" or "day" use our generators, the others etcd's `benchmark` tool.
 
 import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range, txnPut } from "../interop/lib/load/requests.ts";
 import type { ServerCommand } from "../interop/lib/server.ts";
 import { catchUp, failover } from "./cluster.ts";
+import { curve, day } from "./day.ts";
 import { keepAliveStreams } from "./keepalive.ts";
 import { million } from "./million.ts";
 import { etcdBenchmark, fill, type Measures, ownLoad, type Session } from "./session.ts";
@@ -20,6 +21,15 @@ export const metrics: Readonly<Record<string, Metric>> = {
   p99: { unit: "ms", lessIsBetter: true },
   cpu: { unit: "µs of server CPU/op", lessIsBetter: true },
   rss: { unit: "MiB", lessIsBetter: true },
+  writeP50: { unit: "ms", lessIsBetter: true },
+  writeP99: { unit: "ms", lessIsBetter: true },
+  writeP999: { unit: "ms", lessIsBetter: true },
+  writeMax: { unit: "ms", lessIsBetter: true },
+  readP50: { unit: "ms", lessIsBetter: true },
+  readP99: { unit: "ms", lessIsBetter: true },
+  unreclaimable: { unit: "MiB", lessIsBetter: true },
+  writeBytes: { unit: "MiB", lessIsBetter: true },
+  switches: { unit: "context switches/op", lessIsBetter: true },
   lists: { unit: "op/s", lessIsBetter: false },
   listP99: { unit: "ms", lessIsBetter: true },
   load: { unit: "keys/s", lessIsBetter: false },
@@ -51,16 +61,19 @@ export const metrics: Readonly<Record<string, Metric>> = {
 
 export interface Workload {
   readonly name: string;
+  /** Mutual TLS, for clients and between members. */
   readonly tls?: boolean;
   /** 1 by default. */
   readonly members?: number;
   /** The metric that is printed under the workload's name; `rate` by default. */
   readonly main?: string;
+  /** Pairs when `--pairs` is not given; 3 by default. */
+  readonly pairs?: number;
   run(session: Session): Promise<Measures>;
 }
 
 /** A workload that starts its own servers, and whose peer is not etcd. */
-export interface StandaloneWorkload extends Pick<Workload, "name" | "main"> {
+export interface StandaloneWorkload extends Pick<Workload, "name" | "main" | "pairs"> {
   /** It takes so long that it runs only when `--only` has its whole name. */
   readonly onlyByName?: true;
   compare(options: ComparisonOptions): Promise<Comparison>;
@@ -82,6 +95,10 @@ const tenThousand = 10_000;
 
 const putArgs = ["put", "--key-size=40", "--val-size=256", `--key-space-size=${keySpace}`];
 const txnArgs = ["txn-put", "--key-size=40", "--val-size=256", `--key-space-size=${keySpace}`];
+
+function dayWorkload(kind: "ordinary" | "busy", members: number): Workload {
+  return { name: `day-${kind}-${members}`, tls: true, members, run: (session) => day(session, kind) };
+}
 
 /** `benchmark range` of one existing key. */
 function rangeWorkload(
@@ -164,6 +181,11 @@ async function mixed(session: Session): Promise<Measures> {
 }
 
 export const workloads: readonly Workload[] = [
+  dayWorkload("ordinary", 1),
+  dayWorkload("ordinary", 3),
+  dayWorkload("busy", 1),
+  dayWorkload("busy", 3),
+  { name: "day-curve", tls: true, members: 3, pairs: 1, run: curve },
   { name: "put-1", run: (session) => etcdBenchmark(session, [...putArgs, ...one], 8_000) },
   { name: "put-1000", run: (session) => etcdBenchmark(session, [...putArgs, ...many], 80_000) },
   { name: "put-1000-own", run: ownPut },

@@ -47,6 +47,7 @@ const peers = {
   differential: { module: "interop", package: "./differential", coldSeconds: 30 },
   clusterload: { module: "interop", package: "./clusterload", coldSeconds: 30 },
   history: { module: "interop/history", package: ".", coldSeconds: 30 },
+  dayload: { module: "interop", package: "./dayload", coldSeconds: 30, rare: true },
   kubeload: { module: "interop", package: "./kubeload", coldSeconds: 30, rare: true },
   conformance: {
     module: "interop/conformance",

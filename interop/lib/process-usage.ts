@@ -1,4 +1,4 @@
-// CPU time and memory of a server's process tree, read from /proc. Linux only.
+// CPU time, memory and writes of a server's process tree, read from /proc. Linux only.
 import { readdirSync, readFileSync } from "node:fs";
 
 /** Linux reports CPU time to programs in hundredths of a second, whatever the kernel's tick is. */
@@ -14,14 +14,38 @@ export function cpuMs(pid: number): number {
   return ticks * tickMs;
 }
 
-/** Resident memory in MiB, current or peak. */
-export function memoryMb(pid: number, kind: "VmRSS" | "VmHWM"): number {
-  let kib = 0;
-  for (const one of processTree(pid)) {
-    const status = read(`/proc/${one}/status`);
-    kib += Number(new RegExp(`${kind}:\\s+(\\d+)`).exec(status)?.[1] ?? 0);
-  }
-  return kib / 1024;
+/** Resident memory in MiB: current, peak, or the part that the kernel cannot reclaim without swap. */
+export function memoryMb(pid: number, kind: "VmRSS" | "VmHWM" | "RssAnon"): number {
+  return (
+    sumOf(
+      kind,
+      processTree(pid).map((one) => `/proc/${one}/status`),
+    ) / 1024
+  );
+}
+
+/** `write_bytes` in MiB: the pages that the processes made dirty, which may be more than the device gets. */
+export function writtenMb(pid: number): number {
+  return (
+    sumOf(
+      "write_bytes",
+      processTree(pid).map((one) => `/proc/${one}/io`),
+    ) /
+    1024 ** 2
+  );
+}
+
+/** Context switches of all living threads, voluntary or not. */
+export function contextSwitches(pid: number): number {
+  const files = processTree(pid).flatMap((one) =>
+    readdirSync(`/proc/${one}/task`).map((thread) => `/proc/${one}/task/${thread}/status`),
+  );
+  return sumOf("voluntary_ctxt_switches", files) + sumOf("nonvoluntary_ctxt_switches", files);
+}
+
+function sumOf(field: string, files: readonly string[]): number {
+  const line = new RegExp(`^${field}:\\s+(\\d+)`, "m");
+  return files.reduce((all, file) => all + Number(line.exec(read(file))?.[1] ?? 0), 0);
 }
 
 /** The process, followed by its descendants. */
