@@ -13,6 +13,7 @@ import { runProgram } from "../interop/lib/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
 import { NODE_VERSION, nodeFolder } from "../scripts/executable/node-binary.ts";
 import { errorText } from "../src/base/error-text.ts";
+import { START_FLAGS } from "../src/node/v8-flags.ts";
 import { postgresWorkloads } from "./postgres.ts";
 import { type Measures, withSession } from "./session.ts";
 import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
@@ -136,7 +137,10 @@ async function runWorkload(
 function cairnOnShippedNode(): ServerCommand {
   // As the first lines of bin/etcd do when a shell starts it.
   const node = ["env", "-u", "NODE_EXTRA_CA_CERTS", join(nodeFolder(process.arch, cacheDir), "bin/node")];
-  return { label: "cairn", argv: [...node, ...(values["node-flags"]?.split(" ") ?? []), ownProgram("etcd")] };
+  return {
+    label: "cairn",
+    argv: [...node, ...START_FLAGS, ...(values["node-flags"]?.split(" ") ?? []), ownProgram("etcd")],
+  };
 }
 
 async function main(): Promise<void> {

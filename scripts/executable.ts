@@ -5,6 +5,7 @@ import * as fs from "node:fs";
 import { join, relative } from "node:path";
 import { cacheDir, projectRoot } from "../interop/lib/paths.ts";
 import { LAUNCHER_ASSET } from "../src/node/executable-layout.ts";
+import { START_FLAGS } from "../src/node/v8-flags.ts";
 import { type Contents, collectContents } from "./executable/assets.ts";
 import { NODE_HASHES, NODE_VERSION, nodeFolder } from "./executable/node-binary.ts";
 
@@ -17,7 +18,13 @@ const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
 
 /** Without V8's code cache or snapshot, the blob is the same for all architectures. */
 function writeBlob(node: string, { assets }: Contents, cwd: string): string {
-  const config = { main: LAUNCHER_ASSET, output: "blob", disableExperimentalSEAWarning: true, assets };
+  const config = {
+    main: LAUNCHER_ASSET,
+    output: "blob",
+    disableExperimentalSEAWarning: true,
+    execArgv: START_FLAGS,
+    assets,
+  };
   fs.writeFileSync(join(cwd, "config.json"), JSON.stringify(config));
   execFileSync(node, ["--experimental-sea-config", "config.json"], { cwd, stdio: "pipe" });
   return join(cwd, config.output);

@@ -24,6 +24,8 @@ export type MemoryLimits = {
    * them.
    */
   readonly listBytesMax: number;
+  /** Bytes of encoded rows that are cached for repeated lists. */
+  readonly rowCacheBytesMax: number;
 };
 
 const MIB = 1 << 20;
@@ -35,6 +37,7 @@ export const MEMORY_LIMITS: MemoryLimits = {
   connectionUploadBytesMax: 48 * MIB,
   answerBytesMax: 1024 * MIB,
   listBytesMax: 64 * MIB,
+  rowCacheBytesMax: 64 * MIB,
 };
 
 /** The memory for which the limits above are meant. */
@@ -42,13 +45,18 @@ const FULL_MEMORY_BYTES = 4096 * MIB;
 /** Even the smallest member takes some requests of the default size. */
 const SHARE_MIN = 1 / 64;
 
+/** The fraction of the full limits and cache sizes that a member with this much memory gets. */
+export function memoryShare(memoryBytes: number): number {
+  return Math.min(1, Math.max(SHARE_MIN, memoryBytes / FULL_MEMORY_BYTES));
+}
+
 /**
  * The limits of a member with this much memory: below 4 GiB all are smaller in proportion, as long as a connection
  * has room for two messages of `messageBytesMax`.
  */
 export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLimits {
   const needed = (2 * messageBytesMax) / MEMORY_LIMITS.connectionRequestBytesMax;
-  const share = Math.min(1, Math.max(SHARE_MIN, needed, memoryBytes / FULL_MEMORY_BYTES));
+  const share = Math.min(1, Math.max(needed, memoryShare(memoryBytes)));
   const scaled = Object.entries(MEMORY_LIMITS).map(([name, bytes]) => [name, Math.floor(bytes * share)]);
   return Object.fromEntries(scaled) as MemoryLimits;
 }

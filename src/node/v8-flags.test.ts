@@ -1,8 +1,11 @@
 // Goal: this version of V8 supports all flags that are set. Method: V8 lists its options.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { ENGINE_FLAGS, SERVING_FLAGS } from "./v8-flags.ts";
+import { packageRoot } from "./package-root.ts";
+import { ENGINE_FLAGS, SERVING_FLAGS, START_FLAGS } from "./v8-flags.ts";
 
 test("V8 supports every flag that is set", () => {
   const known = execFileSync(process.execPath, ["--v8-options"], { encoding: "latin1" });
@@ -11,4 +14,11 @@ test("V8 supports every flag that is set", () => {
       known,
       new RegExp(`^\\s+--${flag.replace("--no-", "").replace(/^--/, "").replace(/=.*/, "")} `, "m"),
     );
+});
+
+test("the scripts that can start a member pass the start flags to Node", () => {
+  for (const name of ["etcd", "cairn"]) {
+    const script = readFileSync(join(packageRoot(), "bin", name), "utf8");
+    assert.equal(/exec node (.*) "\$0"/.exec(script)?.[1], START_FLAGS.join(" "));
+  }
 });

@@ -5,6 +5,15 @@ import { setFlagsFromString } from "node:v8";
 /** V8 12 (Node 22) and later have Maglev, a compiler between the baseline and the optimizing one. */
 const HAS_MAGLEV = Number.parseInt(process.versions.v8, 10) >= 12;
 
+/**
+ * Flags that only work on Node's command line. The shell lines of bin/etcd and bin/cairn repeat them, and the
+ * executable has them built in (decision 185).
+ */
+export const START_FLAGS: readonly string[] = [
+  // Node 24 lets the young generation grow to 128 MiB. Dead buffers are freed only when it is full.
+  "--max-semi-space-size=8",
+];
+
 export const ENGINE_FLAGS: readonly string[] = [
   // By default, garbage collection pauses share their work with helper threads and wait for them. The
   // surviving objects here are copied within a millisecond, but a helper that waits for a busy core extends

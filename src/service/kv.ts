@@ -277,14 +277,19 @@ class MemberRanges implements Ranges {
     this.headers = headers;
     this.memory = memory;
     this.#store = replica.store;
-    this.#rowBlocks = new RowBlockCache(replica.store, replica.reader, replica.clock);
+    this.#rowBlocks = new RowBlockCache(
+      replica.store,
+      replica.reader,
+      replica.clock,
+      memory.limits.rowCacheBytesMax,
+    );
   }
 
   get rowBlocks(): RowBlockCache {
     const { store, reader, clock } = this.replica;
     if (store !== this.#store) {
       this.#store = store;
-      this.#rowBlocks = new RowBlockCache(store, reader, clock);
+      this.#rowBlocks = new RowBlockCache(store, reader, clock, this.memory.limits.rowCacheBytesMax);
     }
     return this.#rowBlocks;
   }

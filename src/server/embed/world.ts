@@ -1,6 +1,7 @@
 // Implements the member's ports on the real machine: disk, clock, digests, randomness and passwords. Ends the process on
 // fatal errors.
 
+import { memoryShare } from "../../base/held-memory.ts";
 import { advice, CannotGoOnError } from "../../member/membership/advice.ts";
 import type { World } from "../../member/world.ts";
 import { passwordThread, type ThreadPasswords } from "../../node/auth/password-thread.ts";
@@ -9,12 +10,14 @@ import { tryLockDatabase } from "../../node/database-lock.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { hashThread } from "../../node/hash-thread.ts";
+import { memoryLimit } from "../../node/host/memory-limit.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { nodeRandom } from "../../node/random.ts";
 import type { SignedTokens } from "../../ports/credentials.ts";
 import { DiskError } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
+import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { diskStep } from "../../storage/log/errors.ts";
 import type { Config } from "../config/config.ts";
 
@@ -33,6 +36,7 @@ export function nodeWorld(
     clock: nodeClock(),
     digest: { ...nodeDigest(), sha256Stream: hashThread() },
     random: nodeRandom(),
+    logLimits: { ...LOG_LIMITS, cacheBytesMax: LOG_LIMITS.cacheBytesMax * memoryShare(memoryLimit()) },
     passwords: passwordThread(),
     signedTokens,
     logger: logger.named("member/member.ts"),

@@ -16,7 +16,7 @@ import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
 import { answerOrdered } from "./ordered-reply.ts";
 import { type Ranges, type Reply, rangeTailSize, recordReply, writeRangeTail } from "./parts.ts";
-import { BlockPlan, CACHE_BYTES_MAX } from "./row-block-cache.ts";
+import { BlockPlan } from "./row-block-cache.ts";
 import { streamRange } from "./source.ts";
 
 /**
@@ -118,7 +118,7 @@ function sendLong(reply: Reply, more: boolean, count: number): void {
   const tail = allocate(rangeTailSize(more, count));
   writeRangeTail(more, count, tail, 0);
   const chunks: Uint8Array[] = [head];
-  rowBlocks.gather(scratch, plan, plan.bytes <= CACHE_BYTES_MAX, chunks);
+  rowBlocks.gather(scratch, plan, chunks);
   chunks.push(tail);
   call.sendFrom(new GatheredReply(chunks, total, reply.memory));
   call.end();

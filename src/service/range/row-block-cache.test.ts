@@ -12,7 +12,7 @@ import { Store } from "../../core/mvcc/store.ts";
 import { Random } from "../../core/mvcc/testing/model.ts";
 import { SimClock } from "../../sim/clock.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
-import { BlockPlan, CACHE_BYTES_MAX, RowBlockCache } from "./row-block-cache.ts";
+import { BlockPlan, RowBlockCache } from "./row-block-cache.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const RUNS = Number(process.env["FUZZ_RUNS"] ?? 4);
@@ -39,10 +39,12 @@ function encodedDirectly(store: Store, list: SlotList): Uint8Array {
   return concatBytes(parts);
 }
 
+const CACHE_BYTES_MAX = 16 << 20;
+
 class Listed {
   readonly store = new Store({ seed: 5 });
   readonly clock = new SimClock();
-  readonly rowBlocks = new RowBlockCache(this.store, values, this.clock);
+  readonly rowBlocks = new RowBlockCache(this.store, values, this.clock, CACHE_BYTES_MAX);
   readonly plan = new BlockPlan();
   offset = 0;
 
@@ -65,7 +67,7 @@ class Listed {
     const { plan } = this;
     this.rowBlocks.plan(list, plan);
     const parts: Uint8Array[] = [];
-    this.rowBlocks.gather(list, plan, true, parts);
+    this.rowBlocks.gather(list, plan, parts);
     const bytes = concatBytes(parts);
     assert.equal(bytes.length, plan.bytes);
     assert.ok(
@@ -117,6 +119,7 @@ test("a write invalidates only one block of a list", () => {
   const listed = new Listed();
   for (let name = 0; name < 5000; name++) listed.put(name, 100);
   assert.equal(listed.list(0, 5000), 0);
+  assert.equal(listed.list(0, 5000), 0);
   const whole = listed.list(0, 5000);
   const all = listed.plan.bytes;
   assert.ok(whole > all * 0.95, "all blocks but those at the ends were cached");
@@ -132,10 +135,21 @@ test("the cache stays below its limit and drops unused blocks", () => {
   for (let name = 0; name < count; name++) listed.put(name, length);
   for (let name = 0; name < count; name += 50) {
     listed.list(name, name + 50);
+    listed.list(name, name + 50);
     assert.ok(listed.rowBlocks.bytes <= CACHE_BYTES_MAX);
   }
   assert.ok(listed.rowBlocks.bytes > CACHE_BYTES_MAX / 4);
   const end = (listed.clock.now() + 60_000) as Millis;
   while (listed.clock.now() < end && listed.clock.step());
+  assert.equal(listed.rowBlocks.bytes, 0);
+});
+
+test("a single list is not cached, nor are repeated pages of a list that is longer than the cache", () => {
+  const listed = new Listed();
+  const length = 5000;
+  const count = (1.5 * CACHE_BYTES_MAX) / length;
+  for (let name = 0; name < count; name++) listed.put(name, length);
+  for (let round = 0; round < 3; round++)
+    for (let name = 0; name < count; name += 500) listed.list(name, name + 500);
   assert.equal(listed.rowBlocks.bytes, 0);
 });

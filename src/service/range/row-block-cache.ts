@@ -1,6 +1,6 @@
 // Cache of encoded rows for long lists. A row block is the encoding of some consecutive rows; the next list
-// with the same rows sends its bytes without a copy. The cache is bounded and drops blocks that are not used
-// for a while.
+// with the same rows sends its bytes without a copy. The cache is bounded, takes a block only when it is
+// encoded for the second time, and drops blocks that are not used for a while.
 //
 // It can never return stale data, because blocks are found by their rows: a block is only used where a list
 // has just found exactly these rows, whatever its revision, limit or end. A row is one revision of one key
@@ -17,8 +17,6 @@ import type { Store } from "../../core/mvcc/store.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
 
-/** Total bytes in the cache. Longer lists are not cached, because they would evict themselves. */
-export const CACHE_BYTES_MAX = 64 << 20;
 /** A block ends after the row with which it reaches this length. */
 const BLOCK_BYTES_FULL = 64 << 10;
 /**
@@ -45,6 +43,10 @@ export class RowBlockCache {
   readonly #clock: Clock;
   /** Blocks by their first slot, in the order of insertion or of their second chance in #evict. */
   readonly #blocks = new Map<number, RowBlock>();
+  readonly #bytesMax: number;
+  /** The first slots of blocks that were encoded recently but not cached, and the total length of these blocks. */
+  readonly #seen = new Set<number>();
+  #seenBytes = 0;
   #epoch = 0;
   /** Encoded lengths of the rows planned last, by their index in the list. Not set for cached blocks. */
   #sizes = new Int32Array(0);
@@ -52,7 +54,8 @@ export class RowBlockCache {
   /** Total length of the cached blocks. */
   bytes = 0;
 
-  constructor(store: Store, reader: ValueReader, clock: Clock) {
+  constructor(store: Store, reader: ValueReader, clock: Clock, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#store = store;
     this.#reader = reader;
     this.#clock = clock;
@@ -98,16 +101,14 @@ export class RowBlockCache {
     return at;
   }
 
-  /**
-   * Appends the bytes of the planned rows to `out`; they must not be changed. `keep`: adds new blocks to the
-   * cache.
-   */
-  gather(list: SlotList, plan: BlockPlan, keep: boolean, out: Uint8Array[]): void {
+  /** Appends the bytes of the planned rows to `out`; they must not be changed. */
+  gather(list: SlotList, plan: BlockPlan, out: Uint8Array[]): void {
     for (let i = 0; i < plan.length; i++) {
       let bytes = plan.kept[i];
       if (bytes === undefined) {
         bytes = this.#encode(list, plan.starts[i]!, plan.counts[i]!, plan.sizes[i]!);
-        if (keep && plan.keepable[i]) this.#add(list, plan.starts[i]!, plan.counts[i]!, bytes);
+        if (plan.keepable[i] && this.#admits(list.slots[plan.starts[i]!]!, bytes.length))
+          this.#add(list, plan.starts[i]!, plan.counts[i]!, bytes);
       }
       out.push(bytes);
     }
@@ -127,20 +128,37 @@ export class RowBlockCache {
     return out;
   }
 
+  /**
+   * True if the block was encoded so recently that the cache would still hold it. A single list, or the pages of
+   * one that is longer than the cache, would only fill it with blocks that are never used.
+   */
+  #admits(first: number, bytes: number): boolean {
+    if (!this.#checkScheduled) this.#scheduleCheck();
+    if (this.#blocks.has(first) || this.#seen.has(first)) return true;
+    if (this.#seenBytes + bytes > this.#bytesMax) this.#clearSeen();
+    this.#seen.add(first);
+    this.#seenBytes += bytes;
+    return false;
+  }
+
+  #clearSeen(): void {
+    this.#seen.clear();
+    this.#seenBytes = 0;
+  }
+
   #add(list: SlotList, from: number, count: number, bytes: Uint8Array): void {
     const slots = Int32Array.from(list.slots.subarray(from, from + count));
     const before = this.#blocks.get(slots[0]!);
     if (before !== undefined) this.bytes -= before.bytes.length;
     this.#blocks.set(slots[0]!, { slots, bytes, used: true });
     this.bytes += bytes.length;
-    if (this.bytes > CACHE_BYTES_MAX) this.#evict();
-    if (!this.#checkScheduled) this.#scheduleCheck();
+    if (this.bytes > this.#bytesMax) this.#evict();
   }
 
   /** Second-chance eviction, in the order of the map. */
   #evict(): void {
     for (const [first, block] of this.#blocks) {
-      if (this.bytes <= CACHE_BYTES_MAX) return;
+      if (this.bytes <= this.#bytesMax) return;
       this.#blocks.delete(first);
       if (block.used) {
         block.used = false;
@@ -155,6 +173,7 @@ export class RowBlockCache {
   }
 
   #check(): void {
+    this.#clearSeen();
     for (const [first, block] of this.#blocks) {
       if (block.used) block.used = false;
       else {
@@ -169,6 +188,7 @@ export class RowBlockCache {
   #clear(): void {
     this.#epoch = this.#store.slotEpoch;
     this.#blocks.clear();
+    this.#clearSeen();
     this.bytes = 0;
   }
 }

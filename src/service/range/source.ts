@@ -19,7 +19,7 @@ import { CorruptionError } from "../../storage/log/errors.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import type { Headers } from "../headers.ts";
 import { logWait, type Reply, rangeTailSize, writeRangeTail, writeRows } from "./parts.ts";
-import { BlockPlan, CACHE_BYTES_MAX, type RowBlockCache } from "./row-block-cache.ts";
+import { BlockPlan, type RowBlockCache } from "./row-block-cache.ts";
 
 /** Maximum rows read for one chunk, and keys visited to find them: below 2 ms of the event loop. */
 const ROWS_PER_STEP = 4096;
@@ -256,7 +256,7 @@ class ListSource implements MessageSource {
       this.#cursor.goBackTo(scratch.slots[given - 1]! as Slot);
     }
     this.#aligned = plan.aligned;
-    rowBlocks.gather(scratch, plan, this.#measured.rowBytes <= CACHE_BYTES_MAX, this.#encoded);
+    rowBlocks.gather(scratch, plan, this.#encoded);
     this.#encoded.reverse();
     return given;
   }

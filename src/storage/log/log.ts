@@ -115,7 +115,7 @@ export class Log {
     this.#lock = lock;
     this.#recovered = recovered;
     this.#jobs = new JobQueue(options, () => this.#failure !== undefined);
-    this.#cache = new BlockCache(options.digest, options.limits.cacheBytesMax);
+    this.#cache = new BlockCache(options.digest, options.clock, options.limits.cacheBytesMax);
     this.#files = new FileSet(options.disk, this.#cache, options.logger);
     this.#table = recovered.table;
     this.#nextFile = recovered.nextFile;
@@ -320,6 +320,7 @@ export class Log {
     await this.#running?.space.close();
     await this.#running?.spares.close();
     await this.#running?.mark.close();
+    this.#cache.close();
     await this.#files.close();
     await this.#lock.unlock();
   }

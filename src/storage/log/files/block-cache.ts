@@ -6,8 +6,10 @@
 import { assert } from "../../../base/assert.ts";
 import { EMPTY } from "../../../base/bytes.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
+import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { CorruptionError } from "../errors.ts";
+import { CacheSize } from "./cache-size.ts";
 import {
   BLOCK_BYTES,
   BLOCK_SHIFT,
@@ -31,8 +33,8 @@ function pagesOf(from: number, to: number): number {
 export class BlockCache implements ValueReader {
   readonly #digest: Digest;
   readonly #files = new Map<number, LogFile>();
-  /** Number of slots before one is reused. Pinned blocks can exceed it for a while. */
-  readonly #slotsMax: number;
+  /** Pinned blocks can exceed it for a while. */
+  readonly #size: CacheSize;
   readonly #buffers: Uint8Array[] = [];
   readonly #owners: (LogFile | undefined)[] = [];
   readonly #blocks: number[] = [];
@@ -42,15 +44,17 @@ export class BlockCache implements ValueReader {
   readonly #pins: number[] = [];
   readonly #touched: number[] = [];
   readonly #free: number[] = [];
+  /** Slots whose buffer was given up. */
+  readonly #vacant: number[] = [];
   #hand = 0;
   #last: LogFile | undefined;
   #spanning: Uint8Array = EMPTY;
   #misses = 0;
   #sums: PageSums | undefined = undefined;
 
-  constructor(digest: Digest, bytesMax: number) {
+  constructor(digest: Digest, clock: Clock, bytesMax: number) {
     this.#digest = digest;
-    this.#slotsMax = Math.max(4, Math.floor(bytesMax / BLOCK_BYTES));
+    this.#size = new CacheSize(bytesMax, clock, () => this.#trim());
   }
 
   get misses(): number {
@@ -58,7 +62,15 @@ export class BlockCache implements ValueReader {
   }
 
   get bytes(): number {
-    return (this.#buffers.length - this.#free.length) * BLOCK_BYTES;
+    return this.#allocated * BLOCK_BYTES;
+  }
+
+  get #allocated(): number {
+    return this.#buffers.length - this.#vacant.length;
+  }
+
+  close(): void {
+    this.#size.stop();
   }
 
   addFile(file: LogFile): void {
@@ -259,6 +271,7 @@ export class BlockCache implements ValueReader {
       this.#verify(file, block, slot, first, last);
     }
     this.#touched[slot] = 1;
+    this.#size.reads++;
     return slot;
   }
 
@@ -267,6 +280,7 @@ export class BlockCache implements ValueReader {
     const needed = ((2 << last) - 1) & ~((1 << first) - 1);
     if (cached >= 0 && (this.#loaded[cached]! & needed) === needed) return cached;
     this.#misses++;
+    if (cached < 0) this.#size.noteMiss(file, block);
     const whole = cached >= 0 || (block > 0 && file.slots[block - 1]! >= 0);
     const slot = cached >= 0 ? cached : this.#claim(file, block);
     const from = whole ? 0 : first * PAGE_BYTES;
@@ -320,7 +334,8 @@ export class BlockCache implements ValueReader {
   }
 
   #claim(file: LogFile, block: number): number {
-    const slot = this.#free.pop() ?? (this.#buffers.length < this.#slotsMax ? this.#grow() : this.#evict());
+    const isFull = this.#allocated >= this.#size.blocks;
+    const slot = this.#free.pop() ?? (isFull ? this.#evict() : undefined) ?? this.#grow();
     this.#owners[slot] = file;
     this.#blocks[slot] = block;
     this.#touched[slot] = 1;
@@ -329,34 +344,49 @@ export class BlockCache implements ValueReader {
   }
 
   #grow(): number {
-    const slot = this.#buffers.push(new Uint8Array(BLOCK_BYTES)) - 1;
-    this.#owners.push(undefined);
-    this.#blocks.push(0);
-    this.#loaded.push(0);
-    this.#verified.push(0);
-    this.#pins.push(0);
-    this.#touched.push(0);
+    const slot = this.#vacant.pop() ?? this.#buffers.length;
+    this.#buffers[slot] = new Uint8Array(BLOCK_BYTES);
+    this.#owners[slot] = undefined;
+    this.#blocks[slot] = 0;
+    this.#loaded[slot] = 0;
+    this.#verified[slot] = 0;
+    this.#pins[slot] = 0;
+    this.#touched[slot] = 0;
+    this.#size.noteAllocated(this.#allocated);
     return slot;
   }
 
+  /** Gives up the buffers beyond the current size, unless they are pinned. */
+  #trim(): void {
+    while (this.#allocated > this.#size.blocks) {
+      const slot = this.#free.pop() ?? this.#evict();
+      if (slot === undefined) break;
+      this.#owners[slot] = undefined;
+      this.#buffers[slot] = EMPTY;
+      this.#vacant.push(slot);
+    }
+    this.#size.noteAllocated(this.#allocated);
+  }
+
   /**
-   * Second-chance eviction: skips blocks that were used since the last round. Grows the cache if all blocks
+   * Second-chance eviction: skips blocks that were used since the last round. Undefined if all blocks
    * are pinned.
    */
-  #evict(): number {
+  #evict(): number | undefined {
     const count = this.#buffers.length;
     for (let step = 0; step < 2 * count; step++) {
       const slot = this.#hand;
       this.#hand = slot + 1 === count ? 0 : slot + 1;
-      if (this.#pins[slot] !== 0) continue;
+      const owner = this.#owners[slot];
+      if (owner === undefined || this.#pins[slot] !== 0) continue;
       if (this.#touched[slot] === 1) {
         this.#touched[slot] = 0;
         continue;
       }
-      const owner = this.#owners[slot];
-      if (owner !== undefined) owner.slots[this.#blocks[slot]!] = -1;
+      owner.slots[this.#blocks[slot]!] = -1;
+      this.#size.noteEviction(owner, this.#blocks[slot]!);
       return slot;
     }
-    return this.#grow();
+    return undefined;
   }
 }

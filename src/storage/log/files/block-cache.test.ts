@@ -1,0 +1,77 @@
+// Goal: the cache holds memory only while that saves many reads, and returns the right bytes at every size.
+// Method: access patterns over a file whose blocks are filled with their number, on a simulated clock.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Millis } from "../../../base/brand.ts";
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
+import { nodeDigest } from "../../../node/digest.ts";
+import type { DiskFile } from "../../../ports/disk.ts";
+import { SimClock } from "../../../sim/clock.ts";
+import { BlockCache } from "./block-cache.ts";
+import { BLOCK_BYTES, LogFile } from "./log-file.ts";
+
+const MIB = 1 << 20;
+
+function setUp(bytesMax = 32 * MIB) {
+  const clock = new SimClock();
+  const disk = { readSync: (into: Uint8Array, at: number) => into.fill(at / BLOCK_BYTES).length } as DiskFile;
+  const file = new LogFile(1 as FileNumber, "run", disk, 0, 256 * MIB);
+  file.dataEnd = 256 * MIB;
+  const cache = new BlockCache({ ...nodeDigest(), crc32: () => 0 }, clock, bytesMax);
+  cache.addFile(file);
+  const read = (blocks: number, rounds: number): void => {
+    for (let i = 0; i < blocks * rounds; i++)
+      assert.equal(cache.readValue(file.number, (i % blocks) * BLOCK_BYTES, 1)[0], (i % blocks) & 0xff);
+  };
+  const wait = (millis: number): void => {
+    let isOver = false;
+    clock.after(millis as Millis, () => {
+      isOver = true;
+    });
+    while (!isOver) clock.step();
+  };
+  return { cache, file, read, wait };
+}
+
+test("writes, scans and infrequent reads leave the cache small", () => {
+  const { cache, file, read, wait } = setUp();
+  for (let block = 2000; block < 4000; block++) cache.unpin(cache.takeBlock(file, block));
+  read(2000, 3);
+  for (let second = 0; second < 20; second++) {
+    read(200, 1);
+    wait(1000);
+  }
+  assert.equal(cache.bytes, 4 * MIB);
+});
+
+test("the cache grows to what is read often, and shrinks afterwards", () => {
+  const { cache, read, wait } = setUp();
+  for (let round = 0; round < 2; round++) {
+    read(200, 150);
+    const { misses } = cache;
+    wait(11_000);
+    read(200, 1);
+    assert.equal(cache.misses, misses);
+    wait(11_000);
+    assert.equal(cache.bytes, 4 * MIB);
+  }
+});
+
+test("the cache does not grow beyond its limit", () => {
+  const { cache, read } = setUp(6 * MIB);
+  read(110, 100);
+  assert.equal(cache.bytes, 6 * MIB);
+});
+
+test("a burst of writes keeps its blocks until they are flushed, and no longer", () => {
+  const { cache, file, read, wait } = setUp();
+  const slots = Array.from({ length: 160 }, (_, block) => cache.takeBlock(file, block));
+  for (const [block, slot] of slots.entries()) cache.buffer(slot).fill(block);
+  wait(30_000);
+  read(160, 1);
+  assert.equal(cache.misses, 0);
+  for (const slot of slots) cache.unpin(slot);
+  wait(11_000);
+  assert.equal(cache.bytes, 4 * MIB);
+  read(160, 2);
+});

@@ -1,0 +1,78 @@
+// Decides how many blocks the block cache may hold (decision 186). The kernel caches the same files, so a miss
+// costs only microseconds: the cache grows when that would avoid thousands of misses per second, and shrinks when
+// reads become rare. Writes and scans must never make it grow.
+import type { Millis } from "../../../base/brand.ts";
+import type { Clock, Timer } from "../../../ports/clock.ts";
+import { BLOCK_BYTES, type LogFile } from "./log-file.ts";
+
+/** Holds the newest entries until they are applied and sent to followers and watchers. */
+const BYTES_MIN = 4 << 20;
+/** The size doubles after this many misses within SAMPLE_MILLIS_MAX, if half of them were avoidable. */
+const SAMPLE_MISSES = 1024;
+const SAMPLE_MILLIS_MAX = 500;
+const CHECK_INTERVAL = 10_000 as Millis;
+/** Fewer reads per interval would cost about 1% of a core if all of them missed. */
+const BUSY_READS_MIN = 20_000;
+
+export class CacheSize {
+  /** Number of blocks before one is reused. */
+  blocks: number;
+  /** Reads since the last check. The cache counts them. */
+  reads = 0;
+  readonly #blocksMin: number;
+  readonly #blocksMax: number;
+  readonly #clock: Clock;
+  readonly #trim: () => void;
+  /** Recently evicted blocks, by a hash of their id. A collision only makes the estimate less exact. */
+  readonly #evicted: Int32Array;
+  #misses = 0;
+  #avoidable = 0;
+  #sampleBegan = 0;
+  #timer: Timer | undefined;
+
+  /** `trim` frees the blocks beyond `blocks`. */
+  constructor(bytesMax: number, clock: Clock, trim: () => void) {
+    this.#blocksMax = Math.max(4, Math.floor(bytesMax / BLOCK_BYTES));
+    this.#blocksMin = Math.min(this.#blocksMax, BYTES_MIN / BLOCK_BYTES);
+    this.blocks = this.#blocksMin;
+    this.#evicted = new Int32Array(this.#blocksMax).fill(-1);
+    this.#clock = clock;
+    this.#trim = trim;
+  }
+
+  noteEviction(file: LogFile, block: number): void {
+    const id = idOf(file, block);
+    this.#evicted[id % this.#blocksMax] = id;
+  }
+
+  noteMiss(file: LogFile, block: number): void {
+    const id = idOf(file, block);
+    if (this.#evicted[id % this.#blocksMax] === id) this.#avoidable++;
+    if (this.#misses++ === 0) this.#sampleBegan = this.#clock.now();
+    if (this.#misses < SAMPLE_MISSES) return;
+    if (2 * this.#avoidable >= SAMPLE_MISSES && this.#clock.now() - this.#sampleBegan <= SAMPLE_MILLIS_MAX)
+      this.blocks = Math.min(this.#blocksMax, 2 * this.blocks);
+    this.#misses = 0;
+    this.#avoidable = 0;
+  }
+
+  /** The cache now has memory for this many blocks. Above the minimum, a later check may take it back. */
+  noteAllocated(blocks: number): void {
+    if (blocks <= this.#blocksMin || this.#timer !== undefined) return;
+    this.reads = 0;
+    this.#timer = this.#clock.after(CHECK_INTERVAL, () => {
+      this.#timer = undefined;
+      if (this.reads < BUSY_READS_MIN) this.blocks = this.#blocksMin;
+      this.#trim();
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+}
+
+/** Consecutive blocks get consecutive ids, so they do not collide. */
+function idOf(file: LogFile, block: number): number {
+  return (Math.imul(file.number, 0x9e3779b1) + block) & 0x3fffffff;
+}
