@@ -2,15 +2,16 @@
 // program keeps its own.
 import { setFlagsFromString } from "node:v8";
 
+const V8_MAJOR = Number.parseInt(process.versions.v8, 10);
 /** V8 12 (Node 22) and later have Maglev, a compiler between the baseline and the optimizing one. */
-const HAS_MAGLEV = Number.parseInt(process.versions.v8, 10) >= 12;
+const HAS_MAGLEV = V8_MAJOR >= 12;
 
 /**
  * Flags that only work on Node's command line. The shell lines of bin/etcd and bin/cairn repeat them, and the
  * executable has them built in (decision 185).
  */
 export const START_FLAGS: readonly string[] = [
-  // Node 24 lets the young generation grow to 128 MiB. Dead buffers are freed only when it is full.
+  // Node 24 lets the young generation grow to 128 MiB.
   "--max-semi-space-size=8",
 ];
 
@@ -25,6 +26,9 @@ export const ENGINE_FLAGS: readonly string[] = [
   // again after every few megabytes of network buffers. This lets the heap grow to three times its size
   // first.
   "--heap-growing-percent=200",
+  // V8 collects the young generation when its buffers reach four times this size. With Node 24's default, 64 MiB
+  // of dead buffers start a full collection first. Only Node 22 to 24 have the flag.
+  ...(V8_MAJOR === 12 || V8_MAJOR === 13 ? ["--scavenger-max-new-space-capacity-mb=2"] : []),
   // Compile every function at its first call. Much of the important work happens once and must be fast: the
   // first thousand requests, sending a snapshot, restoring a member. Interpreted code takes twice as long.
   "--always-sparkplug",
