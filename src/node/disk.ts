@@ -10,9 +10,13 @@ const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 /** IOV_MAX on Linux and macOS. */
 const CHUNKS_MAX = 1024;
-/** Size of one write of allocate(), so that a flush of the log never waits long behind it. */
+/** allocate() flushes after this many bytes, so that a flush of the log never waits long behind it. */
 const ALLOCATE_CHUNK_BYTES = 1 << 20;
-const zeros: Uint8Array = new Uint8Array(ALLOCATE_CHUNK_BYTES);
+/**
+ * Linux caches a write in pages as large as the write, and each later append dirties a whole one. That costs
+ * processor time, and monitors count it as written (decision 188).
+ */
+const zeros: Uint8Array = new Uint8Array(8 << 10);
 
 type Errno = NodeJS.ErrnoException;
 type Callback<T> = (error: Errno | null, value: T) => void;
@@ -169,10 +173,18 @@ class NodeFile implements DiskFile {
   /** Node has no fallocate, so this appends zeros and flushes them. Later flushes then write no metadata. */
   async allocate(size: number): Promise<void> {
     for (let at = this.sizeSync(); at < size; ) {
-      const chunk = zeros.subarray(0, Math.min(ALLOCATE_CHUNK_BYTES, size - at));
-      await this.write([chunk], at);
+      const start = at;
+      const end = Math.min(at + ALLOCATE_CHUNK_BYTES, size);
+      // All at once: on a busy member each wait takes a whole turn of the event loop.
+      const writes: Promise<void>[] = [];
+      for (; at < end; at += zeros.length) writes.push(this.write([zeros.subarray(0, end - at)], at));
+      for (const result of await Promise.allSettled(writes)) {
+        if (result.status === "fulfilled") continue;
+        // A hole would pass for allocated space.
+        await this.truncate(start);
+        throw result.reason;
+      }
       await this.sync();
-      at += chunk.length;
     }
     await this.sync();
   }
