@@ -1,6 +1,12 @@
 // TLS for connections to other members: our certificate, and the verification of theirs. Changed certificate
 // and CA files apply to new connections, without a restart.
-import type { ConnectionOptions, TLSSocket } from "node:tls";
+import {
+  type ConnectionOptions,
+  createSecureContext,
+  type SecureContext,
+  type SecureContextOptions,
+  type TLSSocket,
+} from "node:tls";
 import { TlsContext, type TlsOptions } from "../../node/tls/context.ts";
 import { verifyPeer } from "../../node/tls/peer-certificate.ts";
 import { WatchedAuthorities } from "../../node/tls/watched-authorities.ts";
@@ -17,6 +23,8 @@ export class DialTls {
   readonly #context: TlsContext | undefined;
   /** Used when we have no certificate ourselves. */
   readonly #authorities: WatchedAuthorities | undefined;
+  /** Building a context parses the key and all certificates, so it is kept until the files change. */
+  #built: { readonly from: SecureContextOptions | undefined; readonly context: SecureContext } | undefined;
 
   /** Throws if the files cannot be used. */
   constructor(options: DialTlsOptions, logger: Logger) {
@@ -31,8 +39,10 @@ export class DialTls {
   connectOptions(): ConnectionOptions {
     this.#context?.refresh();
     this.#authorities?.refresh();
-    const own = this.#context?.secureContextOptions ?? { ca: [] };
-    return { ...own, rejectUnauthorized: false };
+    const from = this.#context?.secureContextOptions;
+    if (this.#built === undefined || this.#built.from !== from)
+      this.#built = { from, context: createSecureContext(from ?? { ca: [] }) };
+    return { secureContext: this.#built.context, rejectUnauthorized: false };
   }
 
   /**

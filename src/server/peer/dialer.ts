@@ -107,7 +107,7 @@ export class Dialer {
 
   /**
    * Sends a GET on a new connection. The caller parses the response (http-response.ts), which arrives through
-   * `onread`, or over TLS through the socket's "data" event. Errors have the same texts as in `call`.
+   * `onread`. Errors have the same texts as in `call`.
    */
   get({ url, path, headers }: GetOptions, onread: OnReadOpts, failed: (error: Error) => void): Socket {
     const target = parseTarget(url);
@@ -128,7 +128,7 @@ export class Dialer {
         ? { host: target.host, port: target.port, ...from, ...KEEPALIVE }
         : { path: target.socketPath };
     const socket = attempt(target, () =>
-      target.secure ? this.#secure(where, target) : netConnect({ ...where, ...reading }),
+      target.secure ? this.#secure({ ...where, ...reading }, target) : netConnect({ ...where, ...reading }),
     );
     socket.setNoDelay(true);
     deadline(socket, "connect", dialTimeoutMillis, "i/o timeout");

@@ -35,8 +35,6 @@ export class HttpGet {
     };
     const socket = dialer.get(options, onread, (error) => this.#end(error));
     this.#destroy = () => socket.destroy();
-    // TLS sockets ignore `onread` and use their own buffers.
-    socket.on("data", (chunk: Uint8Array) => this.#read(chunk));
     socket.setTimeout(silenceMillis, () => this.#end(new Error("i/o timeout")));
     const gone = (): void => this.#end(new Error(this.#answer.head === undefined ? "EOF" : "unexpected EOF"));
     socket.once("end", gone);

@@ -31,6 +31,9 @@ export class Prober {
   readonly #options: ProberOptions;
   #pinned = 0;
   #healthy = false;
+  /** A probe has succeeded since the last report. */
+  #hasNews = false;
+  #skipped = 0;
   #error = "";
   #smoothedMillis = 0;
   #clockDriftMillis = 0;
@@ -56,6 +59,12 @@ export class Prober {
   #probe(): void {
     if (this.#call !== undefined) return; // the previous probe is still running
     const { urls, dialer, name, timings } = this.#options;
+    const once = name === "ROUND_TRIPPER_RAFT_MESSAGE";
+    // A TLS handshake holds up the requests of both members for milliseconds, so one for each report must do.
+    if (once && this.#healthy && this.#hasNews) {
+      this.#skipped++;
+      return;
+    }
     const url = urls[this.#pinned]!;
     const started = performance.now();
     const end = (failure: string | undefined, now: number): void => {
@@ -65,7 +74,7 @@ export class Prober {
       else this.#failed(failure);
     };
     const call = dialer.call(
-      { method: "GET", url, path: PATH, headers: {}, once: name === "ROUND_TRIPPER_RAFT_MESSAGE" },
+      { method: "GET", url, path: PATH, headers: {}, once },
       (response) => {
         readBody(response, SMALL_BODY_BYTES_MAX).then(
           (body) => {
@@ -89,8 +98,11 @@ export class Prober {
 
   #succeeded(millis: number, now: number): void {
     this.#healthy = true;
+    this.#hasNews = true;
     this.#error = "";
-    this.#smoothedMillis = (1 - WEIGHT) * this.#smoothedMillis + WEIGHT * millis;
+    const kept = (1 - WEIGHT) ** (1 + this.#skipped);
+    this.#skipped = 0;
+    this.#smoothedMillis = kept * this.#smoothedMillis + (1 - kept) * millis;
     this.#clockDriftMillis = Date.now() - now - this.#smoothedMillis / 2;
   }
 
@@ -115,6 +127,7 @@ export class Prober {
       logger.warn("prober found high clock drift", { ...fields, ...drift });
     }
     roundTripSeconds.observe(this.#smoothedMillis / 1000);
+    this.#hasNews = false;
     const next = this.#healthy ? REPORT_MILLIS : REPORT_UNHEALTHY_MILLIS;
     this.#reports = setTimeout(() => this.#report(), next).unref();
   }
