@@ -53,3 +53,15 @@ test("an acknowledgement for another leader, another term or after a rejection i
   assert.equal(shouldSendNow(response(5, { to: memberId(3n), term: 3 })), true);
   assert.equal(shouldSendNow(newMessage(MessageType.MsgHeartbeatResp, memberId(3n))), true);
 });
+
+test("while entries keep coming, only the last repetition is sent", () => {
+  const { clock, late, shouldSendNow } = acknowledgements();
+  for (let index = 5; index <= 9; index++) {
+    shouldSendNow(response(index));
+    shouldSendNow(response(index));
+    if (index > 5) clock.step();
+  }
+  assert.deepEqual(late, []);
+  clock.step();
+  assert.deepEqual(late, [9]);
+});

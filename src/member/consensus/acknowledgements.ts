@@ -6,15 +6,16 @@ import { type Millis, millis } from "../../base/brand.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";
 
-/** To the leader this looks like additional network latency. */
-const REPETITION_WAIT: Millis = millis(10);
+/** Only a leader that has lost a message waits for this. A shorter timer would wake a busy follower often. */
+const REPETITION_WAIT: Millis = millis(40);
 
 export class Acknowledgements {
   readonly #clock: Clock;
   readonly #send: (message: Message) => void;
   #last: Message | undefined;
   #repetition: Message | undefined;
-  #waiting = false;
+  /** The acknowledged index when the timer started; undefined = no timer. */
+  #waitingAt: number | undefined;
 
   /** `send` gets a delayed acknowledgement that no newer one has replaced. */
   constructor(clock: Clock, send: (message: Message) => void) {
@@ -33,17 +34,23 @@ export class Acknowledgements {
     this.#last = response;
     if (last === undefined || !covers(response, last) || response.index > last.index) return true;
     this.#repetition = response;
-    // One timer serves all repetitions: when it fires, it sends the newest, if any.
-    if (!this.#waiting) {
-      this.#waiting = true;
-      this.#clock.after(REPETITION_WAIT, this.#sendRepetition);
-    }
+    if (this.#waitingAt === undefined) this.#wait(response);
     return false;
   }
 
+  #wait({ index }: Message): void {
+    this.#waitingAt = index;
+    this.#clock.after(REPETITION_WAIT, this.#sendRepetition);
+  }
+
+  /** One timer serves all repetitions. While new entries keep coming, it sends none. */
   readonly #sendRepetition = (): void => {
-    this.#waiting = false;
     const repetition = this.#repetition;
+    if (repetition !== undefined && repetition.index !== this.#waitingAt) {
+      this.#wait(repetition);
+      return;
+    }
+    this.#waitingAt = undefined;
     this.#repetition = undefined;
     if (repetition !== undefined) this.#send(repetition);
   };

@@ -12,11 +12,8 @@ import type { MetricsRegistry } from "./registry.ts";
 
 /** Number of recent garbage collection pauses kept for the quantiles. */
 const GC_PAUSES_MAX = 512;
-/**
- * Sampling interval of the event loop's delay. A block is measured up to this much too short. Sampling ten
- * times as often would cost an idle process 1 % of a core.
- */
-const LOOP_RESOLUTION_MILLIS = 5;
+/** Each sample wakes the process (decision 188). A block can be reported as up to this much shorter than it was. */
+const LOOP_RESOLUTION_MILLIS = 20;
 
 export type ProcessMetrics = {
   /** Call them before and after each response to a scrape. */

@@ -13,7 +13,7 @@ export const INLINE_MILLIS_MAX = 0.4;
  * A batch this small comes from one or a few clients. Few others have to wait for an inline flush, and the
  * thread switches would be most of its latency. So a longer duration is accepted.
  */
-export const TINY_BYTES_MAX = 4096;
+export const TINY_BYTES_MAX: number = 16 << 10;
 export const TINY_MILLIS_MAX = 2;
 /** Longer samples count as this, because a single delayed flush says little about the next one. */
 const SAMPLE_MILLIS_MAX = 4;
