@@ -78,23 +78,36 @@ export async function withSession<T>(
   }
 }
 
-/** Runs etcd's load tool: first a short warm-up, then the measured run. */
+/**
+ * Runs etcd's load tool: first a short warm-up, then the measured run. The figures are those of its first
+ * summary; `secondP99` names the metric for the p99 of a second one.
+ */
 export async function etcdBenchmark(
   session: Session,
   args: readonly string[],
   total: number,
+  { totalFlag = "total", secondP99 }: { readonly totalFlag?: string; readonly secondP99?: string } = {},
 ): Promise<Measures> {
   // The tool prints no p99 for fewer requests.
   const count = Math.max(Math.min(total, 160), session.quick ? Math.ceil(total / 5) : total);
   const run = async (requests: number): Promise<string> =>
     mustRun(
-      [await peer("benchmark"), ...args, ...session.cluster.clientFlags, "--precise", `--total=${requests}`],
+      [
+        await peer("benchmark"),
+        ...args,
+        ...session.cluster.clientFlags,
+        "--precise",
+        `--${totalFlag}=${requests}`,
+      ],
       { timeoutMs: 300_000 },
     );
   await run(Math.ceil(count / 4));
   const before = usedCpu(session);
   const report = await run(count);
   const cpu = usedCpu(session) - before;
+  // The tool exits with 0 when requests fail, and leaves them out of its percentiles.
+  if (report.includes("Error distribution"))
+    throw new Error(`benchmark ${args.join(" ")} had errors:\n${report}`);
   const figure = (pattern: RegExp): number => {
     const found = pattern.exec(report);
     if (found === null) throw new Error(`benchmark ${args.join(" ")} printed no ${pattern}:\n${report}`);
@@ -104,6 +117,7 @@ export async function etcdBenchmark(
     rate: figure(/Requests\/sec:\s+([\d.e+-]+)/),
     p50: figure(/50% in ([\d.e+-]+) secs/) * 1000,
     p99: figure(/99% in ([\d.e+-]+) secs/) * 1000,
+    ...(secondP99 === undefined ? {} : { [secondP99]: figure(/99% in .*99% in ([\d.e+-]+) secs/s) * 1000 }),
     cpu: (cpu * 1000) / count,
     rss: memoryMb(session.server.pid, "VmHWM"),
   };

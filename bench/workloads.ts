@@ -89,12 +89,16 @@ export type Comparison = Record<"ours" | "peer", Measures[]>;
 
 const value256 = Buffer.alloc(256, "v");
 const many = ["--clients=1000", "--conns=100"];
+const hundred = ["--clients=100", "--conns=10"];
 const one = ["--clients=1", "--conns=1"];
 const keySpace = 100_000;
 const tenThousand = 10_000;
 
 const putArgs = ["put", "--key-size=40", "--val-size=256", `--key-space-size=${keySpace}`];
 const txnArgs = ["txn-put", "--key-size=40", "--val-size=256", `--key-space-size=${keySpace}`];
+const mixedArgs = ["txn-mixed", "--key-size=40", "--val-size=256", "--key-space-size=1000", "--limit=10"];
+// With the default of one key, a transaction would write nothing.
+const stmArgs = ["stm", `--keys=${keySpace}`, "--keys-per-txn=4", "--val-size=256"];
 
 function dayWorkload(kind: "ordinary" | "busy", members: number): Workload {
   return { name: `day-${kind}-${members}`, tls: true, members, run: (session) => day(session, kind) };
@@ -187,8 +191,10 @@ export const workloads: readonly Workload[] = [
   dayWorkload("busy", 3),
   { name: "day-curve", tls: true, members: 3, pairs: 1, run: curve },
   { name: "put-1", run: (session) => etcdBenchmark(session, [...putArgs, ...one], 8_000) },
+  { name: "put-100", run: (session) => etcdBenchmark(session, [...putArgs, ...hundred], 40_000) },
   { name: "put-1000", run: (session) => etcdBenchmark(session, [...putArgs, ...many], 80_000) },
   { name: "put-1000-own", run: ownPut },
+  { name: "txn-put-100", run: (session) => etcdBenchmark(session, [...txnArgs, ...hundred], 40_000) },
   { name: "txn-put-1000", run: (session) => etcdBenchmark(session, [...txnArgs, ...many], 80_000) },
   {
     name: "txn-create-1000-own",
@@ -200,6 +206,11 @@ export const workloads: readonly Workload[] = [
         request: (n) => txnPut(keyOf(n), value256, 0),
       }),
   },
+  {
+    name: "txn-mixed-100",
+    run: (session) => etcdBenchmark(session, [...mixedArgs, ...hundred], 20_000, { secondP99: "writeP99" }),
+  },
+  { name: "stm-100", run: (session) => etcdBenchmark(session, [...stmArgs, ...hundred], 10_000) },
   rangeWorkload("range-1", one, "l", 12_000),
   rangeWorkload("range-1000-linearizable", many, "l", 120_000),
   rangeWorkload("range-1000-serializable", many, "s", 120_000),
@@ -210,6 +221,14 @@ export const workloads: readonly Workload[] = [
   listWorkload("list-10000-256B-own", 256, "own"),
   listWorkload("list-10000-1KiB-own", 1024, "own"),
   { name: "mixed-put-list-own", run: mixed },
+  {
+    name: "put-watched",
+    run: (session) =>
+      etcdBenchmark(session, ["watch-latency", "--put-rate=100000"], 2_000, {
+        totalFlag: "put-total",
+        secondP99: "watchDelayP99",
+      }),
+  },
   { name: "watch-fanout-1000-own", run: fanOut },
   { name: "watch-latency-own", main: "p50", run: watchLatency },
   {
