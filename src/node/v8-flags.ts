@@ -22,6 +22,8 @@ export const ENGINE_FLAGS: readonly string[] = [
   "--no-parallel-scavenge",
   "--no-parallel-compaction",
   "--no-parallel-pointer-update",
+  // The same for the helper that frees dead buffers: waking it after each collection often costs the core.
+  "--no-concurrent-array-buffer-sweeping",
   // The heap itself is small and long-lived, because the key index is in typed arrays. Yet V8 marks all of it
   // again after every few megabytes of network buffers. This lets the heap grow to three times its size
   // first.
