@@ -4,17 +4,19 @@
 import { mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, type Settings, withServer } from "../lib/case.ts";
-import { callOn, callOnce, fixedCount } from "../lib/load/closed-loop.ts";
+import { callOn, callOnce, fixedCount, openAll } from "../lib/load/closed-loop.ts";
 import { Connection } from "../lib/load/connection.ts";
 import { type Flood, flood } from "../lib/load/flood.ts";
 import { Histogram } from "../lib/load/histogram.ts";
-import { leaseGrant, leaseKeepAlive, paths, put } from "../lib/load/requests.ts";
+import { leaseGrant, leaseKeepAlive, paths, put, range } from "../lib/load/requests.ts";
 import { memoryMb } from "../lib/process-usage.ts";
 import type { Server, ServerCommand } from "../lib/server.ts";
 
 const MEMORY_BYTES = 512 * 1024 ** 2;
 const LISTED_KEYS = 5_000;
 const LISTED_VALUE_BYTES = 4_000;
+/** More than the memory for running requests holds. */
+const BURST_CALLS = 20_000;
 const LEASE = 7;
 const PROBE_PAUSE_MILLIS = 10;
 const REFUSALS =
@@ -118,11 +120,14 @@ async function tenTimes(server: Server, seconds: number): Promise<void> {
   await callOnce(target, paths.put, put(Buffer.from("after"), Buffer.from("1")));
 }
 
-async function smallMemory({ subject, quick }: Settings): Promise<void> {
+async function withSmallMemory(
+  subject: ServerCommand,
+  run: (server: Server) => Promise<void>,
+): Promise<void> {
   const group = `/sys/fs/cgroup/memory/cairn-overload-${process.pid}`;
   const command = limited(subject, group);
   try {
-    await withServer(command, {}, (server) => tenTimes(server, quick ? 5 : 15));
+    await withServer(command, {}, run);
   } finally {
     rmdirSync(group);
   }
@@ -154,15 +159,92 @@ async function eventFlood({ subject, quick }: Settings): Promise<void> {
   });
 }
 
+/**
+ * Sends a burst of calls, each with its own prefix. Between them a lease is written on a connection of the burst,
+ * and a pod on another one. To the member all are one client, like an API server. Returns their failures.
+ */
+async function burst(
+  port: number,
+  width: number,
+  path: string,
+  request: (prefix: Buffer) => Buffer,
+): Promise<string[]> {
+  const connections = await openAll([{ host: "127.0.0.1", port }], width + 1);
+  // Waits for the server's window: without it, all headers would go out before the messages.
+  await Promise.all(connections.map((one) => callOn(one, paths.range, range(Buffer.from("a")))));
+  const failures: string[] = [];
+  const latency = new Histogram();
+  const write = async (connection: Connection, key: string): Promise<void> => {
+    const sent = performance.now();
+    await callOn(connection, paths.put, put(Buffer.from(key), Buffer.from("v"))).catch(() =>
+      failures.push(key),
+    );
+    latency.record(performance.now() - sent);
+  };
+  const calls: Promise<unknown>[] = [];
+  let refused = 0;
+  for (let n = 1; n <= BURST_CALLS; n++) {
+    calls.push(
+      callOn(connections[n % width]!, path, request(Buffer.from(`/registry/${n}/`))).catch((error) => {
+        if (REFUSALS.test(`${error}`)) refused++;
+        else failures.push(`an unclean refusal: ${error}`);
+      }),
+    );
+    if (n % 500 > 0) continue;
+    calls.push(write(connections[0]!, "/registry/leases/kube-system/kube-scheduler"));
+    calls.push(write(connections[width]!, "/registry/pods/default/a"));
+  }
+  await Promise.all(calls);
+  for (const connection of connections) connection.close();
+  console.log(
+    `        ${path} on ${width}: ${refused} refused; leases and pods: ${failures.length} failed, ${figures(latency)}`,
+  );
+  return failures;
+}
+
+async function manyPrefixes({ clientPort: port }: Server): Promise<void> {
+  const value = Buffer.from("v");
+  await fixedCount({
+    targets: [{ host: "127.0.0.1", port }],
+    connections: 1,
+    clients: 50,
+    path: paths.put,
+    request: (n) => put(Buffer.from(`/registry/secrets/${n}`), value),
+    count: 200,
+  });
+  // Much work for a short request and a short answer.
+  const list = (prefix: Buffer) => range(prefix, { end: Buffer.from("/registry0"), limit: 1, byValue: true });
+  const failures = [
+    ...(await burst(port, 1, paths.range, list)),
+    ...(await burst(port, 20, paths.range, list)),
+    ...(await burst(port, 20, paths.put, (prefix) => put(prefix, value))),
+  ];
+  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  // etcd has no flows.
+  if (!metrics.includes("cairn_")) return;
+  for (const line of metrics.match(/^cairn_limit_exceeded.* [1-9]\S*$/gm) ?? [])
+    console.log(`        ${line}`);
+  equal([...new Set(failures)], [], "failed writes beside the floods");
+  check(
+    metrics.includes('cairn_requests_shed_total{client="127.0.0.1",flow="other"}'),
+    "the flood is shed and named",
+  );
+}
+
 export const overloadCases: readonly Case[] = [
   {
     name: "overload: a member with 512 MiB survives more load than it can answer, and refuses cleanly",
     alone: true,
-    run: smallMemory,
+    run: ({ subject, quick }) => withSmallMemory(subject, (server) => tenTimes(server, quick ? 5 : 15)),
   },
   {
     name: "overload: no write fails beside 5,000 events per second",
     alone: true,
     run: eventFlood,
+  },
+  {
+    name: "overload: leases and pods are written beside floods over many prefixes",
+    alone: true,
+    run: ({ subject }) => withSmallMemory(subject, manyPrefixes),
   },
 ];

@@ -28,6 +28,9 @@ export type MemoryLimits = {
   readonly rowCacheBytesMax: number;
 };
 
+/** Approximate memory of a call and its stream, without their messages. */
+export const CALL_BYTES = 4 << 10;
+
 const MIB = 1 << 20;
 
 export const MEMORY_LIMITS: MemoryLimits = {

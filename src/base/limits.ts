@@ -27,5 +27,11 @@ export const LIMIT_ADVICE = {
 
 export type Limit = keyof typeof LIMIT_ADVICE;
 
+/** Whose request the fair queue has shed. */
+export type Shed = { readonly client: string; readonly flow: string };
+
+/** Stands for the clients or flows that are too many to name. */
+export const OTHER = "other";
+
 /** Called each time a limit refuses, drops or closes something. */
-export type OnLimit = (limit: Limit, remoteAddress?: string) => void;
+export type OnLimit = (limit: Limit, remoteAddress?: string, shed?: Shed) => void;

@@ -52,6 +52,8 @@ export type ReplicaParts = {
  * maxGapBetweenApplyAndCommitIndex).
  */
 const APPLY_GAP_MAX = 5000;
+/** Enough pending proposals for full batches. With those of one more turn they normally stay below the gap. */
+const BACKLOG_MAX = 3000;
 
 export class Replica {
   readonly options: MemberOptions;
@@ -219,4 +221,9 @@ export class Replica {
   fatal(error: unknown): void {
     this.#onFatal(error instanceof Error ? error : new Error(String(error)));
   }
+}
+
+/** Whether a further proposal would be refused, or only wait behind thousands of others. */
+export function isBacklogged({ engine, proposals }: Replica): boolean {
+  return proposals.size >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -4,7 +4,7 @@ import type { Callers } from "../member/callers.ts";
 import type { TokenGranter } from "../member/grant-token.ts";
 import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
-import type { Replica } from "../member/replica.ts";
+import { isBacklogged, type Replica } from "../member/replica.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
 import type { Compaction } from "../member/upkeep/compaction.ts";
 import type { Housekeeping } from "../member/upkeep/housekeeping.ts";
@@ -77,13 +77,15 @@ export function methodTable(
   const queue = new FairQueue({
     clock: replica.clock,
     waitMillisMax: requestTimeoutMillis(replica.options),
-    bytesMax: memory.limits.requestBytesMax,
+    // From one half on, the transport delays and refuses requests by connection, whatever their flow.
+    bytesMax: (memory.limits.requestBytesMax * 3) / 8,
+    admitsWrites: () => !isBacklogged(replica),
     onLimit: memory.onLimit,
   });
   for (const [path, method] of guarded) {
     unqueued.set(path, method);
-    const flowOf = FLOWS.get(path);
-    table.set(path, flowOf === undefined || method.kind === "bidi" ? method : queue.guard(method, flowOf));
+    const rule = FLOWS.get(path);
+    table.set(path, rule === undefined || method.kind === "bidi" ? method : queue.guard(method, rule));
   }
   return table;
 }

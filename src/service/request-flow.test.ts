@@ -13,12 +13,12 @@ import {
   encodeRangeRequest,
   encodeTxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
-import { FLOWS } from "./request-flow.ts";
+import { clientOf, FLOWS, isLeaseFlow } from "./request-flow.ts";
 
 const EVENT = latin1ToBytes("/registry/events/default/a.1");
 
 function flowOf(method: string, message: Uint8Array): string {
-  return FLOWS.get(`/etcdserverpb.KV/${method}`)!(message);
+  return FLOWS.get(`/etcdserverpb.KV/${method}`)!.flowOf(message);
 }
 
 function flowOfPut(key: string): string {
@@ -46,6 +46,21 @@ test("a flow is what the request does and the prefix of its key", () => {
   assert.equal(flowOf("Txn", encodeTxnRequest({ ...createTxnRequest(), success })), "write /registry/events");
 });
 
+test("leader election, nodes, API servers and all other leases each have a flow", () => {
+  for (const root of ["/registry", "/clusters/a"])
+    for (const leases of ["leases/kube-system", "leases/kube-node-lease", "masterleases", "leases"]) {
+      const name = flowOfPut(`${root}/${leases}/a/b`);
+      assert.equal(name, `write ${root}/${leases}`);
+      assert.ok(isLeaseFlow(name));
+    }
+  for (const name of ["list /registry/leases", "write /registry/releases", ""]) assert.ok(!isLeaseFlow(name));
+});
+
+test("a client is a host and the name in its certificate", () => {
+  assert.equal(clientOf({ remoteAddress: "[::1]:5", commonName: "api" }), "api@[::1]");
+  assert.equal(clientOf({ remoteAddress: "@", commonName: undefined }), "@");
+});
+
 test("keys of other forms share a few flows", () => {
   assert.equal(flowOfPut("/registry/events"), "write /registry");
   assert.equal(flowOfPut("jobs/17"), "write jobs");
@@ -54,7 +69,7 @@ test("keys of other forms share a few flows", () => {
 });
 
 test("a request that cannot be decoded or is empty has a flow", () => {
-  for (const [path, nameOf] of FLOWS) {
+  for (const [path, { flowOf: nameOf }] of FLOWS) {
     assert.equal(nameOf(Uint8Array.of(0x0a, 0xff)), "", path);
     assert.match(nameOf(new Uint8Array(0)), / $/, path);
   }

@@ -26,12 +26,13 @@ export function put(key: Buffer, value: Buffer): Buffer {
 
 export function range(
   key: Buffer,
-  options: { end?: Buffer; limit?: number; serializable?: boolean } = {},
+  options: { end?: Buffer; limit?: number; serializable?: boolean; byValue?: boolean } = {},
 ): Buffer {
   return message(
     bytesField(1, key),
     options.end === undefined ? Buffer.alloc(0) : bytesField(2, options.end),
     numberField(3, options.limit ?? 0),
+    numberField(6, options.byValue === true ? 4 : 0),
     numberField(7, options.serializable === true ? 1 : 0),
   );
 }

@@ -2,6 +2,7 @@
 // This is the server's hot path: no closures, promises or timers per call, and all fields always set.
 import { gunzipSync } from "node:zlib";
 import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
+import { CALL_BYTES } from "../../base/held-memory.ts";
 import { ErrorCode } from "../../node/http2/protocol.ts";
 import type {
   BidiMethod,
@@ -13,7 +14,7 @@ import type {
 } from "../../ports/call.ts";
 import { containCall } from "../../service/caller-gate.ts";
 import type { Connection } from "../http2/connection.ts";
-import { CALL_BYTES, UNREAD_BYTES_MAX } from "../http2/limits.ts";
+import { UNREAD_BYTES_MAX } from "../http2/limits.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { Stream, StreamOwner } from "../http2/stream.ts";
 import type { Deadlined, DeadlineWheel } from "./deadline-wheel.ts";

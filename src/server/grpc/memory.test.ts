@@ -4,16 +4,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Code } from "../../base/errors.ts";
-import { HeldMemory, type MemoryLimits } from "../../base/held-memory.ts";
+import { CALL_BYTES, HeldMemory, type MemoryLimits } from "../../base/held-memory.ts";
 import { ErrorCode, Flag, FrameType } from "../../node/http2/protocol.ts";
 import type { Method, ServerCall } from "../../ports/call.ts";
-import {
-  CALL_BYTES,
-  STREAM_WINDOW_BYTES,
-  SWEEP_MS,
-  UNFINISHED_TIMEOUT_MS,
-  UNREAD_BYTES_MAX,
-} from "../http2/limits.ts";
+import { STREAM_WINDOW_BYTES, SWEEP_MS, UNFINISHED_TIMEOUT_MS, UNREAD_BYTES_MAX } from "../http2/limits.ts";
 import type { GrpcServerOptions } from "./server.ts";
 import { MAX_RECEIVE, PeerSession, testMethods } from "./testing/peer-session.ts";
 import { type Frame, frame, headerBlock, message, REQUEST, request, u32 } from "./testing/wire.ts";

@@ -2,9 +2,10 @@
 // collects the body up to a limit, calls the handler, and sends one response. For the JSON gateway, body and
 // response pass in parts.
 
+import { CALL_BYTES } from "../../base/held-memory.ts";
 import { ErrorCode, Flag, FrameType } from "../../node/http2/protocol.ts";
 import type { Connection } from "../http2/connection.ts";
-import { CALL_BYTES, DRAIN_BYTES, PLAIN_BODY_BYTES_MAX } from "../http2/limits.ts";
+import { DRAIN_BYTES, PLAIN_BODY_BYTES_MAX } from "../http2/limits.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { Stream, StreamOwner } from "../http2/stream.ts";
 import { writePlainHeaders } from "./header-blocks.ts";

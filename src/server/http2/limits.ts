@@ -38,8 +38,6 @@ export const OUTPUT_BYTES_MAX = 1 << 20;
 export const QUEUED_BYTES_REFUSE = 64 << 20;
 /** Messages queued on one connection, above which it is closed (GOAWAY ENHANCE_YOUR_CALM). */
 export const QUEUED_BYTES_MAX = 512 << 20;
-/** Approximate memory of a call and its stream, without their messages. */
-export const CALL_BYTES = 4 << 10;
 /** Unread response bytes on a stream, above which its further requests wait until the client has read. */
 export const UNREAD_BYTES_MAX = 256 << 10;
 /** When memory is short, a request that is still incomplete after this time is refused. */

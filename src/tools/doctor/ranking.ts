@@ -302,6 +302,11 @@ export const EXPLAINS: readonly Explains[] = [
   { cause: "load.heartbeat-late", effects: ["leader.flapping", "load.proposals-failed"], where: "anywhere" },
   { cause: "leader.flapping", effects: ["load.*", "read.index-slow"], where: "anywhere" },
   { cause: "load.apply-lag", effects: ["load.*"], where: "same" },
+  {
+    cause: "load.shedding",
+    effects: ["load.grpc-errors", "load.grpc-slow", "load.proposals-pending"],
+    where: "same",
+  },
   // On EKS, reports and actions of AWS rank above their visible effects.
   { cause: "eks.status", effects: ["eks.*", "api.*"], where: "anywhere" },
   {

@@ -32,6 +32,7 @@ import { loadGrpcSlow } from "./grpc-slow.ts";
 import { loadHeartbeatLate } from "./heartbeat-late.ts";
 import { loadProposalsFailed } from "./proposals-failed.ts";
 import { loadProposalsPending } from "./proposals-pending.ts";
+import { loadShedding } from "./shedding.ts";
 
 const WELL = healthy();
 const DARK = withMember(WELL, "all", { metrics: undefined });
@@ -45,6 +46,11 @@ type Values = Parameters<typeof withMetrics>[2];
 const COUNTED: readonly (readonly [Finding, Severity, Values])[] = [
   [loadHeartbeatLate, "warning", { etcd_server_heartbeat_send_failures_total: [2, 8] }],
   [loadHeartbeatLate, "critical", { etcd_server_heartbeat_send_failures_total: [0, 40] }],
+  [
+    loadShedding,
+    "warning",
+    { 'cairn_requests_shed_total{client="10.0.0.7",flow="write /registry/events"}': [0, 900] },
+  ],
   [loadApplySlow, "warning", { etcd_server_slow_apply_total: [0, 200] }],
   [loadApplySlow, "info", { etcd_server_slow_apply_total: [0, 10] }],
   [loadProposalsPending, "warning", { etcd_server_proposals_pending: [300, 400] }],
@@ -147,6 +153,22 @@ const refusing = withMetrics(WELL, "b", {
 });
 
 const AROUND: readonly FindingCase[] = [
+  {
+    finding: loadShedding,
+    when: "and names who is shed most now",
+    seen: withMetrics(WELL, "b", {
+      'cairn_requests_shed_total{client="earlier",flow="list /a"}': [9000, 9001],
+      'cairn_requests_shed_total{client="api@10.0.0.7",flow="other"}': [0, 50],
+    }),
+    says: "warning",
+    text: "api@10.0.0.7 (various prefixes)",
+  },
+  {
+    finding: loadShedding,
+    when: "after a flood",
+    seen: withMetrics(WELL, "b", { 'cairn_requests_shed_total{client="a",flow="other"}': [50, 50] }),
+    says: "fine",
+  },
   { finding: loadGrpcErrors, when: "when a voter refuses writes", seen: refusing, says: "critical" },
   {
     finding: loadGrpcErrors,
