@@ -1,5 +1,5 @@
 // Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.4 and its tools,
-// etcd 3.6.17 and 3.5.21, kube-apiserver with kubectl, kine, h2spec, and our own Go clients. A program is rebuilt
+// etcd 3.6.17 and 3.5.21, kube-apiserver with kubectl, kine, kwok, h2spec, and our own Go clients. A program is rebuilt
 // only when its stamp, a hash of its sources, has changed.
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -41,6 +41,8 @@ const peers = {
   "etcdutl-3.6": { module: "interop/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: { module: "interop/h2spec", package: "github.com/summerwind/h2spec/cmd/h2spec", coldSeconds: 20 },
   kine: { module: "interop/kine", package: ".", coldSeconds: 30 },
+  // Has the module versions of kube-apiserver, as envtest has.
+  kwok: { module: "interop/kwok", package: "sigs.k8s.io/kwok/cmd/kwok", coldSeconds: 240, rare: true },
   certificates: { module: "interop", package: "./certificates", coldSeconds: 10 },
   certfuzz: { module: "interop", package: "./certfuzz", coldSeconds: 10 },
   "clientv3-suite": { module: "interop", package: "./clientv3", coldSeconds: 30 },

@@ -17,6 +17,7 @@ import { ownClientCases } from "./cases/client.ts";
 import { clientCases } from "./cases/clientv3.ts";
 import { clusterCases } from "./cases/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster-tls.ts";
+import { controlPlaneCases } from "./cases/control-plane.ts";
 import { corruptionCases } from "./cases/corruption.ts";
 import { crashCases } from "./cases/crash.ts";
 import { dashboardCases } from "./cases/dashboard.ts";
@@ -128,6 +129,7 @@ const all: readonly Case[] = [
   ...peerCases,
   ...bodyCases,
   ...apiserverCases,
+  ...controlPlaneCases,
 ];
 
 const USAGE = `npm run interop -- [words] [options]   runs the cases whose names contain one of the words, or all
@@ -139,6 +141,10 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --ops N           operations of the differential case, and chains of the certificate fuzzer (100,000)
   --rounds N        rounds of kills and failovers (50)
   --seconds N       seconds of load (60)
+  --nodes N         control plane: nodes; node ramp: nodes added in each step (100)
+  --churn N         control plane, node ramp: new pods a minute (120)
+  --minutes N       control plane, node ramp: duration (3)
+  --kill-seconds N  control plane: time from one kill to the next (300)
   --executable      builds the single executable, and tests it instead of the scripts of bin/
   --own-tools       uses our etcdctl and etcdutl where the cases use the real ones
   --subject COMMAND tests another program instead of bin/etcd
@@ -156,6 +162,10 @@ const { values, positionals } = parseArgs({
     ops: { type: "string" },
     rounds: { type: "string" },
     seconds: { type: "string" },
+    nodes: { type: "string", default: "100" },
+    churn: { type: "string", default: "120" },
+    minutes: { type: "string", default: "3" },
+    "kill-seconds": { type: "string", default: "300" },
     jobs: { type: "string", default: "1" },
     list: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
@@ -231,6 +241,11 @@ function indent(text: string): string {
   return lines.map((line) => `        ${line}`).join("\n");
 }
 
+function count(option: "nodes" | "churn" | "minutes" | "kill-seconds"): number {
+  if (!/^[1-9]\d*$/.test(values[option])) throw new Error(`--${option} needs a whole number above 0`);
+  return Number(values[option]);
+}
+
 async function main(): Promise<void> {
   if (values.help) {
     console.log(USAGE);
@@ -255,6 +270,12 @@ async function main(): Promise<void> {
     operations: Number(values.ops ?? (values.quick ? 3_000 : 100_000)),
     seconds: Number(values.seconds ?? (values.quick ? 6 : 60)),
     rounds: Number(values.rounds ?? (values.quick ? 3 : 50)),
+    plane: {
+      nodes: count("nodes"),
+      churn: count("churn"),
+      minutes: count("minutes"),
+      killSeconds: count("kill-seconds"),
+    },
   };
   console.log(`under test: ${settings.subject.argv.join(" ")}`);
   const outcome = new Outcome();

@@ -18,6 +18,8 @@ export interface Settings {
   readonly seconds: number;
   /** Rounds of kill -9 and other faults. */
   readonly rounds: number;
+  /** Size and duration of a whole control plane; `churn` is in pods a minute. */
+  readonly plane: Readonly<Record<"nodes" | "churn" | "minutes" | "killSeconds", number>>;
 }
 
 export interface Case {

@@ -43,13 +43,14 @@ export class Kubernetes {
     servers: readonly Pick<Server, "clientUrl" | "options">[],
     dir: string,
     extra: readonly string[] = [],
+    program?: string,
   ): Promise<Kubernetes> {
     const own = await makeCertificates(join(dir, "apiserver-tls"));
     const port = await freePort();
     const tokens = join(dir, "tokens.csv");
     writeFileSync(tokens, `${token},admin,1,"system:masters"\n`, { mode: 0o600 });
     const argv = [
-      await peer("kube-apiserver"),
+      program ?? (await peer("kube-apiserver")),
       `--etcd-servers=${servers.map(({ clientUrl }) => clientUrl).join(",")}`,
       "--bind-address=127.0.0.1",
       `--secure-port=${port}`,

@@ -1,0 +1,4 @@
+channels:
+  - conda-forge
+dependencies:
+  - kubernetes-server=1.34.3
