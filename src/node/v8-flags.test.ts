@@ -1,4 +1,5 @@
-// Goal: this version of V8 supports all flags that are set. Method: V8 lists its options.
+// Goal: this version of V8 supports all flags that are set. Method: V8 lists its options. Where a
+// flag is set for a side effect, a child process shows that effect.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -21,4 +22,20 @@ test("the scripts that can start a member pass the start flags to Node", () => {
     const script = readFileSync(join(packageRoot(), "bin", name), "utf8");
     assert.equal(/exec node (.*) "\$0"/.exec(script)?.[1], START_FLAGS.join(" "));
   }
+});
+
+const major = Number.parseInt(process.versions.node, 10);
+const skip = major > 24 && "this V8 has no such limit";
+
+test("dead buffers do not pile up", { skip }, () => {
+  const script = `
+    for (const flag of ${JSON.stringify(ENGINE_FLAGS)}) v8.setFlagsFromString(flag);
+    let most = 0;
+    for (let i = 0; i < 1000; i++) {
+      Buffer.allocUnsafe(256 << 10);
+      most = Math.max(most, process.memoryUsage().arrayBuffers);
+    }
+    most >> 20`;
+  const mib = Number(execFileSync(process.execPath, [...START_FLAGS, "-p", script], { encoding: "latin1" }));
+  assert.ok(mib < (major < 22 ? 40 : 12), `${mib} MiB`);
 });

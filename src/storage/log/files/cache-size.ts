@@ -8,8 +8,8 @@ import { BLOCK_BYTES, type LogFile } from "./log-file.ts";
 /** Holds the newest entries until they are applied and sent to followers and watchers. */
 const BYTES_MIN = 4 << 20;
 /** The size doubles after this many misses within SAMPLE_MILLIS_MAX, if half of them were avoidable. */
-const SAMPLE_MISSES = 1024;
-const SAMPLE_MILLIS_MAX = 500;
+const SAMPLE_MISSES = 256;
+const SAMPLE_MILLIS_MAX = 125;
 const CHECK_INTERVAL = 10_000 as Millis;
 /** Fewer reads per interval would cost about 1% of a core if all of them missed. */
 const BUSY_READS_MIN = 20_000;
