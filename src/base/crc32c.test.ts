@@ -22,6 +22,13 @@ test("the published vectors hold", () => {
   assert.equal(crc32c(new Uint8Array(0)), 0);
 });
 
+test("long inputs have the right checksum at any alignment", () => {
+  const bytes = Uint8Array.from({ length: 20_000 }, (_, i) => Math.imul(i, 0x9e3779b1) >>> 24);
+  for (const length of [47, 48, 49, 300, 8191, 8192, 8193, 8240, 19_000])
+    for (const at of [0, 1, 7])
+      assert.equal(crc32cRange(bytes, at, at + length), oracle(bytes.subarray(at, at + length)));
+});
+
 test("chained checksums of two parts equal the checksum of the whole", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), (bytes, at) => {

@@ -7,10 +7,14 @@ const STEP_BYTES = 16;
  * Shorter inputs, such as revision keys and headers, go byte by byte: the setup of the wide loop would cost
  * more.
  */
-const WIDE_BYTES_MIN = 32;
+const WIDE_BYTES_MIN = 48;
 
 /** TABLES[256 * k + b]: the contribution of byte b when k more bytes follow it. */
 const TABLES = makeTables();
+
+/** Long inputs are copied here and read as words, which is faster than reading their bytes. */
+const SCRATCH = new Uint8Array(8192);
+const WORDS = new DataView(SCRATCH.buffer);
 
 function makeTables(): Int32Array {
   const tables = new Int32Array(256 * STEP_BYTES);
@@ -38,25 +42,32 @@ export function crc32cRange(bytes: Uint8Array, start: number, end: number, seed 
   const t = TABLES;
   let crc = ~seed;
   let i = start;
-  if (end - start >= WIDE_BYTES_MIN) {
-    for (const wideEnd = end - STEP_BYTES; i <= wideEnd; i += STEP_BYTES) {
+  while (end - i >= WIDE_BYTES_MIN) {
+    const length = Math.min(SCRATCH.length, end - i) & -STEP_BYTES;
+    SCRATCH.set(bytes.subarray(i, i + length));
+    i += length;
+    for (let at = 0; at < length; at += STEP_BYTES) {
+      const a = WORDS.getInt32(at, true) ^ crc;
+      const b = WORDS.getInt32(at + 4, true);
+      const c = WORDS.getInt32(at + 8, true);
+      const d = WORDS.getInt32(at + 12, true);
       crc =
-        t[3840 + ((crc ^ bytes[i]!) & 0xff)]! ^
-        t[3584 + (((crc >>> 8) ^ bytes[i + 1]!) & 0xff)]! ^
-        t[3328 + (((crc >>> 16) ^ bytes[i + 2]!) & 0xff)]! ^
-        t[3072 + ((crc >>> 24) ^ bytes[i + 3]!)]! ^
-        t[2816 + bytes[i + 4]!]! ^
-        t[2560 + bytes[i + 5]!]! ^
-        t[2304 + bytes[i + 6]!]! ^
-        t[2048 + bytes[i + 7]!]! ^
-        t[1792 + bytes[i + 8]!]! ^
-        t[1536 + bytes[i + 9]!]! ^
-        t[1280 + bytes[i + 10]!]! ^
-        t[1024 + bytes[i + 11]!]! ^
-        t[768 + bytes[i + 12]!]! ^
-        t[512 + bytes[i + 13]!]! ^
-        t[256 + bytes[i + 14]!]! ^
-        t[bytes[i + 15]!]!;
+        t[768 + (d & 0xff)]! ^
+        t[512 + ((d >>> 8) & 0xff)]! ^
+        t[256 + ((d >>> 16) & 0xff)]! ^
+        t[d >>> 24]! ^
+        t[1792 + (c & 0xff)]! ^
+        t[1536 + ((c >>> 8) & 0xff)]! ^
+        t[1280 + ((c >>> 16) & 0xff)]! ^
+        t[1024 + (c >>> 24)]! ^
+        t[2816 + (b & 0xff)]! ^
+        t[2560 + ((b >>> 8) & 0xff)]! ^
+        t[2304 + ((b >>> 16) & 0xff)]! ^
+        t[2048 + (b >>> 24)]! ^
+        t[3840 + (a & 0xff)]! ^
+        t[3584 + ((a >>> 8) & 0xff)]! ^
+        t[3328 + ((a >>> 16) & 0xff)]! ^
+        t[3072 + (a >>> 24)]!;
     }
   }
   for (; i < end; i++) crc = (crc >>> 8) ^ t[(crc ^ bytes[i]!) & 0xff]!;
