@@ -29,6 +29,7 @@ const ROWS_PER_READING = 512;
 const SLICE_MILLIS_MAX = 2;
 /**
  * For this time after the end of a body, as in etcd, the log keeps the entries that the receiver needs next.
+ * The time of the transfer is added, because a longer one leaves more entries to catch up with.
  */
 const KEEP_MILLIS = 30_000;
 /** Timeout of the question which form the receiver accepts. Without an answer it gets a database. */
@@ -134,8 +135,9 @@ export class SnapshotSender {
       ? new CopyWriter(replica, this.#digest, this.#failedFor.delete(to))
       : new DatabaseState(openBackup(replica, CHUNK_BYTES));
     const release = replica.log.keepEntriesAfter(index);
+    const began = replica.clock.now();
     return new PeerBody(replica, to, state, (complete) => {
-      if (complete) replica.clock.after(KEEP_MILLIS as Millis, release);
+      if (complete) replica.clock.after((KEEP_MILLIS + replica.clock.now() - began) as Millis, release);
       else release();
       this.#ended();
     });

@@ -73,13 +73,14 @@ export class Housekeeping implements Job {
     } finally {
       counters.reclaims--;
     }
+    if (this.#replica.stopped) throw new EtcdFault(errors.stopped);
     timings.reclaim.observe((clock.now() - started) / 1000);
   }
 
   /** Rejects with etcd's DataLoss when it finds damaged data. */
   async #reclaim(forced: boolean): Promise<void> {
     try {
-      await this.#replica.log.reclaim(this.#source, forced);
+      await this.#replica.log.reclaim(this.#source, forced, () => this.#replica.stopped);
     } catch (error) {
       if (forced && error instanceof DiskError)
         throw new EtcdFault(etcdError(Code.Unknown, `${error.message}. ${diskStep(error)}`));

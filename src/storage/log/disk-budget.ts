@@ -56,6 +56,8 @@ export type DiskBudget = {
    * would delete the entries that the follower needs after the snapshot.
    */
   readonly keptBytes: number;
+  /** Live bytes that a reclaim copies before it deletes the files that they came from. */
+  readonly roundBytes: number;
   readonly slackBytes: number;
 };
 
@@ -63,7 +65,9 @@ export type DiskBudget = {
 const SEGMENT_BYTES_MIN = 8 << 20;
 const CATCH_UP_BYTES_MIN = 8 << 20;
 const KEPT_SHARE_MIN = 4;
-const KEPT_SHARE_MAX = 16;
+const ROUND_SEGMENTS_MIN = 4;
+/** Each round reads the whole index and writes its image, so their number must not grow with the store. */
+const ROUNDS_MAX = 8;
 
 export function diskBudget(limits: LogLimits, liveBytes: number): DiskBudget {
   let segmentBytes = SEGMENT_BYTES_MIN;
@@ -73,10 +77,8 @@ export function diskBudget(limits: LogLimits, liveBytes: number): DiskBudget {
     segmentBytes: Math.min(limits.segmentBytesMax, segmentBytes),
     reserveBytes: Math.min(limits.reserveBytes, segmentBytes),
     catchUpBytes,
-    keptBytes: Math.min(
-      KEPT_SHARE_MAX * limits.catchUpBytesMax,
-      Math.max(KEPT_SHARE_MIN * catchUpBytes, liveBytes),
-    ),
+    keptBytes: Math.max(KEPT_SHARE_MIN * catchUpBytes, liveBytes),
+    roundBytes: Math.max(ROUND_SEGMENTS_MIN * limits.segmentBytesMax, liveBytes / ROUNDS_MAX),
     slackBytes: Math.min(limits.reclaimSlackBytes, segmentBytes),
   };
 }

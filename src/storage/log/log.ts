@@ -35,7 +35,7 @@ import { type Recovered, recover, syncRecovered } from "./recovery/recover.ts";
 import { Checkpointer, type SnapshotPoint } from "./runs/checkpointer.ts";
 import { readImageChunks } from "./runs/image.ts";
 import { ImageDraft } from "./runs/image-draft.ts";
-import { chooseVictims, copyLive, type ReclaimOptions, sharesOf } from "./runs/reclaim.ts";
+import { chooseVictims, copyLive, type ReclaimOptions, sharesOf, takeRound } from "./runs/reclaim.ts";
 import { RunWriter } from "./runs/run.ts";
 import { RunCopies } from "./runs/run-copy.ts";
 import { Appender } from "./write/appender.ts";
@@ -244,14 +244,18 @@ export class Log {
 
   /**
    * Moves live values out of mostly dead files and deletes these. `forced` (Defragment) takes more files and
-   * rejects with DiskErrors.
+   * rejects with DiskErrors. It works in rounds, so that it needs little free space, and ends early when
+   * `stopped` returns true.
    */
-  reclaim(source: LogSource, forced: boolean): Promise<void> {
+  reclaim(source: LogSource, forced: boolean, stopped = (): boolean => false): Promise<void> {
     return this.#jobs.runRepeatable(async () => {
       const victims = this.#victims(source, forced);
       if (victims.length === 0 && !forced) return;
-      await copyLive(victims, source.store, this.#reclaimOptions());
-      await this.#checkpoint(source);
+      do {
+        const round = takeRound(victims, source.store, this.#budget.roundBytes);
+        await copyLive(round, source.store, { ...this.#reclaimOptions(), stopped });
+        await this.#checkpoint(source);
+      } while (victims.length > 0 && !stopped());
     }, forced);
   }
 

@@ -13,7 +13,7 @@ const FLUSHES_MAX = 4;
  * A flush starts after this many written bytes. With a single flush at the end, the disk would first be
  * idle and then delay everybody.
  */
-const FLUSH_BYTES = 16 << 20;
+export const FLUSH_BYTES: number = 16 << 20;
 
 export class BackgroundWriter {
   readonly #writes = new Queue(WRITES_MAX);

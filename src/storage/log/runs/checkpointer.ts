@@ -22,6 +22,15 @@ import { writeImage } from "./image.ts";
 const CHECKPOINT_LOG_BYTES_MIN = 16 << 20;
 /** An image this small may be written whenever the number of entries makes a checkpoint due. */
 const SMALL_IMAGE_BYTES = 1 << 20;
+/** Replay costs mostly per entry, so a log of entries larger than this may be longer, up to a factor. */
+const SMALL_ENTRY_BYTES = 512;
+const LOG_PER_IMAGE_MAX = 4;
+
+/** The bytes of log that pay for an image (decision 183). `entryBytes` is the mean size of its entries. */
+export function logBytesPerImage(imageBytes: number, entryBytes: number): number {
+  if (imageBytes <= CHECKPOINT_LOG_BYTES_MIN) return imageBytes;
+  return imageBytes * Math.min(LOG_PER_IMAGE_MAX, Math.max(1, entryBytes / SMALL_ENTRY_BYTES));
+}
 
 export type CheckpointerOptions = {
   readonly directory: string;
@@ -100,10 +109,11 @@ export class Checkpointer {
   get due(): boolean {
     const bytes = this.bytesSince;
     if (this.#options.table.startIndex < this.#droppedIndex) return true;
-    if (bytes >= Math.max(CHECKPOINT_LOG_BYTES_MIN, this.#imageBytes)) return true;
     const { table, checkpointEntries } = this.#options;
-    if (table.lastIndex - this.#sinceIndex <= checkpointEntries) return false;
-    return this.#imageBytes <= Math.max(bytes, SMALL_IMAGE_BYTES);
+    const entries = table.lastIndex - this.#sinceIndex;
+    const wanted = logBytesPerImage(this.#imageBytes, bytes / Math.max(1, entries));
+    if (bytes >= Math.max(CHECKPOINT_LOG_BYTES_MIN, wanted)) return true;
+    return entries > checkpointEntries && wanted <= Math.max(bytes, SMALL_IMAGE_BYTES);
   }
 
   /**

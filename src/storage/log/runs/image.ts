@@ -24,6 +24,7 @@ import {
   putU32,
   putU64,
 } from "../files/format.ts";
+import { FLUSH_BYTES } from "./background-writer.ts";
 
 const HEAD_BYTES = 20;
 const END_BYTES = 8;
@@ -115,7 +116,7 @@ export async function writeImage(
   const writer = new ImageWriter(file, number, digest);
   await writer.begin(meta);
   const budget = new TimeBudget(SHARE);
-  for (;;) {
+  for (let unflushed = 0; ; ) {
     const began = clock.now();
     const chunk = image.next();
     if (chunk === undefined) break;
@@ -123,6 +124,11 @@ export async function writeImage(
     const ended = clock.now();
     budget.worked(ended - began, ended);
     await written;
+    unflushed += chunk.length;
+    if (unflushed >= FLUSH_BYTES) {
+      unflushed = 0;
+      await file.sync();
+    }
     while (!budget.isDue(clock.now())) await clock.yield();
   }
   return await writer.end();

@@ -12,6 +12,7 @@ import { SimDisk } from "../../../sim/disk.ts";
 import { dice, entryFor, LogModel } from "../../../sim/log-model.ts";
 import { diskBudget, LOG_LIMITS, type LogLimits } from "../disk-budget.ts";
 import { type Log, openLog } from "../log.ts";
+import { logBytesPerImage } from "./checkpointer.ts";
 
 const directory = "/data";
 const identity = { memberId: memberId(11n), clusterId: clusterId(22n) };
@@ -112,6 +113,33 @@ test("the disk usage stays below twice the live bytes plus a fixed amount, howev
   await log.close();
 });
 
+/** 4 MB of live values, in files of which a fifth is dead. */
+async function fragmented(capacityBytes?: number): Promise<Bench> {
+  const bench = await start(capacityBytes);
+  for (let n = 0; n < 1000; n++) await put(bench, n % 5 === 0 ? 0 : n, 5000);
+  return bench;
+}
+
+test("a reclaim needs much less free space than it copies", async () => {
+  const { log, model, disk } = await fragmented(6_500_000);
+  const before = disk.usedBytes;
+  await log.reclaim(model, true);
+  assert.ok(disk.usedBytes < before - 500_000, log.describe(model));
+  assert.equal(model.wrongRow(log), undefined);
+  await log.close();
+});
+
+test("a member that stops does not wait for a whole reclaim", async () => {
+  const { log, model } = await fragmented();
+  const files = (): number[] => [...model.rows.values()].map(({ file }) => file);
+  const before = new Set(files());
+  let looks = 0;
+  await log.reclaim(model, true, () => ++looks > 2);
+  assert.ok(files().filter((file) => !before.has(file)).length < 20);
+  assert.equal(model.wrongRow(log), undefined);
+  await log.close();
+});
+
 test("values are relocated only while no other checkpoint is running", async () => {
   const bench = await start();
   const { log, model, clock } = bench;
@@ -157,6 +185,12 @@ test("a small store uses little disk space, however much was written", async () 
   await log.close();
 });
 
+test("a large image waits for more log if that has few entries", () => {
+  assert.equal(logBytesPerImage(400e6, 300), 400e6);
+  assert.equal(logBytesPerImage(400e6, 5000), 1600e6);
+  assert.equal(logBytesPerImage(10e6, 5000), 10e6);
+});
+
 test("the disk budget grows with the live bytes up to its limits", () => {
   const small = diskBudget(LOG_LIMITS, 0);
   assert.ok(2 * small.segmentBytes + small.reserveBytes + small.slackBytes <= 32 << 20);
@@ -171,7 +205,8 @@ test("the disk budget grows with the live bytes up to its limits", () => {
     segmentBytes: LOG_LIMITS.segmentBytesMax,
     reserveBytes: LOG_LIMITS.reserveBytes,
     catchUpBytes: LOG_LIMITS.catchUpBytesMax,
-    keptBytes: 16 * LOG_LIMITS.catchUpBytesMax,
+    keptBytes: 16 * 2 ** 30,
+    roundBytes: 2 * 2 ** 30,
     slackBytes: LOG_LIMITS.reclaimSlackBytes,
   });
 });

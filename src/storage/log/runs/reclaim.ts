@@ -30,6 +30,8 @@ export type ReclaimOptions = RunOptions & {
   readonly clock: Clock;
   readonly values: Pick<ValueReader, "readValue">;
   readonly addFile: (file: LogFile) => void;
+  /** Ends the copying early. What is copied is still relocated. */
+  readonly stopped?: () => boolean;
 };
 
 export type Shares = { readonly liveBytes: number; readonly diskBytes: number };
@@ -70,6 +72,14 @@ export function chooseVictims(
     dead -= file.diskBytes - store.liveBytesOf(file.number);
   }
   return victims;
+}
+
+/** Removes the first files from `victims` until they hold `bytes` of live values, and returns them. */
+export function takeRound(victims: LogFile[], store: ReclaimStore, bytes: number): LogFile[] {
+  let count = 0;
+  for (let live = 0; count < victims.length && live < bytes; count++)
+    live += store.liveBytesOf(victims[count]!.number);
+  return victims.splice(0, count);
 }
 
 /**
@@ -168,7 +178,7 @@ async function fillRuns(
     const more = cursor.next(rows, visit);
     rows = bytes > BATCH_BYTES ? Math.max(1, rows >>> 1) : Math.min(BATCH_ROWS, rows * 2);
     if (writer.full) await writer.drain();
-    if (!more) return false;
+    if (!more || options.stopped?.() === true) return false;
     if (moves.length + BATCH_ROWS > MOVES_MAX) return true;
     if (slices.over) await slices.next();
   }
