@@ -72,8 +72,8 @@ export class MemberPeerService implements PeerService {
     });
   }
 
-  hashKv(revision: number): Promise<PeerHash> {
-    return hashByRevision(this.#replica, revision);
+  hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash> {
+    return hashByRevision(this.#replica, revision, abandoned);
   }
 
   /**

@@ -101,8 +101,8 @@ export interface PeerService {
   renewLease(id: LeaseId): Promise<number>;
   /** POST /leases/internal. */
   leaseTimeToLive(id: LeaseId, withKeys: boolean): Promise<LeaseTimeToLive>;
-  /** GET /members/hashkv. */
-  hashKv(revision: number): Promise<PeerHash>;
+  /** GET /members/hashkv. The work ends when `abandoned` returns true: it holds back compaction. */
+  hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash>;
   /** GET /downgrade/enabled, after a linearizable read. */
   downgradeEnabled(): Promise<boolean>;
 }

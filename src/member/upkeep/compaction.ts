@@ -7,6 +7,7 @@ import { TimeBudget } from "../../base/time-budget.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import type { Replica } from "../replica.ts";
+import { CHEAP_HASH_BYTES_MAX } from "./hash-run.ts";
 import { sizeFields } from "./size-fields.ts";
 
 /** Interval of the check whether the backup or hash that blocks a compaction has ended. */
@@ -20,6 +21,18 @@ const ROWS_MIN = 32;
  */
 const SHARE = 0.2;
 const SHARE_BEHIND = 0.5;
+/** Each revision pays for hashing between this many bytes of a large store and twice as many. */
+const HASHED_BYTES_PER_REVISION = 1024;
+
+/**
+ * Whether the compaction from `previous` to `revision` computes a hash (decision 182). The period is a power of
+ * two, so that members whose sizes differ still have hashes in common.
+ */
+export function isHashDue(previous: number, revision: number, liveBytes: number): boolean {
+  if (liveBytes <= CHEAP_HASH_BYTES_MAX) return true;
+  const period = 2 ** Math.floor(Math.log2(liveBytes / HASHED_BYTES_PER_REVISION));
+  return Math.floor(revision / period) > Math.floor(previous / period);
+}
 
 export class Compaction {
   readonly #replica: Replica;
@@ -28,6 +41,8 @@ export class Compaction {
   #running = false;
   /** A damaged value was found since the last resume(). */
   #isCorrupt = false;
+  /** The newest compaction that computes a hash. */
+  #hashedRevision = -1;
   #rowsPerSlice = 128;
   /** Rows to delete until the next pause of --compaction-sleep-interval. */
   #batchLeft: number;
@@ -47,7 +62,11 @@ export class Compaction {
   /** Call it after a Compact was applied. */
   begin(): void {
     if (this.#running) this.#budget = new TimeBudget(SHARE_BEHIND);
-    this.#replica.logger.info("compact tree index", { revision: this.#replica.store.scheduledCompaction });
+    const { store, options, logger } = this.#replica;
+    const revision = store.scheduledCompaction;
+    if (options.compactHashCheckMillis > 0 || isHashDue(store.finishedCompaction, revision, store.liveBytes))
+      this.#hashedRevision = revision;
+    logger.info("compact tree index", { revision });
     this.resume();
   }
 
@@ -116,8 +135,9 @@ export class Compaction {
    */
   #compactSlice(rows: number): boolean {
     const { store, reader } = this.#replica;
+    const hashes = !this.#isCorrupt && store.finishedCompaction < this.#hashedRevision;
     try {
-      return store.compactSlice(rows, this.#isCorrupt ? undefined : reader);
+      return store.compactSlice(rows, hashes ? reader : undefined);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       this.#isCorrupt = true;

@@ -9,6 +9,7 @@ import type { ReadWaiter } from "../applied-waits.ts";
 import { EtcdFault } from "../fault.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import type { PeerHash } from "../network/transport.ts";
+import { isHashDue } from "./compaction.ts";
 import { type CheckActions, type CheckedMember, CorruptionCheck } from "./corruption-check.ts";
 
 const id = (n: number): MemberId => memberId(BigInt(n));
@@ -46,6 +47,7 @@ function setup(own: readonly Space[], peers: (n: number, revision: number) => Pe
     },
     engine: { isLeader: true },
     store: {
+      liveBytes: 0,
       compactionHashes: own.map(({ hash, revision, compacted }) => ({
         hash,
         revision: revision as Revision,
@@ -165,4 +167,44 @@ test("a check that the leader cannot finish raises no alarm", async () => {
   await new CorruptionCheck(leaderless, actions).periodic();
   assert.deepEqual(alarms, []);
   assert.ok(lines.includes("failed to check hash KV"));
+});
+
+test("the others get time for a hash that takes minutes", async () => {
+  const { member, actions, alarms } = setup([space(7)], (n) => space(n === 3 ? 8 : 7));
+  const hashMillis = 120_000;
+  let now = 0;
+  const { peers } = member.network;
+  const hashKv: typeof peers.hashKv = (urls, revision, timeout) =>
+    timeout > hashMillis
+      ? peers.hashKv(urls, revision, timeout)
+      : Promise.reject(new EtcdFault(errors.timeout));
+  const hashByRevision = (revision: number): Promise<PeerHash> => {
+    now += hashMillis;
+    return actions.hashByRevision(revision);
+  };
+  const clock = { ...member.clock, now: () => now as Millis };
+  const network = { ...member.network, peers: { ...peers, hashKv } };
+  await new CorruptionCheck({ ...member, clock, network }, { ...actions, hashByRevision }).periodic();
+  assert.deepEqual(alarms, [3]);
+});
+
+test("a large store is hashed before it serves only if the operator asks for it", async () => {
+  const { member, actions } = setup([space(7)], () => space(8));
+  const versions = () => Promise.resolve({ cairn: {} } as never);
+  const network = { ...member.network, peers: { ...member.network.peers, versions } };
+  const checkOf = (liveBytes: number) =>
+    new CorruptionCheck({ ...member, network, store: { ...member.store, liveBytes } }, actions);
+  assert.match((await checkOf(1e9).impliedInitial())!, /inconsistency/);
+  assert.equal(await checkOf(20e9).impliedInitial(), undefined);
+  assert.match((await checkOf(20e9).initial())!, /inconsistency/);
+});
+
+test("compactions of a large store are hashed in proportion to the writes, the same ones on all members", () => {
+  const stride = 1_000_000;
+  const revisions = Array.from({ length: 100 }, (_, i) => (i + 1) * stride);
+  const hashed = (bytes: number) => revisions.filter((each) => isHashDue(each - stride, each, bytes));
+  assert.deepEqual(hashed(1e9), revisions);
+  assert.deepEqual(hashed(20e9), [17e6, 34e6, 51e6, 68e6, 84e6]);
+  assert.ok(hashed(20e9).every((each) => hashed(15e9).includes(each)));
+  assert.equal(isHashDue(5, 6, 1e9), true);
 });

@@ -24,6 +24,7 @@ import { every, type Job } from "../job.ts";
 import type { Network } from "../network/network.ts";
 import type { PeerHash } from "../network/transport.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
+import { CHEAP_HASH_BYTES_MAX } from "./hash-run.ts";
 
 export interface CheckedMember {
   readonly localId: MemberId;
@@ -33,7 +34,7 @@ export interface CheckedMember {
   >;
   readonly membership: { members(): readonly ClusterMember[] };
   readonly engine: { readonly isLeader: boolean };
-  readonly store: { readonly compactionHashes: readonly KeyValueHash[] };
+  readonly store: { readonly compactionHashes: readonly KeyValueHash[]; readonly liveBytes: number };
   readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -55,6 +56,8 @@ type Asked = MemberHash & { readonly peerUrls: readonly string[]; readonly error
 const NOBODY = 0n as MemberId;
 /** Timeout of the question whether another member is one of Cairn. */
 const KIND_TIMEOUT_MILLIS = 2000;
+/** Another member may need this many times as long for a hash as this one. */
+const PEER_SLOWNESS_MAX = 3;
 
 export class CorruptionCheck implements Job {
   readonly #member: CheckedMember;
@@ -92,12 +95,18 @@ export class CorruptionCheck implements Job {
   /**
    * The initial check where the operator has not asked for it. It runs only while all other members are
    * Cairn's, and refuses a member only when its data differs from a quorum's, because one bad member must not
-   * prevent the good ones from starting.
+   * prevent the good ones from starting. A large store is left to the other checks: its start would take minutes.
    */
   async impliedInitial(): Promise<string | undefined> {
-    const { membership, localId } = this.#member;
+    const { membership, localId, store, logger } = this.#member;
     const members = membership.members();
     if (members.every(({ id }) => id === localId) || !(await this.#allAreCairn())) return undefined;
+    if (store.liveBytes > CHEAP_HASH_BYTES_MAX) {
+      logger.info("skipped initial corruption check of a large store", {
+        "enable-with": "--feature-gates=InitialCorruptCheck=true",
+      });
+      return undefined;
+    }
     return this.initial(quorumOf(members.length));
   }
 
@@ -110,9 +119,9 @@ export class CorruptionCheck implements Job {
     const local = { "local-member-id": hexId(localId) };
     const timeout = goDuration(requestTimeoutMillis(options));
     logger.info("starting initial corruption check", { ...local, timeout });
-    const own = await this.#actions.hashByRevision(0);
+    const [own, others] = await this.#hashEverywhere();
     let different = 0;
-    for (const asked of await this.#ask(own.hashRevision)) if (this.#isDifferent(own, asked)) different++;
+    for (const asked of others) if (this.#isDifferent(own, asked)) different++;
     if (different >= differentMax) return `${hexId(localId)} found data inconsistency with peers`;
     logger.info("initial corruption checking passed; no corruption", local);
     return undefined;
@@ -122,8 +131,7 @@ export class CorruptionCheck implements Job {
   async periodic(): Promise<void> {
     const { logger, localId } = this.#member;
     try {
-      const before = await this.#actions.hashByRevision(0);
-      const followers = await this.#ask(before.hashRevision);
+      const [before, followers] = await this.#hashEverywhere();
       await this.#readIndex();
       const after = await this.#actions.hashByRevision(0);
       const differing: MemberId[] = [];
@@ -200,10 +208,18 @@ export class CorruptionCheck implements Job {
     this.#timers.push(every(clock, interval, act, (error) => this.#member.fatal(error)));
   }
 
+  /** This member's current hash, and those of the others at the same revision. */
+  async #hashEverywhere(): Promise<[PeerHash, Asked[]]> {
+    const { clock } = this.#member;
+    const began = clock.now();
+    const own = await this.#actions.hashByRevision(0);
+    return [own, await this.#ask(own.hashRevision, PEER_SLOWNESS_MAX * (clock.now() - began))];
+  }
+
   /** Asks the other members for their hashes at this revision. */
-  #ask(revision: number): Promise<Asked[]> {
+  #ask(revision: number, hashMillis = 0): Promise<Asked[]> {
     const { membership, localId, network, options, logger } = this.#member;
-    const timeout = requestTimeoutMillis(options);
+    const timeout = requestTimeoutMillis(options) + hashMillis;
     const others = membership.members().filter(({ id, peerUrls }) => id !== localId && peerUrls.length > 0);
     return Promise.all(
       others.map(({ id, peerUrls }) =>

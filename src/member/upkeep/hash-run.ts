@@ -9,8 +9,13 @@ import { EtcdFault } from "../fault.ts";
 import type { PeerHash } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 
-/** Rows per slice, which takes well below 10 ms. */
-const ROWS_PER_TURN = 2000;
+/** A hash reads every value. Up to this size that takes a few seconds, and is done without being asked for. */
+export const CHEAP_HASH_BYTES_MAX: number = 2 ** 30;
+
+/** A slice ends by the clock, because values that are not in the kernel's cache take much longer. */
+const SLICE_MILLIS = 1;
+const ROWS_PER_STEP = 50;
+const STEPS_PER_TURN_MAX = 40;
 
 /** Exactly one of `done` and `failed` is called, once; neither after `abandoned` has returned true. */
 export interface HashWaiter {
@@ -32,7 +37,9 @@ export function runHash(
       job.cancel();
       return;
     }
-    if (!job.step(ROWS_PER_TURN, replica.reader)) {
+    const began = clock.now();
+    for (let steps = 1; !job.step(ROWS_PER_STEP, replica.reader); steps++) {
+      if (steps < STEPS_PER_TURN_MAX && clock.now() - began < SLICE_MILLIS) continue;
       clock.endOfTurn(step);
       return;
     }
@@ -53,7 +60,11 @@ export function runHash(
 }
 
 /** Hashes this member's key space at a revision; 0 = the current one. */
-export function hashByRevision(replica: Replica, revision: number): Promise<PeerHash> {
+export function hashByRevision(
+  replica: Replica,
+  revision: number,
+  abandoned?: () => boolean,
+): Promise<PeerHash> {
   const { store, localId, membership, timings } = replica;
   const { clusterId } = membership;
   const job = store.hashKv(revision as never);
@@ -63,8 +74,9 @@ export function hashByRevision(replica: Replica, revision: number): Promise<Peer
     const failed = (error: EtcdError): void => reject(new EtcdFault(error));
     runHash(replica, job, timings.hashKv, {
       abandoned: () => {
-        if (replica.stopped) failed(errors.stopped);
-        return replica.stopped;
+        if (!replica.stopped && abandoned?.() !== true) return false;
+        failed(replica.stopped ? errors.stopped : errors.timeout);
+        return true;
       },
       done: ({ hash, compactRevision, revision: hashRevision }) => {
         const { term } = replica.engine;

@@ -269,6 +269,21 @@ test("lease requests that are invalid, for a missing lease, or to a member that 
   });
 });
 
+test("a hash is abandoned when the member that asked has given up", async () => {
+  await withMember(async (member) => {
+    const sent = request(`${member.url}/members/hashkv`, { headers: { "Content-Length": 2 }, agent: false });
+    const abandoned = await new Promise<() => boolean>((resolve) => {
+      member.hashKv = (_revision, given) => new Promise(() => resolve(given!));
+      sent.on("error", () => {}).end("{}");
+    });
+    await call(member, "GET", "/version");
+    assert.equal(abandoned(), false);
+    sent.destroy();
+    for (let turns = 0; turns < 100 && !abandoned(); turns++) await call(member, "GET", "/version");
+    assert.equal(abandoned(), true);
+  });
+});
+
 test("hash requests that are invalid, from another cluster, or for a missing revision", async () => {
   await withMember(async (member) => {
     const ask = (body: string, headers: OutgoingHttpHeaders = {}): Promise<Reply> =>

@@ -209,7 +209,7 @@ export async function handleHashKv(
     return;
   }
   try {
-    const hash = await host.service.hashKv(revision);
+    const hash = await host.service.hashKv(revision, () => response.destroyed);
     setClusterId(host, response);
     // Only the fields that etcd's handler sets, without zero values.
     const zero = (value: number): number | undefined => (value === 0 ? undefined : value);

@@ -184,7 +184,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
     return withKeys ? this.lease : { ...this.lease, keys: [] };
   }
 
-  async hashKv(_revision: number): Promise<PeerHash> {
+  async hashKv(_revision: number, _abandoned?: () => boolean): Promise<PeerHash> {
     if (this.hash instanceof EtcdFault) throw this.hash;
     return this.hash;
   }
