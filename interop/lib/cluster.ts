@@ -131,13 +131,19 @@ export class Cluster {
 
   /** Adds a member with the real etcdctl and starts it with an empty directory. */
   async add(command: ServerCommand, learner = false): Promise<ClusterMember> {
+    const member = await this.announce(command, learner);
+    await member.server.restart();
+    return member;
+  }
+
+  /** Adds a member without starting it. */
+  async announce(command: ServerCommand, learner: boolean): Promise<ClusterMember> {
     const member = await this.#plan(command);
     const initial = this.initialCluster([member]);
     const flags = learner ? ["--learner"] : [];
     await this.reconfigure(["member", "add", member.name, "--peer-urls", member.server.peerUrl, ...flags]);
     member.server.cluster = { state: "existing", initial };
     this.members.push(member);
-    await member.server.restart();
     return member;
   }
 

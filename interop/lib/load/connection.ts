@@ -28,9 +28,12 @@ interface OpenCall {
   partBytes: number;
   /** Remaining bytes of the current message when its body is not wanted. */
   skip: number;
+  /** Received bytes for which the stream has not got new window credit. */
+  uncredited: number;
 }
 
 const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
+const noBytes = Buffer.alloc(0);
 const frameHead = 9;
 const maxFrame = 16_384;
 const windowMax = 0x7fffffff;
@@ -146,7 +149,15 @@ export class Connection {
       setImmediate(() => call.onEnd(failure));
       return stream;
     }
-    this.#calls.set(stream, { call, wantsBody, messages: 0, parts: [], partBytes: 0, skip: 0 });
+    this.#calls.set(stream, {
+      call,
+      wantsBody,
+      messages: 0,
+      parts: [],
+      partBytes: 0,
+      skip: 0,
+      uncredited: 0,
+    });
     this.#push(frame(typeHeaders, flagEndHeaders, stream, this.#headers(path)));
     return stream;
   }
@@ -167,9 +178,9 @@ export class Connection {
       if (size === 0) return;
       const last = size === first.data.length;
       this.#sendWindow -= size;
-      this.#push(
-        frame(typeData, last && first.end ? flagEndStream : 0, first.stream, first.data.subarray(0, size)),
-      );
+      const head = frame(typeData, last && first.end ? flagEndStream : 0, first.stream, noBytes);
+      head.writeUIntBE(size, 0, 3);
+      this.#push(head, first.data.subarray(0, size));
       if (last) this.#waiting.shift();
       else first.data = first.data.subarray(size);
     }
@@ -216,7 +227,12 @@ export class Connection {
     this.#flushing = false;
     const out = this.#out;
     this.#out = [];
-    if (!this.#socket.destroyed) this.#socket.write(out.length === 1 ? out[0]! : Buffer.concat(out));
+    if (this.#socket.destroyed) return;
+    // Small pieces are cheaper to copy than to write one by one.
+    const pieces = out.some(({ length }) => length === maxFrame) ? out : [Buffer.concat(out)];
+    this.#socket.cork();
+    for (const piece of pieces) this.#socket.write(piece);
+    this.#socket.uncork();
   }
 
   /** Reads from TLS, which allocates its own buffers. */
@@ -285,6 +301,11 @@ export class Connection {
   #message(stream: number, buffer: Buffer, from: number, to: number): void {
     const open = this.#calls.get(stream);
     if (open === undefined) return;
+    open.uncredited += to - from;
+    if (open.uncredited >= windowStep) {
+      this.#push(windowUpdate(open.uncredited, stream));
+      open.uncredited = 0;
+    }
     let at = from;
     while (at < to) {
       if (open.skip > 0) {
@@ -360,10 +381,10 @@ function frame(type: number, flags: number, stream: number, payload: Buffer): Bu
   return buffer;
 }
 
-function windowUpdate(bytes: number): Buffer {
+function windowUpdate(bytes: number, stream = 0): Buffer {
   const increment = Buffer.alloc(4);
   increment.writeUInt32BE(bytes, 0);
-  return frame(typeWindow, 0, 0, increment);
+  return frame(typeWindow, 0, stream, increment);
 }
 
 function headerText(text: string): Buffer {

@@ -9,6 +9,8 @@ export const paths = {
   watch: "/etcdserverpb.Watch/Watch",
   leaseGrant: "/etcdserverpb.Lease/LeaseGrant",
   leaseKeepAlive: "/etcdserverpb.Lease/LeaseKeepAlive",
+  hashKv: "/etcdserverpb.Maintenance/HashKV",
+  defragment: "/etcdserverpb.Maintenance/Defragment",
   snapshot: "/etcdserverpb.Maintenance/Snapshot",
 } as const;
 

@@ -1,0 +1,237 @@
+// `node dist/bench/size.js [--sizes GB,…] [--ours CMD] [--defragment] [--spare GB]` Grows one member through
+// several sizes, and prints the table of docs/sizing.md. It never starts a step that could leave less than
+// `--spare` GB of disk.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync, statfsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { parseArgs } from "node:util";
+import { Cluster } from "../interop/lib/cluster.ts";
+import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
+import { Connection, type Target } from "../interop/lib/load/connection.ts";
+import { fieldOf, numberField } from "../interop/lib/load/protobuf.ts";
+import { compact, paths, put, range, txnOfPuts } from "../interop/lib/load/requests.ts";
+import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
+import { cpuMs, memoryMb } from "../interop/lib/process-usage.ts";
+import { runProgram } from "../interop/lib/run-program.ts";
+import { type Server, subject } from "../interop/lib/server.ts";
+import { until } from "../interop/lib/until.ts";
+
+const GB = 1e9;
+const VALUE_BYTES = 5_000;
+/** A request must fit into a stream's first window. */
+const PUTS_PER_TXN = 10;
+const NAMESPACES = 500;
+/** Every tenth object is updated, so that each file and each part of the index has rows to drop. */
+const UPDATE_STRIDE = 10;
+/** An upper estimate of disk bytes per byte of values: etcd rounds them up to pages. */
+const DISK_FACTOR = 1.7;
+const STEP_LIMIT_MS = 1_800_000;
+const PUT_PAUSE_MS = 20;
+const NOTHING = Buffer.alloc(0);
+const noise = randomBytes(1 << 20);
+
+const { values } = parseArgs({
+  options: {
+    sizes: { type: "string", default: "1,8,20" },
+    ours: { type: "string" },
+    defragment: { type: "boolean", default: false },
+    spare: { type: "string", default: "12" },
+  },
+});
+
+/** The cells of each row, one per size. */
+const table = new Map<string, string[]>();
+
+function record(row: string, cell: string): void {
+  table.set(row, [...(table.get(row) ?? []), cell]);
+  console.error(`  ${row}: ${cell}`);
+}
+
+/** Keys have one length, and arrive in no order, like those of pods with generated names. */
+function podKey(n: number): Buffer {
+  const suffix = (Math.imul(n, 0x9e3779b1) >>> 0).toString(36).padStart(7, "0");
+  return Buffer.from(`/registry/pods/namespace-${100 + (n % NAMESPACES)}/workload-7d9c5b6f48-${suffix}`);
+}
+
+function podValue(n: number): Buffer {
+  const from = n % (noise.length - VALUE_BYTES);
+  return noise.subarray(from, from + VALUE_BYTES);
+}
+
+const targetOf = (server: Server): Target => ({ host: "127.0.0.1", port: server.clientPort });
+const seconds = (ms: number): string => (ms / 1000).toFixed(ms < 10_000 ? 1 : 0);
+const times = (began: number, cpu: number): string =>
+  `${seconds(performance.now() - began)} s (${seconds(cpu)})`;
+const memory = ({ pid }: Server): string =>
+  `${memoryMb(pid, "RssAnon").toFixed(0)} / ${memoryMb(pid, "VmHWM").toFixed(0)} MiB`;
+
+function diskBytes({ options: { dataDir } }: Server): number {
+  return readdirSync(dataDir, { recursive: true, encoding: "utf8" })
+    .map((name) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.blocks ?? 0)
+    .reduce((sum, blocks) => sum + blocks * 512, 0);
+}
+
+function needDisk({ options: { dataDir } }: Server, bytes: number): void {
+  const { bavail, bsize } = statfsSync(dataDir);
+  const missing = (bytes - bavail * bsize) / GB + Number(values.spare);
+  if (missing > 0)
+    throw new Error(
+      `the next step needs ${missing.toFixed(1)} GB more at ${dataDir}: choose smaller --sizes`,
+    );
+}
+
+async function revisionOf(server: Server): Promise<number> {
+  const reply = await callOnce(targetOf(server), paths.range, range(podKey(0), { serializable: true }));
+  return fieldOf(fieldOf(reply, 1)!.bytes, 3)!.number;
+}
+
+/** Overwrites one request in place, because encoding each would cost as much as the server's work. */
+async function putPods(server: Server, pods: number, pod: (n: number) => number): Promise<void> {
+  needDisk(server, pods * VALUE_BYTES * DISK_FACTOR);
+  const body = txnOfPuts(Array.from({ length: PUTS_PER_TXN }, () => put(podKey(0), podValue(0))));
+  const [keyAt, valueAt] = [body.indexOf(podKey(0)), body.indexOf(podValue(0))];
+  const request = (call: number): Buffer => {
+    for (let i = 0; i < PUTS_PER_TXN; i++) {
+      const n = pod(Math.min(pods - 1, call * PUTS_PER_TXN + i));
+      const at = (i * body.length) / PUTS_PER_TXN;
+      body.set(podKey(n), at + keyAt);
+      body.set(podValue(n), at + valueAt);
+    }
+    return body;
+  };
+  const [targets, count] = [[targetOf(server)], Math.ceil(pods / PUTS_PER_TXN)];
+  await fixedCount({ targets, connections: 4, clients: 96, path: paths.txn, request, count });
+}
+
+/** Records the time of `work`, and the longest put of another client meanwhile. */
+async function step<T>(row: string, server: Server, work: () => Promise<T>): Promise<T> {
+  const writer = await Connection.open(targetOf(server));
+  const body = put(Buffer.from("/registry/leases/other"), noise.subarray(0, 500));
+  const puts = { over: false, longestMs: 0, failed: 0 };
+  const [cpu, began] = [cpuMs(server.pid), performance.now()];
+  const keepPutting = async (): Promise<void> => {
+    for (; !puts.over; await delay(PUT_PAUSE_MS)) {
+      const sent = performance.now();
+      assert.ok(sent - began < STEP_LIMIT_MS, `${row}: not within ${STEP_LIMIT_MS} ms`);
+      await callOn(writer, paths.put, body).catch(() => puts.failed++);
+      puts.longestMs = Math.max(puts.longestMs, performance.now() - sent);
+    }
+  };
+  const working = work().finally(() => {
+    puts.over = true;
+  });
+  const [result] = await Promise.all([working, keepPutting()]).finally(() => writer.close());
+  const failures = puts.failed === 0 ? "" : `, ${puts.failed} failed`;
+  record(row, `${times(began, cpuMs(server.pid) - cpu)}, ${puts.longestMs.toFixed(0)} ms${failures}`);
+  return result;
+}
+
+/** Starts the process, and waits until it serves the given pod. */
+async function start(server: Server, pod: number, serializable: boolean): Promise<void> {
+  server.spawn();
+  const read = async () => {
+    assert.ok(server.running, "the member has ended");
+    const request = range(podKey(pod), { serializable });
+    return fieldOf(await callOnce(targetOf(server), paths.range, request).catch(() => NOTHING), 2);
+  };
+  const found = await until(read, "a read after the start", STEP_LIMIT_MS, 50);
+  assert.deepEqual(fieldOf(found.bytes, 5)?.bytes, podValue(pod));
+}
+
+async function restart(row: string, server: Server, pods: number): Promise<void> {
+  const began = performance.now();
+  await start(server, pods - 1, false);
+  record(row, times(began, cpuMs(server.pid)));
+}
+
+/** Discards the stream, and returns its size. */
+async function snapshot(server: Server): Promise<number> {
+  const connection = await Connection.open(targetOf(server));
+  const failure = await new Promise((onEnd) =>
+    connection.unary(paths.snapshot, NOTHING, { onMessage() {}, onEnd }),
+  );
+  connection.close();
+  assert.equal(failure, undefined);
+  // The raw client does not decode the status of a stream.
+  const completed = /^grpc_server_handled_total\{grpc_code="OK",grpc_method="Snapshot".* 1$/m;
+  await until(async () => completed.test(await server.httpText("/metrics")), "a complete snapshot");
+  return connection.received;
+}
+
+async function hashOf(server: Server, revision: number): Promise<number> {
+  return fieldOf(await callOnce(targetOf(server), paths.hashKv, numberField(1, revision)), 2)!.number;
+}
+
+async function catchUp(cluster: Cluster, leader: Server, pods: number): Promise<void> {
+  needDisk(leader, diskBytes(leader));
+  const revision = await revisionOf(leader);
+  const { name, server } = await cluster.announce(leader.command, true);
+  await step("A new member catches up", leader, async () => {
+    await start(server, pods - 1, true);
+    await until(async () => (await revisionOf(server)) >= revision, "the newest revision", STEP_LIMIT_MS);
+  });
+  record("The new member's processor time and memory", `${seconds(cpuMs(server.pid))} s, ${memory(server)}`);
+  // A learner does not answer HashKV.
+  const promote = ["member", "promote", await cluster.idOf(name)];
+  await until(async () => (await cluster.tryEtcdctl(promote, name)).code === 0, "the promotion", 60_000, 500);
+  await server.waitReady();
+  const [first, second] = await step("HashKV on both", leader, () =>
+    Promise.all([hashOf(leader, revision), hashOf(server, revision)]),
+  );
+  assert.equal(second, first, "the new member has other data");
+  await server.stop();
+  await restart("Restart as one of two members", server, pods);
+  await cluster.remove(name);
+  removeRunDir(server.options.dataDir);
+}
+
+async function measure(cluster: Cluster, before: number, pods: number): Promise<void> {
+  const { server } = cluster.members[0]!;
+  const call = (path: string, body: Buffer) => callOnce(targetOf(server), path, body);
+  record("Objects", pods.toLocaleString("en-US"));
+  await step("Load from the size before", server, () => putPods(server, pods - before, (n) => before + n));
+  record("Memory after the load", memory(server));
+  record("Disk", `${(diskBytes(server) / GB).toFixed(1)} GB`);
+  await server.kill();
+  await restart("Restart after `kill -9`", server, pods);
+  await putPods(server, Math.floor(pods / UPDATE_STRIDE), (n) => n * UPDATE_STRIDE);
+  const revision = await revisionOf(server);
+  await step("Compaction", server, () => call(paths.compact, compact(revision, true)));
+  await server.stop();
+  await restart("Restart after a clean stop", server, pods);
+  record("Memory after the restart", memory(server));
+  const bytes = await step("Snapshot", server, () => snapshot(server));
+  record("Size of the snapshot", `${(bytes / GB).toFixed(1)} GB`);
+  await catchUp(cluster, server, pods);
+  record("Open files", `${readdirSync(`/proc/${server.pid}/fd`).length}`);
+  if (values.defragment) {
+    needDisk(server, diskBytes(server));
+    await step("Defragment", server, () => call(paths.defragment, NOTHING));
+  }
+  record("Memory at the end", memory(server));
+}
+
+await runProgram(async () => {
+  const sizes = values.sizes.split(",").map(Number);
+  const counts = sizes.map((size) => Math.round((size * GB) / VALUE_BYTES));
+  assert.ok(
+    counts.every((count, i) => count >= (counts[i - 1] ?? 0) + UPDATE_STRIDE),
+    "--sizes takes rising numbers of GB, such as 1,8,20",
+  );
+  const command = await subject(values.ours);
+  const extra = ["--quota-backend-bytes", `${Math.ceil(3 * sizes.at(-1)!) * GB}`];
+  const cluster = await Cluster.start(makeRunDir("bench-size"), [command], { extra, logLevel: "error" });
+  try {
+    for (const [i, count] of counts.entries()) await measure(cluster, counts[i - 1] ?? 0, count);
+  } catch (error) {
+    console.error(cluster.logs());
+    throw error;
+  } finally {
+    console.log(`| ${command.label} | ${sizes.map((size) => `${size} GB`).join(" | ")} |`);
+    console.log(`|---|${"---|".repeat(sizes.length)}`);
+    for (const [row, cells] of table) console.log(`| ${row} | ${cells.join(" | ")} |`);
+    await cluster.stop();
+  }
+});
