@@ -25,9 +25,10 @@ test("the scripts that can start a member pass the start flags to Node", () => {
 });
 
 const major = Number.parseInt(process.versions.node, 10);
-const skip = major > 24 && "this V8 has no such limit";
+/** Of 250 MiB. Only Node 22 to 24 can be told a limit; the others have their own, of 32 and 64 MiB. */
+const DEAD_MIB_MAX = major < 22 ? 40 : major <= 24 ? 12 : 140;
 
-test("dead buffers do not pile up", { skip }, () => {
+test("dead buffers do not pile up", () => {
   const script = `
     for (const flag of ${JSON.stringify(ENGINE_FLAGS)}) v8.setFlagsFromString(flag);
     let most = 0;
@@ -37,5 +38,5 @@ test("dead buffers do not pile up", { skip }, () => {
     }
     most >> 20`;
   const mib = Number(execFileSync(process.execPath, [...START_FLAGS, "-p", script], { encoding: "latin1" }));
-  assert.ok(mib < (major < 22 ? 40 : 12), `${mib} MiB`);
+  assert.ok(mib < DEAD_MIB_MAX, `${mib} MiB`);
 });
