@@ -229,7 +229,7 @@ async function hiddenPassword(subject: ServerCommand, postgres: Postgres): Promi
     check((await server.ended()) > 0, "a refused login ends the start");
     match(server.log(), /"fatal".*password authentication failed/, "the reason");
     for (const text of [...shown, server.log()]) {
-      match(text, /postgres:\/\//, "the URL");
+      match(text, /journal-url/, "the flag");
       equal(/.{0,80}SECRET/.exec(text)?.[0], undefined, "the password");
     }
   });
