@@ -28,3 +28,10 @@ test("shed requests are all counted, in a bounded number of printable series", (
     1000,
   );
 });
+
+test("the log names a flow without its control characters", () => {
+  const flows: unknown[] = [];
+  const report = limitReporter({ ...silentLogger, warn: (_text, fields) => flows.push(fields?.["flow"]) });
+  report("waiting-requests", "", { client: "c", flow: "write /r/\x9b/" });
+  assert.deepEqual(flows, ["write /r/?/"]);
+});

@@ -47,6 +47,12 @@ export function limitReporter(logger: Logger, metrics: Metrics = silentMetrics):
     const { counter, log } = outputs.get(limit)!;
     counter.add(1);
     if (shed !== undefined) counterOf(shed).add(1);
-    log.warn("limit exceeded", { limit, "remote-addr": remoteAddress, ...shed, advice: LIMIT_ADVICE[limit] });
+    const whose = shed && { client: printable(shed.client), flow: printable(shed.flow) };
+    log.warn("limit exceeded", {
+      limit,
+      "remote-addr": remoteAddress,
+      ...whose,
+      advice: LIMIT_ADVICE[limit],
+    });
   };
 }
