@@ -27,7 +27,7 @@ export const dbQuotaHuge: Finding = {
           fix: [
             {
               text: isAllCairn(seen)
-                ? "make sure that the machines have memory for that much data, and measure how long a restart takes."
+                ? "check memory and disk against docs/sizing.md, and measure how long a restart takes."
                 : "measure how long a restart takes, while it is small.",
             },
           ],
