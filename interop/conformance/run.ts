@@ -16,7 +16,7 @@ const USAGE = `npm run conformance -- [words] [options]   runs etcd's tests whos
 
   --list         prints the names of the tests
   --quick        as in CI: some tests of each service, on fewer kinds of cluster
-  --jobs N       tests that run at the same time (one per processor); needs network namespaces
+  --jobs N       tests that run at the same time (one per two processors); needs network namespaces
   --bin-dir DIR  tests the etcd, etcdctl and etcdutl of this folder instead of bin/`;
 
 /** The longest tests start dozens of clusters. Each step has a much shorter limit of its own. */
@@ -34,7 +34,7 @@ const { values, positionals } = parseArgs({
   options: {
     list: { type: "boolean", default: false },
     quick: { type: "boolean", default: false },
-    jobs: { type: "string", default: String(availableParallelism()) },
+    jobs: { type: "string", default: String(Math.max(1, availableParallelism() >> 1)) },
     "bin-dir": { type: "string", default: dirname(ownProgram("etcd")) },
     help: { type: "boolean", short: "h", default: false },
   },
