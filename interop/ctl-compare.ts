@@ -140,6 +140,8 @@ function normalised(text: string): string {
       .replace(/"ts":"[^"]*"/g, '"ts":TIME')
       .replace(/0x[0-9a-f]{6,}/g, "POINTER")
       .replace(/LocalAddr: '[^']*'/g, "LocalAddr: PORT")
+      // A server that closes a connection resets it only if unread bytes have arrived by then.
+      .replace(/(server preface: )(read tcp \S+ read: )?connection reset by peer/g, "$1EOF")
       // The balancer chooses one of the endpoints at random.
       .replace(/Peer\{Addr: '127.0.0.1:2422\d'/g, "Peer{Addr: ENDPOINT")
       .replace(/(etcd-endpoints:\/\/\w+\/)127.0.0.1:2422\d/g, "$1ENDPOINT")
