@@ -196,7 +196,7 @@ export class Member implements EngineEvents {
    */
   async close(): Promise<void> {
     // The other members ignore a removed one.
-    if (!this.#departure.begun) await transferBeforeStop(this.replica, this.successor());
+    if (!this.#departure.begun) await transferBeforeStop(this.replica, () => this.successor());
     const stopped = this.#stop();
     await this.replica.network.transport.close();
     await stopped;

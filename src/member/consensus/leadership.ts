@@ -4,14 +4,20 @@ import type { MemberId, Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import { countConnected } from "../network/connectivity.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 
-/** Resolves when `to` leads, or with the error for the client. Call it on the leader only. */
+/**
+ * Resolves when `to` leads, or with the error for the client. Call it on the leader only. The wait ends early,
+ * with "unhealthy cluster", once `isFutile` is true.
+ */
 export async function transferLeadership(
   replica: Replica,
   to: MemberId,
   timeoutMillis: number,
+  isFutile: () => boolean = () => false,
 ): Promise<EtcdError | undefined> {
   const { membership, engine, clock, logger, options } = replica;
   const target = membership.member(to);
@@ -28,6 +34,7 @@ export async function transferLeadership(
   while (engine.leader !== to) {
     if (clock.now() - started >= timeoutMillis) return errors.timeoutLeaderTransfer;
     if (replica.stopped) return errors.stopped;
+    if (isFutile()) return errors.unhealthy;
     await new Promise<void>((resolve) => clock.after(options.heartbeatMillis as Millis, resolve));
   }
   logger.info("leadership transfer finished", {
@@ -41,10 +48,14 @@ export async function transferLeadership(
 
 /**
  * Before a member stops: a leader transfers its leadership, so that the others need not wait for an election
- * timeout.
+ * timeout. `successor` is asked again while it waits: a peer that has just stopped still looks connected for a
+ * moment, and waiting for it would delay the stop by seven seconds.
  */
-export async function transferBeforeStop(replica: Replica, successor: MemberId | undefined): Promise<void> {
-  const { engine, membership, logger, localId, options } = replica;
+export async function transferBeforeStop(
+  replica: Replica,
+  successor: () => MemberId | undefined,
+): Promise<void> {
+  const { engine, membership, logger, localId, options, clock } = replica;
   const fields = { "local-member-id": hexId(localId), "current-leader-member-id": hexId(engine.leader) };
   if (!engine.isLeader) {
     logger.info("skipped leadership transfer; local server is not leader", fields);
@@ -54,10 +65,22 @@ export async function transferBeforeStop(replica: Replica, successor: MemberId |
     logger.info("skipped leadership transfer for single voting member cluster", fields);
     return;
   }
-  const error =
-    successor === undefined
-      ? errors.unhealthy
-      : await transferLeadership(replica, successor, requestTimeoutMillis(options));
+  const deadline = clock.now() + requestTimeoutMillis(options);
+  const electable = () => (isQuorumConnected(replica) ? successor() : undefined);
+  const isLedByAnother = () => !engine.isLeader && engine.leader !== 0n;
+  let error: EtcdError | undefined = errors.unhealthy;
+  while (error === errors.unhealthy && engine.isLeader) {
+    const to = electable();
+    if (to === undefined) break;
+    const isFutile = () => electable() !== to || isLedByAnother();
+    error = await transferLeadership(replica, to, deadline - clock.now(), isFutile);
+  }
   if (error === undefined) return;
   logger.warn("leadership transfer failed", { "local-member-id": hexId(localId), error: error.message });
+}
+
+function isQuorumConnected({ engine, membership, network, localId }: Replica): boolean {
+  const { voters } = membership;
+  const connected = countConnected(network.transport, Number.POSITIVE_INFINITY as Millis, localId, voters);
+  return connected >= (engine.quorum ?? quorumOf(voters.length));
 }
