@@ -28,6 +28,7 @@ const LAG_MILLIS_MAX = 60_000;
 export type HealthOptions = {
   readonly print: (line: string) => void;
   readonly flushMillis: number;
+  readonly proveMillis: number;
   /** Every failure ends the run. */
   readonly once: boolean;
   /** Milliseconds since 1970. */
@@ -129,6 +130,9 @@ export class Health {
       "When a test restore last had the cluster's HashKV.",
       () => this.provenTime / 1000,
     );
+    // Alerts compare the ages above with these, so that one rule fits every setting.
+    gauge("flush_interval_seconds", "The --flush-interval.", () => this.#options.flushMillis / 1000);
+    gauge("verify_interval_seconds", "The --verify-interval.", () => this.#options.proveMillis / 1000);
     gauge("timeline", "The number of the current timeline.", () => this.timeline);
     for (const part of PARTS)
       gauge("alarm", "1 while this part of the backup fails.", () => Number(this.#alarms.has(part)), {
