@@ -48,6 +48,7 @@ import { labCases } from "./cases/lab.ts";
 import { memberRecoveryCases } from "./cases/member-recovery.ts";
 import { memoryCases } from "./cases/memory.ts";
 import { metricsCases } from "./cases/metrics.ts";
+import { monitoringCases } from "./cases/monitoring.ts";
 import { otherClientCases } from "./cases/other-clients.ts";
 import { overloadCases } from "./cases/overload.ts";
 import { packageCases } from "./cases/package.ts";
@@ -94,6 +95,7 @@ const all: readonly Case[] = [
   ...proxyCases,
   ...authCases,
   ...metricsCases,
+  ...monitoringCases,
   ...framingCases,
   ...garbageCases,
   ...gatewayCases,

@@ -1,0 +1,640 @@
+# promtool test rules alerts.test.yaml
+# Each test has a time at which its alert is quiet, and one at which it fires for the faulty series and not for
+# the healthy one beside it.
+rule_files:
+  - alerts.yaml
+evaluation_interval: 1m
+tests:
+  - name: only the jobs of other programs are left
+    interval: 1m
+    input_series:
+      - series: up{job="cairn", instance="a"}
+        values: 1x14 stale
+      - series: up{job="node", instance="a"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 14m, alertname: CairnNotScraped, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 30m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnNotScraped", alertstate="firing"})
+        exp_samples:
+          - { labels: '{severity="warning"}', value: 1 }
+
+  - name: a cluster is down beside a healthy one with the same job name, and a backup that is down
+    interval: 1m
+    input_series:
+      - series: up{job="cairn", instance="a", namespace="one"}
+        values: 1x9 0x50
+      - series: up{job="cairn", instance="b", namespace="one"}
+        values: 1x9 0x50
+      - series: up{job="cairn", instance="c", namespace="two"}
+        values: 0x60
+      - series: up{job="cairn", instance="d", namespace="two"}
+        values: 1x60
+      - series: up{job="cairn-backup", instance="a"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 10m, alertname: CairnClusterDown, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnClusterDown", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", namespace="one", severity="critical"}', value: 1 }
+
+  - name: one member stays down, and another only restarts
+    interval: 1m
+    input_series:
+      - series: up{job="cairn", instance="a"}
+        values: 1x9 0x50
+      - series: up{job="cairn", instance="b"}
+        values: 1x9 1 1 1 0 0 1x40
+      - series: up{job="cairn-backup", instance="a"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 12m, alertname: CairnMemberDown, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 14m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberDown", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: a target vanishes, while another cluster has removed a member
+    interval: 1m
+    input_series:
+      - series: etcd_network_known_peers{job="cairn", instance="a", Remote="1"}
+        values: 1x60
+      - series: etcd_network_known_peers{job="cairn", instance="a", Remote="2"}
+        values: 1x60
+      - series: up{job="cairn", instance="a"}
+        values: 1x60
+      - series: up{job="cairn", instance="b"}
+        values: 1x9 stale
+      - series: etcd_network_known_peers{job="etcd", instance="c", Remote="3"}
+        values: 1x60
+      - series: etcd_network_known_peers{job="etcd", instance="c", Remote="4"}
+        values: 0x60
+      - series: up{job="etcd", instance="c"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 12m, alertname: CairnMemberMissing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberMissing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: a member has no leader, and neither has a replica
+    interval: 1m
+    input_series:
+      - series: etcd_server_has_leader{job="cairn", instance="a"}
+        values: 1x9 0x50
+      - series: etcd_server_has_leader{job="cairn", instance="b"}
+        values: 0x60
+      - series: cairn_journal_info{job="cairn", instance="b", durability="standby"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 10m, alertname: CairnNoLeader, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnNoLeader", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: one peer is cut off, and another was removed
+    interval: 1m
+    input_series:
+      - series: etcd_network_active_peers{job="cairn", instance="a", Remote="2"}
+        values: 1x9 0x50
+      - series: etcd_network_known_peers{job="cairn", instance="a", Remote="2"}
+        values: 1x60
+      - series: etcd_network_active_peers{job="cairn", instance="a", Remote="3"}
+        values: 0x60
+      - series: etcd_network_known_peers{job="cairn", instance="a", Remote="3"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 12m, alertname: CairnPeerUnreachable, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnPeerUnreachable", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", Remote="2", severity="warning"}', value: 1 }
+
+  - name: one cluster elects every minute, and another is restarted once
+    interval: 1m
+    input_series:
+      - series: etcd_server_leader_changes_seen_total{job="cairn", instance="a"}
+        values: 1x9 2+1x50
+      - series: etcd_server_leader_changes_seen_total{job="etcd", instance="b"}
+        values: 1x15 2 3 4x40
+    alert_rule_test:
+      - { eval_time: 10m, alertname: CairnLeaderFlapping, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 25m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnLeaderFlapping", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: one learner stays, and another is promoted
+    interval: 1m
+    input_series:
+      - series: etcd_server_is_learner{job="cairn", instance="a"}
+        values: 1x70
+      - series: etcd_server_is_learner{job="cairn", instance="b"}
+        values: 1x30 0x40
+    alert_rule_test:
+      - { eval_time: 30m, alertname: CairnLearnerLeft, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 65m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnLearnerLeft", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: two members report one alarm, and a replica another
+    interval: 1m
+    input_series:
+      - series: etcd_debugging_server_alarms{job="etcd", instance="c", alarm_type="CORRUPT", server_id="3"}
+        values: 1x60
+      - series: cairn_journal_info{job="etcd", instance="c"}
+        values: 1x60
+      - series: etcd_debugging_server_alarms{job="cairn", instance="a", alarm_type="CORRUPT", server_id="1"}
+        values: 0x9 1x50
+      - series: etcd_debugging_server_alarms{job="cairn", instance="b", alarm_type="CORRUPT", server_id="1"}
+        values: 0x9 1x50
+      - series: etcd_debugging_server_alarms{job="cairn", instance="a", alarm_type="NOSPACE", server_id="2"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnDataCorrupt, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDataCorrupt", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", server_id="1", severity="critical"}', value: 1 }
+
+  - name: the alarm stays in one cluster, and has cleared in another
+    interval: 1m
+    input_series:
+      - series: etcd_debugging_server_alarms{job="cairn", instance="a", alarm_type="NOSPACE"}
+        values: 0x9 1x50
+      - series: etcd_debugging_server_alarms{job="etcd", instance="b", alarm_type="NOSPACE"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnNoSpace, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnNoSpace", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="critical"}', value: 1 }
+
+  - name: one cluster fills up, and another has no quota
+    interval: 1m
+    input_series:
+      - series: etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="a"}
+        values: 79x9 81x50
+      - series: etcd_server_quota_backend_bytes{job="cairn", instance="a"}
+        values: 100x60
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcd", instance="b"}
+        values: 500x60
+      - series: etcd_server_quota_backend_bytes{job="etcd", instance="b"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 15m, alertname: CairnQuotaNearlyUsed, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 21m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnQuotaNearlyUsed", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: one disk fills up
+    interval: 1m
+    input_series:
+      - series: cairn_device_full{job="cairn", instance="a"}
+        values: 0x9 1x50
+      - series: cairn_device_full{job="cairn", instance="b"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnDiskFull, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDiskFull", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: one disk hangs, and another pauses once
+    interval: 1m
+    input_series:
+      - series: cairn_disk_stalled_seconds{job="cairn", instance="a"}
+        values: 0x9 5+60x50
+      - series: cairn_disk_stalled_seconds{job="cairn", instance="b"}
+        values: 0x11 2 0x40
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnDiskStalled, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDiskStalled", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: one disk is slow
+    interval: 1m
+    input_series:
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="a", le="0.008"}
+        values: 0x60
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="a", le="0.256"}
+        values: 0+100x60
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}
+        values: 0+100x60
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="b", le="0.008"}
+        values: 0+100x60
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="b", le="0.256"}
+        values: 0+100x60
+      - series: etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="b", le="+Inf"}
+        values: 0+100x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnDiskSlow, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDiskSlow", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: the links of one member are slow
+    interval: 1m
+    input_series:
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="a", le="0.0128"}
+        values: 0x60
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="a", le="0.4096"}
+        values: 0+100x60
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="a", le="+Inf"}
+        values: 0+100x60
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="b", le="0.0128"}
+        values: 0+100x60
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="b", le="0.4096"}
+        values: 0+100x60
+      - series: etcd_network_peer_round_trip_time_seconds_bucket{job="cairn", instance="b", le="+Inf"}
+        values: 0+100x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnNetworkSlow, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnNetworkSlow", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: one member is starved
+    interval: 1m
+    input_series:
+      - series: cairn_event_loop_delay_p99_seconds{job="cairn", instance="a"}
+        values: 0.3x60
+      - series: cairn_event_loop_delay_p99_seconds{job="cairn", instance="b"}
+        values: 0.01x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnProcessorStarved, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnProcessorStarved", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: writes fail all the time at one member, and once at another
+    interval: 1m
+    input_series:
+      - series: etcd_server_proposals_failed_total{job="cairn", instance="a"}
+        values: 0+60x60
+      - series: etcd_server_proposals_failed_total{job="cairn", instance="b"}
+        values: 0x9 500x50
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnWritesFailing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnWritesFailing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: a small cluster fails beside a busy one whose watches end
+    interval: 1m
+    input_series:
+      - series: grpc_server_handled_total{job="cairn", instance="a", grpc_type="unary", grpc_code="OK"}
+        values: 0+90x60
+      - series: grpc_server_handled_total{job="cairn", instance="a", grpc_type="unary", grpc_code="Unavailable"}
+        values: 0+10x60
+      - series: grpc_server_handled_total{job="etcd", instance="b", grpc_type="unary", grpc_code="OK"}
+        values: 0+9000x60
+      - series: grpc_server_handled_total{job="etcd", instance="b", grpc_type="unary", grpc_code="Unavailable"}
+        values: 0x60
+      - series: grpc_server_handled_total{job="etcd", instance="b", grpc_type="bidi_stream", grpc_code="Unavailable"}
+        values: 0+9000x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnRequestsFailing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnRequestsFailing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: one member sheds load, and another refuses large messages
+    interval: 1m
+    input_series:
+      - series: cairn_limit_exceeded_total{job="cairn", instance="a", limit="waiting-requests"}
+        values: 0x9 5+5x50
+      - series: cairn_limit_exceeded_total{job="cairn", instance="b", limit="message-size"}
+        values: 0+5x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnOverloaded, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnOverloaded", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: watchers stay behind at one member, and catch up at another
+    interval: 1m
+    input_series:
+      - series: etcd_debugging_mvcc_slow_watcher_total{job="cairn", instance="a"}
+        values: 3x60
+      - series: etcd_debugging_mvcc_slow_watcher_total{job="cairn", instance="b"}
+        values: 50x9 0x50
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnWatchersSlow, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnWatchersSlow", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: one member nears its limit
+    interval: 1m
+    input_series:
+      - series: os_fd_used{job="cairn", instance="a"}
+        values: 100x9 900x50
+      - series: os_fd_used{job="cairn", instance="b"}
+        values: 100x60
+      - series: os_fd_limit{job="cairn", instance="a"}
+        values: 1024x60
+      - series: os_fd_limit{job="cairn", instance="b"}
+        values: 1024x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnFilesNearlyUsed, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnFilesNearlyUsed", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: one member has a new exception, and another an old one
+    interval: 1m
+    input_series:
+      - series: cairn_connection_exceptions_total{job="cairn", instance="a"}
+        values: 0x9 1x50
+      - series: cairn_connection_exceptions_total{job="cairn", instance="b"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnConnectionException, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnConnectionException", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="info"}', value: 1 }
+
+  - name: the backup of one cluster vanishes, and that of another does not count for it
+    interval: 1m
+    input_series:
+      - series: cairn_device_full{job="cairn", instance="a"}
+        values: 0x60
+      - series: up{job="cairn-backup", instance="a"}
+        values: 1x9 stale
+      - series: cairn_device_full{job="etcd", instance="b"}
+        values: 0x60
+      - series: up{job="etcd-backup", instance="a"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 35m, alertname: CairnBackupMissing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 45m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupMissing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: one backup stops
+    interval: 1m
+    input_series:
+      - series: up{job="cairn-backup", instance="a"}
+        values: 1x9 0x50
+      - series: up{job="etcd-backup", instance="a"}
+        values: 1x60
+      - series: up{job="cairn", instance="a"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 12m, alertname: CairnBackupDown, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupDown", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", instance="a", severity="critical"}', value: 1 }
+
+  - name: one backup falls behind, and another flushes every five minutes
+    interval: 1m
+    input_series:
+      - series: cairn_backup_recovery_point_age_seconds{job="cairn-backup", instance="a"}
+        values: 1x9 100+60x50
+      - series: cairn_backup_recovery_point_age_seconds{job="etcd-backup", instance="a"}
+        values: 290x60
+      - series: cairn_backup_flush_interval_seconds{job="cairn-backup", instance="a"}
+        values: 2x60
+      - series: cairn_backup_flush_interval_seconds{job="etcd-backup", instance="a"}
+        values: 300x60
+    alert_rule_test:
+      - { eval_time: 15m, alertname: CairnBackupBehind, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 21m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupBehind", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", instance="a", severity="critical"}', value: 1 }
+
+  - name: test restores stop in one backup, and are rare in another
+    interval: 1m
+    input_series:
+      - series: cairn_backup_last_verified_timestamp_seconds{job="cairn-backup", instance="a"}
+        values: 0x70
+      - series: cairn_backup_last_verified_timestamp_seconds{job="etcd-backup", instance="a"}
+        values: 0x70
+      - series: cairn_backup_verify_interval_seconds{job="cairn-backup", instance="a"}
+        values: 600x70
+      - series: cairn_backup_verify_interval_seconds{job="etcd-backup", instance="a"}
+        values: 86400x70
+    alert_rule_test:
+      - { eval_time: 55m, alertname: CairnBackupNotVerified, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 65m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupNotVerified", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", instance="a", severity="warning"}', value: 1 }
+
+  - name: the store fails
+    interval: 1m
+    input_series:
+      - series: cairn_backup_alarm{job="cairn-backup", instance="a", part="store"}
+        values: 0x9 1x50
+      - series: cairn_backup_alarm{job="etcd-backup", instance="a", part="store"}
+        values: 0x60
+      - series: cairn_backup_alarm{job="cairn-backup", instance="a", part="accident"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 12m, alertname: CairnBackupFailing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupFailing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", instance="a", part="store", severity="warning"}', value: 1 }
+
+  - name: a point is pinned
+    interval: 1m
+    input_series:
+      - series: cairn_backup_alarm{job="cairn-backup", instance="a", part="accident"}
+        values: 0x9 1x50
+      - series: cairn_backup_alarm{job="etcd-backup", instance="a", part="accident"}
+        values: 0x60
+      - series: cairn_backup_alarm{job="cairn-backup", instance="a", part="store"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnBackupSawAccident, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupSawAccident", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", instance="a", part="accident", severity="critical"}', value: 1 }
+
+  - name: one backup begins a timeline, and another only restarts
+    interval: 1m
+    input_series:
+      - series: cairn_backup_timeline{job="cairn-backup", instance="a"}
+        values: 1x9 2x50
+      - series: cairn_backup_timeline{job="etcd-backup", instance="a"}
+        values: 0 3x5 0 3x50
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnBackupNewTimeline, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnBackupNewTimeline", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn-backup", severity="info"}', value: 1 }
+
+  - name: one replica loses the database
+    interval: 1m
+    input_series:
+      - series: cairn_journal_available{job="cairn", instance="a"}
+        values: 1x9 0x50
+      - series: cairn_journal_available{job="cairn", instance="b"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnJournalUnavailable, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalUnavailable", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: one replica stops
+    interval: 1m
+    input_series:
+      - series: cairn_journal_stopped{job="cairn", instance="a"}
+        values: 0x9 1x50
+      - series: cairn_journal_stopped{job="cairn", instance="b"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnJournalStopped, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalStopped", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: one replica is cut off, and another has no database
+    interval: 1m
+    input_series:
+      - series: cairn_journal_leader_reachable{job="cairn", instance="a"}
+        values: 1x9 0x50
+      - series: cairn_journal_leader_reachable{job="cairn", instance="b"}
+        values: 0x60
+      - series: cairn_journal_available{job="cairn", instance="a"}
+        values: 1x60
+      - series: cairn_journal_available{job="cairn", instance="b"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnJournalCutOff, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalCutOff", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: one replica stays behind, and another catches up
+    interval: 1m
+    input_series:
+      - series: cairn_journal_lag_rows{job="cairn", instance="a"}
+        values: 5000x60
+      - series: cairn_journal_lag_rows{job="cairn", instance="b"}
+        values: 5000x3 0x50
+    alert_rule_test:
+      - { eval_time: 3m, alertname: CairnJournalLagging, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalLagging", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: the commits of one replica are slow
+    interval: 1m
+    input_series:
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="a", le="0.008"}
+        values: 0x60
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="a", le="0.256"}
+        values: 0+100x60
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="a", le="+Inf"}
+        values: 0+100x60
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="b", le="0.008"}
+        values: 0+100x60
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="b", le="0.256"}
+        values: 0+100x60
+      - series: cairn_journal_append_duration_seconds_bucket{job="cairn", instance="b", le="+Inf"}
+        values: 0+100x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: CairnJournalSlow, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalSlow", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: a large log belongs to little data in one cluster, and to much in another
+    interval: 1m
+    input_series:
+      - series: cairn_journal_table_bytes{job="cairn", instance="a", table="log"}
+        values: 1e9x9 3e9x50
+      - series: etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="a"}
+        values: 1e6x60
+      - series: cairn_journal_table_bytes{job="etcd", instance="b", table="log"}
+        values: 3e9x60
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcd", instance="b"}
+        values: 1e9x60
+    alert_rule_test:
+      - { eval_time: 35m, alertname: CairnJournalLogGrowing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 41m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalLogGrowing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
+  - name: snapshots fail all the time at one replica, and once at another
+    interval: 1m
+    input_series:
+      - series: cairn_journal_snapshot_failures_total{job="cairn", instance="a"}
+        values: 0+1x60
+      - series: cairn_journal_snapshot_failures_total{job="cairn", instance="b"}
+        values: 0x29 1x30
+    alert_rule_test:
+      - { eval_time: 20m, alertname: CairnJournalSnapshotsFailing, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 35m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnJournalSnapshotsFailing", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }

@@ -1,0 +1,60 @@
+// Goal: the files of deploy/ agree with each other and with the documents. Method: read them as data. What needs
+// promtool, Prometheus or helm is in the interop cases `monitoring:` and `chart:`.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { parse } from "yaml";
+
+type Rule = { alert: string; expr: string; annotations: Record<string, string> };
+type RuleTest = {
+  alert_rule_test: { alertname: string; exp_alerts: unknown[] }[];
+  promql_expr_test: { expr: string; exp_samples: unknown[] }[];
+};
+
+const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+const { groups } = parse(read("deploy/prometheus/alerts.yaml")) as { groups: { rules: Rule[] }[] };
+const alerts = groups.flatMap(({ rules }) => rules);
+
+function anchorsOf(page: string): string[] {
+  return [...page.matchAll(/^(?:<a id="(.+)">|#+ (.+))/gm)].map(
+    ([, id, heading]) =>
+      id ??
+      heading!
+        .toLowerCase()
+        .replace(/[^\w -]/g, "")
+        .replaceAll(" ", "-"),
+  );
+}
+
+test("every alert links to a section of the documents", () => {
+  for (const { alert, annotations } of alerts) {
+    const [, path, anchor] = /^(docs\/[\w-]+\.md)#(.+)$/.exec(annotations["runbook_url"] ?? "") ?? [];
+    assert.ok(path !== undefined, `${alert}: give it a runbook_url such as docs/runbook.md#quorum-lost`);
+    assert.ok(anchorsOf(read(path)).includes(anchor!), `${alert}: ${path} has no section #${anchor}`);
+  }
+});
+
+test("every alert has a test in which it fires, and one in which it is quiet", () => {
+  const { tests } = parse(read("deploy/prometheus/alerts.test.yaml")) as { tests: RuleTest[] };
+  const quiet = tests.flatMap((one) => one.alert_rule_test).filter((one) => one.exp_alerts.length === 0);
+  const firing = tests.flatMap((one) => one.promql_expr_test).filter((one) => one.exp_samples.length > 0);
+  for (const { alert } of alerts) {
+    const selector = `ALERTS{alertname="${alert}", alertstate="firing"}`;
+    const has = [
+      quiet.some((one) => one.alertname === alert),
+      firing.some((one) => one.expr.includes(selector)),
+    ];
+    assert.deepEqual(has, [true, true], `${alert}: add its cases to alerts.test.yaml`);
+  }
+});
+
+test("no alert mixes the series of different clusters", () => {
+  for (const { alert, expr } of alerts) {
+    const grouping = /\b(?:sum|min|max|avg|count|on)\b(?! (?:by )?\(cluster, namespace, job\b)/;
+    assert.doesNotMatch(expr, grouping, `${alert}: keep the labels (cluster, namespace, job)`);
+    // The chart narrows the rules to one release by replacing this matcher.
+    const unselected =
+      /\b(?:up|(?:etcd|cairn|grpc_server|os|process)_\w+)\b(?!\{job=~"\.\*\(cairn\|etcd\)\.\*")/;
+    assert.doesNotMatch(expr, unselected, `${alert}: begin each selector with the matcher of the jobs`);
+  }
+});
