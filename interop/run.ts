@@ -17,6 +17,7 @@ import { ownClientCases } from "./cases/client.ts";
 import { clientCases } from "./cases/clientv3.ts";
 import { clusterCases } from "./cases/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster-tls.ts";
+import { completionCases } from "./cases/completion.ts";
 import { controlPlaneCases } from "./cases/control-plane.ts";
 import { corruptionCases } from "./cases/corruption.ts";
 import { crashCases } from "./cases/crash.ts";
@@ -77,6 +78,7 @@ const all: readonly Case[] = [
   ...etcdctlCases,
   ...etcdctlClusterCases,
   ...etcdctlInputCases,
+  ...completionCases,
   ...snapshotCases,
   ...journalMoveCases,
   ...kineCases,

@@ -54,6 +54,7 @@ const { metafile } = await build({
     journal: "dist/src/tools/journal/main.js",
     dashboard: "dist/src/tools/dashboard/main.js",
     doctor: "dist/src/tools/doctor/main.js",
+    completion: "dist/src/completion.js",
     lab: "dist/src/tools/lab/main.js",
     // Started by file name from the same directory, see node/hash-thread.ts and node/auth/password-thread.ts.
     "hash-worker": "dist/src/node/hash-worker.js",

@@ -41,12 +41,21 @@ const RANKS: readonly (readonly string[])[] = [
   ["tools/dashboard"],
   ["sim"],
   ["testkit"],
-  ["main.ts"],
+  ["main.ts", "completion.ts"],
 ];
 /** Synchronous and pure. */
 const CORE: ReadonlySet<string> = new Set(["base", "wire", "core", "storage/bbolt"]);
 /** The only code that names `node:` modules and packages. */
-const EDGE: ReadonlySet<string> = new Set(["node", "client", "cli", "server", "tools", "testkit", "main.ts"]);
+const EDGE: ReadonlySet<string> = new Set([
+  "node",
+  "client",
+  "cli",
+  "server",
+  "tools",
+  "testkit",
+  "main.ts",
+  "completion.ts",
+]);
 /** More public names than a reader can hold. Split one and take it off; none may be added, none may grow. */
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
@@ -87,6 +96,7 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
 /** Where programs and users of the package come in; nothing in src imports these. */
 const ENTRIES: ReadonlySet<string> = new Set([
   "src/main.ts",
+  "src/completion.ts",
   "src/client/index.ts",
   "src/server/embed/embed.ts",
   "src/tools/backup/main.ts",

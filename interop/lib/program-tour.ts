@@ -39,6 +39,7 @@ async function commands(program: Programs): Promise<void> {
   const help = await mustRun(program("cairn", "--help"));
   for (const command of new Set(help.match(/(?<=^ {2}cairn )[a-z]+/gm)))
     match(await mustRun(program("cairn", command, "--help")), new RegExp(`cairn ${command}`), command);
+  match(await mustRun(program("cairn", "__complete", "lab", "start", "q")), /^quorum-lost\t/m, "completion");
 }
 
 async function clients(program: Programs, server: Server, dir: string): Promise<void> {

@@ -2,7 +2,7 @@
 // flags, unique prefixes of command names, and cobra's error texts. It writes only to the given Output, and
 // returns the exit code instead of ending the process.
 import { goQuote } from "../base/go/quote.ts";
-import type { Flag, FlagSpec } from "./flag.ts";
+import type { Choices, Flag, FlagSpec } from "./flag.ts";
 import { makeFlag, standsAlone } from "./flag.ts";
 import { FlagSet } from "./flag-set.ts";
 
@@ -33,6 +33,9 @@ export type CommandSpec = {
   readonly group?: string;
   readonly groups?: readonly { readonly id: string; readonly title: string }[];
   readonly args?: ArgsCheck;
+  /** What shells offer for the first argument, and with `choicesRepeat` for all. */
+  readonly choices?: Choices;
+  readonly choicesRepeat?: boolean;
   readonly flags?: readonly FlagSpec[];
   readonly persistentFlags?: readonly FlagSpec[];
   readonly flagsInUseLine?: boolean;
@@ -161,7 +164,7 @@ export class Command {
    * Returns the indexes of the positional arguments, as far as this command's flags allow to tell them from
    * flag values.
    */
-  #positions(given: readonly string[]): number[] {
+  positions(given: readonly string[]): number[] {
     const found: number[] = [];
     for (let i = 0; i < given.length; i++) {
       const argument = given[i]!;
@@ -185,7 +188,7 @@ export class Command {
 
   /** Finds the command that the arguments name. `rest` are the arguments that it has to parse. */
   find(given: readonly string[]): { command: Command; rest: readonly string[]; error: string | undefined } {
-    const first = this.#positions(given)[0];
+    const first = this.positions(given)[0];
     const next = first === undefined ? undefined : this.child(given[first]!);
     if (first !== undefined && next !== undefined) {
       return next.find([...given.slice(0, first), ...given.slice(first + 1)]);

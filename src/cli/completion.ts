@@ -1,24 +1,35 @@
 // Shell completion for a command tree: the scripts that shells load, and the hidden `__complete` command that
 // those scripts call. Its output is in the format of cobra's scripts: lines of `candidate<TAB>description`,
-// then `:4` (no files) or `:0` (also file names).
-import type { Command, Output } from "./command.ts";
-import { standsAlone } from "./flag.ts";
+// then `:4` (no files) or `:0` (file names).
+import { args, type Command } from "./command.ts";
+import { type Choices, type Flag, standsAlone } from "./flag.ts";
 
-/** cobra's directives: whether the shell also offers file names. */
+/** cobra's directives: whether the shell offers file names. */
 const FILES = 0;
 const NO_FILES = 4;
 
+// bash splits words at "=" and ":", and replaces only the last piece ($2). The loop joins the pieces again.
 const bash = (name: string): string => `# bash completion for ${name}
 __${name}_complete() {
-    local line
+    local rest="\${COMP_LINE:0:COMP_POINT}" piece line words=("")
+    for piece in "\${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
+        [[ $rest == [[:space:]]* ]] && words+=("")
+        rest="\${rest#"\${rest%%[![:space:]]*}"}"
+        words[\${#words[@]}-1]+="\${rest:0:\${#piece}}"
+        rest="\${rest:\${#piece}}"
+    done
+    local kept="\${words[\${#words[@]}-1]%"$2"}"
     COMPREPLY=()
     while IFS= read -r line; do
         case "$line" in
             :0) compopt -o default 2>/dev/null ;;
             :*) ;;
-            *) COMPREPLY+=("\${line%%$'\\t'*}") ;;
+            *)
+                line="\${line%%$'\\t'*}"
+                COMPREPLY+=("\${line#"$kept"}")
+                ;;
         esac
-    done < <("\${COMP_WORDS[0]}" __complete "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+    done < <("\${words[0]/#\\~/$HOME}" __complete "\${words[@]:1}" 2>/dev/null)
 }
 complete -F __${name}_complete ${name}
 `;
@@ -37,9 +48,13 @@ _${name}() {
                 found+=("\${line/$'\\t'/:}")
                 ;;
         esac
-    done < <("\${words[1]}" __complete "\${(@)words[2,CURRENT]}" 2>/dev/null)
-    (( \${#found} )) && _describe '${name}' found
-    (( files )) && _files
+    done < <("\${words[1]/#\\~/$HOME}" __complete "\${(@)words[2,CURRENT-1]}" "$PREFIX" 2>/dev/null)
+    if (( files )); then
+        compset -P 1 '-*='
+        _files
+    else
+        _describe '${name}' found
+    fi
 }
 if [ "$funcstack[1]" = "_${name}" ]; then
     _${name}
@@ -48,14 +63,19 @@ fi
 
 const fish = (name: string): string => `# fish completion for ${name}
 function __${name}_complete
-    set -l words (commandline -opc) (commandline -ct)
-    for line in ($words[1] __complete $words[2..-1] 2>/dev/null)
+    set -l words (commandline -opc)
+    set -l typed (commandline -ct)
+    set -l program (string replace -r '^~' $HOME -- $words[1])
+    for line in ($program __complete $words[2..] "$typed" 2>/dev/null)
         switch $line
             case ':0'
-                __fish_complete_path (commandline -ct)
+                set -l flag (string match -r -- '^-[^=]*=' "$typed")
+                for path in (__fish_complete_path (string replace -r -- '^-[^=]*=' '' "$typed"))
+                    printf '%s\\n' "$flag$path"
+                end
             case ':*'
             case '*'
-                echo $line
+                printf '%s\\n' $line
         end
     end
 end
@@ -84,49 +104,65 @@ export function completionScript(shell: string, name: string): string {
   return SCRIPTS[shell]!(name);
 }
 
-/** The values that a flag (by name) or the argument of a command (by the command's name) can have. */
-export type PossibleValues = {
-  readonly flags: Readonly<Record<string, readonly string[]>>;
-  readonly commands: Readonly<Record<string, readonly string[]>>;
-};
+/** The first argument with which the scripts call the program. */
+export const COMPLETE = "__complete";
 
-const NO_VALUES: PossibleValues = { flags: {}, commands: {} };
+/** Lines of `candidate<TAB>description` or only the candidate; undefined if the shell is to offer files. */
+type Offer = readonly string[] | undefined;
 
-export type Completions = {
-  /** `candidate<TAB>description`, or only the candidate. */
-  readonly choices: readonly string[];
-  readonly directive: number;
-};
-
-/** Completes the last word. */
-export function completions(root: Command, words: readonly string[], values = NO_VALUES): Completions {
-  const typed = words.at(-1) ?? "";
-  const { command } = root.find(words.slice(0, -1));
-  const matching = (all: readonly string[] = []): string[] => all.filter((one) => one.startsWith(typed));
-  const previous = words.at(-2) ?? "";
-  const flag = previous.startsWith("--") ? command.flags.lookup(previous.slice(2)) : undefined;
-  if (flag !== undefined && !standsAlone(flag))
-    return { choices: matching(values.flags[flag.spec.name]), directive: FILES };
-  if (typed.startsWith("-")) {
-    // Hidden flags too: etcdctl omits its global flags only from usages.
-    const flags = command.flags.all();
-    const choices = flags.map(({ spec }) => `--${spec.name}\t${spec.usage.split("\n")[0]}`);
-    return { choices: matching(choices), directive: NO_FILES };
-  }
-  if (command.commands.length === 0)
-    return { choices: matching(values.commands[command.name]), directive: FILES };
-  const available = command.commands.filter((child) => child.available);
-  const choices = available.map(({ name, spec }) => `${name}\t${spec.short ?? ""}`);
-  return { choices: matching(choices), directive: NO_FILES };
+async function listed(choices: Choices | undefined): Promise<Offer> {
+  return typeof choices === "function" ? await choices() : choices;
 }
 
-/** Runs `__complete WORDS...`. The words are not parsed as a command line, because they are incomplete. */
-export function complete(
-  root: Command,
-  words: readonly string[],
-  output: Output,
-  values?: PossibleValues,
-): void {
-  const { choices, directive } = completions(root, words, values);
-  output.out(`${choices.map((choice) => `${choice}\n`).join("")}:${directive}\n`);
+function flagNamed({ flags }: Command, word: string): Flag | undefined {
+  if (word.startsWith("--")) return flags.lookup(word.slice(2));
+  return word.startsWith("-") ? flags.lookupShort(word.slice(1)) : undefined;
+}
+
+async function valuesOf({ spec }: Flag): Promise<Offer> {
+  if (spec.kind === "bool") return ["true", "false"];
+  return (await listed(spec.choices)) ?? (spec.kind.startsWith("string") ? undefined : []);
+}
+
+/** Everything that can stand in place of `typed`, whether or not it begins with it. */
+async function offer(root: Command, before: readonly string[], typed: string): Promise<Offer> {
+  if (before.includes("--")) return undefined;
+  const { command, rest } = root.find(before);
+  const waiting = flagNamed(command, before.at(-1) ?? "");
+  if (waiting !== undefined && !standsAlone(waiting)) return await valuesOf(waiting);
+  const attached = /^-[^=]+(?==)/.exec(typed)?.[0];
+  if (attached !== undefined) {
+    const flag = flagNamed(command, attached);
+    return flag === undefined ? [] : (await valuesOf(flag))?.map((value) => `${attached}=${value}`);
+  }
+  if (typed.startsWith("-")) {
+    // The root's hidden flags too: etcdctl omits its global flags only from usages.
+    const flags = command.flags
+      .all()
+      .filter(
+        ({ spec }) =>
+          spec.deprecated === undefined &&
+          (spec.hidden !== true || root.flags.lookup(spec.name) !== undefined),
+      );
+    return flags.map(({ spec }) => `--${spec.name}\t${spec.usage.split("\n")[0]}`);
+  }
+  const isFirst = command.positions(rest).length === 0;
+  if (command.commands.length > 0) {
+    const available = command.commands.filter((child) => isFirst && child.available);
+    return available.map(({ name, spec }) => `${name}\t${spec.short ?? ""}`);
+  }
+  const { args: check, choices, choicesRepeat } = command.spec;
+  if (choices === undefined) return check === args.none ? [] : undefined;
+  return isFirst || choicesRepeat === true ? await listed(choices) : [];
+}
+
+/**
+ * Returns the output of `__complete WORDS...`, which completes the last word. The words are not parsed as a
+ * command line, because they are incomplete, and no command runs.
+ */
+export async function complete(root: Command, words: readonly string[]): Promise<string> {
+  const typed = words.at(-1) ?? "";
+  const lines = await offer(root, words.slice(0, -1), typed);
+  if (lines === undefined) return `:${FILES}\n`;
+  return [...lines.filter((line) => line.startsWith(typed)), `:${NO_FILES}\n`].join("\n");
 }

@@ -21,6 +21,9 @@ export type FlagKind =
 /** Integers and durations (in nanoseconds) are bigints, because an int64 does not fit into a double. */
 export type FlagValue = boolean | string | number | bigint | readonly string[];
 
+/** Values that shells complete, each with an optional `<TAB>description`. A function loads them on demand. */
+export type Choices = readonly string[] | (() => Promise<readonly string[]>);
+
 export type FlagSpec = {
   readonly name: string;
   readonly kind: FlagKind;
@@ -28,6 +31,7 @@ export type FlagSpec = {
   readonly short?: string;
   /** The default; durations in nanoseconds. Absent for the zero value of the kind. */
   readonly value?: FlagValue;
+  readonly choices?: Choices;
   readonly required?: boolean;
   readonly hidden?: boolean;
   /** Names the replacement. Using the flag prints "Flag --x has been deprecated, …", and usages omit it. */

@@ -1,7 +1,7 @@
 // Parts of the command tree that commands use too: a line of txn is a get, put or del, and an interactive
 // watch line takes the flags of watch.
 import type { Invocation } from "./command.ts";
-import type { FlagSpec } from "./flag.ts";
+import type { Choices, FlagSpec } from "./flag.ts";
 
 /** The function of a command. */
 export type Run = (invocation: Invocation) => void | Promise<void>;
@@ -14,14 +14,27 @@ export function string(name: string, usage: string, value = ""): FlagSpec {
   return { name, kind: "string", usage, value };
 }
 
+export function choice(name: string, usage: string, choices: Choices, value = ""): FlagSpec {
+  return { ...string(name, usage, value), choices };
+}
+
 export function int64(name: string, usage: string): FlagSpec {
   return { name, kind: "int64", usage };
 }
 
+export const CONSISTENCY = choice("consistency", "Linearizable(l) or Serializable(s)", ["l", "s"], "l");
+export const OUTPUT_FORMATS = ["fields", "json", "protobuf", "simple", "table"];
+
 export const getFlags: readonly FlagSpec[] = [
-  string("consistency", "Linearizable(l) or Serializable(s)", "l"),
-  string("order", "Order of results; ASCEND or DESCEND (ASCEND by default)"),
-  string("sort-by", "Sort target; CREATE, KEY, MODIFY, VALUE, or VERSION"),
+  CONSISTENCY,
+  choice("order", "Order of results; ASCEND or DESCEND (ASCEND by default)", ["ASCEND", "DESCEND"]),
+  choice("sort-by", "Sort target; CREATE, KEY, MODIFY, VALUE, or VERSION", [
+    "CREATE",
+    "KEY",
+    "MODIFY",
+    "VALUE",
+    "VERSION",
+  ]),
   int64("limit", "Maximum number of results"),
   bool("prefix", "Get keys with matching prefix"),
   bool("from-key", "Get keys that are greater than or equal to the given key using byte compare"),

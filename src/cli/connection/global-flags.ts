@@ -1,6 +1,6 @@
 // The global flags of etcdctl. Help texts hide them; `etcdctl options` lists them.
 import type { FlagSpec } from "../flag.ts";
-import { bool, string } from "../specs.ts";
+import { bool, OUTPUT_FORMATS, string } from "../specs.ts";
 
 const SECOND = 1_000_000_000n;
 
@@ -10,6 +10,7 @@ export const GLOBAL_FLAGS: readonly FlagSpec[] = [
   {
     ...string("write-out", "set the output format (fields, json, protobuf, simple, table)", "simple"),
     short: "w",
+    choices: OUTPUT_FORMATS,
   },
   bool("hex", "print byte strings as hex encoded strings"),
   {

@@ -25,6 +25,7 @@ export type FlagDefinition = {
   readonly default: string;
   readonly section: string;
   readonly usage: string;
+  /** What shells complete. For the kinds "choice" and "v2-stages", the parser accepts nothing else. */
   readonly choices: readonly string[];
   /** The default that --help shows, if it differs from `default`. */
   readonly shown: string | undefined;
@@ -46,6 +47,8 @@ function section(
     shown: extra?.shown,
   }));
 }
+
+const TLS_VERSIONS: Extra = { choices: ["TLS1.2", "TLS1.3"] };
 
 const MEMBER = section("Member", [
   ["name", "string", "default", "Human-readable name of this member."],
@@ -198,6 +201,7 @@ const CLUSTERING = section("Clustering", [
     "string",
     "periodic",
     "'periodic': the retention is a duration ('5m'; a bare number is hours). 'revision': it is a number of revisions.",
+    { choices: ["periodic", "revision"] },
   ],
   [
     "v2-deprecation",
@@ -247,8 +251,8 @@ const SECURITY = section("Security", [
     "*",
     "Host names accepted in plain HTTP requests. Empty or * for all.",
   ],
-  ["tls-min-version", "string", "TLS1.2", "Oldest TLS version to accept: TLS1.2 or TLS1.3."],
-  ["tls-max-version", "string", "", "Newest TLS version to accept: TLS1.2 or TLS1.3."],
+  ["tls-min-version", "string", "TLS1.2", "Oldest TLS version to accept: TLS1.2 or TLS1.3.", TLS_VERSIONS],
+  ["tls-max-version", "string", "", "Newest TLS version to accept: TLS1.2 or TLS1.3.", TLS_VERSIONS],
 ]);
 
 const AUTH = section("Auth", [
@@ -264,7 +268,13 @@ const AUTH = section("Auth", [
 
 const MONITORING = section("Profiling and Monitoring", [
   ["enable-pprof", "bool", "false", "Serve profiles at the client URLs under /debug/pprof/."],
-  ["metrics", "string", "basic", "Detail of the metrics; 'extensive' adds histograms of gRPC latencies."],
+  [
+    "metrics",
+    "string",
+    "basic",
+    "Detail of the metrics; 'extensive' adds histograms of gRPC latencies.",
+    { choices: ["basic", "extensive"] },
+  ],
   [
     "listen-metrics-urls",
     "urls",
@@ -288,12 +298,19 @@ const LOGGING = section("Logging", [
     "default",
     "Where log lines go: 'stderr', 'stdout', 'systemd/journal', files, or several with commas.",
   ],
-  ["log-level", "string", "info", "debug, info, warn, error, panic or fatal."],
+  [
+    "log-level",
+    "string",
+    "info",
+    "debug, info, warn, error, panic or fatal.",
+    { choices: ["debug", "info", "warn", "error", "panic", "fatal"] },
+  ],
   [
     "log-format",
     "string",
     "json",
     "json or console. If not given, cairn on a terminal writes a short readable log; --log-level shows all.",
+    { choices: ["json", "console"] },
   ],
   ["enable-log-rotation", "bool", "false", "Rotate the one log file of --log-outputs."],
   [

@@ -12,6 +12,7 @@ import { allFindings } from "./findings/all.ts";
 import { eksTarget } from "./kubernetes-target.ts";
 import { type LookOptions, look } from "./look.ts";
 import type { Observation } from "./observation.ts";
+import { FORMATS } from "./report/formats.ts";
 import { jsonReport } from "./report/json.ts";
 import { markdownReport } from "./report/markdown.ts";
 import { terminalReport } from "./report/terminal.ts";
@@ -22,7 +23,6 @@ import { changesText } from "./watch.ts";
 
 type Flags = Invocation["flags"];
 
-const FORMATS = ["text", "json", "markdown"] as const;
 type Format = (typeof FORMATS)[number];
 /** The time for one look with --logs, because a search takes a while. */
 const LOGS_MILLIS = 60_000;
@@ -181,4 +181,9 @@ function width(): number {
 function exitCode({ status }: Diagnosis): number {
   if (status === "unknown") return DoctorExit.CouldNotLook;
   return status === "healthy" ? DoctorExit.Healthy : DoctorExit.Findings;
+}
+
+/** The values of `--explain`, for shells. */
+export async function findingChoices(): Promise<string[]> {
+  return (await allFindings()).map(({ id, title }) => `${id}\t${title}`);
 }

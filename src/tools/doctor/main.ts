@@ -3,12 +3,15 @@
 
 import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
-import { bool, lazily, string } from "../../cli/specs.ts";
+import { bool, choice, lazily, string } from "../../cli/specs.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
 import { DoctorExit } from "./exit.ts";
+import { FORMATS } from "./report/formats.ts";
 
 type Commands = typeof import("./command.ts");
+
+const commands = (): Promise<Commands> => import("./command.ts");
 
 const SECOND = 1_000_000_000n;
 
@@ -75,7 +78,7 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
 
 const command = (
   pick: (commands: Commands) => (invocation: Invocation) => void | Promise<void>,
-): NonNullable<CommandSpec["run"]> => lazily(() => import("./command.ts"), pick);
+): NonNullable<CommandSpec["run"]> => lazily(commands, pick);
 
 const DOCTOR: CommandSpec = {
   use: "doctor",
@@ -84,7 +87,7 @@ const DOCTOR: CommandSpec = {
   example: EXAMPLE,
   persistentFlags: TARGET_FLAGS,
   flags: [
-    string("output", "text, json or markdown", "text"),
+    choice("output", "text, json or markdown", FORMATS, "text"),
     bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show notes and undecided checks too"),
     strings(
@@ -93,7 +96,7 @@ const DOCTOR: CommandSpec = {
     ),
     strings("gone", "members whose machines are off for good: plan the recovery without them"),
     string("keep", "the member with the right data, where the doctor cannot tell"),
-    string("explain", "explain the finding of this id"),
+    choice("explain", "explain the finding of this id", async () => (await commands()).findingChoices()),
     bool("watch", "keep looking, and print what changes"),
     { name: "interval", kind: "duration", usage: "pause between the looks of --watch", value: 10n * SECOND },
   ],
@@ -133,7 +136,7 @@ of keys are in it only where keys were counted.`,
   ],
 };
 
-const ROOT: CommandSpec = { use: "cairn", short: "etcd, written anew", commands: [DOCTOR] };
+export const ROOT: CommandSpec = { use: "cairn", short: "etcd, written anew", commands: [DOCTOR] };
 
 export async function main(words: readonly string[]): Promise<number> {
   reportUnexpected("cairn doctor");

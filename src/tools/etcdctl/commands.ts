@@ -6,6 +6,7 @@ import {
   AUTHENTICATION,
   bool,
   CONCURRENCY,
+  CONSISTENCY,
   DEL_USE,
   delFlags,
   GET_USE,
@@ -195,7 +196,7 @@ const member: CommandSpec = {
       long: `When --write-out is set to simple, this command prints out comma-separated member lists for each endpoint.
 The items in the lists are ID, Status, Name, Peer Addrs, Client Addrs, Is Learner.
 `,
-      flags: [string("consistency", "Linearizable(l) or Serializable(s)", "l")],
+      flags: [CONSISTENCY],
       run: lazily(memberModule, (m) => m.list),
     },
     {

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
-import { completions } from "../../cli/completion.ts";
+import { complete } from "../../cli/completion.ts";
 import { commandTree } from "../../cli/execute.ts";
 import { FlagSet } from "../../cli/flag-set.ts";
 import { hexBytes, hexIdPadded, hexLease, parseInt64, parseUint64, scanQuoted } from "../../cli/format.ts";
@@ -14,7 +14,6 @@ import { drawTable } from "../../cli/table.ts";
 import { createStatusResponse } from "../../wire/generated/etcdserverpb.ts";
 import { etcdctl } from "./commands.ts";
 import { jsonMessage, jsonString } from "./json.ts";
-import { POSSIBLE_VALUES } from "./possible-values.ts";
 import { parseCompare } from "./run/txn.ts";
 import { parseWatchArguments, type WatchArguments } from "./run/watch-arguments.ts";
 import { splitWords } from "./words.ts";
@@ -131,14 +130,14 @@ test("watch separates keys from the command after --, even with flags between th
   assert.equal(watchArguments("foo -- echo 1", { key: "k" }), conflict);
 });
 
-test("completion offers commands, flags and the values of flags", () => {
+test("completion offers commands, flags and the values of flags", async () => {
   const tree = commandTree(etcdctl);
-  const offered = (...words: string[]): string[] =>
-    completions(tree, words, POSSIBLE_VALUES).choices.map((each) => each.split("\t")[0]!);
-  assert.deepEqual(offered("lea"), ["lease"]);
-  assert.deepEqual(offered("lease", "re"), ["revoke"]);
-  assert.deepEqual(offered("get", "--write-out", "j"), ["json"]);
-  assert.ok(offered("get", "--").includes("--prefix"));
-  assert.deepEqual(offered("get", "--write"), ["--write-out"]);
-  assert.deepEqual(offered("completion", "z"), ["zsh"]);
+  const offered = async (...words: string[]): Promise<string[]> =>
+    (await complete(tree, words)).match(/^[^:\t\n]+/gm) ?? [];
+  assert.deepEqual(await offered("lea"), ["lease"]);
+  assert.deepEqual(await offered("lease", "re"), ["revoke"]);
+  assert.deepEqual(await offered("get", "--write-out", "j"), ["json"]);
+  assert.ok((await offered("get", "--")).includes("--prefix"));
+  assert.deepEqual(await offered("get", "--write"), ["--write-out"]);
+  assert.deepEqual(await offered("completion", "z"), ["zsh"]);
 });

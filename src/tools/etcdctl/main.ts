@@ -1,12 +1,11 @@
 // The entry of etcdctl: builds the command tree, runs one command, and ends with its exit code.
 
 import type { Output } from "../../cli/command.ts";
-import { complete } from "../../cli/completion.ts";
+import { COMPLETE, complete } from "../../cli/completion.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { etcdctl } from "./commands.ts";
-import { POSSIBLE_VALUES } from "./possible-values.ts";
 
 const OPTIONS_PROMPT =
   'Use "etcdctl options" for a list of global command-line options (applies to all commands).\n';
@@ -22,8 +21,8 @@ const output: Output = {
 
 export async function main(words: readonly string[]): Promise<number> {
   const tree = commandTree(etcdctl, { hideHelpFlag: true, helpSuffix: OPTIONS_PROMPT, helpGroup: "utility" });
-  if (words[0] === "__complete") {
-    complete(tree, words.slice(1), output, POSSIBLE_VALUES);
+  if (words[0] === COMPLETE) {
+    output.out(await complete(tree, words.slice(1)));
     return 0;
   }
   try {

@@ -1,7 +1,7 @@
 // The etcdctl commands make-mirror, check and completion.
 import { args, type CommandSpec } from "../../cli/command.ts";
 import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
-import { bool, int64, lazily, string, UTILITY } from "../../cli/specs.ts";
+import { bool, choice, int64, lazily, string, UTILITY } from "../../cli/specs.ts";
 
 export const makeMirror: CommandSpec = {
   use: "make-mirror [options] <destination>",
@@ -44,6 +44,7 @@ const AFTER_CHECK = [
   bool("auto-compact", "Compact storage with last revision after test is finished."),
   bool("auto-defrag", "Defragment storage after test is finished."),
 ];
+const LOAD_NAMES = ["small", "medium", "large", "xLarge"];
 const LOADS = "Accepted workloads: s(small), m(medium), l(large), xl(xLarge)";
 const checkModule = () => import("./run/check.ts");
 export const check: CommandSpec = {
@@ -57,9 +58,10 @@ export const check: CommandSpec = {
       use: "perf [options]",
       short: "Check the performance of the etcd cluster",
       flags: [
-        string(
+        choice(
           "load",
           `The performance check's workload model. ${LOADS}. Different workload models use different configurations in terms of number of clients and expected throughput.`,
+          LOAD_NAMES,
           "s",
         ),
         string("prefix", "The prefix for writing the performance check's keys.", "/etcdctl-check-perf/"),
@@ -72,7 +74,7 @@ export const check: CommandSpec = {
       short: "Check the memory usage of holding data for different workloads on a given server endpoint.",
       long: "If no endpoint is provided, localhost will be used. If multiple endpoints are provided, first endpoint will be used.",
       flags: [
-        string("load", `The datascale check's workload model. ${LOADS}`, "s"),
+        choice("load", `The datascale check's workload model. ${LOADS}`, LOAD_NAMES, "s"),
         string("prefix", "The prefix for writing the datascale check's keys.", "/etcdctl-check-datascale/"),
         ...AFTER_CHECK,
       ],
@@ -128,5 +130,6 @@ export const completion: CommandSpec = {
   group: UTILITY,
   flagsInUseLine: false,
   args: args.all(args.exactly(1), args.oneOf(COMPLETION_SHELLS)),
+  choices: COMPLETION_SHELLS,
   run: ({ args: [shell], output }) => output.out(completionScript(shell!, "etcdctl")),
 };

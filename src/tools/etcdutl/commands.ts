@@ -1,9 +1,11 @@
 // The command tree of etcdutl 3.7: names, flags and help texts. There are no long descriptions, because
 // etcdutl's help prints only the usage.
+
 import { SERVER_VERSION } from "../../base/version.ts";
 import { args, type CommandSpec } from "../../cli/command.ts";
 import { COMPLETION_SHELLS, completionScript } from "../../cli/completion.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
+import { OUTPUT_FORMATS } from "../../cli/specs.ts";
 import { MEMBER_FLAGS } from "../datafile/initial-cluster.ts";
 import { defrag } from "./defrag.ts";
 import { hashKv } from "./hash-kv.ts";
@@ -87,6 +89,7 @@ export const ETCDUTL: CommandSpec = {
     {
       name: "write-out",
       short: "w",
+      choices: OUTPUT_FORMATS,
       kind: "string",
       value: "simple",
       usage: "set the output format (fields, json, protobuf, simple, table)",
@@ -127,6 +130,7 @@ export const ETCDUTL: CommandSpec = {
       short: "Generate completion script",
       flagsInUseLine: false,
       args: args.all(args.exactly(1), args.oneOf(COMPLETION_SHELLS)),
+      choices: COMPLETION_SHELLS,
       run: ({ args: [shell], output }) => output.out(completionScript(shell!, "etcdutl")),
     },
     MIGRATE,

@@ -1,18 +1,16 @@
 // The entry of etcdutl: parses the command line, runs it, and returns etcdutl's exit code.
 import { writeSync } from "node:fs";
 import type { Outcome, Output } from "../../cli/command.ts";
-import { complete } from "../../cli/completion.ts";
+import { COMPLETE, complete } from "../../cli/completion.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { ETCDUTL } from "./commands.ts";
-
-const COMPLETE = "__complete";
 
 /** Runs etcdutl with these arguments, given without the program's name. */
 export async function runEtcdutl(given: readonly string[], output: Output): Promise<Outcome> {
   const root = commandTree(ETCDUTL, { helpIsUsage: true });
   if (given[0] === COMPLETE) {
-    complete(root, given.slice(1), output);
+    output.out(await complete(root, given.slice(1)));
     return { code: 0, error: undefined };
   }
   const outcome = await execute(root, given, output);

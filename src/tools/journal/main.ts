@@ -230,7 +230,7 @@ as compacted, versions start at 1, and keys with a lifetime start it again.`,
   }),
 };
 
-const ROOT: CommandSpec = {
+export const ROOT: CommandSpec = {
   use: "cairn",
   commands: [
     {

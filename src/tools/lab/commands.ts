@@ -258,3 +258,8 @@ function readNumber(path: string): number {
     return 0;
   }
 }
+
+/** The names of the lessons, for shells. */
+export function lessonChoices(): string[] {
+  return LESSONS.map(({ name, title }) => `${name}\t${title}`);
+}

@@ -5,6 +5,7 @@ import { commandTree, execute } from "../../cli/execute.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { bool, lazily, string } from "../../cli/specs.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
+import { MEMBER_NAMES } from "../lab-state/layout.ts";
 import type { RepairCause } from "./engine/repairs.ts";
 
 /** A copy of the list in engine/repairs.ts, which is not loaded for help texts. */
@@ -20,6 +21,9 @@ const REPAIR_CAUSES: readonly RepairCause[] = [
 ];
 
 type Commands = typeof import("./commands.ts");
+
+const commands = (): Promise<Commands> => import("./commands.ts");
+const lessons = async (): Promise<string[]> => (await commands()).lessonChoices();
 
 const SERVER = string("etcd", "run this etcd instead of Cairn's; tools beside it are used too");
 const API_SERVER = string(
@@ -54,7 +58,7 @@ const command = (
   args: args.none,
   run: async (invocation) => {
     try {
-      await lazily(() => import("./commands.ts"), run)(invocation);
+      await lazily(commands, run)(invocation);
     } catch (error) {
       // Errors of the lab are written for the user and need no prefix.
       throw error instanceof ExitError ? error : new ExitError(1, errorText(error));
@@ -64,6 +68,7 @@ const command = (
 });
 
 const NAME = { args: args.exactly(1) };
+const MEMBER_NAME = { ...NAME, choices: MEMBER_NAMES };
 
 const MEMBER: CommandSpec = {
   use: "member",
@@ -74,11 +79,16 @@ const MEMBER: CommandSpec = {
       "start NAME",
       "Starts a member with the flags in its file",
       ({ member }) => member("start"),
-      NAME,
+      MEMBER_NAME,
     ),
-    command("stop NAME", "Stops a member", ({ member }) => member("stop"), NAME),
-    command("restart NAME", "Stops a member and starts it again", ({ member }) => member("restart"), NAME),
-    command("logs NAME", "Prints the last lines of a member's log", ({ logs }) => logs, NAME),
+    command("stop NAME", "Stops a member", ({ member }) => member("stop"), MEMBER_NAME),
+    command(
+      "restart NAME",
+      "Stops a member and starts it again",
+      ({ member }) => member("restart"),
+      MEMBER_NAME,
+    ),
+    command("logs NAME", "Prints the last lines of a member's log", ({ logs }) => logs, MEMBER_NAME),
   ],
 };
 
@@ -105,12 +115,14 @@ const LAB: CommandSpec = {
     command("list", "Lists the faults", ({ list }) => list, { flags: [SERVER] }),
     command("start NAME", "Starts a cluster with a fault", ({ start }) => start, {
       ...NAME,
+      choices: lessons,
       flags: [SERVER, API_SERVER, SHARED, SEED],
     }),
     command("status", "Shows the members, and how a client fares", ({ status }) => status),
     command("hint", "Helps a little; more with each call", ({ hint }) => hint),
     command("repair CAUSE", "Does what only a person can, once the cause is found", ({ repair }) => repair, {
       args: args.all(args.exactly(1), args.oneOf(REPAIR_CAUSES)),
+      choices: REPAIR_CAUSES,
       long: `
 Does what no command on the members' machines can do. The cause is one of:
 ${REPAIR_CAUSES.join(", ")}.`,
@@ -122,13 +134,15 @@ ${REPAIR_CAUSES.join(", ")}.`,
       "shell NAME [COMMAND]",
       "Opens a shell on a member's node, or runs a quoted command there",
       ({ shell }) => shell,
-      { args: args.atLeast(1) },
+      { args: args.atLeast(1), choices: MEMBER_NAMES },
     ),
     MEMBER,
     DATABASE,
     command("unit VERB", "Serves the systemctl of a node", ({ unit }) => unit, { ...NAME, hidden: true }),
     command("run [NAMES]", "Lets the doctor find and fix faults, unattended", ({ run }) => run, {
       args: args.atLeast(0),
+      choices: lessons,
+      choicesRepeat: true,
       flags: [
         bool("all", "every fault"),
         SERVER,
@@ -146,7 +160,7 @@ ${REPAIR_CAUSES.join(", ")}.`,
   ],
 };
 
-const ROOT: CommandSpec = { use: "cairn", short: "etcd, written anew", commands: [LAB] };
+export const ROOT: CommandSpec = { use: "cairn", short: "etcd, written anew", commands: [LAB] };
 
 export async function main(words: readonly string[]): Promise<number> {
   reportUnexpected("cairn lab");

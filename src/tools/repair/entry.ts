@@ -43,7 +43,7 @@ const DIRECTORIES = [
 ];
 const EXAMPLE_FLAGS = "--data-dir /var/lib/etcd --index 4711";
 
-const ROOT: CommandSpec = {
+export const ROOT: CommandSpec = {
   use: "cairn",
   short: "Cairn, a server compatible with etcd",
   commands: [

@@ -16,7 +16,7 @@ running one. The etcdutl of etcd or of Cairn restores it. The data directory is 
 
 A member of a cluster may be behind the others: compare them with "cairn inspect".`;
 
-const ROOT: CommandSpec = {
+export const ROOT: CommandSpec = {
   use: "cairn",
   short: "Cairn, a server compatible with etcd",
   commands: [

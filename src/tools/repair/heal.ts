@@ -68,7 +68,7 @@ const HEAL: CommandSpec = {
   run,
 };
 
-const ROOT: CommandSpec = {
+export const ROOT: CommandSpec = {
   use: "cairn",
   short: "Cairn, a server compatible with etcd",
   persistentFlags: GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: false })),

@@ -32,12 +32,11 @@ const INSPECT: CommandSpec = {
   run,
 };
 
+export const ROOT: CommandSpec = { use: "cairn", commands: [INSPECT] };
+
 export async function main(words: readonly string[]): Promise<number> {
   reportUnexpected("cairn inspect");
-  return await runCommands(
-    { use: "cairn", short: "Cairn, a server compatible with etcd", commands: [INSPECT] },
-    words,
-  );
+  return await runCommands(ROOT, words);
 }
 
 async function run({ flags, args, output }: Invocation): Promise<void> {

@@ -1,0 +1,74 @@
+// `cairn completion`, and the `cairn __complete` that its scripts call. It joins the command trees of the tools
+// and the server's table of flags. It must never run one of their commands.
+import { args, Command, type CommandSpec } from "./cli/command.ts";
+import { COMPLETE, complete, completionScript } from "./cli/completion.ts";
+import type { FlagSpec } from "./cli/flag.ts";
+import { runCommands } from "./cli/run-commands.ts";
+import { reportUnexpected } from "./node/unexpected.ts";
+import { FEATURE_GATE_NAMES } from "./server/config/feature-gates.ts";
+import { FLAGS, type FlagDefinition } from "./server/config/flag-table.ts";
+import { ROOT as BACKUP } from "./tools/backup/main.ts";
+import { ROOT as DASHBOARD } from "./tools/dashboard/main.ts";
+import { ROOT as DOCTOR } from "./tools/doctor/main.ts";
+import { ROOT as JOURNAL } from "./tools/journal/main.ts";
+import { ROOT as LAB } from "./tools/lab/main.ts";
+import { ROOT as ENTRY } from "./tools/repair/entry.ts";
+import { ROOT as EXPORT } from "./tools/repair/export.ts";
+import { ROOT as HEAL } from "./tools/repair/heal.ts";
+import { ROOT as INSPECT } from "./tools/repair/inspect.ts";
+
+const SHELLS = ["bash", "zsh", "fish"];
+
+const COMPLETION: CommandSpec = {
+  use: `completion ${SHELLS.join("|")}`,
+  short: "Prints the script with which a shell completes cairn's commands",
+  long: `
+Prints the script with which a shell completes cairn's commands, flags and values. The script asks
+cairn at each Tab, so it stays valid after an upgrade. It starts no server and uses no network.
+
+Add the line for your shell to its start file:
+
+  source <(cairn completion bash)    # ~/.bashrc
+  source <(cairn completion zsh)     # ~/.zshrc, after compinit
+  cairn completion fish | source     # ~/.config/fish/config.fish
+
+etcdctl and etcdutl have a completion command too.`,
+  args: args.all(args.exactly(1), args.oneOf(SHELLS)),
+  choices: SHELLS,
+  run: ({ args: [shell], output }) => output.out(completionScript(shell!, "cairn")),
+};
+const ROOT: CommandSpec = { use: "cairn", commands: [COMPLETION] };
+
+function serverFlag({ name, kind, usage, choices }: FlagDefinition): FlagSpec {
+  const gates = FEATURE_GATE_NAMES.flatMap((gate) => [`${gate}=true`, `${gate}=false`]);
+  const spec: FlagSpec = { name, usage, kind: kind === "bool" ? "bool" : "string" };
+  // Without choices the shell offers files, which only a string can name.
+  if (choices.length === 0 && (kind === "string" || name === "log-outputs")) return spec;
+  return { ...spec, choices: kind === "gates" ? gates : choices };
+}
+
+/** The whole command line of `cairn`. It is only for completion: bin/cairn starts the server and the tools. */
+function cairnTree(): Command {
+  const flags = FLAGS.map(serverFlag);
+  const serve = { use: "serve", short: "Starts a server", args: args.none, flags, run: () => undefined };
+  const tools = [BACKUP, DASHBOARD, DOCTOR, ENTRY, EXPORT, HEAL, INSPECT, JOURNAL, LAB, ROOT].flatMap(
+    (root) =>
+      root.commands!.map((command) => ({
+        ...command,
+        persistentFlags: [...(command.persistentFlags ?? []), ...(root.persistentFlags ?? [])],
+      })),
+  );
+  return new Command({ use: "cairn", commands: [serve, ...tools] }, {});
+}
+
+/** Completes the last word. As in bin/cairn, a line that begins with a flag belongs to the server. */
+export function completeCairn(words: readonly string[]): Promise<string> {
+  return complete(cairnTree(), words[0]?.startsWith("-") ? ["serve", ...words] : words);
+}
+
+export async function main(words: readonly string[]): Promise<number> {
+  reportUnexpected("cairn completion");
+  if (words[0] !== COMPLETE) return await runCommands(ROOT, words);
+  process.stdout.write(await completeCairn(words.slice(1)));
+  return 0;
+}
