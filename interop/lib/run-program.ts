@@ -10,5 +10,7 @@ export async function runProgram(main: () => Promise<void>): Promise<never> {
   });
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(130));
   await main();
+  // process.exit() would discard what a slow reader of the pipe has not taken yet.
+  await new Promise((resolve) => process.stdout.write("", resolve));
   process.exit();
 }
