@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1ToBytes } from "../base/bytes.ts";
-import { putRequest } from "../sim/client.ts";
+import { deleteRequest, putRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
   createWatchCreateRequest,
   decodeTxnResponse,
   decodeWatchResponse,
   encodeCompactionRequest,
+  encodeDeleteRangeRequest,
   encodeTxnRequest,
   encodeWatchRequest,
   type RequestOp,
@@ -166,6 +167,21 @@ test("a stream with a watcher that was compacted sends no progress until that wa
   stream.cancel(1n);
   stream.progress();
   assert.deepEqual(stream.news(), ["1@8 canceled", "-1@8"]);
+});
+
+test("the events of one revision are split only for watchers that accept fragments", async () => {
+  const serving = await Serving.start({ requestBytesMax: 200_000 });
+  for (let n = 0; n < 8; n++) await serving.put(`k${n}`, "x".repeat(150_000));
+  const [whole, split] = [false, true].map((fragment) => {
+    const stream = openStream(serving);
+    stream.create("k", { fragment, prevKv: true }, "l");
+    return () => stream.call.messages.slice(1).map((message) => decodeWatchResponse(message).events.length);
+  });
+  await serving.pass(10);
+  await serving.call("KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("k", "l")), () => ({}));
+  await serving.pass(10);
+  assert.deepEqual(whole!(), [8]);
+  assert.deepEqual(split!(), [4, 4]);
 });
 
 test("a long batch is split between events for watchers that accept fragments", async () => {

@@ -39,6 +39,25 @@ test("when the leader is killed, the others elect a new one, and the old one cat
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });
 
+test("whichever member loses power, writes resume within three election timeouts and none is lost", async () => {
+  const cluster = await started();
+  for (let round = 0; round < 12; round++) {
+    const leader = await cluster.leader();
+    const victim = round % 2 === 0 ? leader : others(cluster, leader)[0]!;
+    await cluster.put(victim, "before", `${round}`);
+    victim.powerLoss();
+    const began = cluster.clock.now();
+    // A write that was forwarded to the lost leader is never answered, so a client has to send it again.
+    const next = await cluster.leader(others(cluster, victim));
+    await cluster.put(next, "after", `${round}`);
+    const gap = cluster.clock.now() - began;
+    assert.ok(gap <= 3 * SIM_MEMBER_OPTIONS.electionMillis, `no writes for ${gap} ms in round ${round}`);
+    assert.equal(await cluster.get(next, "before"), `${round}`);
+    await cluster.start();
+  }
+  assert.equal(new Set(await cluster.hashes()).size, 1);
+});
+
 test("an isolated leader refuses linearizable reads, and later follows the new leader", async () => {
   const cluster = await started();
   const leader = await cluster.leader();

@@ -19,6 +19,7 @@ import {
   decodeMemberPromoteResponse,
   decodeMemberRemoveResponse,
   decodeMoveLeaderResponse,
+  decodeRangeResponse,
   decodeStatusResponse,
   encodeDowngradeRequest,
   encodeLeaseGrantRequest,
@@ -93,6 +94,9 @@ test("a learner joins, refuses linearizable reads, is promoted through a followe
   assert.deepEqual([status.isLearner, status.leader, status.errors], [true, leader.id, []]);
   const linearizable = await cluster.fails(learner, "KV/Range", encodeRangeRequest(rangeRequest("k1")));
   assert.equal(linearizable.message, "etcdserver: rpc not supported for learner");
+  const serializable = encodeRangeRequest(rangeRequest("k1", "", { serializable: true }));
+  const { kvs } = await cluster.call(learner, "KV/Range", serializable, decodeRangeResponse);
+  assert.equal(Buffer.from(kvs[0]!.value).toString(), "1");
 
   // A learner applies entries before it has flushed and acknowledged them.
   const { engine } = leader.member.replica;
