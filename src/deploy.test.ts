@@ -15,22 +15,11 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 const { groups } = parse(read("deploy/prometheus/alerts.yaml")) as { groups: { rules: Rule[] }[] };
 const alerts = groups.flatMap(({ rules }) => rules);
 
-function anchorsOf(page: string): string[] {
-  return [...page.matchAll(/^(?:<a id="(.+)">|#+ (.+))/gm)].map(
-    ([, id, heading]) =>
-      id ??
-      heading!
-        .toLowerCase()
-        .replace(/[^\w -]/g, "")
-        .replaceAll(" ", "-"),
-  );
-}
-
+// src/documents.test.ts checks that the sections exist.
 test("every alert links to a section of the documents", () => {
   for (const { alert, annotations } of alerts) {
-    const [, path, anchor] = /^(docs\/[\w-]+\.md)#(.+)$/.exec(annotations["runbook_url"] ?? "") ?? [];
-    assert.ok(path !== undefined, `${alert}: give it a runbook_url such as docs/runbook.md#quorum-lost`);
-    assert.ok(anchorsOf(read(path)).includes(anchor!), `${alert}: ${path} has no section #${anchor}`);
+    const advice = `${alert}: give it a runbook_url such as docs/runbook.md#quorum-lost`;
+    assert.match(annotations["runbook_url"] ?? "", /^docs\/[\w-]+\.md#./, advice);
   }
 });
 
