@@ -76,6 +76,10 @@ class Cluster {
   readonly forms = new Set<Form>();
   /** Transfer time of one chunk of a snapshot. */
   chunkMillis = 0;
+  /** The version that members announce, in place of that of `form`. */
+  copyFormat: number | undefined;
+  /** So many more copies fail, as at a receiver that does not understand them. */
+  copiesToRefuse = 0;
 
   constructor(form: Form) {
     this.#form = form;
@@ -154,12 +158,16 @@ class Cluster {
     };
     const activeSince = (id: MemberId): Millis | undefined =>
       node.cut || this.nodes.get(id)?.cut !== false ? undefined : (0 as Millis);
-    const cairn = {
+    const cairn = () => ({
       version: "0.0.0",
       deviceFull: false,
-      copyFormat: this.#form === "copy" ? COPY_FORMAT : 0,
-    };
-    const versions = async (): Promise<PeerVersions> => ({ server: "3.7.4", cluster: "3.7.0", cairn });
+      copyFormat: this.copyFormat ?? (this.#form === "copy" ? COPY_FORMAT : 0),
+    });
+    const versions = async (): Promise<PeerVersions> => ({
+      server: "3.7.4",
+      cluster: "3.7.0",
+      cairn: cairn(),
+    });
     return {
       transport: { ...LONE_NETWORK.transport, send, sendSnapshot, activeSince },
       peers: { ...LONE_NETWORK.peers, versions },
@@ -180,6 +188,7 @@ class Cluster {
     let failed = true;
     try {
       if (to?.receiver !== undefined && !to.cut && !from.cut) {
+        if (body.isCopy && this.copiesToRefuse-- > 0) throw new Error("refused");
         await to.receiver.receiveSnapshot(message, this.#slowly(body, to));
         to.snapshots++;
         this.forms.add(body.isCopy ? "copy" : "database");
@@ -494,3 +503,22 @@ test("a member whose name came with a snapshot counts as published, although its
     "not by trying again",
   );
 });
+
+for (const [what, changes, form] of [
+  ["announces an older format of copies", { copyFormat: COPY_FORMAT - 1 }, "database"],
+  ["announces a newer format of copies", { copyFormat: COPY_FORMAT + 1 }, "database"],
+  ["refuses one copy", { copiesToRefuse: 1 }, "copy"],
+  ["refuses every copy", { copiesToRefuse: Number.POSITIVE_INFINITY }, "database"],
+] as const)
+  test(`a member that ${what} is brought up to date with a ${form}`, async () => {
+    const { cluster, leader, lagging } = await threeMembers("copy");
+    await cluster.until(sameAs(leader, lagging));
+    lagging.cut = true;
+    await putMany(cluster, leader, "late/", 200);
+    await cluster.settled(leader.housekeeping.reclaimNow());
+    Object.assign(cluster, changes);
+    lagging.cut = false;
+    await cluster.until(sameAs(leader, lagging));
+    assert.deepEqual([...cluster.forms], [form]);
+    assert.equal(describe(lagging.member!), describe(leader));
+  });

@@ -34,6 +34,11 @@ const SLICE_MILLIS_MAX = 2;
 const KEEP_MILLIS = 30_000;
 /** Timeout of the question which form the receiver accepts. Without an answer it gets a database. */
 const ASK_TIMEOUT_MILLIS = 1000;
+/**
+ * After so many failed copies in a row the next attempt is a database, which every version reads: the receiver may
+ * announce our format and still refuse what this version puts into it (decision 194).
+ */
+const COPIES_IN_A_ROW_MAX = 3;
 
 /**
  * The snapshot of the state as applied now, filled as in etcd 3.6 and 3.7. etcd 3.6 panics when `data` is
@@ -58,6 +63,8 @@ export class SnapshotSender {
   readonly #waiting = new Map<MemberId, Message>();
   /** Members whose last snapshot has failed. */
   readonly #failedFor = new Set<MemberId>();
+  /** The copies that each member was sent since its last success or database. */
+  readonly #copiesSent = new Map<MemberId, number>();
   #underWay = 0;
 
   constructor(replica: Replica, digest: Digest, raft: SendingRaft) {
@@ -78,7 +85,10 @@ export class SnapshotSender {
   /** The receiver has taken a snapshot, or it has failed. */
   reported(id: MemberId, failed: boolean): void {
     if (failed) this.#failedFor.add(id);
-    else this.#failedFor.delete(id);
+    else {
+      this.#failedFor.delete(id);
+      this.#copiesSent.delete(id);
+    }
   }
 
   #next(): void {
@@ -131,7 +141,11 @@ export class SnapshotSender {
   /** Opens a body of the current state. */
   #open(to: MemberId, takesCopies: boolean, index: Index): PeerBody {
     const replica = this.#replica;
-    const state = takesCopies
+    const copies = (this.#copiesSent.get(to) ?? 0) + 1;
+    const isCopy = takesCopies && copies <= COPIES_IN_A_ROW_MAX;
+    if (isCopy) this.#copiesSent.set(to, copies);
+    else this.#copiesSent.delete(to);
+    const state = isCopy
       ? new CopyWriter(replica, this.#digest, this.#failedFor.delete(to))
       : new DatabaseState(openBackup(replica, CHUNK_BYTES));
     const release = replica.log.keepEntriesAfter(index);
