@@ -13,6 +13,7 @@ import type { Log } from "../storage/log/log.ts";
 import { newMember, openOnLog, type RecoveredState, recoverState } from "./assembly.ts";
 import { RaftEngine } from "./consensus/raft-engine.ts";
 import { newReceiver } from "./consensus/receiver.ts";
+import { refuseNewerFormats } from "./formats.ts";
 import { rootToken } from "./grant-token.ts";
 import type { Member, MemberParts } from "./member.ts";
 import { rejoiningOf } from "./membership/advice.ts";
@@ -42,6 +43,7 @@ export class NoDataError extends Error {
 
 /** Opens, recovers and starts a member. A single member is the leader when this resolves. */
 export async function openMember(options: MemberOptions, world: World): Promise<Member> {
+  await refuseNewerFormats(options, world);
   if (world.journal !== undefined) return openJournalMember(world.journal, options, world);
   const { logger } = world;
   const directory = logDirectory(options.dataDirectory, options.walDirectory);

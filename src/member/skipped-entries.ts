@@ -18,7 +18,7 @@ import type { MemberOptions } from "./options.ts";
 import type { Replica } from "./replica.ts";
 
 export const SKIP_NOTE_NAME = "cairn-skip.json";
-const FORMAT = "1";
+export const SKIP_NOTE_FORMAT = 1;
 
 export type SkippedEntry = { readonly index: number; readonly term: number; readonly checksum: string };
 
@@ -131,7 +131,7 @@ export async function writeSkipped(
     term: BigInt(term),
     checksum,
   }));
-  const text = `${formatBigJson({ format: FORMAT, entries })}\n`;
+  const text = `${formatBigJson({ format: String(SKIP_NOTE_FORMAT), entries })}\n`;
   await replaceFile(disk, `${dataDirectory}/member`, SKIP_NOTE_NAME, utf8ToBytes(text));
 }
 

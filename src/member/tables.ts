@@ -3,6 +3,7 @@
 
 import { type LeaseId, type MemberId, type Millis, memberId } from "../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../base/bytes.ts";
+import { malformed } from "../base/format-error.ts";
 import {
   formatBigJson,
   type Json,
@@ -13,6 +14,7 @@ import {
   jsonUint64,
   parseBigJson,
 } from "../base/go/json.ts";
+import { newerFormatText } from "../base/newer-format.ts";
 import type { AccessControl } from "../core/auth/access-control.ts";
 import type { Alarms } from "../core/cluster/alarms.ts";
 import type { Membership } from "../core/cluster/membership.ts";
@@ -20,7 +22,8 @@ import type { Lessor } from "../core/lease/lessor.ts";
 import { memberFromJson, memberJson } from "../storage/etcdfile/member-json.ts";
 import { authFromJson, authJson } from "./auth-json.ts";
 
-const FORMAT = 1n;
+/** Copies contain the tables, so COPY_FORMAT rises with it. */
+export const TABLES_FORMAT = 1;
 
 export type Tables = {
   readonly lessor: Lessor;
@@ -31,7 +34,7 @@ export type Tables = {
 
 export function encodeTables({ lessor, membership, alarms, access }: Tables): Uint8Array {
   const json: Json = {
-    format: FORMAT,
+    format: BigInt(TABLES_FORMAT),
     clusterId: membership.clusterId,
     clusterVersion: membership.version ?? "",
     storageVersion: membership.storageVersion ?? "",
@@ -62,6 +65,8 @@ export function restoreTables(
   now: Millis,
 ): void {
   const json = jsonObject(parseBigJson(utf8FromBytes(bytes)), "tables");
+  const format = Number(json["format"]);
+  if (format > TABLES_FORMAT) malformed(0, newerFormatText("the JSON of the tables", format, TABLES_FORMAT));
   const version = jsonText(json["clusterVersion"], "clusterVersion");
   const downgrade = jsonObject(json["downgrade"], "downgrade");
   membership.restore(

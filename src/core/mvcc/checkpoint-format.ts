@@ -13,6 +13,7 @@
 // A row is identified by its chunk's index in the image × CHUNK_ROWS + its position in the chunk. That is also
 // its slot in the restored store.
 
+/** Copies contain the blocks, so COPY_FORMAT rises with it. */
 export const VERSION = 1;
 export const MAGIC = 0x436b_7000; // "\0pkC": the low byte is the kind
 export const BLOCK_HEAD_BYTES = 16;

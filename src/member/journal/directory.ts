@@ -10,6 +10,9 @@ import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file
 import { lockDirectory } from "../../storage/log/recovery/open-error.ts";
 import { JOURNAL_FILE, namesIn, SET_ASIDE } from "../layout.ts";
 
+/** The first version has no field for it. Later ones begin with "format". */
+export const JOURNAL_FILE_FORMAT = 1;
+
 export type JournalFile = JournalIdentity & {
   /** A process has found damage that opening the log does not find. */
   readonly isDamaged?: boolean;

@@ -1,5 +1,6 @@
 // Stores a member's lineage beside its log, and derives the first one from the data (decision 160). A damaged
-// file must never keep a member from starting: the member learns the lineage from its peers again.
+// file must never keep a member from starting: the member learns the lineage from its peers again. formats.ts has
+// refused a newer one before.
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
@@ -23,7 +24,8 @@ import type { Log } from "../../storage/log/log.ts";
 import { authJson } from "../auth-json.ts";
 import type { Tables } from "../tables.ts";
 
-const NAME = "LINEAGE";
+export const LINEAGE_NAME = "LINEAGE";
+export const LINEAGE_FORMAT = 1;
 const RECORD = /^cairn-lineage 1 ([0-9a-f]+) (.*)\n$/;
 const ROWS_PER_STEP = 1 << 16;
 
@@ -40,7 +42,7 @@ export class LineageFile {
 
   /** Undefined when there is no file. */
   async read(): Promise<Lineage | undefined> {
-    const bytes = await readWholeFile(this.#disk, `${this.#directory}/${NAME}`);
+    const bytes = await readWholeFile(this.#disk, `${this.#directory}/${LINEAGE_NAME}`);
     if (bytes === undefined) return undefined;
     const [, checksum, text = ""] = RECORD.exec(utf8FromBytes(bytes)) ?? [];
     return (checksum === this.#checksum(text) ? parseLineage(text) : undefined) ?? newLineage(Origin.Unknown);
@@ -48,8 +50,8 @@ export class LineageFile {
 
   write(lineage: Lineage): Promise<void> {
     const text = formatLineage(lineage);
-    const record = `cairn-lineage 1 ${this.#checksum(text)} ${text}\n`;
-    return replaceFile(this.#disk, this.#directory, NAME, utf8ToBytes(record));
+    const record = `cairn-lineage ${LINEAGE_FORMAT} ${this.#checksum(text)} ${text}\n`;
+    return replaceFile(this.#disk, this.#directory, LINEAGE_NAME, utf8ToBytes(record));
   }
 
   #checksum(text: string): string {

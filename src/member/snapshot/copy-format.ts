@@ -20,10 +20,10 @@ import { PAGE_BYTES } from "../../storage/log/files/log-file.ts";
 
 /** The applied index, before the small tables. */
 export const INDEX_BYTES = 8;
-/** Version of this format, which members announce to each other (CairnTraits). */
+/** Version of this format, which members announce to each other (CairnTraits). With another one they send a database. */
 export const COPY_FORMAT = 5;
 /** Distinct from database files, which start with the number of their first page, zero. */
-export const MAGIC = latin1ToBytes("cairn copy 00005");
+export const MAGIC = latin1ToBytes(`cairn copy ${String(COPY_FORMAT).padStart(5, "0")}`);
 export const RecordKind = { Tables: 1, Block: 2, File: 3, Pages: 4 } as const;
 export const RECORD_HEAD_BYTES = 16;
 export const FILE_BYTES = 16;

@@ -1,8 +1,10 @@
 // Receives a state in the format of copy-format.ts while the member serves clients: pages are written to runs
 // that no manifest names yet, blocks become a new store and its image. It never changes the member's current
 // state. A damaged, incomplete or malformed body fails with a FormatError, and everything written is deleted.
-import { copyBytes } from "../../base/bytes.ts";
+
+import { copyBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { newerFormatText } from "../../base/newer-format.ts";
 import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
@@ -18,6 +20,7 @@ import { LivePages } from "../../storage/log/read/live-pages.ts";
 import type { ImageDraft } from "../../storage/log/runs/image-draft.ts";
 import type { RunCopies } from "../../storage/log/runs/run-copy.ts";
 import {
+  COPY_FORMAT,
   FILE_BYTES,
   INDEX_BYTES,
   MAGIC,
@@ -214,6 +217,8 @@ export async function detectForm(
     // A chunk is valid only until the next one is requested, which the loop does.
     first.push(have < MAGIC.length ? copyBytes(next.value) : next.value);
   }
+  const version = Number(/^cairn copy (\d{5})$/.exec(latin1FromBytes(head))?.[1]);
+  if (version > COPY_FORMAT) throw new Error(newerFormatText("the copy", version, COPY_FORMAT, COPY_FORMAT));
   const isCopy = have >= MAGIC.length && head.every((byte, at) => byte === MAGIC[at]);
   return { isCopy, body: rejoined(first, chunks, isCopy ? MAGIC.length : 0) };
 }

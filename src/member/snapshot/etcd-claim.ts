@@ -24,7 +24,8 @@ import type { MemberOptions } from "../options.ts";
 import type { World } from "../world.ts";
 
 /** In Cairn's log directory: where etcd's data ended at the import, until its database is renamed. */
-const RECORD_NAME = "ETCD";
+export const ETCD_RECORD_NAME = "ETCD";
+export const ETCD_RECORD_FORMAT = 1;
 
 /** Where etcd's data ends. All zero: the directory has no data of etcd. */
 type EtcdEnd = {
@@ -164,9 +165,19 @@ async function endOf(data: EtcdData, disk: Disk, place: Place): Promise<EtcdEnd>
 
 const RECORD = /^cairn-etcd 1 ([0-9a-f]+) (transaction (\d+) index (\d+) term (\d+))\n$/;
 
+/**
+ * The checksum of version 1 does not cover the version, so one flipped bit makes 3, 5 or 9 of it. That is damage, from
+ * which a replica must recover by itself.
+ */
+export function etcdRecordVersion(text: string, digest: Digest): number | undefined {
+  const [, version, sum, rest = ""] = /^cairn-etcd (\d+)\s(\S*) ?(.*)/.exec(text) ?? [];
+  if (version === undefined || (/^[359]$/.test(version) && sum === checksum(digest, rest))) return undefined;
+  return Number(version);
+}
+
 /** Undefined when there is no valid record. No data that is served depends on it. */
 async function readRecord({ disk, digest }: Reader, log: string): Promise<EtcdEnd | undefined> {
-  const bytes = await readWholeFile(disk, `${log}/${RECORD_NAME}`);
+  const bytes = await readWholeFile(disk, `${log}/${ETCD_RECORD_NAME}`);
   const match = bytes === undefined ? null : RECORD.exec(utf8FromBytes(bytes));
   if (match === null || match[1] !== checksum(digest, match[2]!)) return undefined;
   return { transaction: Number(match[3]), index: Number(match[4]), term: Number(match[5]) };
@@ -174,8 +185,8 @@ async function readRecord({ disk, digest }: Reader, log: string): Promise<EtcdEn
 
 async function writeRecord({ disk, digest }: World, log: string, end: EtcdEnd): Promise<void> {
   const text = `transaction ${end.transaction} index ${end.index} term ${end.term}`;
-  const line = `cairn-etcd 1 ${checksum(digest, text)} ${text}\n`;
-  await replaceFile(disk, log, RECORD_NAME, utf8ToBytes(line));
+  const line = `cairn-etcd ${ETCD_RECORD_FORMAT} ${checksum(digest, text)} ${text}\n`;
+  await replaceFile(disk, log, ETCD_RECORD_NAME, utf8ToBytes(line));
 }
 
 function checksum(digest: Digest, text: string): string {

@@ -12,7 +12,7 @@ import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file
 
 /** Beside member/ while `cairn heal` moves that folder; then inside the new one, whose fate it shares. */
 export const TICKET_NAME = "cairn-heal.json";
-const FORMAT = "1";
+export const TICKET_FORMAT = 1;
 
 export type HealTicket = {
   /**
@@ -77,7 +77,7 @@ function encode(ticket: HealTicket): string {
     oldId: hexId(ticket.oldId),
     newId: hexId(ticket.newId),
   };
-  return `${formatBigJson({ format: FORMAT, step, ...ids, peerUrls: [...peerUrls], wasLearner, others: [...others], walDirectory, isEtcd })}\n`;
+  return `${formatBigJson({ format: String(TICKET_FORMAT), step, ...ids, peerUrls: [...peerUrls], wasLearner, others: [...others], walDirectory, isEtcd })}\n`;
 }
 
 function decode(text: string, path: string): HealTicket {

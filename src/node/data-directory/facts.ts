@@ -53,6 +53,8 @@ export type DirectoryFacts = DataPlace &
     readonly isLogMissing: boolean;
     /** --data-dir or --wal-dir names the wrong place: the contents may be another member's. */
     readonly isMisplaced?: boolean;
+    /** A later version of Cairn wrote it. It counts as unreadable, never as damaged. */
+    readonly isNewer?: boolean;
     /** A `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
     /** By its files or its settings, it is the local copy of a journal in PostgreSQL. */

@@ -41,6 +41,7 @@ export async function inspectBeforeChange(
   if (pid !== undefined) requireStopped({ ...located, use: { state: "in-use", pids: [pid] } });
   const facts = await inspectDirectory(located);
   requireStopped(facts);
+  requireKnownFormat(facts);
   requireOwner(facts);
   if (facts.isRestoring) refuse(`${facts.dataDirectory}: ${facts.problem}`);
   requireRightPlace(facts);
@@ -52,6 +53,10 @@ export function requireStopped({ dataDirectory, use }: Pick<DirectoryFacts, "dat
   if (use.state !== "in-use") return;
   const who = use.pids.length === 0 ? "" : ` (process ${use.pids.join(", ")})`;
   refuse(`${dataDirectory} is in use: stop this member first${who}`);
+}
+
+export function requireKnownFormat({ isNewer, problem }: DirectoryFacts): void {
+  if (isNewer) refuse(`${problem}`);
 }
 
 /** Only the owner, and root with `handOver`, can write files that the member can open. */

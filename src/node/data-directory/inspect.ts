@@ -1,7 +1,9 @@
 // The one reader of a data directory, ours or etcd's, in use or not (decision 150). It never changes a file, and
 // never throws for what it finds there.
+
 import { existsSync, statSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
+import { refuseNewerFormats } from "../../member/formats.ts";
 import { JOURNAL_FILE, RESTORE_FENCE } from "../../member/layout.ts";
 import { refuseTwoHistories } from "../../member/snapshot/etcd-claim.ts";
 import { type Layout, layoutOf } from "../../member/start-check.ts";
@@ -71,6 +73,7 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
     const disk = readOnlyDisk();
     // Fails for a file, and without permission.
     if (await disk.exists(dataDirectory)) await disk.list(dataDirectory);
+    await refuseNewerFormats({ dataDirectory, walDirectory }, { disk, digest: nodeDigest() });
     const layout = await layoutOf(disk, dataDirectory, walDirectory);
     const { format, logDirectory, isLogMissing, problem, mismatch } = layout;
     if (format !== undefined) note({ format, logDirectory, isLogMissing });
@@ -83,6 +86,8 @@ async function read({ dataDirectory, walDirectory, settings }: Place): Promise<F
       note({ condition: "incomplete", problem });
     }
   } catch (error) {
+    if (error instanceof LogOpenError && error.kind === "newer-version")
+      note({ format: "cairn", isNewer: true });
     note({
       condition: conditionOf(error),
       problem: errorText(error).replace(/\. Nothing was changed.*/s, ""),

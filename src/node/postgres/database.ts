@@ -1,5 +1,6 @@
 // What the journal asks of a server: that it is a primary, durable enough, and has our tables. Every read and
 // write goes through this file, which must never report a commit that ended with a warning.
+import { newerFormatText } from "../../base/newer-format.ts";
 import { JOURNAL_FORMAT, JournalError, type JournalFailure } from "../../ports/journal.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Answer, Columns, Connection, Statement, Value } from "./connection.ts";
@@ -133,6 +134,8 @@ export class Database {
 }
 
 export function requireFormat(format: string): void {
+  if (Number(format) > JOURNAL_FORMAT)
+    throw new JournalError("format", newerFormatText("the journal", Number(format), JOURNAL_FORMAT));
   if (Number(format) !== JOURNAL_FORMAT)
     throw new JournalError(
       "format",

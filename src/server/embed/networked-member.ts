@@ -1,7 +1,9 @@
 // Opens a member together with its connections to peers: determines the initial cluster, and checks the
 // member's data before it may serve. Does not listen for clients.
+
 import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
+import { refuseNewerFormats } from "../../member/formats.ts";
 import { NOTICE_NAME } from "../../member/layout.ts";
 import type { Member } from "../../member/member.ts";
 import { advice, CannotGoOnError } from "../../member/membership/advice.ts";
@@ -79,6 +81,8 @@ async function initialCluster(
   logger.info(quota.message, quota.fields);
   await warnOfUnknownFiles(disk, config.dataDir, logger);
   if (journal !== undefined) return undefined;
+  // The next two steps read the directory before openMember does.
+  await refuseNewerFormats({ dataDirectory: config.dataDir, walDirectory: config.walDir }, { disk, digest });
   const ticket = await readTicket(disk, config.dataDir).catch(cannotStart);
   if (ticket !== undefined) {
     const healed = await joinHealed(ticket, peers);

@@ -60,6 +60,10 @@ function lastOfPeriods(bases: readonly Dated[], millis: number, count: number): 
 
 /** Returns the number of deleted objects. Rejects with a DamageError if the window is not whole afterwards. */
 export async function prune(catalog: Catalog, retention: Retention, work: Work): Promise<number> {
+  // A newer version may have added only deltas so far, and the catalog has read none.
+  await catalog.lastPiece(Math.max(0, ...catalog.pieces.keys())).catch((error: unknown) => {
+    if (!(error instanceof DamageError)) throw error;
+  });
   // The sweep needs rights of its own in S3. Its failure is reported, but must not let the store fill up.
   const [swept] = await Promise.allSettled([catalog.repository.store.sweep()]);
   const deleted = await deleteSurplus(catalog, retention, work);

@@ -1,10 +1,12 @@
 // Writes a stopped Cairn member's data as a snapshot of etcd (decision 154). It never changes the data directory.
+
 import { createHash } from "node:crypto";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { errorText } from "../../base/error-text.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
+import { refuseNewerFormats } from "../../member/formats.ts";
 import { DATABASE, isMarked, lastLogDirectory, MARKER } from "../../member/layout.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
 import { layoutOf } from "../../member/start-check.ts";
@@ -14,6 +16,7 @@ import { locate } from "../../node/data-directory/guards.ts";
 import { learnersMaxOf } from "../../node/data-directory/inspect.ts";
 import { readOnlyDisk } from "../../node/data-directory/read-only-disk.ts";
 import { useOf } from "../../node/data-directory/use.ts";
+import { nodeDigest } from "../../node/digest.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { ConsoleLog } from "./console-log.ts";
@@ -52,6 +55,7 @@ export async function exportSnapshot(typed: DataPlace, path: string): Promise<Co
     const place = { dataDirectory, walDirectory };
     if ((await useOf(place)).state === "in-use")
       fail(Exit.Error, `${dataDirectory} is in use: stop the member, or use etcdctl snapshot save`);
+    await refuseNewerFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() });
     const log = logDirectory(dataDirectory, walDirectory);
     const { problem, mismatch } = await layoutOf(readOnlyDisk(), dataDirectory, walDirectory);
     // The right log is enough, even if a start would miss another part.

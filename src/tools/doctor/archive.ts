@@ -1,8 +1,10 @@
 // `doctor collect FILE` and `--from FILE`: one observation as compressed JSON, for support cases. The file
 // contains no values, tokens or private keys, because observations never do.
+
 import { writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
+import { newerFormatText } from "../../base/newer-format.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { DoctorExit } from "./exit.ts";
 import { OBSERVATION_FORMAT, type Observation } from "./observation.ts";
@@ -25,6 +27,9 @@ export function writeArchive(path: string, seen: Observation): number {
 /** Throws if the text is no observation that this version reads. */
 export function parseArchive(text: string): Observation {
   const seen = JSON.parse(text) as Partial<Observation>;
+  // First, because a newer archive may have other fields.
+  if (Number(seen?.format) > OBSERVATION_FORMAT)
+    throw new Error(newerFormatText("it", Number(seen.format), OBSERVATION_FORMAT));
   const isObservation = Array.isArray(seen?.members) && Array.isArray(seen.gaps) && seen.target !== undefined;
   if (!isObservation) throw new Error("it is no archive of cairn doctor collect");
   if (seen.format !== OBSERVATION_FORMAT)

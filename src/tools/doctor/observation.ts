@@ -300,6 +300,7 @@ export type DirectoryView = {
   readonly problem?: string;
   readonly format?: "cairn" | "etcd";
   readonly isLogMissing?: boolean;
+  readonly isNewer?: boolean;
   readonly isRestoring?: boolean;
   readonly isReplica?: boolean;
   readonly owner?: Owner;

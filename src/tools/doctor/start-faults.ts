@@ -51,11 +51,11 @@ function reasonOf({ reason }: StartFault): Reason {
 /** The machine as it is now counts before the log, which tells the past. */
 function faultsOf({ obstacles = [], log, directory, isRunning, distribution }: NodeView): StartFault[] {
   const ending = log?.endings?.slice(0, 1) ?? [];
-  const isDamaged = directory?.condition === "damaged" && !isRunning;
-  const damage = isDamaged ? [{ reason: "damaged", text: directory.problem ?? "" }] : [];
+  const reason = directory?.isNewer ? "newer-format" : directory?.condition === "damaged" && "damaged";
+  const stored = reason && !isRunning ? [{ reason, text: directory?.problem ?? "" }] : [];
   return [
     ...obstacles,
-    ...(ending[0]?.reason === "unknown" ? [...damage, ...ending] : [...ending, ...damage]),
+    ...(ending[0]?.reason === "unknown" ? [...stored, ...ending] : [...ending, ...stored]),
     ...(distribution && isRunning === false ? [{ reason: "absent", text: "no process" }] : []),
   ];
 }

@@ -1,14 +1,18 @@
 // `cairn journal recover`: the way out of an alarm (decision 176). It never changes a data directory, never drops
 // known writes without --accept-loss, and raises the revision unless the evidence shows that nothing is lost.
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { compareBytes } from "../../base/bytes.ts";
-import { fileCall } from "../../cli/exit.ts";
+import { errorText } from "../../base/error-text.ts";
+import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../cli/format.ts";
+import { refuseNewerFormats } from "../../member/formats.ts";
 import { readJournalFile } from "../../member/journal/directory.ts";
 import type { DataPlace } from "../../node/data-directory/facts.ts";
 import { readOnlyDisk } from "../../node/data-directory/read-only-disk.ts";
+import { nodeDigest } from "../../node/digest.ts";
 import type { Journal, JournalIdentity } from "../../ports/journal.ts";
 import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { keyRows } from "../backup/restore/rebuild.ts";
@@ -59,6 +63,9 @@ export async function recoverFromDirectory(
 }
 
 async function withCopy(place: DataPlace, task: Task, use: (copy: Copy) => Promise<void>): Promise<void> {
+  await refuseNewerFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() }).catch((error: unknown) =>
+    fail(Exit.Error, errorText(error)),
+  );
   const origin = await originOf(place.dataDirectory);
   const folder = fileCall("mkdir", tmpdir(), () => mkdtempSync(join(tmpdir(), "cairn-export-")));
   const path = join(folder, "db");

@@ -1,10 +1,12 @@
 // `cairn entry`: shows entries of a stopped member's log, and skips an entry that the member cannot apply.
+
 import { errorText } from "../../base/error-text.ts";
 import { args, type Command, type CommandSpec, type Invocation, type Output } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { Exit, ExitError } from "../../cli/exit.ts";
 import { string } from "../../cli/specs.ts";
 import { describeCommitted, problemOf } from "../../member/describe-committed.ts";
+import { refuseNewerFormats } from "../../member/formats.ts";
 import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/skipped-entries.ts";
 import { openLogForReading } from "../../node/data-directory/cairn-contents.ts";
 import type { DataPlace } from "../../node/data-directory/facts.ts";
@@ -14,6 +16,7 @@ import {
   locate,
   ownedDisk,
 } from "../../node/data-directory/guards.ts";
+import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { reportUnexpected } from "../../node/unexpected.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -172,6 +175,9 @@ async function withLog(
       Exit.Error,
       `${directory} does not exist: no Cairn member has run there, or it has a --wal-dir`,
     );
+  await refuseNewerFormats({ dataDirectory, walDirectory }, { disk: nodeDisk(), digest: nodeDigest() }).catch(
+    fail,
+  );
   const log = await openLogForReading(directory).catch(fail);
   try {
     await work(log);

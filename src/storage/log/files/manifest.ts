@@ -1,7 +1,9 @@
 // The manifest: a small text file that lists the files of the log. It is replaced atomically (new file,
 // flush, rename, directory flush), so a crash leaves either the old or the new one. The first line has the
 // checksum of the rest, which is JSON.
+
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
+import { newerFormatText } from "../../../base/newer-format.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
@@ -9,7 +11,7 @@ import { putBig } from "./format.ts";
 import { replaceFile } from "./replace-file.ts";
 
 export const MANIFEST_NAME = "MANIFEST";
-const MANIFEST_VERSION = 1;
+export const MANIFEST_VERSION = 1;
 /** Larger files are rejected as corrupt. A manifest only lists files, so it stays far below this. */
 const MANIFEST_BYTES_MAX = 16 << 20;
 
@@ -60,11 +62,7 @@ export function decodeManifest(path: string, bytes: Uint8Array, digest: Digest):
     throw new CorruptionError(path, newline + 1, "the checksum does not match");
   }
   if (Number(match[1]) > MANIFEST_VERSION) {
-    throw new LogOpenError(
-      "newer-version",
-      path,
-      `${path} has format version ${match[1]}, newer than ${MANIFEST_VERSION}, which is the newest this binary knows; start a newer one`,
-    );
+    throw new LogOpenError("newer-version", path, newerFormatText(path, Number(match[1]), MANIFEST_VERSION));
   }
   return JSON.parse(utf8FromBytes(body)) as Manifest;
 }

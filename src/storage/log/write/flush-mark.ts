@@ -18,7 +18,7 @@ import { FORMAT_VERSION, getU32, getU64, putU32, putU64 } from "../files/format.
 import { FLUSH_MARK_NAME } from "../files/paths.ts";
 
 const MAGIC = 0x4d464e43; // "CNFM"
-const MARK_BYTES = 32;
+export const MARK_BYTES = 32;
 const CRC_AT = MARK_BYTES - 4;
 /** A flush is recorded one to two intervals later. By then the clients have received its answers. */
 const LAG_MILLIS: Millis = millis(1_000);

@@ -1,11 +1,13 @@
 // How objects are stored: as gzip, inside an age file if there is a key. Each must open with `age` and `gunzip` alone
 // (decision 158).
+
 import { createHash } from "node:crypto";
 import { Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { ReadableStream } from "node:stream/web";
 import { promisify } from "node:util";
 import { createGunzip, createGzip, gunzip, gzip } from "node:zlib";
+import { newerFormatText } from "../../../base/newer-format.ts";
 import { BackupError, DamageError, KeyError } from "../errors.ts";
 import type { Key } from "./key.ts";
 
@@ -16,7 +18,8 @@ const AGE = "age-encryption.org/";
 const OLD_ENVELOPE = "CAIRNB1";
 /** RFC 1952: deflate, a comment follows, no time, unknown system. */
 const GZIP_HEADER = Buffer.of(0x1f, 0x8b, 8, 0x10, 0, 0, 0, 0, 0, 0xff);
-const VERSION = 2;
+/** Version 1 was OLD_ENVELOPE. Later versions keep the comment and its checksum, so that this one can name them. */
+export const BACKUP_FORMAT = 2;
 /** The backup shares its machine with a member. */
 const FAST = { level: 1 };
 const LARGE = { chunkSize: 1 << 18 };
@@ -34,7 +37,7 @@ function headerOf(name: string, version: number, body: Uint8Array): Buffer {
 /** For records and pieces. `key`: undefined for no encryption. */
 export async function pack(name: string, content: Uint8Array, key: Key | undefined): Promise<Uint8Array> {
   const body = (await promisify(gzip)(content, FAST)).subarray(GZIP_HEADER.length);
-  const file = Buffer.concat([headerOf(name, VERSION, body), body]);
+  const file = Buffer.concat([headerOf(name, BACKUP_FORMAT, body), body]);
   return key === undefined ? file : key.encrypter.encrypt(file);
 }
 
@@ -50,7 +53,8 @@ export async function unpack(name: string, object: Buffer, key: Key | undefined)
   const version = Number.parseInt(file.toString("latin1", GZIP_HEADER.length, end), 10);
   if (!headerOf(name, version, file.subarray(end)).equals(file.subarray(0, end)))
     throw new DamageError(`${name} does not match its checksum`);
-  if (version !== VERSION) throw new BackupError(`${name} has a newer format: update Cairn`);
+  if (version !== BACKUP_FORMAT)
+    throw new BackupError(newerFormatText(name, version, BACKUP_FORMAT, BACKUP_FORMAT));
   if (key !== undefined && start !== AGE)
     throw new BackupError(`${name} is not encrypted: leave out --encryption-key-file, or use an empty store`);
   return promisify(gunzip)(file);

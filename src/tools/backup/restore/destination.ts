@@ -9,6 +9,7 @@ import {
   type Located,
   locate,
   refuseReplica,
+  requireKnownFormat,
   requireLogPlace,
   requireOwner,
   requireRightPlace,
@@ -40,6 +41,7 @@ export async function destinationOf(flags: FlagSet): Promise<Destination> {
     );
   const found = await inspectDirectory(located);
   const facts = { ...found, owner: unfinished?.owner ?? found.owner };
+  requireKnownFormat(facts);
   requireRightPlace(facts);
   if (flags.bool("apply")) {
     requireStopped(facts);

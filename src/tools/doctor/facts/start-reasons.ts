@@ -25,6 +25,11 @@ export const REASONS: Readonly<Record<string, Reason>> = {
     says: "the journal is of another version",
     texts: /cannot use the journal.*the journal has/,
   },
+  "newer-format": {
+    says: "a newer version of Cairn wrote its data",
+    remedy: "start the version that last ran here. The data is not damaged: leave it as it is.",
+    texts: /has format version \d+/,
+  },
   "journal-denied": { says: "the database refuses it", texts: /cannot use the journal(?!.*--wal-dir)/ },
   "journal-full": {
     says: "the database is full",
