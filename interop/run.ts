@@ -1,6 +1,7 @@
 // `npm run interop`: tests the server with real clients, tools and peers. The last line is `N passed, N
 // failed`, and `N not run` if tools are missing. `--help` lists the options. Words select the cases whose names contain one of them. The run must
 // end by itself and leave no process behind.
+
 import { AsyncLocalStorage } from "node:async_hooks";
 import { parseArgs } from "node:util";
 import { errorText } from "../src/base/error-text.ts";
@@ -63,6 +64,7 @@ import { rollbackCases } from "./cases/rollback.ts";
 import { shippedCases } from "./cases/shipped.ts";
 import { slipCases } from "./cases/slips.ts";
 import { snapshotCases } from "./cases/snapshot.ts";
+import { upgradeCases } from "./cases/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { withOwnChildren } from "./lib/children.ts";
 import { executableFolder, ownProgram, PROGRAMS_VARIABLE } from "./lib/own-programs.ts";
@@ -87,6 +89,7 @@ const all: readonly Case[] = [
   ...backupS3Cases,
   ...importCases,
   ...rollbackCases,
+  ...upgradeCases,
   ...clientCases,
   ...ownClientCases,
   ...otherClientCases,
