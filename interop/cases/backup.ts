@@ -21,7 +21,7 @@ import {
 } from "../lib/backup.ts";
 import { type BackupLoad, withBackupLoad } from "../lib/backup-load.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
-import { makeCertificates } from "../lib/certificates.ts";
+import { makeCertificates, replaceFiles } from "../lib/certificates.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
@@ -277,6 +277,28 @@ export const backupCases: readonly Case[] = [
     run: ({ subject }) =>
       withCluster([subject], (cluster) => withBackup([], (backup) => opensWithoutCairn(cluster, backup))),
   }),
+  {
+    name: "backup: it goes on with renewed certificates, without a restart",
+    run: ({ subject }) =>
+      withServer(subject, { tls: true }, (server, dir) =>
+        withBackup([], async (backup) => {
+          backup.start([...server.clientFlags, ...PROMPT]);
+          await backup.prints(/test restore passed/);
+          await server.stop();
+          replaceFiles(await makeCertificates(join(dir, "renewed")), server.options.tls!);
+          await server.restart();
+          await mustRun([
+            await peer("etcdctl"),
+            ...server.clientFlags,
+            "--command-timeout=30s",
+            "put",
+            "a",
+            "b",
+          ]);
+          await backup.reaches(2);
+        }),
+      ),
+  },
   ...alsoOnEtcd({
     name: "backup: with a password, it goes on after a restore",
     repeats: true,

@@ -9,7 +9,7 @@ import { grpcTarget, targetProblem } from "../../client/transport/endpoint.ts";
 import type { ClientOptions, FailedAttempt } from "../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
 import type { Invocation } from "../command.ts";
-import { Exit, fail } from "../exit.ts";
+import { Exit, ExitError, fail } from "../exit.ts";
 import type { FlagSet } from "../flag-set.ts";
 import { logLine } from "../log.ts";
 import { askPassword } from "../terminal.ts";
@@ -186,6 +186,16 @@ export async function tlsOf(secure: SecureFlags): Promise<TlsOptions | undefined
     ...(serverName === "" ? {} : { serverName }),
     insecureSkipVerify,
   };
+}
+
+/** Reads the TLS files of the flags again. Undefined also while they do not fit, as in the middle of a renewal. */
+export async function currentTls(flags: FlagSet): Promise<TlsOptions | undefined> {
+  try {
+    return await tlsOf(secureFlags(flags));
+  } catch (error) {
+    if (error instanceof ExitError) return undefined;
+    throw error;
+  }
 }
 
 async function authOf(flags: FlagSet): Promise<Pick<ClientOptions, "username" | "password" | "token">> {

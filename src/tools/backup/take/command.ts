@@ -5,7 +5,7 @@ import { createServer, type Server } from "node:http";
 import { errorText } from "../../../base/error-text.ts";
 import { splitHostPort } from "../../../base/host-port.ts";
 import { args, type CommandSpec } from "../../../cli/command.ts";
-import { openContext } from "../../../cli/connection/context.ts";
+import { currentTls, openContext } from "../../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import { bool, string } from "../../../cli/specs.ts";
 import { commandContainment, containServer } from "../../../node/containment.ts";
@@ -74,7 +74,7 @@ async function run(task: Task): Promise<void> {
     task,
     GLOBAL_FLAGS.map(({ name }) => task.flags.lookup(name)!),
   );
-  const source = new Source({ ...options, timeoutMillis });
+  const source = new Source({ ...options, timeoutMillis }, () => currentTls(task.flags));
   const backup = new Backup(task.repository, source, settings);
   const address = task.flags.string("listen-metrics");
   const server = address === "" ? undefined : await serveMetrics(address, backup.health);

@@ -1,4 +1,5 @@
 // The cluster that is backed up. One member serves the backup at a time: a follower, if the endpoints have one.
+import { isDeepStrictEqual } from "node:util";
 import { Code } from "../../../base/errors.ts";
 import { pause } from "../../../client/background.ts";
 import { RpcError } from "../../../client/errors.ts";
@@ -8,6 +9,8 @@ import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 
 export type Head = { readonly clusterId: string; readonly revision: number };
+/** Returns what the certificate files hold now, or undefined if there is nothing usable. */
+type ReadTls = () => Promise<ClientOptions["tls"]>;
 
 /** How long the choice waits for a follower once the leader has answered. */
 const FOLLOWER_MILLIS = 300;
@@ -16,12 +19,15 @@ const SILENT_MILLIS = 400;
 const COUNT_MILLIS = 60_000;
 
 export class Source {
-  readonly #members: readonly ServiceClient[];
+  readonly #readTls: ReadTls | undefined;
+  #options: ClientOptions;
+  #members: readonly ServiceClient[];
   #chosen = 0;
 
-  constructor(options: ClientOptions) {
-    const shared = { ...options, plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
-    this.#members = options.endpoints.map((each) => new ServiceClient({ ...shared, endpoints: [each] }));
+  constructor(options: ClientOptions, readTls?: ReadTls) {
+    this.#readTls = readTls;
+    this.#options = options;
+    this.#members = clientsOf(options);
   }
 
   get member(): ServiceClient {
@@ -30,6 +36,7 @@ export class Source {
 
   /** Chooses a member that is part of a quorum. Rejects with the first endpoint's error if there is none. */
   async choose(signal: AbortSignal): Promise<void> {
+    await this.#useRenewedCertificates();
     const candidates = this.#members.map(async (member, at) => {
       await headOf(member, signal);
       const { header, leader } = await member.maintenance.status({ signal });
@@ -92,6 +99,20 @@ export class Source {
   close(): void {
     for (const member of this.#members) member.close();
   }
+
+  /** A backup runs for longer than its certificate is valid. */
+  async #useRenewedCertificates(): Promise<void> {
+    const tls = await this.#readTls?.();
+    if (tls === undefined || isDeepStrictEqual(tls, this.#options.tls)) return;
+    this.close();
+    this.#options = { ...this.#options, tls };
+    this.#members = clientsOf(this.#options);
+  }
+}
+
+function clientsOf(options: ClientOptions): ServiceClient[] {
+  const shared = { ...options, plainErrors: true, connectTimeoutMillis: options.dialTimeoutMillis ?? 0 };
+  return options.endpoints.map((each) => new ServiceClient({ ...shared, endpoints: [each] }));
 }
 
 async function headOf(member: ServiceClient, signal: AbortSignal): Promise<Head> {
