@@ -14,6 +14,8 @@ import { backupS3Cases } from "./cases/backup-s3.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { certificateFuzzCases } from "./cases/certificate-fuzz.ts";
 import { certificateKindsCases } from "./cases/certificate-kinds.ts";
+import { chartObjectCases } from "./cases/chart-objects.ts";
+import { chartPodCases } from "./cases/chart-pods.ts";
 import { ownClientCases } from "./cases/client.ts";
 import { clientCases } from "./cases/clientv3.ts";
 import { clusterCases } from "./cases/cluster.ts";
@@ -97,6 +99,8 @@ const all: readonly Case[] = [
   ...shippedCases,
   ...executableCases,
   ...installCases,
+  ...chartObjectCases,
+  ...chartPodCases,
   ...proxyCases,
   ...authCases,
   ...metricsCases,

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { parse } from "yaml";
+import { SERVER_VERSION } from "./base/version.ts";
 
 type Rule = { alert: string; expr: string; annotations: Record<string, string> };
 type RuleTest = {
@@ -46,4 +47,19 @@ test("no alert mixes the series of different clusters", () => {
       /\b(?:up|(?:etcd|cairn|grpc_server|os|process)_\w+)\b(?!\{job=~"\.\*\(cairn\|etcd\)\.\*")/;
     assert.doesNotMatch(expr, unselected, `${alert}: begin each selector with the matcher of the jobs`);
   }
+});
+
+test("the chart has the version of the package, and its image", () => {
+  const { version } = JSON.parse(read("package.json"));
+  const chart = parse(read("deploy/helm/cairn/Chart.yaml"));
+  assert.deepEqual([chart.version, chart.appVersion], [version, version]);
+  const { image } = parse(read("deploy/helm/cairn/values.yaml"));
+  assert.equal(image.tag, `${SERVER_VERSION}-cairn.${version}`);
+  assert.match(image.repository, /^localhost\//, "a stranger could own a name on a public registry");
+});
+
+test("the chart has the same alerts", () => {
+  // A chart can only read files in its own folder, and a packed one has no links.
+  const [copy, original] = ["deploy/helm/cairn/files/alerts.yaml", "deploy/prometheus/alerts.yaml"];
+  assert.ok(read(copy) === read(original), `run: cp ${original} ${copy}`);
 });

@@ -1,0 +1,503 @@
+# Prometheus alerts for Cairn's members, its backup and replicas on PostgreSQL (docs/monitoring.md).
+#
+# Scrape each cluster in a job of its own whose name contains "cairn" or "etcd", and its backup in a job of the
+# same name with "-backup" appended. No rule mixes series that differ in job, namespace or cluster.
+# Each runbook_url is a path in Cairn's documents: put the address of your copy before it.
+groups:
+  - name: cairn-members
+    rules:
+      - alert: CairnNotScraped
+        expr: absent(up{job=~".*(cairn|etcd).*"})
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prometheus has no target of Cairn.
+          description: >-
+            No other alert of Cairn can fire. Check that the members exist, and that the name of their job
+            contains "cairn" or "etcd".
+          runbook_url: docs/monitoring.md#scraping
+
+      - alert: CairnClusterDown
+        expr: max by (cluster, namespace, job) (up{job=~".*(cairn|etcd).*", job!~".*-backup"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No member of {{ $labels.job }} answers.
+          description: >-
+            Clients are not served, unless only the way from Prometheus is broken. Run cairn doctor on the
+            machine of a member.
+          runbook_url: docs/runbook.md#quorum-not-serving
+
+      - alert: CairnMemberDown
+        expr: up{job=~".*(cairn|etcd).*", job!~".*-backup"} == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} does not answer.
+          description: >-
+            One more failure may stop the cluster. Read the last line of its log, or run cairn doctor on its
+            machine.
+          runbook_url: docs/runbook.md#member-cannot-start
+
+      # A pod that cannot be scheduled is no target, so it is never down.
+      - alert: CairnMemberMissing
+        expr: |
+          max by (cluster, namespace, job) (
+            sum by (cluster, namespace, job, instance) (etcd_network_known_peers{job=~".*(cairn|etcd).*"})
+          )
+          - count by (cluster, namespace, job) (up{job=~".*(cairn|etcd).*"})
+          > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.job }} has more members than Prometheus has targets.
+          description: >-
+            A member was added and never started, its pod does not run, or it is not scraped. Compare etcdctl
+            member list with the targets.
+          runbook_url: docs/runbook.md#member-unstarted
+
+      # Replicas on PostgreSQL have no quorum, and the repairs for one would harm them.
+      - alert: CairnNoLeader
+        expr: |
+          (
+            etcd_server_has_leader{job=~".*(cairn|etcd).*"}
+            unless ignoring (durability) cairn_journal_info{job=~".*(cairn|etcd).*"}
+          ) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has no leader.
+          description: >-
+            It refuses writes and linearizable reads. If all members say so, the cluster has lost its quorum.
+            Run cairn doctor.
+          runbook_url: docs/runbook.md#quorum-lost
+
+      - alert: CairnPeerUnreachable
+        expr: |
+          (
+            etcd_network_active_peers{job=~".*(cairn|etcd).*"}
+            and etcd_network_known_peers{job=~".*(cairn|etcd).*"} == 1
+            unless ignoring (Local, Remote, durability) cairn_journal_info{job=~".*(cairn|etcd).*"}
+          ) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The member {{ $labels.instance }} of {{ $labels.job }} has no connection to member
+            {{ $labels.Remote }}.
+          description: >-
+            That member is down, or the network or a certificate keeps the two apart. Run cairn doctor.
+          runbook_url: docs/runbook.md#net-link-down
+
+      # A rolling restart of three members changes the leader up to three times.
+      - alert: CairnLeaderFlapping
+        expr: |
+          max by (cluster, namespace, job) (
+            increase(etcd_server_leader_changes_seen_total{job=~".*(cairn|etcd).*"}[15m])
+          ) > 4
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The leader of {{ $labels.job }} changes again and again.
+          description: >-
+            Requests fail at each change. The usual causes are a slow disk, a busy processor and a bad
+            network.
+          runbook_url: docs/runbook.md#leader-flapping
+
+      - alert: CairnLearnerLeft
+        expr: etcd_server_is_learner{job=~".*(cairn|etcd).*"} == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has been a learner for an hour.
+          description: >-
+            A learner has no vote, so it does not help the cluster to survive a failure. Promote it or remove
+            it.
+          runbook_url: docs/runbook.md#learner-left
+
+      # Replicas on PostgreSQL have CairnJournalStopped instead.
+      - alert: CairnDataCorrupt
+        expr: |
+          max by (cluster, namespace, job, server_id) (
+            etcd_debugging_server_alarms{job=~".*(cairn|etcd).*", alarm_type="CORRUPT"}
+            unless ignoring (alarm_type, server_id, durability) cairn_journal_info{job=~".*(cairn|etcd).*"}
+          ) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: Member {{ $labels.server_id }} of {{ $labels.job }} has the alarm CORRUPT.
+          description: The cluster refuses writes. Keep every data directory, and run cairn doctor.
+          runbook_url: docs/runbook.md#data-corrupt-alarm
+
+      - alert: CairnNoSpace
+        expr: |
+          max by (cluster, namespace, job) (
+            etcd_debugging_server_alarms{job=~".*(cairn|etcd).*", alarm_type="NOSPACE"}
+          ) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.job }} has the alarm NOSPACE.
+          description: >-
+            The quota is used up or a disk is full, and new keys may be refused. Delete and compact, raise the
+            quota, or free the disk.
+          runbook_url: docs/runbook.md#db-nospace
+
+      # A member without a quota reports 0.
+      - alert: CairnQuotaNearlyUsed
+        expr: |
+          max by (cluster, namespace, job) (
+            etcd_mvcc_db_total_size_in_bytes{job=~".*(cairn|etcd).*"}
+            / (etcd_server_quota_backend_bytes{job=~".*(cairn|etcd).*"} > 0)
+          ) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota.
+          description: >-
+            At the quota, new keys are refused. Find what fills the database, check that it is compacted, or
+            raise --quota-backend-bytes.
+          runbook_url: docs/runbook.md#db-who
+
+      - alert: CairnDiskFull
+        expr: cairn_device_full{job=~".*(cairn|etcd).*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk of {{ $labels.instance }} of {{ $labels.job }} is full.
+          description: >-
+            The member stores nothing until there is space, and then continues by itself. Free space or
+            enlarge the volume.
+          runbook_url: docs/runbook.md#disk-full
+
+      - alert: CairnDiskStalled
+        expr: cairn_disk_stalled_seconds{job=~".*(cairn|etcd).*"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The disk of {{ $labels.instance }} of {{ $labels.job }} does not finish a write.
+          description: >-
+            The member acknowledges nothing meanwhile. Look at the device and at the log of the kernel.
+          runbook_url: docs/runbook.md#disk-fsync-stall
+
+      - alert: CairnDiskSlow
+        expr: |
+          histogram_quantile(0.99, sum by (cluster, namespace, job, instance, le) (
+            rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*(cairn|etcd).*"}[5m])
+          )) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            One in a hundred flushes of {{ $labels.instance }} of {{ $labels.job }} takes
+            {{ $value | humanizeDuration }}.
+          description: Writes are slow, and the leader may change. A good disk needs less than 10 ms.
+          runbook_url: docs/runbook.md#disk-fsync-slow
+
+      - alert: CairnNetworkSlow
+        expr: |
+          histogram_quantile(0.99, sum by (cluster, namespace, job, instance, le) (
+            rate(etcd_network_peer_round_trip_time_seconds_bucket{job=~".*(cairn|etcd).*"}[5m])
+          )) > 0.15
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Round trips from {{ $labels.instance }} of {{ $labels.job }} to its peers take
+            {{ $value | humanizeDuration }}.
+          description: >-
+            Every write waits for a round trip. Check the network, and the processors of both members.
+          runbook_url: docs/runbook.md#net-rtt
+
+      - alert: CairnProcessorStarved
+        expr: cairn_event_loop_delay_p99_seconds{job=~".*(cairn|etcd).*"} > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} waits for the processor.
+          description: >-
+            All its requests are slow. Remove its CPU limit, or move other work away from its machine.
+          runbook_url: docs/runbook.md#cpu-starved
+
+      - alert: CairnWritesFailing
+        expr: rate(etcd_server_proposals_failed_total{job=~".*(cairn|etcd).*"}[5m]) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Writes through {{ $labels.instance }} of {{ $labels.job }} fail.
+          description: They time out, or the leader changes while they wait. Run cairn doctor.
+          runbook_url: docs/runbook.md#load-proposals-failed
+
+      # Streams are left out: a watch ends with an error whenever its client goes away.
+      - alert: CairnRequestsFailing
+        expr: |
+          sum by (cluster, namespace, job) (
+            rate(grpc_server_handled_total{job=~".*(cairn|etcd).*", grpc_type="unary",
+              grpc_code=~"Unknown|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m])
+          )
+          / sum by (cluster, namespace, job) (
+            rate(grpc_server_handled_total{job=~".*(cairn|etcd).*", grpc_type="unary"}[5m])
+          )
+          > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail.
+          description: These are faults of the cluster, not mistakes of its clients. Run cairn doctor.
+          runbook_url: docs/runbook.md#load-grpc-errors
+
+      - alert: CairnOverloaded
+        expr: |
+          sum by (cluster, namespace, job, instance) (
+            rate(cairn_limit_exceeded_total{job=~".*(cairn|etcd).*", limit=~"waiting-requests|pending-writes|pending-reads"}[2m])
+          ) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The member {{ $labels.instance }} of {{ $labels.job }} refuses requests because it is overloaded.
+          description: The labels of cairn_requests_shed_total name the client and the prefix that cause it.
+          runbook_url: docs/runbook.md#load-shedding
+
+      - alert: CairnWatchersSlow
+        expr: etcd_debugging_mvcc_slow_watcher_total{job=~".*(cairn|etcd).*"} > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Watchers of {{ $labels.instance }} of {{ $labels.job }} do not keep up.
+          description: Their clients act on old data. Find the client that does not read its watches.
+          runbook_url: docs/runbook.md#watch-slow
+
+      - alert: CairnFilesNearlyUsed
+        expr: os_fd_used{job=~".*(cairn|etcd).*"} / os_fd_limit{job=~".*(cairn|etcd).*"} > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The member {{ $labels.instance }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of
+            its file descriptors.
+          description: >-
+            At the limit it accepts no connection. Raise the limit, or find the client that opens so many.
+          runbook_url: docs/runbook.md#fd-limit
+
+      - alert: CairnConnectionException
+        expr: increase(cairn_connection_exceptions_total{job=~".*(cairn|etcd).*"}[1h]) > 0
+        labels:
+          severity: info
+        annotations:
+          summary: A bug closed a connection of {{ $labels.instance }} of {{ $labels.job }}.
+          description: The member continues. Please report the line of its log that has the stack.
+          runbook_url: docs/operations.md#metrics
+
+  - name: cairn-backup
+    rules:
+      # Remove this alert if you back up in another way.
+      - alert: CairnBackupMissing
+        expr: |
+          count by (cluster, namespace, job) (cairn_device_full{job=~".*(cairn|etcd).*"})
+          unless on (cluster, namespace, job)
+          label_replace(up{job=~".*(cairn|etcd).*", job=~".*-backup"}, "job", "$1", "job", "(.*)-backup")
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.job }} has no backup that Prometheus knows.
+          description: >-
+            Run cairn backup with --listen-metrics, and scrape it in the job {{ $labels.job }}-backup.
+          runbook_url: docs/runbook.md#backup-none
+
+      - alert: CairnBackupDown
+        expr: up{job=~".*(cairn|etcd).*", job=~".*-backup"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The backup {{ $labels.job }} does not answer.
+          description: New writes are not backed up. Read the last line of its output.
+          runbook_url: docs/runbook.md#backup-old
+
+      # The age is infinite until the first full snapshot is stored.
+      - alert: CairnBackupBehind
+        expr: |
+          cairn_backup_recovery_point_age_seconds{job=~".*(cairn|etcd).*"}
+          - cairn_backup_flush_interval_seconds{job=~".*(cairn|etcd).*"}
+          > 60
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: The backup {{ $labels.job }} is behind its cluster.
+          description: A restore would lose the newest writes. Its page /health says why.
+          runbook_url: docs/runbook.md#backup-old
+
+      - alert: CairnBackupNotVerified
+        expr: |
+          (time() - cairn_backup_last_verified_timestamp_seconds{job=~".*(cairn|etcd).*"})
+          / cairn_backup_verify_interval_seconds{job=~".*(cairn|etcd).*"}
+          > 3
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: No test restore of {{ $labels.job }} has passed for three intervals.
+          description: The backup may not restore, and nothing old is deleted. Run cairn backup verify.
+          runbook_url: docs/runbook.md#backup-broken
+
+      - alert: CairnBackupFailing
+        expr: cairn_backup_alarm{job=~".*(cairn|etcd).*", part!="accident"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup {{ $labels.job }} has the alarm "{{ $labels.part }}".
+          description: It keeps trying. Its page /health and the ALARM lines of its output say what to do.
+          runbook_url: docs/backup.md#when-something-goes-wrong
+
+      - alert: CairnBackupSawAccident
+        expr: cairn_backup_alarm{job=~".*(cairn|etcd).*", part="accident"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The backup {{ $labels.job }} has seen its cluster lose data.
+          description: >-
+            The revision fell, or most keys vanished. cairn backup status prints the flags that restore the
+            last good point.
+          runbook_url: docs/backup.md#accidents-and-pins
+
+      # The timeline is 0 while the backup starts.
+      - alert: CairnBackupNewTimeline
+        expr: |
+          max by (cluster, namespace, job) (cairn_backup_timeline{job=~".*(cairn|etcd).*"})
+          - min by (cluster, namespace, job) (
+            min_over_time((cairn_backup_timeline{job=~".*(cairn|etcd).*"} > 0)[1h:10s])
+          )
+          > 0
+        labels:
+          severity: info
+        annotations:
+          summary: The backup {{ $labels.job }} has begun a new timeline.
+          description: >-
+            That is expected after a restore. Otherwise some revisions cannot be restored, and its output says
+            why.
+          runbook_url: docs/backup.md#when-something-goes-wrong
+
+  - name: cairn-journal
+    rules:
+      - alert: CairnJournalUnavailable
+        expr: cairn_journal_available{job=~".*(cairn|etcd).*"} == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: The replica {{ $labels.instance }} of {{ $labels.job }} cannot use its database.
+          description: >-
+            Writes and linearizable reads time out. Do not restart the replica. cairn_journal_failing and
+            cairn doctor name the reason.
+          runbook_url: docs/runbook.md#replicas-on-postgresql
+
+      - alert: CairnJournalStopped
+        expr: cairn_journal_stopped{job=~".*(cairn|etcd).*"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The database of {{ $labels.job }} has lost acknowledged writes.
+          description: >-
+            The cluster has stopped. Keep every data directory, because it may be the newest copy, and run
+            cairn journal status.
+          runbook_url: docs/runbook.md#journal-lost-rows
+
+      - alert: CairnJournalCutOff
+        expr: |
+          (
+            cairn_journal_leader_reachable{job=~".*(cairn|etcd).*"}
+            and cairn_journal_available{job=~".*(cairn|etcd).*"} == 1
+          ) == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The replica {{ $labels.instance }} of {{ $labels.job }} reaches the database, but not the leader.
+          description: Its writes and linearizable reads time out. Repair the network between the replicas.
+          runbook_url: docs/runbook.md#journal-cut-off
+
+      - alert: CairnJournalLagging
+        expr: cairn_journal_lag_rows{job=~".*(cairn|etcd).*"} > 1000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The replica {{ $labels.instance }} of {{ $labels.job }} is {{ $value | humanize }} rows behind.
+          description: Its watches and serializable reads are late. Check its disk and its processor.
+          runbook_url: docs/runbook.md#journal-lagging
+
+      - alert: CairnJournalSlow
+        expr: |
+          histogram_quantile(0.5, sum by (cluster, namespace, job, instance, le) (
+            rate(cairn_journal_append_duration_seconds_bucket{job=~".*(cairn|etcd).*"}[5m])
+          )) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Commits of {{ $labels.job }} take {{ $value | humanizeDuration }}.
+          description: >-
+            Every write and linearizable read waits for one. Look at the database, its standby and the
+            network.
+          runbook_url: docs/runbook.md#journal-slow
+
+      # The log has more than 2 GiB, and more than six times the data.
+      - alert: CairnJournalLogGrowing
+        expr: |
+          max by (cluster, namespace, job) (cairn_journal_table_bytes{job=~".*(cairn|etcd).*", table="log"})
+          / clamp_min(
+            6 * max by (cluster, namespace, job) (etcd_mvcc_db_total_size_in_bytes{job=~".*(cairn|etcd).*"}),
+            2 * 1024 ^ 3
+          )
+          > 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: The log of {{ $labels.job }} in the database keeps growing.
+          description: It is not trimmed, or an old transaction keeps its space. Run cairn journal status.
+          runbook_url: docs/runbook.md#journal-not-trimmed
+
+      - alert: CairnJournalSnapshotsFailing
+        expr: increase(cairn_journal_snapshot_failures_total{job=~".*(cairn|etcd).*"}[15m]) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The replica {{ $labels.instance }} of {{ $labels.job }} cannot save snapshots or trim the log.
+          description: >-
+            The log in the database grows, and new replicas start slowly. The log of the replica has the
+            error.
+          runbook_url: docs/runbook.md#journal-not-trimmed

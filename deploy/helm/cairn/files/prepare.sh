@@ -1,0 +1,23 @@
+# Runs before each member, replica and backup. It holds the pod while an operator works on its volume, and gives
+# a member that has lost its volume a new id. It must never delete anything, or let a new cluster form (decision 198).
+set -eu
+
+case " ${HOLD:-} " in
+*" all "* | *" $POD_NAME "*)
+  echo "$POD_NAME is held. To release it, delete the ConfigMap $RELEASE-hold and then this pod."
+  trap 'exit 1' TERM
+  while :; do sleep 1; done
+  ;;
+esac
+
+# Only a member of a Raft cluster that has formed has this value.
+[ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = existing ] || exit 0
+# cairn heal keeps its note in this place until it has finished.
+[ ! -e "$ETCD_DATA_DIR/member" ] || [ -e "$ETCD_DATA_DIR/cairn-heal.json" ] || exit 0
+
+echo "The cluster has formed before, and the volume of $POD_NAME has no data. Joining again under a new id."
+mkdir -p -m 700 "$ETCD_DATA_DIR"
+cairn heal --data-dir "$ETCD_DATA_DIR" --peer-urls "$ETCD_INITIAL_ADVERTISE_PEER_URLS" --server cairn && exit 0
+echo "$POD_NAME stays stopped until the other members have a quorum, and Kubernetes tries again."
+echo 'If most volumes are lost for good, follow "Restore everything" in docs/kubernetes.md.'
+exit 1

@@ -1,0 +1,38 @@
+{{- /* Refuses values that would harm the cluster or could never work. It makes no object. */ -}}
+{{- $name := include "cairn.name" . }}
+{{- $isRaft := eq .Values.engine "raft" }}
+
+{{- if or (gt (len $name) 45) (hasSuffix "-backup" $name) (not (regexMatch "^[a-z][a-z0-9-]*$" $name)) }}
+{{- fail (printf "choose another release name: %s must begin with a letter, have at most 45 characters and no dot, and not end in -backup" $name) }}
+{{- end }}
+{{- if and $isRaft (not (has (int .Values.replicas) (list 1 3 5))) }}
+{{- fail "with engine=raft, replicas must be 1, 3 or 5" }}
+{{- end }}
+{{- if eq $isRaft (not (empty .Values.postgresql.url)) }}
+{{- fail "set both engine=postgresql and postgresql.url, or neither" }}
+{{- end }}
+{{- if regexMatch "://[^/@]*:[^/]*@|[?&]password=" .Values.postgresql.url }}
+{{- fail "postgresql.url contains a password, which everybody who can read pods would see: put it in a Secret, and name that in postgresql.passwordSecret" }}
+{{- end }}
+{{- if and (ne .Values.tls.source "secrets") (or .Values.tls.memberSecret .Values.tls.clientSecret) }}
+{{- fail "tls.memberSecret and tls.clientSecret need tls.source=secrets" }}
+{{- end }}
+{{- range .Values.extraArgs }}
+{{- if regexMatch "^--(force-new-cluster|initial-(cluster|advertise)|discovery|name|data-dir|wal-dir|config-file|journal)" . }}
+{{- fail (printf "extraArgs: %s could start a second cluster or lose data. To recover a cluster, see \"Repairs\" in docs/kubernetes.md" .) }}
+{{- end }}
+{{- end }}
+
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-formed" $name) }}
+{{- $members := include "cairn.members" $ }}
+{{- if ne (default $members .data.members) $members }}
+{{- fail (printf "the cluster has formed as %q, and these values ask for %q. Set engine, replicas, tls.enabled and clusterDomain as they were. To change them, install another release and restore a snapshot into it (docs/kubernetes.md)" .data.members $members) }}
+{{- end }}
+{{- $hasVolume := false }}
+{{- range $n := until (int $.Values.replicas) }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $n) }}{{ $hasVolume = true }}{{ end }}
+{{- end }}
+{{- if and $isRaft $.Release.IsInstall (not $hasVolume) }}
+{{- fail (printf "a cluster of this name has run here, and its volumes are gone. To begin an empty one, first run: kubectl -n %s delete configmap %s-formed" $.Release.Namespace $name) }}
+{{- end }}
+{{- end }}

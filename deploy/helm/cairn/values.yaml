@@ -1,0 +1,125 @@
+# The settings of the chart. docs/kubernetes.md explains them.
+# Those marked "fixed" cannot change once the cluster has formed: the chart refuses such an upgrade.
+
+image:
+  # The image is published nowhere. Push it to your registry and name it here, or load it on every node.
+  repository: localhost/cairn/etcd
+  tag: 3.7.4-cairn.0.1.0
+  # sha256:...; it replaces the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# raft: the members keep the data on their volumes. postgresql: the database keeps it. Fixed.
+engine: raft
+# With raft: 1, 3 or 5, and fixed. With postgresql: any number, at any time.
+replicas: 3
+# Fixed with raft.
+clusterDomain: cluster.local
+
+postgresql:
+  # As psql takes it, without the password: postgres://cairn@db-rw/app?sslmode=verify-full
+  url: ""
+  schema: ""
+  # standby, storage or single-copy (docs/postgres.md).
+  durability: standby
+  # The Secret with the password, and its key.
+  passwordSecret: ""
+  passwordKey: password
+  # A Secret whose ca.crt is the authority of the database.
+  caSecret: ""
+
+# The volume of each member or replica. Kubernetes refuses a later change; see "Larger volumes".
+storage:
+  # At least three times quotaBytes.
+  size: 8Gi
+  # Empty for the default class.
+  className: ""
+
+quotaBytes: 2147483648
+# How much history is kept, such as 1h. Leave it empty under kube-apiserver, which compacts by itself.
+# If nothing compacts, the history fills the quota.
+autoCompactionRetention: ""
+# More flags of etcd, such as --log-level=warn.
+extraArgs: []
+
+tls:
+  # For clients and between members; both need a certificate. Fixed with raft.
+  enabled: true
+  # generated: helm makes the certificates once, for ten years. Not for Argo CD or helm template.
+  # certManager: cert-manager issues and renews them.
+  # secrets: you provide memberSecret and clientSecret.
+  source: generated
+  # Secrets with ca.crt, tls.crt and tls.key.
+  memberSecret: ""
+  clientSecret: ""
+  # With certManager: the name, kind and group of your issuer. Every certificate that it signs is accepted
+  # as a client. Empty for an authority of this cluster alone.
+  issuerRef: {}
+  # More DNS names under which clients reach the members.
+  extraNames: []
+
+backup:
+  enabled: true
+  # Used unless s3.url is set. The claim stays when the release is uninstalled.
+  volume:
+    size: 20Gi
+    className: ""
+    existingClaim: ""
+  s3:
+    # s3://BUCKET/PREFIX
+    url: ""
+    endpoint: ""
+    region: ""
+    # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty for the role of the service account.
+    credentialsSecret: ""
+    # A Secret whose ca.crt is the authority of the endpoint.
+    caSecret: ""
+  # A Secret whose backup.key is an identity of age. Keep a copy outside Kubernetes: without it, nothing restores.
+  encryptionKeySecret: ""
+  # More flags of cairn backup run, such as --window=72h.
+  extraArgs: []
+  # Of the pod's service account, such as the role that may write to the bucket.
+  serviceAccountAnnotations: {}
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+
+# These need the Prometheus Operator.
+monitoring:
+  podMonitor: false
+  prometheusRule: false
+  # The labels by which your Prometheus selects both.
+  labels: {}
+  # The address of your copy of Cairn's repository, under which docs/runbook.md is found.
+  runbookBaseUrl: ""
+  # Names of alerts.
+  disabledAlerts: []
+
+# Cairn fits its own limits to the memory limit. A CPU limit would delay heartbeats.
+resources:
+  requests:
+    cpu: 250m
+    memory: 512Mi
+  limits:
+    memory: 2Gi
+
+# required: one member per node. preferred: for a trial on fewer nodes, where one node can take the cluster down.
+antiAffinity: required
+# These four apply to all pods.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+# On OpenShift, set the three ids to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Otherwise the kubelet walks all files at each start, and opens them to the group.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
