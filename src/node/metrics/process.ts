@@ -204,14 +204,12 @@ function registerLoop(metrics: MetricsRegistry): IntervalHistogram {
     () => beyond(loop.percentile(99)),
   );
   gauge("cairn_event_loop_longest_block_seconds", "Longest block of the event loop since the start.", () => {
-    // Names are rendered in order, and this one is the last that needs the histogram's total, so it starts
-    // the next interval.
     longest = Math.max(longest, loop.count === 0 ? 0 : beyond(loop.max));
-    loop.reset();
     return longest;
   });
   gauge("cairn_event_loop_block_seconds_max", "Longest block of the event loop since the last scrape.", () =>
     loop.count === 0 ? 0 : beyond(loop.max),
   );
+  metrics.afterScrape(() => loop.reset());
   return loop;
 }

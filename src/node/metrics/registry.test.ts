@@ -137,3 +137,14 @@ test("CAIRN_VERSION is the version of the package", () => {
   const json: unknown = JSON.parse(readFileSync(root, "utf8"));
   assert.ok(typeof json === "object" && json !== null && "version" in json && json.version === CAIRN_VERSION);
 });
+
+test("a peek leaves the figures since the last scrape to the next scrape", () => {
+  const metrics = new MetricsRegistry();
+  let longest = 7;
+  metrics.observed("gauge", "longest", "Since the last scrape.", () => longest);
+  metrics.afterScrape(() => {
+    longest = 0;
+  });
+  const values = [true, false, false].map((isPeek) => /^longest (\d)/m.exec(metrics.text(isPeek))![1]);
+  assert.deepEqual(values, ["7", "7", "0"]);
+});

@@ -97,6 +97,7 @@ class Family {
 }
 
 export class MetricsRegistry implements Metrics {
+  readonly #resets: (() => void)[] = [];
   readonly #families = new Map<string, Family>();
   #sorted: Family[] = [];
 
@@ -157,9 +158,16 @@ export class MetricsRegistry implements Metrics {
     }
   }
 
-  text(): string {
+  /** Calls `reset` after each scrape, for figures that cover the time since the last one. */
+  afterScrape(reset: () => void): void {
+    this.#resets.push(reset);
+  }
+
+  /** A peek leaves the figures "since the last scrape" to the next real one. */
+  text(isPeek = false): string {
     let all = "";
     for (const lines of this.render()) all += lines;
+    if (!isPeek) for (const reset of this.#resets) reset();
     return all;
   }
 

@@ -202,11 +202,11 @@ function versionHandler(source: HealthSource): Handler {
 
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 
-/** Accepts any method, like promhttp. Compression runs in the thread pool. */
+/** Accepts any method, like promhttp. Compression runs in the thread pool. `?peek` is for the dashboard's plots. */
 export function metricsHandler(options: Pick<HttpOptions, "metrics" | "processMetrics">): Handler {
   return (request, response) => {
     options.processMetrics?.scrapeStarted();
-    const text = options.metrics.text();
+    const text = options.metrics.text(request.url?.endsWith("?peek"));
     options.processMetrics?.scrapeEnded();
     response.setHeader("Content-Type", METRICS_TYPE);
     if (!acceptsGzip(request)) {
