@@ -13,6 +13,7 @@ import type { WatchPacer } from "../member/watch-pacer.ts";
 import type { Method, MethodTable } from "../ports/call.ts";
 import type { Passwords } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
+import { LOAD_PATH } from "../wire/load.ts";
 import { AuthService } from "./auth.ts";
 import { identifying } from "./caller-gate.ts";
 import { ClusterService } from "./cluster.ts";
@@ -24,6 +25,7 @@ import { Headers } from "./headers.ts";
 import type { HealthService } from "./health.ts";
 import { KvService } from "./kv.ts";
 import { LeaseService } from "./lease.ts";
+import { LoadCounter } from "./load.ts";
 import { lockMethods } from "./lock.ts";
 import { MaintenanceService } from "./maintenance.ts";
 import { FLOWS } from "./request-flow.ts";
@@ -56,8 +58,9 @@ export function methodTable(
   // Locks and elections do not wait in flows: if the removal of a key were refused there, a client that has left
   // would own the lock for as long as its lease lives.
   const unqueued = new Map<string, Method>();
+  const load = new LoadCounter(replica.clock);
   const methods: [string, Method][] = [
-    ...new KvService(parts, headers, memory).methods(),
+    ...new KvService(parts, headers, memory).methods().map((method) => load.counting(method)),
     ...watchMethods(parts, headers),
     ...new LeaseService(parts, headers).methods(),
     ...new ClusterService(parts, headers).methods(),
@@ -73,6 +76,7 @@ export function methodTable(
       identifying(parts.callers, reasons.guard(answeringCorruption(replica, gate.guard(path, method)))),
     ),
     ...health.methods().map(([path, method]) => gate.guard(path, method)),
+    identifying(parts.callers, [LOAD_PATH, load.method(parts.callers)]),
   ];
   const queue = new FairQueue({
     clock: replica.clock,

@@ -1,5 +1,6 @@
 // The Maintenance service. Status, hashKv, defragment and snapshot concern the member that answers: use a
 // client with one endpoint.
+import { EMPTY, utf8FromBytes } from "../../base/bytes.ts";
 import {
   AlarmAction,
   type AlarmResponse,
@@ -27,6 +28,7 @@ import {
   type SnapshotResponse,
   type StatusResponse,
 } from "../../wire/generated/etcdserverpb.ts";
+import { LOAD_PATH, type LoadReport } from "../../wire/load.ts";
 import type { CallOptions, Rpc } from "../transport/rpc.ts";
 
 const PATH = "/etcdserverpb.Maintenance/";
@@ -72,6 +74,14 @@ export class Maintenance {
 
   async status(options?: CallOptions): Promise<StatusResponse> {
     return await this.#rpc.unary(`${PATH}Status`, encodeStatusRequest({}), decodeStatusResponse, options);
+  }
+
+  /**
+   * The prefixes and callers with the most requests to this member in the last minute. Needs the role root. Only
+   * Cairn has this method: etcd answers with the code Unimplemented.
+   */
+  async load(options?: CallOptions): Promise<LoadReport> {
+    return JSON.parse(await this.#rpc.unary(LOAD_PATH, EMPTY, (bytes) => utf8FromBytes(bytes), options));
   }
 
   async defragment(options?: CallOptions): Promise<DefragmentResponse> {
