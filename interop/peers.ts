@@ -62,6 +62,7 @@ const peers = {
   // Has the module versions of kube-apiserver, so that Go reuses what it compiled for that.
   envtest: { module: "interop/envtest", package: ".", isTest: true, coldSeconds: 120 },
   informer: { module: "interop/apiserver", package: "./informer", coldSeconds: 120 },
+  "kube-descriptors": { module: "interop/apiserver", package: "./descriptors", coldSeconds: 120 },
 } as const satisfies Record<string, Peer>;
 
 export type PeerName = keyof typeof peers;

@@ -10,26 +10,37 @@ import type { Page } from "playwright-core";
 import { Client } from "../../src/client/client.ts";
 import { leafInPem } from "../../src/node/x509/certificate.ts";
 import { caller } from "../../src/tools/dashboard/testing/caller.ts";
+import { storedObject } from "../../src/tools/dashboard/testing/objects.ts";
 import { enableUsers } from "../../src/tools/dashboard/testing/users.ts";
+import { type BackupProcess, withBackup } from "../lib/backup.ts";
 import { needsChromium, photograph, press, withPage } from "../lib/browser.ts";
-import { type Case, equal, match, type Settings, withBoth } from "../lib/case.ts";
+import { type Case, check, equal, match, type Settings, withBoth, withServer } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import { endWithRun } from "../lib/children.ts";
 import type { Cluster, ClusterMember } from "../lib/cluster.ts";
 import { times, underLoad, withCluster } from "../lib/cluster-case.ts";
 import { runCommand } from "../lib/command.ts";
-import { fillForTour, tourOfScans, tourOfValues, tourOfWrites } from "../lib/dashboard-tour.ts";
+import { compareWithCodecs, compareWithKubectl, writeObjects } from "../lib/dashboard-objects.ts";
+import {
+  fillForTour,
+  tourOfForbiddenSecret,
+  tourOfScans,
+  tourOfValues,
+  tourOfWrites,
+} from "../lib/dashboard-tour.ts";
+import { Kubernetes } from "../lib/kubernetes.ts";
 import { makeRunDir, projectRoot } from "../lib/paths.ts";
+import { freePort } from "../lib/ports.ts";
 import { readTls, type Server } from "../lib/server.ts";
 
 const CAIRN = { label: "cairn", argv: [join(projectRoot, "bin", "cairn")] };
 const MEASURE_MILLIS = 30_000;
 
-const withDashboard = (scheme: string) => ({
+const withDashboard = (scheme: string, ...flags: string[]) => ({
   logLevel: "info",
-  extra: [`--listen-dashboard-url=${scheme}://127.0.0.1:0`, "--dashboard-allow-writes"],
+  extra: [`--listen-dashboard-url=${scheme}://127.0.0.1:0`, "--dashboard-allow-writes", ...flags],
 });
-const urlOf = ({ server }: ClusterMember): string =>
+const urlOf = ({ server }: Pick<ClusterMember, "server">): string =>
   match(server.log(), /serving the dashboard","url":"([^"]+)/, "the log")[1]!;
 
 async function throughLossOfLeader({ quick }: Settings, cluster: Cluster): Promise<void> {
@@ -43,6 +54,8 @@ async function throughLossOfLeader({ quick }: Settings, cluster: Cluster): Promi
       const painted =
         "new Promise((done) => new PerformanceObserver((list) => list.getEntriesByName('first-contentful-paint').forEach((paint) => done(paint.startTime))).observe({ type: 'paint', buffered: true }))";
       console.log(`        first paint: ${await page.evaluate(painted)} ms`);
+      await press(page, "", /^Cairn, API 3\.7/);
+      await page.locator(".busy", { hasText: /^127\.0\.0\.1.*writes/ }).waitFor();
       if (!quick) {
         await measureCost(page, serving.server, "under load");
         await photograph(page, "overview");
@@ -103,6 +116,7 @@ async function behindTls(): Promise<void> {
     const member = cluster.members[0]!;
     const client = new Client({ endpoints: member.server.clientUrl, tls: files });
     await client.put("app/a", "1");
+    await client.put("app/db", storedObject("Secret", "db", "hunter2"));
     await enableUsers(client, user);
     await client.close();
     const using = (options: object) => caller(urlOf(member), { cluster: member.name }, options);
@@ -116,18 +130,35 @@ async function behindTls(): Promise<void> {
     );
     assert.notEqual(overview.verdict.status, "critical", overview.verdict.text);
     equal((await call("value", { key: "app/a" })).text, "1", "a permitted key");
+    equal((await call("value", { key: "app/db", reveal: true })).format, "hidden", "a forbidden Secret");
     await assert.rejects(call("list"), { kind: "denied" });
+    equal((await call("load")).callers, [], "the callers that a user sees");
     await assert.rejects(call("write", { action: "put", key: "app/b" }), { kind: "denied" });
     const root = await call("login", { user: "root", password: "root" });
     equal((await call("list", root)).rows.length, 1, "root's folders");
+    const load = await call("load", root);
+    equal(
+      load.missing.map(({ reason }) => reason),
+      ["elsewhere", "elsewhere"],
+      "members whose load is not read",
+    );
+    check(
+      load.callers.some(({ name }) => name === `${user}@127.0.0.1`),
+      JSON.stringify(load),
+    );
     const nameless = using(readTls({ ...tls, clientCert: tls.proxyCert, clientKey: tls.proxyKey }));
     await assert.rejects(nameless("list"), { kind: "denied" });
     await assert.rejects(nameless("list", root), { kind: "login" });
   };
-  await withCluster(times(3, CAIRN), body, { ...withDashboard("https"), tls });
+  await withCluster(times(3, CAIRN), body, { ...withDashboard("https", "--dashboard-forbid-secrets"), tls });
 }
 
-async function twoClusters({ quick }: Settings, real: Server, ours: Server): Promise<void> {
+async function twoClusters(
+  { quick }: Settings,
+  real: Server,
+  ours: Server,
+  backup: BackupProcess,
+): Promise<void> {
   const [open, closed] = [real, ours].map(
     (server) => new Client({ endpoints: server.clientUrl, tls: readTls(server.options.tls!) }),
   ) as [Client, Client];
@@ -135,11 +166,13 @@ async function twoClusters({ quick }: Settings, real: Server, ours: Server): Pro
   await closed.put("app/only-here", "1");
   await enableUsers(closed, "ada");
   const [a, b] = [real.options.tls!, ours.options.tls!];
+  const backupUrl = `127.0.0.1:${await freePort()}`;
+  backup.start([...real.clientFlags, `--listen-metrics=${backupUrl}`]);
   const child = spawn(
     CAIRN.argv[0]!,
     [
-      ...["dashboard", "--listen=127.0.0.1:0", "--allow-writes"],
-      `--cluster=etcd=${real.clientUrl},cacert=${a.ca},cert=${a.clientCert},key=${a.clientKey}`,
+      ...["dashboard", "--listen=127.0.0.1:0", "--allow-writes", "--forbid-secrets"],
+      `--cluster=etcd=${real.clientUrl},cacert=${a.ca},cert=${a.clientCert},key=${a.clientKey},backup=${backupUrl}`,
       `--cluster=cairn=${ours.clientUrl},cacert=${b.ca},cert=${b.proxyCert},key=${b.proxyKey}`,
     ],
     { detached: true },
@@ -152,6 +185,13 @@ async function twoClusters({ quick }: Settings, real: Server, ours: Server): Pro
   )[0];
   await withPage(link, async (page) => {
     await press(page, "", /^leader$/);
+    await press(page, "", /^etcd 3\.7/);
+    await press(page, "", "etcd does not count prefixes");
+    await press(page, "", /^healthy$/, 120_000);
+    await photograph(page, "etcd");
+    await backup.stop();
+    await press(page, "", "backup unreachable");
+    await tourOfForbiddenSecret(page);
     await tourOfScans(page);
     if (!quick) await tourOfWrites(page, open);
     await press(page, "g ArrowDown", "Members");
@@ -166,11 +206,35 @@ async function twoClusters({ quick }: Settings, real: Server, ours: Server): Pro
   await Promise.all([open.close(), closed.close()]);
 }
 
+async function kubernetesObjects(server: Server, dir: string): Promise<void> {
+  const kubernetes = await Kubernetes.start([server], dir);
+  try {
+    const url = urlOf({ server });
+    const call = caller(url, { cluster: (await caller(url, {})("setup")).clusters[0] });
+    const resources = await writeObjects(kubernetes);
+    await compareWithKubectl(kubernetes, resources, call);
+  } finally {
+    await kubernetes.stop();
+  }
+}
+
 export const dashboardCases: readonly Case[] = [
   {
     name: "dashboard: the command serves etcd and Cairn side by side",
     cannotRun: needsChromium,
-    run: (settings) => withBoth(CAIRN, { tls: true }, (real, ours) => twoClusters(settings, real, ours)),
+    run: (settings) =>
+      withBoth(CAIRN, { tls: true }, (real, ours) =>
+        withBackup([], (backup) => twoClusters(settings, real, ours, backup)),
+      ),
+  },
+  {
+    name: "dashboard: objects of a real kube-apiserver read as kubectl shows them",
+    limitMs: 600_000,
+    run: () => withServer(CAIRN, withDashboard("http"), kubernetesObjects),
+  },
+  {
+    name: "dashboard: random objects of every kind read as Kubernetes' codecs write them",
+    run: compareWithCodecs,
   },
   { name: "dashboard: a member gives each certificate and user only its own rights", run: behindTls },
   {

@@ -23,7 +23,11 @@ export async function fillForTour(client: Client, keys: number): Promise<void> {
         });
     }),
   );
-  await client.put("/registry/pods/shop/web-0", storedObject("Pod", "web-0", "nginx:1.27"));
+  for (const [image, manager] of [
+    ["nginx:1.26", "helm"],
+    ["nginx:1.27", "kubectl"],
+  ] as const)
+    await client.put("/registry/pods/shop/web-0", storedObject("Pod", "web-0", image, manager));
   await client.put("/registry/secrets/shop/db", storedObject("Secret", "db", "hunter2"));
   for (const replicas of [2, 3]) await client.put("app/settings", settings(replicas));
   await client.put(`odd/${MARKUP}`, MARKUP, { lease: (await client.lease.grant(3600)).id });
@@ -41,11 +45,19 @@ async function openPrefix(page: Page, prefix: string, first: string | RegExp): P
 
 export async function tourOfValues(page: Page): Promise<void> {
   await openPrefix(page, "/registry/pods/shop/", "web-0");
-  await press(page, "j Enter", "nginx:1.27");
-  await photograph(page, "pod");
+  await press(page, "j Enter", "image: nginx:1.27");
+  equal(await page.getByText("manager").count(), 0, "managed fields in the value");
+  await press(page, "m", "manager: kubectl");
+  await press(page, "h", "Managed fields have changed");
+  equal(
+    await page.locator(".diff ins").allTextContents(),
+    ["+   - image: nginx:1.27"],
+    "the folded difference",
+  );
+  await press(page, "m", "manager: helm");
   await openPrefix(page, "/registry/secrets/shop/", /^db$/);
   await press(page, "j Enter", "This is a Secret");
-  await press(page, "s", "hunter2");
+  await press(page, "s", btoa("hunter2"));
   await openPrefix(page, "odd/", MARKUP);
   await press(page, "j Enter", "28 B");
   equal(await page.textContent(".code"), MARKUP, "markup is shown as text");
@@ -57,6 +69,13 @@ export async function tourOfValues(page: Page): Promise<void> {
   await press(page, "?", "Up one folder");
   await photograph(page, "help");
   await page.keyboard.press("Escape");
+}
+
+export async function tourOfForbiddenSecret(page: Page): Promise<void> {
+  await openPrefix(page, "/registry/secrets/shop/", /^db$/);
+  await press(page, "j Enter", "never to show its content");
+  equal(await page.getByText(/Show Secret|Download|Delete/).count(), 0, "buttons of a forbidden Secret");
+  await photograph(page, "secret");
 }
 
 export async function tourOfWrites(page: Page, client: Client): Promise<void> {

@@ -8,6 +8,9 @@ import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server as Listener } from "node:net";
 import { join } from "node:path";
 import { WebSocket } from "ws";
+import { Client } from "../../src/client/client.ts";
+import { caller } from "../../src/tools/dashboard/testing/caller.ts";
+import { storedObject } from "../../src/tools/dashboard/testing/objects.ts";
 import { makeKey, PROMPT } from "./backup.ts";
 import { check, equal, match, withServer } from "./case.ts";
 import { mustRun, runCommand } from "./command.ts";
@@ -192,6 +195,15 @@ async function prints(argv: readonly string[], output: RegExp): Promise<void> {
   match(stdout + stderr, output, argv.join(" "));
 }
 
+async function kubernetesObject(server: Server, dashboard: string): Promise<void> {
+  const client = new Client({ endpoints: server.clientUrl, timeoutMillis: 50_000 });
+  await client.put("pod", storedObject("Pod", "web-0", "nginx:1.28"));
+  await client.close();
+  const call = caller(dashboard, {});
+  const { text } = await call("value", { cluster: (await call("setup")).clusters[0], key: "pod" });
+  match(text, /image: nginx:1.28/, "Kubernetes' descriptors");
+}
+
 async function tools(program: Programs): Promise<void> {
   const dashboard = `127.0.0.1:${await freePort()}`;
   const options = { extra: [`--listen-dashboard-url=http://${dashboard}`], readyTimeoutMs: 180_000 };
@@ -200,6 +212,7 @@ async function tools(program: Programs): Promise<void> {
     match(await server.httpText("/", `http://${dashboard}`), /<script/, "the page of the dashboard");
     for (const [line, output] of ETCDCTL_LINES)
       await prints(program("etcdctl", ...server.clientFlags, ...PATIENT, ...line.split(" ")), output);
+    await kubernetesObject(server, `http://${dashboard}`);
     await prints(program("cairn", "dashboard", ...server.clientFlags, `--listen=${dashboard}`), /in use/);
     await prints(program("cairn", "lab", "status", `--dir=${dir}/lab`), /no lab runs/);
     await doctor(program, server, dir);

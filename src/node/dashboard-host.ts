@@ -3,17 +3,30 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
+type Member = {
+  readonly id: bigint;
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
+  readonly isLearner: boolean;
+};
+
 export type DashboardHost = {
   readonly name: string;
   readonly endpoint: string;
   readonly writable: boolean;
+  readonly forbidsSecrets: boolean;
+  /** The --listen-metrics of the cluster's backup, or "". */
+  readonly backupUrl: string;
   /** Names under which the page may be opened without TLS, beside addresses and localhost. */
   readonly hosts: readonly string[];
   /** Paths, or "". They only serve to reach the other members' figures. */
   readonly files: { readonly cacert: string; readonly cert: string; readonly key: string };
   /** A gRPC connection to this member, as the client whose verified certificate has this common name. */
   dial(commonName: string | undefined): Duplex;
-  metricsText(): string;
+  /** A peek does not end the interval of the figures "since the last scrape". */
+  metricsText(isPeek: boolean): string;
+  members(): { readonly clusterId: bigint; readonly members: readonly Member[] };
   isAuthEnabled(): boolean;
 };
 

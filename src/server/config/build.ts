@@ -162,6 +162,8 @@ export function buildConfig(input: BuildInput): Config {
     unsafeNoFsync: values.bool("unsafe-no-fsync"),
     tracing: tracing(values),
     dashboardAllowWrites: values.bool("dashboard-allow-writes"),
+    dashboardBackupUrl: values.text("dashboard-backup-url"),
+    dashboardForbidSecrets: values.bool("dashboard-forbid-secrets"),
     enablePprof: values.bool("enable-pprof") || logging.level === "debug",
     metricsExtensive: values.text("metrics") === "extensive",
     logging,

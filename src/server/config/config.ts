@@ -104,6 +104,8 @@ export type Config = {
   /** None or one. */
   readonly listenDashboardUrls: readonly EndpointUrl[];
   readonly dashboardAllowWrites: boolean;
+  readonly dashboardBackupUrl: string;
+  readonly dashboardForbidSecrets: boolean;
   readonly advertisePeerUrls: readonly EndpointUrl[];
   readonly advertiseClientUrls: readonly EndpointUrl[];
 

@@ -49,7 +49,11 @@ export async function serveDashboard(
     pendingMax: CONNECTIONS_MAX,
   });
   const url = `${config.listenDashboardUrls[0]!.scheme}://${listener.address}`;
-  logger.info("serving the dashboard", { url, "allow-writes": config.dashboardAllowWrites });
+  logger.info("serving the dashboard", {
+    url,
+    "allow-writes": config.dashboardAllowWrites,
+    "forbid-secrets": config.dashboardForbidSecrets,
+  });
   return () => {
     listener.close();
     http.closeAllConnections();
@@ -65,6 +69,8 @@ function hostOf({ config, member, metrics, logger }: ClientEdgeOptions, edge: Cl
     name: config.name,
     endpoint: edge.advertisedUrls[0]!,
     writable: config.dashboardAllowWrites,
+    forbidsSecrets: config.dashboardForbidSecrets,
+    backupUrl: config.dashboardBackupUrl,
     hosts: [...urls.map(({ hostname }) => hostname), ...config.hostWhitelist],
     files: {
       cacert: tls.trustedCaFile,
@@ -77,9 +83,13 @@ function hostOf({ config, member, metrics, logger }: ClientEdgeOptions, edge: Cl
       containment.accept(far as Socket, () => edge.grpc.accept(far as Socket, Buffer.alloc(0), commonName));
       return near;
     },
-    metricsText: () => {
+    metricsText: (isPeek) => {
       member.replica.rangeTimer.settle();
-      return metrics.text();
+      return metrics.text(isPeek);
+    },
+    members: () => {
+      const { membership } = member.replica;
+      return { clusterId: membership.clusterId, members: membership.members() };
     },
     isAuthEnabled: () => member.replica.applyContext.access.enabled,
   };

@@ -18,23 +18,35 @@ import { Dashboard } from "./dashboard.ts";
 import { remoteSource } from "./source.ts";
 
 type Flags = Invocation["flags"];
+type Cluster = { readonly found: Found; readonly backupUrl: string };
 
 export async function runDashboard({ flags, output }: Invocation): Promise<void> {
   const clusters = [...(await clustersOf(flags))];
-  const sources = clusters.map(([name, found]) => remoteSource(name, found));
+  const sources = clusters.map(([name, { found, backupUrl }]) => remoteSource(name, found, backupUrl));
   const isSecure = flags.string("listen-cert") + flags.string("listen-key") !== "";
   const server = await listen(flags, isSecure);
   const { address, port } = server.address() as AddressInfo;
   const isLoopback = address === "::1" || address.startsWith("127.");
   const lendsRights = clusters.some(
-    ([, { files, auth, target }]) =>
+    ([
+      ,
+      {
+        found: { files, auth, target },
+      },
+    ]) =>
       files.cert !== "" ||
       auth.username !== undefined ||
       target.endpoints.some((url) => url.startsWith("unix")),
   );
   const token = isLoopback && !lendsRights ? "" : randomBytes(24).toString("base64url");
   const writable = flags.bool("allow-writes");
-  const dashboard = new Dashboard({ sources, writable, token, hosts: flags.strings("host-whitelist") });
+  const dashboard = new Dashboard({
+    sources,
+    writable,
+    forbidsSecrets: flags.bool("forbid-secrets"),
+    token,
+    hosts: flags.strings("host-whitelist"),
+  });
   server.on("request", (request, response) => dashboard.handle(request, response));
   const interrupted = Promise.race([once(process, "SIGINT"), once(process, "SIGTERM")]);
   if (!isLoopback && !isSecure)
@@ -70,34 +82,46 @@ async function listen(flags: Flags, isSecure: boolean): Promise<Server> {
   }
 }
 
-async function clustersOf(flags: Flags): Promise<Map<string, Found>> {
+async function clustersOf(flags: Flags): Promise<Map<string, Cluster>> {
   const shared = await askedTarget(flags);
   const named = flags.strings("cluster");
-  const clusters = new Map<string, Found>();
-  if (named.length === 0 || flags.changed("endpoints")) {
+  const clusters = new Map<string, Cluster>();
+  const backupUrl = flags.string("backup-url");
+  const hasUnnamed = named.length === 0 || flags.changed("endpoints");
+  // Another cluster must never seem to have this backup.
+  if (backupUrl !== "" && !hasUnnamed)
+    throw new ExitError(2, "--backup-url belongs to --endpoints: add backup=URL to the --cluster instead");
+  if (hasUnnamed) {
     const found = await findOnMachine(shared);
-    clusters.set(found.target.endpoints[0]!.replace(/^https?:\/\//, ""), found);
+    clusters.set(found.target.endpoints[0]!.replace(/^https?:\/\//, ""), { found, backupUrl });
   }
   for (const text of named) {
     const [, name, rest] = /^([^=,]+)=(.+)$/.exec(text) ?? [];
     if (name === undefined) throw new ExitError(2, "--cluster is NAME=URL, such as test=127.0.0.1:2379");
     if (clusters.has(name)) throw new ExitError(2, `two clusters are named ${name}: rename one`);
-    clusters.set(name, findTarget(await namedCluster(name, rest!.split(","), shared)));
+    clusters.set(name, await namedCluster(name, rest!.split(","), shared));
   }
   return clusters;
 }
 
-async function namedCluster(name: string, parts: readonly string[], shared: Asked): Promise<Asked> {
+async function namedCluster(name: string, parts: readonly string[], shared: Asked): Promise<Cluster> {
   const files = { ...shared.files };
   const endpoints: string[] = [];
   let { auth } = shared;
+  let backupUrl = "";
   for (const part of parts.filter(Boolean)) {
     const [, option, value = ""] = /^([^=]*)=(.*)$/.exec(part) ?? [];
     if (option === undefined) endpoints.push(part);
     else if (option === "cacert" || option === "cert" || option === "key") files[option] = value;
     else if (option === "user") auth = await credentialsOf(value, "", `Password for ${name}: `);
-    else throw new ExitError(2, `--cluster ${name} has no option "${option}": use cacert, cert, key or user`);
+    else if (option === "backup") backupUrl = value;
+    else
+      throw new ExitError(
+        2,
+        `--cluster ${name} has no option "${option}": use cacert, cert, key, user or backup`,
+      );
   }
   if (endpoints.length === 0) throw new ExitError(2, `--cluster ${name} needs a URL`);
-  return { ...shared, endpoints, files, auth, foundBy: "--cluster", metricsUrls: [] };
+  const found = findTarget({ ...shared, endpoints, files, auth, foundBy: "--cluster", metricsUrls: [] });
+  return { found, backupUrl };
 }

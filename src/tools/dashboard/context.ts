@@ -12,6 +12,8 @@ export type Context = {
   readonly user: string;
   readonly query: Query;
   readonly pacer: Pacer;
+  /** No answer may then depend on the content of a Secret. */
+  readonly forbidsSecrets: boolean;
   /** Aborted when the browser stops waiting. */
   readonly signal: AbortSignal;
 };

@@ -5,19 +5,25 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
+import { Client } from "../../client/client.ts";
+import { systemClock } from "../../client/clock.ts";
+import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { startCairn } from "../../testkit/index.ts";
+import { Health } from "../backup/take/health.ts";
 import { findTarget } from "../doctor/target.ts";
 import { Dashboard, type DashboardOptions } from "./dashboard.ts";
 import { Pacer } from "./pacer.ts";
 import type { Answers } from "./page/api.ts";
 import { remoteSource } from "./source.ts";
 import { caller } from "./testing/caller.ts";
+import { storedObject } from "./testing/objects.ts";
 import { enableUsers } from "./testing/users.ts";
 import { Throttle } from "./throttle.ts";
 
 async function start(
   t: TestContext,
-  options: Partial<DashboardOptions> & { members?: 3; also?: string[] } = {},
+  options: Partial<DashboardOptions> & { members?: 3; also?: string[]; backupUrl?: string } = {},
 ) {
   const cairn = await startCairn({ members: options.members ?? 1 });
   const files = { cacert: "", cert: "", key: "" };
@@ -25,13 +31,16 @@ async function start(
   const source = remoteSource(
     "c",
     findTarget({ endpoints, foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] }),
+    options.backupUrl,
   );
   const dashboard = new Dashboard({
     sources: [source],
     writable: true,
+    forbidsSecrets: false,
     hosts: [],
     token: "",
     sampleMillis: 0,
+    recordMillis: 1e9,
     ...options,
   });
   const server = createServer((request, response) => dashboard.handle(request, response));
@@ -53,6 +62,14 @@ async function steps<N extends "list" | "search" | "usage">(
   const all: Answers[N][] = [];
   while (all.at(-1)?.next !== null) all.push(await call(name, { from: all.at(-1)?.next, ...query }));
   return all;
+}
+
+/** A probe gives up after two seconds, which a slow machine can need. The page then asks again too. */
+async function answered<T>(ask: () => Promise<T>): Promise<T> {
+  for (;;) {
+    const answer = await ask();
+    if (!/"silent"|no answer within/.test(JSON.stringify(answer))) return answer;
+  }
 }
 
 test("folders, search and usage miss no key, also across steps and while keys change", async (t) => {
@@ -185,7 +202,7 @@ test("each user has its own rights, whatever another has read before", async (t)
   await assert.rejects(call("overview", root), { kind: "login" });
 });
 
-test("reloads share one sample, and none is taken before somebody looks", async (t) => {
+test("reloads share one sample", async (t) => {
   const { source, call } = await start(t, { sampleMillis: 1e9 });
   const { mock } = t.mock.method(source, "metrics");
   await call("setup");
@@ -193,6 +210,140 @@ test("reloads share one sample, and none is taken before somebody looks", async 
   for (let round = 0; round < 10; round++)
     await Promise.all(Array.from({ length: 20 }, () => call("overview")));
   assert.equal(mock.callCount(), 1);
+});
+
+test("the plots get points while nobody looks, also before anybody has signed in", async (t) => {
+  const { client, source, call } = await start(t, { recordMillis: 20 });
+  await enableUsers(client, "ada");
+  const { mock } = t.mock.method(source, "metrics");
+  const unwatched = async (): Promise<void> => {
+    const before = mock.callCount();
+    while (mock.callCount() < before + 5) await pause(10);
+    assert.equal(mock.calls.at(-1)!.arguments[1], true, "only a peek");
+  };
+  await unwatched();
+  const root = await call("login", { user: "root", password: "root" });
+  const first = (await call("overview", root)).points;
+  await unwatched();
+  const { points } = await call("overview", root);
+  assert.ok(first.length >= 4 && points.length >= first.length + 4, `${first.length}, ${points.length}`);
+  for (const unseen of [first.slice(0, -1), points.slice(first.length, -1)])
+    assert.ok(unseen.some(({ writes, bytes }) => writes !== null && bytes !== null));
+});
+
+test("the load of all members is added up, and only root learns who causes it", async (t) => {
+  const { cairn, client, call } = await start(t, { members: 3 });
+  await call("overview");
+  for (const member of cairn.members) {
+    const own = new Client({ endpoints: member.endpoint });
+    await Promise.all(Array.from({ length: 10 }, (_, at) => own.put(`/registry/events/${at}`, "")));
+    await own.close();
+  }
+  await client.kv.get(Buffer.from("\xff/a", "latin1"));
+  const { prefixes, callers, missing } = await answered(() => call("load"));
+  assert.deepEqual(
+    [prefixes.map(({ name }) => name), callers.map(({ name }) => name), missing],
+    [["/registry/events", "\\xff"], ["127.0.0.1"], []],
+  );
+  assert.deepEqual(
+    (await answered(() => call("overview"))).members.map(({ program }) => program),
+    ["Cairn", "Cairn", "Cairn"],
+  );
+  await enableUsers(client, "ada");
+  const ada = await call("login", { user: "ada", password: "ada" });
+  const root = await call("login", { user: "root", password: "root" });
+  await call("list", { ...ada, prefix: "app/" });
+  assert.ok((await answered(() => call("load", root))).callers.some(({ name }) => name === "ada@127.0.0.1"));
+  const refused = await answered(() => call("load", ada));
+  assert.deepEqual([refused.prefixes, refused.callers, refused.missing.length], [[], [], 3]);
+  assert.ok(refused.missing.some(({ reason }) => reason === "denied"));
+  await assert.rejects(call("load"), { kind: "login" });
+});
+
+test("a backup is only called healthy while it says so itself", async (t) => {
+  const health = new Health({
+    print: () => {},
+    flushMillis: 2000,
+    proveMillis: 3_600_000,
+    once: false,
+    wallTime: Date.now,
+  });
+  const metrics = new MetricsRegistry();
+  health.register(metrics);
+  let isOther = false;
+  const backup = createServer(({ url }, response) => {
+    if (isOther || url === "/metrics") response.end(isOther ? "ok" : metrics.text());
+    else response.writeHead(health.problems.length > 0 ? 503 : 200).end(health.problems.join("\n"));
+  });
+  await once(backup.listen(0, "127.0.0.1").unref(), "listening");
+  const { call } = await start(t, { backupUrl: `127.0.0.1:${(backup.address() as AddressInfo).port}` });
+  const state = () => answered(async () => (await call("overview")).backup!);
+  assert.deepEqual(await state(), {
+    ...{ revision: null, lagSeconds: null, snapshotSeconds: null, verifiedSeconds: null },
+    state: "failing",
+    problems: ["the timeline has no full snapshot yet"],
+  });
+  health.hasBase = true;
+  health.baseTime = Date.now() - 3_600_000;
+  health.shipped(7, systemClock.now());
+  const well = await state();
+  assert.deepEqual([well.state, well.revision, well.snapshotSeconds! >= 3599], ["healthy", 7, true]);
+  isOther = true;
+  assert.match((await state()).problems[0]!, /something else/);
+  backup.close().closeAllConnections();
+  assert.equal((await state()).state, "unreachable");
+});
+
+test("text never replaces a value that the page shows in another form", async (t) => {
+  const { client, call } = await start(t);
+  const pod = storedObject("Pod", "web-0", "nginx:1.28");
+  const { revision: expected } = await client.put("pod", pod);
+  const { text } = await call("value", { key: "pod" });
+  await assert.rejects(call("write", { action: "put", key: "pod", expected, text }), /not text/);
+  assert.ok(pod.equals((await client.get("pod").bytes())!));
+});
+
+test("where Secrets are forbidden, no answer depends on their content", async (t) => {
+  const answersWith = async (password: string, forbidsSecrets: boolean) => {
+    const { client, call } = await start(t, { forbidsSecrets });
+    const manifest = JSON.stringify({ apiVersion: "v1", kind: "Secret", stringData: { password } });
+    const annotations = { "kubectl.kubernetes.io/last-applied-configuration": manifest };
+    const values = {
+      "/registry/secrets/shop/db": `k8s:enc:aescbc:v1:a:\0${password}`,
+      "/eu/registry/secrets/shop/db": storedObject("Secret", "db", password),
+      copy: manifest,
+      other: JSON.stringify({ apiVersion: "a/v1", kind: "Release", metadata: { annotations } }),
+    };
+    const answers: unknown[] = [];
+    const ask = async (name: keyof Answers, query: object) =>
+      answers.push(await call(name, { reveal: true, ...query }).catch(({ kind }) => kind));
+    for (const [key, value] of Object.entries(values)) {
+      const { revision } = await client.put(key, value);
+      for (const name of ["head", "value", "history", "list", "usage"] as const) await ask(name, { key });
+      for (const text of ["hunter", "hunter2", "aHVudGVyMg"]) await ask("search", { text, values: true });
+      if (forbidsSecrets)
+        for (const action of ["put", "restore", "delete"])
+          await assert.rejects(call("write", { action, key, expected: revision, revision }), {
+            kind: "denied",
+          });
+      // Its past stays closed when the key has another value, or none.
+      const { revision: expected } = await client.put(key, "harmless");
+      await ask("value", { key, revision });
+      await ask("search", { text: "hunter2", values: true, revision });
+      await ask("write", { action: "restore", key, expected, revision });
+      await client.delete(key);
+      await ask("value", { key, seenAt: revision });
+    }
+    return answers;
+  };
+  const [closed, alike, open, different] = await Promise.all([
+    answersWith("hunter2", true),
+    answersWith("swordfi", true),
+    answersWith("hunter2", false),
+    answersWith("swordfi", false),
+  ]);
+  assert.deepEqual(closed, alike);
+  assert.notDeepEqual(open, different);
 });
 
 test("a lost member shows in the verdict, and endpoints of two clusters are not mixed", async (t) => {

@@ -9,6 +9,7 @@ import { Failure, failureOf } from "./failure.ts";
 import { certifiedName, hasToken, refusalOf } from "./guard.ts";
 import { access, lease, leases } from "./inventory.ts";
 import { head, history, value, write } from "./key.ts";
+import { loadOf } from "./load.ts";
 import { Pacer } from "./pacer.ts";
 import { type Query, queryBytes, readQuery } from "./query.ts";
 import { Sampler } from "./sampler.ts";
@@ -21,15 +22,19 @@ import { Viewers } from "./viewers.ts";
 export type DashboardOptions = {
   readonly sources: readonly Source[];
   readonly writable: boolean;
+  readonly forbidsSecrets: boolean;
   readonly hosts: readonly string[];
   /** Every call must carry it; "" for none. */
   readonly token: string;
   /** How long a sample is shared. */
   readonly sampleMillis?: number;
+  /** How often the plots get a point while nobody looks. */
+  readonly recordMillis?: number;
 };
 
 /** A little less than the page's interval. */
 const SAMPLE_MILLIS = 4800;
+const RECORD_MILLIS = 20_000;
 const CALLS_MAX = 64;
 /** A browser that neither sends nor reads for this time is disconnected. */
 const STALL_MILLIS = 30_000;
@@ -41,18 +46,22 @@ const HANDLERS = new Map<string, (context: Context) => Promise<object>>(
 
 export class Dashboard {
   readonly #options: DashboardOptions;
-  readonly #clusters = new Map<string, { viewers: Viewers; sampler: Sampler; pacer: Pacer }>();
+  readonly #clusters = new Map<
+    string,
+    { source: Source; viewers: Viewers; sampler: Sampler; pacer: Pacer }
+  >();
   readonly #throttle = new Throttle();
   readonly #transfers = new Transfers();
   #calls = 0;
 
   constructor(options: DashboardOptions) {
     this.#options = options;
-    const { sources, sampleMillis = SAMPLE_MILLIS } = options;
+    const { sources, sampleMillis = SAMPLE_MILLIS, recordMillis = RECORD_MILLIS } = options;
     for (const source of sources)
       this.#clusters.set(source.name, {
+        source,
         viewers: new Viewers(source, sampleMillis),
-        sampler: new Sampler(source, sampleMillis),
+        sampler: new Sampler(source, sampleMillis, recordMillis),
         pacer: new Pacer(),
       });
   }
@@ -72,6 +81,7 @@ export class Dashboard {
   }
 
   async close(): Promise<void> {
+    for (const { sampler } of this.#clusters.values()) sampler.close();
     for (const { viewers } of this.#clusters.values()) await viewers.close();
     for (const source of this.#options.sources) await source.close();
   }
@@ -97,12 +107,12 @@ export class Dashboard {
   }
 
   async #read(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<object> {
-    const { writable, token } = this.#options;
+    const { writable, forbidsSecrets, token } = this.#options;
     if (!hasToken(request, token))
       throw new Failure("token", "Open the link that cairn dashboard printed: it contains the access token.");
     const name = request.url!.replace(/^\/api\//, "");
     const commonName = certifiedName(request);
-    if (name === "setup") return { clusters: [...this.#clusters.keys()], writable };
+    if (name === "setup") return { clusters: [...this.#clusters.keys()], writable, forbidsSecrets };
     if (name === "write" && !writable)
       throw new Failure(
         "denied",
@@ -131,16 +141,19 @@ export class Dashboard {
     const cluster = this.#clusters.get(query.text("cluster"));
     if (cluster === undefined)
       throw new Failure("invalid", "There is no such cluster. Choose one of the list.");
-    const { viewers, sampler, pacer } = cluster;
+    const { source, viewers, sampler, pacer } = cluster;
     if (name === "login")
       return { session: await viewers.login(commonName, query.text("user"), query.text("password")) };
     if (name === "logout") return viewers.logout(commonName, query.text("session")).then(() => ({}));
     const viewer = viewers.get(commonName, query.text("session"));
     const { client, user } = viewer;
     await viewer.checkEndpoints();
-    if (name === "overview") return { ...(await sampler.get(client, await viewer.admit())), user };
+    const sample = async () => sampler.get(client, await viewer.admit());
+    if (name === "overview") return { ...(await sample()), user };
+    if (name === "load") return viewer.load.get(async () => loadOf(source, client, (await sample()).members));
     const handler = HANDLERS.get(name);
     if (handler === undefined) throw new Failure("invalid", "There is no such call. Reload the page.");
-    return await handler({ client, user, query, pacer, signal });
+    const { forbidsSecrets } = this.#options;
+    return await handler({ client, user, query, pacer, signal, forbidsSecrets });
   }
 }

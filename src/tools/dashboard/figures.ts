@@ -3,8 +3,16 @@
 
 import { durabilityOf, troubleOf } from "../doctor/facts/journal-facts.ts";
 import { gauge, quantile, rate } from "../doctor/facts/metrics-view.ts";
+import { isCairn } from "../doctor/judge.ts";
 import type { MemberView } from "../doctor/observation.ts";
-import type { Figure, JournalFigures, MemberRow, Point, Sample } from "./page/api.ts";
+import {
+  type Figure,
+  type JournalFigures,
+  LOAD_ROWS,
+  type MemberRow,
+  type Point,
+  type Sample,
+} from "./page/api.ts";
 
 type Figures = readonly (Figure | undefined)[];
 
@@ -33,6 +41,7 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
     journal: journalOf(views),
     spanSeconds: Math.round(highest(views.map(({ metrics }) => metrics?.seconds)) ?? 0),
     members,
+    methods: methodsOf(views),
     alarms: views.some(({ status }) => status !== undefined) ? [...new Set(alarms)] : null,
     totals: {
       keys: highest(all("etcd_debugging_mvcc_keys_total")),
@@ -45,6 +54,21 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
     },
   };
+}
+
+/** All that etcd tells about its load. */
+function methodsOf(views: readonly MemberView[]): Sample["methods"] {
+  const rates = new Map<string, number>();
+  for (const { metrics } of views) {
+    if (!metrics?.seconds) continue;
+    for (const [series, count] of Object.entries(metrics.last)) {
+      const name = /^grpc_server_msg_received_total\{.*grpc_method="(\w+)"/.exec(series)?.[1];
+      const grown = count - (metrics.first[series] ?? 0);
+      if (name !== undefined && grown > 0) rates.set(name, (rates.get(name) ?? 0) + grown / metrics.seconds);
+    }
+  }
+  const rows = [...rates].map(([name, rate]) => ({ name, rate }));
+  return rows.sort((a, b) => b.rate - a.rate).slice(0, LOAD_ROWS);
 }
 
 function journalOf(views: readonly MemberView[]): JournalFigures | null {
@@ -64,16 +88,20 @@ function journalOf(views: readonly MemberView[]): JournalFigures | null {
 
 /** Every member applies every write, but a read is served by one. */
 export function pointOf(at: number, views: readonly MemberView[], { members, totals }: Sample): Point {
+  // Every overview carries the whole hour.
+  const short = (figure: Figure): Figure => figure && Number(figure.toPrecision(3));
   return {
     at,
-    writes: highest(
-      views.map(({ metrics }) =>
-        sum([rate(metrics, "etcd_mvcc_put_total"), rate(metrics, "etcd_mvcc_delete_total")]),
+    writes: short(
+      highest(
+        views.map(({ metrics }) =>
+          sum([rate(metrics, "etcd_mvcc_put_total"), rate(metrics, "etcd_mvcc_delete_total")]),
+        ),
       ),
     ),
-    reads: sum(views.map(({ metrics }) => rate(metrics, "etcd_mvcc_range_total"))),
-    request: highest(members.map(({ stages }) => stages.request)),
-    flush: highest(members.map(({ stages }) => stages.flush)),
+    reads: short(sum(views.map(({ metrics }) => rate(metrics, "etcd_mvcc_range_total")))),
+    request: short(highest(members.map(({ stages }) => stages.request))),
+    flush: short(highest(members.map(({ stages }) => stages.flush))),
     bytes: totals.bytes,
   };
 }
@@ -102,6 +130,7 @@ function rowOf(view: MemberView, committed: Figure): MemberRow {
     endpoint,
     role: roleOf(view),
     note: troubleOf(view)?.text ?? error,
+    program: metrics === undefined ? null : isCairn(view) ? "Cairn" : "etcd",
     version:
       status?.version ??
       Object.keys(metrics?.last ?? {})

@@ -13,6 +13,11 @@ export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
+export function isText(bytes: Buffer): boolean {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what tells text from other bytes
+  return isUtf8(bytes) && !/[\x00-\x08\x0b\x0c\x0e-\x1f]/.test(bytes.toString("latin1"));
+}
+
 export function keyText(key: Uint8Array): string {
   const bytes = bufferOf(key);
   if (bytes.length > UNICODE_BYTES_MAX) {

@@ -1,9 +1,12 @@
 // One key: its value, its history, and changes to it. A change never replaces a version that its author has not seen.
+import { EMPTY } from "../../base/bytes.ts";
 import { compare, op } from "../../client/services/kv.ts";
 import type { RequestOp } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { type Context, PAGE_MILLIS, read } from "./context.ts";
 import { Failure, ignoring } from "./failure.ts";
+import { bufferOf, isText } from "./key-text.ts";
+import { isSecret } from "./kubernetes/secret.ts";
 import type { Answers, Value, Version } from "./page/api.ts";
 import { describeValue } from "./value.ts";
 
@@ -35,10 +38,10 @@ async function stored(context: Context): Promise<KeyValue> {
 }
 
 export async function value(context: Context): Promise<Value> {
+  const { query, pacer, signal, forbidsSecrets } = context;
   const kv = await stored(context);
-  return context.pacer.run(context.signal, async () =>
-    describeValue(kv.key, kv.value, context.query.flag("reveal")),
-  );
+  const reveal = forbidsSecrets ? "never" : query.flag("reveal") ? "now" : "on request";
+  return pacer.run(signal, () => describeValue(kv.key, kv.value, reveal));
 }
 
 /** Walks back from `revision`, one read per version. A watch would make the member read all keys' history. */
@@ -68,7 +71,11 @@ export async function write(context: Context): Promise<Answers["write"]> {
     success: [await change(context)],
   });
   if (succeeded) return { revision };
-  throw new Failure(
+  throw conflict();
+}
+
+function conflict(): Failure {
+  return new Failure(
     "conflict",
     "The key has changed meanwhile, so nothing was written. Compare with its new value.",
   );
@@ -77,10 +84,17 @@ export async function write(context: Context): Promise<Answers["write"]> {
 async function change(context: Context): Promise<RequestOp> {
   const { query } = context;
   const key = query.bytes("key");
-  const keepLease = { ignoreLease: query.count("expected") > 0 };
   const action = query.text("action");
-  if (action === "put") return op.put(key, query.text("text"), keepLease);
-  if (action === "restore") return op.put(key, (await stored(context)).value, keepLease);
-  if (action === "delete") return op.delete(key);
-  throw new Failure("invalid", '"action" must be put, restore or delete.');
+  if (!["put", "restore", "delete"].includes(action))
+    throw new Failure("invalid", '"action" must be put, restore or delete.');
+  const [current] = (await read(context, key, {})).kvs;
+  if ((current?.modRevision ?? 0) !== query.count("expected")) throw conflict();
+  const before = bufferOf(current?.value ?? EMPTY);
+  const after = action === "restore" ? (await stored(context)).value : Buffer.from(query.text("text"));
+  if (context.forbidsSecrets && (isSecret(key, before) || isSecret(key, after)))
+    throw new Failure("denied", "This dashboard neither shows nor changes Secrets. Use kubectl.");
+  // The page shows such a value as YAML or as a dump. Writing that text would destroy it.
+  if (action === "put" && !isText(before))
+    throw new Failure("invalid", "The value is not text, so text cannot replace it. Use kubectl or etcdctl.");
+  return action === "delete" ? op.delete(key) : op.put(key, after, { ignoreLease: current !== undefined });
 }

@@ -1,18 +1,42 @@
 // Parses JSON that anybody may have written. A megabyte of tiny or nested parts would stop a member for longer than
 // a heartbeat, so they are counted first.
+import { randomUUID } from "node:crypto";
+
+/** A value with more fields and elements is shown as plain text. */
+export const JSON_PARTS_MAX = 100_000;
 
 const [QUOTE, BACKSLASH, COMMA, BRACKET, BRACE] = Buffer.from('"\\,[{');
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-/** Throws if the bytes are not JSON, or have more than `partsMax` fields and elements. */
-export function parseLimited(bytes: Buffer, partsMax: number): unknown {
+/** The number of fields and elements. */
+export function countParts(bytes: Buffer): number {
   let parts = 0;
   let isQuoted = false;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at];
     if (byte === BACKSLASH) at++;
     else if (byte === QUOTE) isQuoted = !isQuoted;
-    else if (!isQuoted && (byte === COMMA || byte === BRACKET || byte === BRACE) && ++parts > partsMax)
-      throw new RangeError(`more than ${partsMax} parts`);
+    else if (!isQuoted && (byte === COMMA || byte === BRACKET || byte === BRACE)) parts++;
   }
+  return parts;
+}
+
+/** Throws if the bytes are not JSON, or have more than `partsMax` fields and elements. */
+export function parseLimited(bytes: Buffer, partsMax: number): unknown {
+  if (countParts(bytes) > partsMax) throw new RangeError(`more than ${partsMax} parts`);
   return JSON.parse(bytes.toString());
+}
+
+/** For JSON whose parts were counted. Integers of 16 to 19 digits, which a double could round, become bigints. */
+export function parseExactly(text: string): unknown {
+  const parsed: unknown = JSON.parse(text);
+  if (!/(?:^|[:,[])\s*-?\d{16}/.test(text)) return parsed;
+  // Node 20 gives a reviver no source text, so they pass as strings with a mark that no value can know.
+  const mark = randomUUID();
+  const marked = text.replace(STRING_OR_NUMBER, (token) =>
+    /^-?\d{16,19}$/.test(token) ? `"${mark}${token}"` : token,
+  );
+  return JSON.parse(marked, (_, value) =>
+    typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value,
+  );
 }

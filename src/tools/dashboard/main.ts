@@ -22,7 +22,8 @@ does: ETCDCTL_* variables, the files of kubeadm, k3s or RKE2, then 127.0.0.1:237
     {
       name: "cluster",
       kind: "stringArray",
-      usage: "NAME=URL[,URL...][,cacert=FILE][,cert=FILE][,key=FILE][,user=NAME]; once per cluster",
+      usage:
+        "NAME=URL[,URL...][,cacert=FILE][,cert=FILE][,key=FILE][,user=NAME][,backup=URL]; once per cluster",
     },
     string("listen", "address of the page", "127.0.0.1:2390"),
     string("listen-cert", "certificate with which the page is served over https"),
@@ -32,7 +33,9 @@ does: ETCDCTL_* variables, the files of kubeadm, k3s or RKE2, then 127.0.0.1:237
       kind: "stringSlice",
       usage: "host names under which the page may be opened without https",
     },
+    string("backup-url", "the --listen-metrics of cairn backup, whose state the page shows"),
     bool("allow-writes", "let the page edit, restore and delete keys"),
+    bool("forbid-secrets", "never show, search or change the content of Kubernetes Secrets"),
   ],
   run: lazily(
     () => import("./command.ts"),

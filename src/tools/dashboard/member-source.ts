@@ -1,5 +1,6 @@
 // The dashboard inside a member. The member's certificate only reaches figures that need no user: the other members'
-// metrics, and their status while authentication is off (decision 120).
+// metrics, and their status and load while authentication is off (decision 120).
+import { hexId } from "../../cli/format.ts";
 import type { DashboardHandler, DashboardHost } from "../../node/dashboard-host.ts";
 import { findTarget } from "../doctor/target.ts";
 import { Dashboard } from "./dashboard.ts";
@@ -9,7 +10,7 @@ import { PROBE_MILLIS, remoteSource, type Source } from "./source.ts";
 const REREAD_MILLIS = 300_000;
 
 export function memberDashboard(host: DashboardHost): DashboardHandler {
-  const { name, endpoint: own, files, writable, hosts } = host;
+  const { name, endpoint: own, files, writable, forbidsSecrets, backupUrl, hosts } = host;
   const found = findTarget({
     endpoints: [own],
     foundBy: "--advertise-client-urls",
@@ -30,6 +31,7 @@ export function memberDashboard(host: DashboardHost): DashboardHandler {
   const source: Source = {
     name,
     target: found.target,
+    backupUrl,
     clientOptions: (commonName) => ({
       endpoints: own,
       keepaliveTimeMillis: 0,
@@ -39,8 +41,20 @@ export function memberDashboard(host: DashboardHost): DashboardHandler {
       if (endpoint === own) return viewer.maintenance.status({ timeoutMillis: PROBE_MILLIS });
       return host.isAuthEnabled() ? undefined : others().status(endpoint, viewer);
     },
-    metrics: async (endpoint) => (endpoint === own ? host.metricsText() : others().metrics(endpoint)),
+    load: async (endpoint, viewer) => {
+      if (endpoint === own) return viewer?.maintenance.load({ timeoutMillis: PROBE_MILLIS });
+      return host.isAuthEnabled() ? undefined : others().load(endpoint);
+    },
+    metrics: async (endpoint, isPeek) =>
+      endpoint === own ? host.metricsText(isPeek) : others().metrics(endpoint, isPeek),
+    roster: async () => {
+      const { clusterId, members } = host.members();
+      return {
+        clusterId: hexId(clusterId),
+        members: members.map((each) => ({ ...each, id: hexId(each.id) })),
+      };
+    },
     close: async () => remote?.close(),
   };
-  return new Dashboard({ sources: [source], writable, hosts, token: "" });
+  return new Dashboard({ sources: [source], writable, forbidsSecrets, hosts, token: "" });
 }

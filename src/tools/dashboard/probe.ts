@@ -12,7 +12,12 @@ const SILENT = /ECONNREFUSED|UNREACH|ETIMEDOUT|ENOTFOUND|ENOENT|EAI_AGAIN|no ans
 /** Half of the page: a counter for each status that a method has never returned. */
 const UNUSED_COUNTERS = /^(?:grpc_server_handled_total.* 0|#.*)\n/gm;
 
-export async function probe(source: Source, endpoint: string, viewer: Client): Promise<MemberView> {
+/** Without a viewer it only peeks at the metrics. */
+export async function probe(
+  source: Source,
+  endpoint: string,
+  viewer: Client | undefined,
+): Promise<MemberView> {
   const started = performance.now();
   const errors = { status: "", metrics: "" };
   const note =
@@ -21,16 +26,17 @@ export async function probe(source: Source, endpoint: string, viewer: Client): P
       errors[part] = errorText(error);
     };
   const [status, text] = await Promise.all([
-    source.status(endpoint, viewer).then(
-      (answer) =>
-        answer && {
-          id: hexId(answer.header?.memberId ?? 0n),
-          status: statusView(answer, Math.round(performance.now() - started)),
-          alarms: alarmsIn(answer.errors),
-        },
-      note("status"),
-    ),
-    source.metrics(endpoint).catch(note("metrics")),
+    viewer &&
+      source.status(endpoint, viewer).then(
+        (answer) =>
+          answer && {
+            id: hexId(answer.header?.memberId ?? 0n),
+            status: statusView(answer, Math.round(performance.now() - started)),
+            alarms: alarmsIn(answer.errors),
+          },
+        note("status"),
+      ),
+    source.metrics(endpoint, viewer === undefined).catch(note("metrics")),
   ]);
   const view = { endpoint, id: "", name: "", reachable: true, ...status };
   if (text === undefined) {

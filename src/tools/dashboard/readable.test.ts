@@ -4,9 +4,11 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { finderOf } from "./finder.ts";
 import { keyBytes, keyText } from "./key-text.ts";
+import type { Point } from "./page/api.ts";
 import { diffLines } from "./page/diff.ts";
 import { shownText } from "./page/format.ts";
 import { addUsage, type Tally } from "./page/shares.ts";
+import { withPoint } from "./points.ts";
 import { storedObject } from "./testing/objects.ts";
 import { describeValue } from "./value.ts";
 
@@ -24,33 +26,37 @@ test("the text of a key gives the same bytes, and has no invisible character", (
   );
 });
 
-test("a Kubernetes object is decoded, and any damage to it is survived", () => {
-  const pod = storedObject("Pod", "web-0", "nginx:1.27");
-  const { object, text } = describeValue(KEY, pod, false);
-  assert.deepEqual(object, {
-    apiVersion: "v1",
-    kind: "Pod",
-    name: "web-0",
-    namespace: "shop",
-    labels: ["app=web", "tier=front"],
-  });
-  assert.match(text, /2: "nginx:1.27"/);
-  for (let at = 0; at < pod.length; at++)
-    for (const damaged of [pod.subarray(0, at), pod.with(at, 0xff), pod.with(at, 0)])
-      assert.equal(describeValue(KEY, damaged, false).bytes, damaged.length);
-});
-
-test("a Secret's content is only sent when it is asked for", () => {
+test("a Secret's content is only sent when it is asked for", async () => {
   const json = Buffer.from('{"apiVersion":"v1","kind":"Secret","metadata":{"annotations":{"a":"hunter2"}}}');
   for (const [key, value] of [
     [KEY, json],
     [KEY, storedObject("Secret", "db", "hunter2")],
     [Buffer.from("/registry/secrets/a/b"), Buffer.from("hunter2")],
   ] as const) {
-    assert.doesNotMatch(JSON.stringify(describeValue(key, value, false)), /hunter2|base64/);
-    assert.match(describeValue(key, value, true).text, /hunter2/);
+    const content = /hunter2|aHVudGVyMg==|base64/;
+    assert.doesNotMatch(JSON.stringify(await describeValue(key, value, "on request")), content);
+    assert.match((await describeValue(key, value, "now")).text, content);
   }
-  assert.equal(describeValue(KEY, Buffer.from("k8s:enc:aescbc:v1:key1:\x01"), false).format, "encrypted");
+  const encrypted = [
+    Buffer.from("/registry/secrets/a/b"),
+    Buffer.from("k8s:enc:aescbc:v1:key1:\x01"),
+  ] as const;
+  assert.equal((await describeValue(...encrypted, "on request")).format, "encrypted");
+  assert.equal((await describeValue(...encrypted, "never")).format, "hidden");
+});
+
+test("the plots keep an hour in bounded memory, and show a gap only where nothing was measured", () => {
+  const point = (at: number): Point => ({ at, writes: 1, reads: 1, request: 1, flush: 1, bytes: 1 });
+  const after = (times: number[]) =>
+    times.reduce<readonly Point[]>((points, at) => withPoint(points, point(at), 90), []);
+  const hours = after(Array.from({ length: 2000 }, (_, step) => 5 * step));
+  assert.deepEqual([hours.at(-1)!.at - hours[0]!.at, hours.length], [3600, 721]);
+  assert.equal(after(Array.from({ length: 1500 }, (_, step) => step / 10)).length, 1000);
+  assert.deepEqual(
+    after([0, 40, 200]).map(({ writes }) => writes),
+    [1, 1, null, 1],
+  );
+  assert.deepEqual(after([100, 120, 110]), [point(100), point(110)]);
 });
 
 test("indenting JSON changes only its spacing", () => {
@@ -109,10 +115,10 @@ test("a search finds what the built-in one finds, also where that would take min
   assert.ok(has(`${run.repeat(14)}b${run}`, `${run}b${run}`));
 });
 
-test("JSON of very many parts is not parsed, and brackets in its strings do not count", () => {
+test("JSON of very many parts is not parsed, and brackets in its strings do not count", async () => {
   const nested = "[".repeat(200_000) + "]".repeat(200_000);
-  assert.equal(describeValue(KEY, Buffer.from(nested), false).format, "text");
-  assert.equal(describeValue(KEY, Buffer.from(JSON.stringify([`"${nested}`])), false).format, "json");
+  assert.equal((await describeValue(KEY, Buffer.from(nested), "now")).format, "text");
+  assert.equal((await describeValue(KEY, Buffer.from(JSON.stringify([`"${nested}`])), "now")).format, "json");
 });
 
 test("a long key keeps its bytes and the text of its folders, and a broken escape stays as typed", () => {

@@ -1,50 +1,68 @@
-// The overview of one cluster. All browsers share one sample, and there is no timer: while nobody asks, no member is
-// asked. A sample never holds keys, values or anything else that depends on a user's roles (decision 121).
+// The overview of one cluster. All browsers share one sample. While nobody asks, a timer reads only the metrics, so
+// that the plots have the last hour (decision 202). A sample never holds keys, values or anything else that depends
+// on a user's roles (decision 121).
 
-import { hexId } from "../../cli/format.ts";
 import type { Client } from "../../client/client.ts";
-import type { MemberListResponse } from "../../wire/generated/etcdserverpb.ts";
 import { withoutScheme } from "../doctor/addresses.ts";
-import { listed } from "../doctor/collect/member-calls.ts";
 import { troubleOf } from "../doctor/facts/journal-facts.ts";
 import type { ListedMember, MemberView } from "../doctor/observation.ts";
+import { backupAt } from "./backup.ts";
 import { pointOf, sampleOf } from "./figures.ts";
-import type { Overview, Point, Verdict } from "./page/api.ts";
+import type { Overview, Point, Sample, Verdict } from "./page/api.ts";
+import { withPoint } from "./points.ts";
 import { probe } from "./probe.ts";
 import { SharedResult } from "./shared-result.ts";
-import type { Source } from "./source.ts";
+import type { Roster, Source } from "./source.ts";
 import { verdictOf } from "./verdict.ts";
 
-/** Rates and percentiles are counted over this time. A longer pause is a gap in the plots. */
+/** Rates and percentiles are counted over this time, or else since the previous reading. */
 const SPAN_MILLIS = 15_000;
-const PLOT_SECONDS = 15 * 60;
-const POINTS_MAX = 400;
+/** A longer time without a reading is a gap in the plots: the process was stopped, or its machine slept. */
+const GAP_MILLIS = 90_000;
 
 type Shared = Omit<Overview, "user">;
 
 export class Sampler {
   readonly #source: Source;
   readonly #shared: SharedResult<Shared>;
+  readonly #timer: NodeJS.Timeout;
+  /** Counts the samples that were begun, so that one that was overtaken is dropped. */
+  #begun = 0;
+  /** Since the timer last fired. */
+  #wasAsked = false;
+  #isRecording = false;
+  /** The last one that a viewer was shown. */
+  #roster: Roster | undefined;
   #clusterId = "";
   #readings: { at: number; views: readonly MemberView[] }[] = [];
-  #points: Point[] = [];
+  #points: readonly Point[] = [];
   /** The given endpoint at which a member last answered. Behind a tunnel, its advertised URL is of no use. */
   #endpoints = new Map<string, string>();
   #verdict: { state: string; result: SharedResult<Verdict> } | undefined;
 
-  constructor(source: Source, keepMillis: number) {
+  constructor(source: Source, keepMillis: number, recordMillis: number) {
     this.#source = source;
     this.#shared = new SharedResult(keepMillis);
+    // Whatever keeps a sample from being taken, the next viewer gets the same error.
+    this.#timer = setInterval(() => void this.#record().catch(() => {}), recordMillis).unref();
   }
 
-  get(viewer: Client, list: MemberListResponse): Promise<Shared> {
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  get(viewer: Client, roster: Roster): Promise<Shared> {
     return this.#shared.get(async () => {
-      const clusterId = hexId(list.header?.clusterId ?? 0n);
-      if (clusterId !== this.#clusterId) this.#reset(clusterId);
+      this.#begun++;
+      this.#wasAsked = true;
+      this.#roster = roster;
+      const { backupUrl } = this.#source;
       const at = performance.now();
-      const views = this.#withRates(at, await this.#probeAll(viewer, list.members.map(listed)));
-      const sample = sampleOf(clusterId, views);
-      this.#plot(pointOf(Date.now() / 1000, views, sample));
+      const [probed, backup] = await Promise.all([
+        this.#probeAll(viewer, roster),
+        backupUrl === "" ? null : backupAt(backupUrl),
+      ]);
+      const { views, sample } = this.#add(at, probed);
       const state = JSON.stringify([
         sample.members.map(({ role }) => role),
         sample.alarms,
@@ -57,19 +75,53 @@ export class Sampler {
         endpoints: views.map(({ endpoint }) => endpoint).filter(Boolean),
       };
       const verdict = await this.#verdict.result.get(() => verdictOf(target, views));
-      return { ...sample, verdict, points: this.#points };
+      return { ...sample, backup, verdict, points: this.#points };
     });
   }
 
-  #reset(clusterId: string): void {
-    this.#clusterId = clusterId;
+  async #record(): Promise<void> {
+    const isNeeded = !this.#wasAsked && !this.#isRecording;
+    this.#wasAsked = false;
+    if (!isNeeded) return;
+    const begun = this.#begun;
+    this.#isRecording = true;
+    try {
+      const roster = await this.#source.roster().catch(() => this.#roster);
+      const at = performance.now();
+      const probed = await (roster === undefined ? this.#probeGiven() : this.#probeAll(undefined, roster));
+      if (begun === this.#begun) this.#add(at, probed);
+    } finally {
+      this.#isRecording = false;
+    }
+  }
+
+  #add(at: number, probed: readonly MemberView[]): { views: MemberView[]; sample: Sample } {
+    const views = this.#withRates(at, probed);
+    const sample = sampleOf(this.#clusterId, views);
+    this.#points = withPoint(this.#points, pointOf(Date.now() / 1000, views, sample), GAP_MILLIS / 1000);
+    return { views, sample };
+  }
+
+  #reset(): void {
     this.#readings = [];
     this.#points = [];
     this.#endpoints.clear();
     this.#verdict = undefined;
   }
 
-  async #probeAll(viewer: Client, memberList: readonly ListedMember[]): Promise<MemberView[]> {
+  /** Until somebody has signed in, the members that were named are all that is known. */
+  async #probeGiven(): Promise<MemberView[]> {
+    const { endpoints } = this.#source.target;
+    const probed = await Promise.all(endpoints.map((endpoint) => probe(this.#source, endpoint, undefined)));
+    return [...new Map(probed.map((view) => [view.id, view])).values()];
+  }
+
+  async #probeAll(
+    viewer: Client | undefined,
+    { clusterId, members: memberList }: Roster,
+  ): Promise<MemberView[]> {
+    if (this.#clusterId !== "" && clusterId !== this.#clusterId) this.#reset();
+    this.#clusterId = clusterId;
     const given = this.#source.target.endpoints;
     const endpointOf = ({ id, clientUrls }: ListedMember): string =>
       this.#endpoints.get(id) ??
@@ -98,7 +150,9 @@ export class Sampler {
 
   /** Pairs each reading with the oldest one of the same process within the span. */
   #withRates(at: number, views: readonly MemberView[]): MemberView[] {
-    this.#readings = [...this.#readings.filter((reading) => at - reading.at <= SPAN_MILLIS), { at, views }];
+    const recent = this.#readings.filter((reading) => at - reading.at <= GAP_MILLIS);
+    const inSpan = recent.filter((reading) => at - reading.at <= SPAN_MILLIS);
+    this.#readings = [...(inSpan.length > 0 ? inSpan : recent.slice(-1)), { at, views }];
     const started = ({ metrics }: MemberView) => metrics?.last["process_start_time_seconds"];
     return views.map((view) => {
       for (const reading of this.#readings) {
@@ -109,14 +163,5 @@ export class Sampler {
       }
       return view;
     });
-  }
-
-  /** Points from the future, after the clock was set back, are dropped. */
-  #plot(point: Point): void {
-    const kept = this.#points.filter(({ at }) => at < point.at && at > point.at - PLOT_SECONDS);
-    const last = kept.at(-1)?.at ?? point.at;
-    if (point.at - last > SPAN_MILLIS / 1000)
-      kept.push({ at: last + 1, writes: null, reads: null, request: null, flush: null, bytes: null });
-    this.#points = [...kept, point].slice(-POINTS_MAX);
   }
 }

@@ -8,6 +8,7 @@ import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { type Context, PAGE_MILLIS, read, STEP_MILLIS } from "./context.ts";
 import { finderOf } from "./finder.ts";
 import { bufferOf, keyText } from "./key-text.ts";
+import { isSecret } from "./kubernetes/secret.ts";
 import { type Answers, LARGEST_MAX, type Listing, type Row, type ScanStep, type Share } from "./page/api.ts";
 
 const SLASH = 0x2f;
@@ -105,7 +106,9 @@ export async function search(context: Context): Promise<Answers["search"]> {
   const rows: Row[] = [];
   let named = 0;
   const step = await scanStep(context, context.query.flag("values"), ({ key, value, modRevision }) => {
-    if (!has(key) && !has(value)) return true;
+    // Matches would give a Secret away letter by letter, and so would the time that looking for them takes.
+    const isClosed = context.forbidsSecrets && isSecret(key, value);
+    if (!has(key) && (isClosed || !has(value))) return true;
     named += key.length;
     rows.push({ key: keyText(key), revision: modRevision });
     return rows.length < ROWS_MAX && named <= NAMED_BYTES_MAX;

@@ -3,10 +3,10 @@
 import { randomBytes } from "node:crypto";
 import { Client } from "../../client/client.ts";
 import { leafInPem } from "../../node/x509/certificate.ts";
-import type { MemberListResponse } from "../../wire/generated/etcdserverpb.ts";
 import { Failure, failureOf } from "./failure.ts";
+import type { Load } from "./page/api.ts";
 import { SharedResult } from "./shared-result.ts";
-import { PROBE_MILLIS, type Source } from "./source.ts";
+import { PROBE_MILLIS, type Roster, rosterOf, type Source } from "./source.ts";
 
 /** Beyond this, the viewer that was idle for longest has to sign in again. */
 const VIEWERS_MAX = 100;
@@ -19,13 +19,15 @@ const MESSAGE_BYTES_MAX = 16 << 20;
 export class Viewer {
   readonly client: Client;
   readonly user: string;
-  readonly #admission: SharedResult<MemberListResponse>;
+  readonly load: SharedResult<Load>;
+  readonly #admission: SharedResult<Roster>;
   readonly #sameCluster = new SharedResult<void>(ENDPOINT_CHECK_MILLIS);
-  #members: MemberListResponse | undefined;
+  #members: Roster | undefined;
 
   constructor(client: Client, user: string, keepMillis: number) {
     this.client = client;
     this.user = user;
+    this.load = new SharedResult(keepMillis);
     this.#admission = new SharedResult(keepMillis);
   }
 
@@ -51,13 +53,12 @@ export class Viewer {
   }
 
   /** Rejects unless the cluster shows this viewer its members, or did so before it stopped answering. */
-  admit(): Promise<MemberListResponse> {
+  admit(): Promise<Roster> {
     return this.#admission.get(async () => {
       try {
-        this.#members = await this.client.cluster.memberList({
-          serializable: true,
-          timeoutMillis: PROBE_MILLIS,
-        });
+        this.#members = rosterOf(
+          await this.client.cluster.memberList({ serializable: true, timeoutMillis: PROBE_MILLIS }),
+        );
       } catch (error) {
         if (failureOf(error).kind !== "unavailable") this.#members = undefined;
         if (this.#members === undefined) throw error;

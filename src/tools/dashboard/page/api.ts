@@ -2,10 +2,11 @@
 // are hexadecimal. A figure that is not known is null, never 0.
 
 export type Answers = {
-  setup: { clusters: string[]; writable: boolean };
+  setup: { clusters: string[]; writable: boolean; forbidsSecrets: boolean };
   login: { session: string };
   logout: object;
   overview: Overview;
+  load: Load;
   list: Listing;
   search: ScanStep & { rows: Row[] };
   usage: ScanStep & Usage;
@@ -42,6 +43,9 @@ export type MemberRow = {
   endpoint: string;
   role: "leader" | "follower" | "learner" | "no leader" | "unreachable" | "unknown";
   note: string;
+  /** Null without metrics: a status does not tell. */
+  program: "Cairn" | "etcd" | null;
+  /** Of etcd, or of the etcd whose API Cairn has. */
   version: string;
   /** Entries that the leader has committed and this member has not applied. */
   lag: Figure;
@@ -89,10 +93,34 @@ export type Sample = {
   clusterId: string;
   spanSeconds: number;
   members: MemberRow[];
+  /** Requests per second over the span, the busiest first. */
+  methods: { name: string; rate: number }[];
   alarms: string[] | null;
   totals: Record<"keys" | "revision" | "bytes" | "quota" | "watchers", Figure>;
 };
-export type Overview = Sample & { verdict: Verdict; points: Point[]; user: string };
+/** `backup` is null if the dashboard was not told where one runs. */
+export type Overview = Sample & {
+  verdict: Verdict;
+  backup: Backup | null;
+  points: readonly Point[];
+  user: string;
+};
+
+/** The seconds are ages: of the newest writes that can be restored, of the full snapshot, and of the test restore. */
+export type Backup = {
+  state: "healthy" | "failing" | "unreachable";
+  problems: string[];
+} & Record<"revision" | "lagSeconds" | "snapshotSeconds" | "verifiedSeconds", Figure>;
+
+export const LOAD_ROWS = 6;
+/** Per second. */
+export type LoadRow = { name: string; reads: number; lists: number; writes: number; bytes: number };
+export type Load = {
+  prefixes: LoadRow[];
+  callers: LoadRow[];
+  /** The members whose requests are not in the rows. */
+  missing: { name: string; reason: "uncounted" | "denied" | "elsewhere" | "silent" }[];
+};
 
 /** A folder has `keys`, a key has `revision`. */
 export type Row = { key: string; keys?: number; revision?: number };
@@ -117,6 +145,8 @@ export type Value = {
   bytes: number;
   /** The value itself if it is text or JSON, otherwise a readable form, which may be cut. */
   text: string;
+  /** A Kubernetes object in JSON, as kubectl shows it. For one in protobuf, `text` has that form. */
+  yaml?: string | undefined;
   /** The exact bytes, where `text` is not the value. */
   base64?: string;
   object?: KubernetesObject | undefined;

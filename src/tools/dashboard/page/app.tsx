@@ -27,7 +27,7 @@ function App({ place }: { place: Place }) {
         <Pending of={setup} />
       </main>
     );
-  const { clusters, writable } = setup.answer;
+  const { clusters, writable, forbidsSecrets } = setup.answer;
   const cluster = place.cluster ?? clusters[0]!;
   const { view, title, View } = VIEWS.find((each) => each.view === place.view) ?? VIEWS[0];
   const needsLogin = (): void => {
@@ -36,7 +36,7 @@ function App({ place }: { place: Place }) {
   };
   document.title = `${title} · ${cluster} · Cairn`;
   return (
-    <Scope.Provider value={{ cluster, writable, needsLogin }}>
+    <Scope.Provider value={{ cluster, writable, forbidsSecrets, needsLogin }}>
       <Header clusters={clusters} current={view} />
       <main key={cluster}>
         {loginFor === cluster ? <Login done={() => setLoginFor(undefined)} /> : <View place={place} />}

@@ -5,7 +5,12 @@ import { useContext, useEffect, useMemo, useState } from "preact/hooks";
 import type { Answers, FailureKind } from "./api.ts";
 
 export type Problem = { kind: FailureKind; error: string };
-export const Scope = createContext({ cluster: "", writable: false, needsLogin: () => {} });
+export const Scope = createContext({
+  cluster: "",
+  writable: false,
+  forbidsSecrets: false,
+  needsLogin: () => {},
+});
 const LIVE_MILLIS = 5000;
 const TIMEOUT_MILLIS = 30_000;
 /** A call that took long is repeated less often. */

@@ -160,7 +160,9 @@ type ActionsProps = {
 };
 
 function Actions({ name, value, isCurrent, reveal, begin }: ActionsProps) {
-  const mayChange = useContext(Scope).writable && isCurrent;
+  const { writable, forbidsSecrets } = useContext(Scope);
+  if (value.format === "hidden" && forbidsSecrets) return null;
+  const mayChange = writable && isCurrent;
   // A text field would drop carriage returns.
   const isEditable = (value.format === "text" || value.format === "json") && !value.text.includes("\r");
   return (

@@ -55,7 +55,7 @@ export function History(props: Props) {
 }
 
 function Changes({ name: key, current, reveal, restore, entry }: Props & { entry: Entry }) {
-  const { writable } = useContext(Scope);
+  const { writable, forbidsSecrets } = useContext(Scope);
   const { revision, seenAt, version } = entry;
   const after = useAnswer("value", { key, reveal, revision, seenAt });
   const before = useAnswer("value", version > 1 ? { key, reveal, seenAt: revision - 1 } : undefined);
@@ -66,7 +66,7 @@ function Changes({ name: key, current, reveal, restore, entry }: Props & { entry
         <h2 class="grow">
           {isOldest ? "Content of" : "Changes in"} version {count(version)}
         </h2>
-        {writable && revision !== current && (
+        {writable && revision !== current && !(forbidsSecrets && after.answer?.format === "hidden") && (
           <Button shortcut="r" press={() => restore(entry)}>
             Restore this version
           </Button>

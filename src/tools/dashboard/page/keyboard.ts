@@ -11,6 +11,7 @@ export const SHORTCUTS = [
   ["f", "Folders or a flat list"],
   ["c", "Pause or continue a scan"],
   ["v h", "Value, history"],
+  ["m", "Show or fold managed fields"],
   ["s", "Show a Secret"],
   ["n e r d", "New key, edit, restore, delete"],
   ["g", "Choose the cluster"],

@@ -47,7 +47,7 @@ export function KeysView({ place }: { place: Place }) {
 }
 
 function Toolbar({ place, changed }: { place: Place; changed(): void }) {
-  const { writable } = useContext(Scope);
+  const { writable, forbidsSecrets } = useContext(Scope);
   const [isCreating, setCreating] = useState(false);
   const created = (key: string): void => {
     changed();
@@ -71,7 +71,7 @@ function Toolbar({ place, changed }: { place: Place; changed(): void }) {
         />
         <label class="line">
           <input name="values" type="checkbox" defaultChecked={!!place.values} />
-          and values
+          and values{forbidsSecrets && ", except Secrets"}
         </label>
         <input
           name="prefix"

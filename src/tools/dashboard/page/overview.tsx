@@ -1,5 +1,7 @@
 // The first screen: the doctor's verdict, totals, members and plots. Old figures are marked as old.
 import {
+  type Backup,
+  type Figure,
   type JournalFigures,
   type MemberRow,
   type Overview,
@@ -8,7 +10,8 @@ import {
   type Verdict,
 } from "./api.ts";
 import { useAnswer } from "./calls.ts";
-import { clockTime, count, counted, millis, short, size } from "./format.ts";
+import { clockTime, count, counted, duration, millis, short, size } from "./format.ts";
+import { LoadView } from "./load.tsx";
 import { Bar, Card, Icon, Pending } from "./parts.tsx";
 import { Plot } from "./plot.tsx";
 
@@ -50,7 +53,7 @@ export function OverviewView() {
   const asked = useAnswer("overview", {}, true);
   const { answer, problem } = asked;
   if (answer === undefined) return <Pending of={asked} />;
-  const { points, clusterId, verdict, journal } = answer;
+  const { points, clusterId, verdict, journal, backup } = answer;
   const words = journal ? JOURNAL_WORDS : RAFT_WORDS;
   const member = words.member.toLowerCase();
   const notes = verdict.problems.filter(({ severity }) => severity === "info");
@@ -72,6 +75,8 @@ export function OverviewView() {
           />
           <Plot title={words.data} points={points} series={[["bytes", `Largest ${member}`]]} format={size} />
         </div>
+        <BackupState backup={backup} />
+        <LoadView {...answer} />
         {verdict.advisories.length > 0 && (
           <Card title="Advisories">
             {verdict.advisories.map((advisory) => (
@@ -87,15 +92,21 @@ export function OverviewView() {
           </Card>
         )}
         <p class="quiet">
-          * Median since the member's start. Cluster <code>{clusterId}</code>. Each point covers up to 15 s.
-          Nothing is measured while nobody looks.
+          * Median since the member's start. Cluster <code>{clusterId}</code>. The plots go back an hour, or
+          to the start of the program that serves this page.
         </p>
       </div>
     </>
   );
 }
 
-function Health({ overview: { verdict, points, user }, isLive }: { overview: Overview; isLive: boolean }) {
+function Health({
+  overview: { verdict, backup, points, user },
+  isLive,
+}: {
+  overview: Overview;
+  isLive: boolean;
+}) {
   const { status, text, passed, undecided, problems } = verdict;
   return (
     <section class={`card verdict ${status}`}>
@@ -105,7 +116,10 @@ function Health({ overview: { verdict, points, user }, isLive }: { overview: Ove
         </span>
         <div class="grow" role="status">
           <h1>{isLive ? HEADLINES[status] : "These figures are out of date"}</h1>
-          <p>{text}</p>
+          <p>
+            {text}{" "}
+            {backup && backup.state !== "healthy" && <span class="pill critical">backup {backup.state}</span>}
+          </p>
           <p class="quiet">
             {counted(passed, "check")} passed. {undecided} need more than status and metrics: run{" "}
             <code>cairn doctor</code>.
@@ -204,16 +218,56 @@ function Journal({ state, durability, sequence, logBytes, snapshotBytes }: Journ
     Snapshots: size(snapshotBytes),
   };
   return (
-    <dl class="card totals">
+    <section class="card">
+      <States name="PostgreSQL" state={state} isWell={state === "available"} figures={figures} />
+    </section>
+  );
+}
+
+function BackupState({ backup }: { backup: Backup | null }) {
+  if (backup === null)
+    return (
+      <Card title="Backup" note="not known">
+        <p class="advice quiet">
+          Give the <code>--listen-metrics</code> of <code>cairn backup</code> as <code>--backup-url</code>, or
+          to a member as <code>--dashboard-backup-url</code>.
+        </p>
+      </Card>
+    );
+  const { state, problems, revision, lagSeconds, snapshotSeconds, verifiedSeconds } = backup;
+  const ago = (seconds: Figure): string =>
+    seconds !== null ? `${duration(Math.round(seconds))} ago` : state === "unreachable" ? "–" : "none yet";
+  const figures = {
+    "Restores up to": ago(lagSeconds),
+    "Restores revision": count(revision),
+    "Full snapshot": ago(snapshotSeconds),
+    "Test restore": ago(verifiedSeconds),
+  };
+  return (
+    <section class="card">
+      <States name="Backup" state={state} isWell={state === "healthy"} figures={figures} />
+      {problems.map((problem) => (
+        <p key={problem} class="notice">
+          {problem}
+        </p>
+      ))}
+    </section>
+  );
+}
+
+function States(props: { name: string; state: string; isWell: boolean; figures: Record<string, string> }) {
+  const { name, state, isWell, figures } = props;
+  return (
+    <dl class="totals">
       <div>
-        <dt>PostgreSQL</dt>
+        <dt>{name}</dt>
         <dd>
-          <span class={`pill ${state === "available" ? "healthy" : "critical"}`}>{state}</span>
+          <span class={`pill ${isWell ? "healthy" : "critical"}`}>{state}</span>
         </dd>
       </div>
-      {Object.entries(figures).map(([name, figure]) => (
-        <div key={name}>
-          <dt>{name}</dt>
+      {Object.entries(figures).map(([label, figure]) => (
+        <div key={label}>
+          <dt>{label}</dt>
           <dd>{figure}</dd>
         </div>
       ))}
@@ -249,11 +303,15 @@ function Members({ members, spanSeconds, words }: Sample & Worded) {
   );
 }
 
-function Member({ id, name, endpoint, role, note, version, lag, bytes, stages, words }: MemberRow & Worded) {
+function Member(props: MemberRow & Worded) {
+  const { id, name, endpoint, role, note, program, version, lag, bytes, stages, words } = props;
   return (
     <tr>
       <td>
-        <b title={id}>{name}</b> <span class="quiet">{version}</span>
+        <b title={id}>{name}</b>{" "}
+        <span class="quiet">
+          {program === "Cairn" ? `Cairn, API ${version}` : `${program ?? ""} ${version}`}
+        </span>
         <p class="quiet">{endpoint}</p>
       </td>
       <td>

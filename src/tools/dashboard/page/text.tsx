@@ -1,26 +1,79 @@
 // Values and differences on the screen. Long ones are shown in parts, because a browser stalls on megabytes of text.
-import { useMemo, useState } from "preact/hooks";
+import { useContext, useMemo, useState } from "preact/hooks";
 import type { Value } from "./api.ts";
+import { Scope } from "./calls.ts";
 import { diffLines } from "./diff.ts";
+import { foldManagedFields, yamlOf } from "./fold.ts";
 import { count, shownText } from "./format.ts";
 import { Button } from "./parts.tsx";
 
 const PART_CHARACTERS = 50_000;
 const PART_LINES = 500;
 const CONTEXT_LINES = 3;
-const TOKENS = /("[^"\\\n]*(?:\\.[^"\\\n]*)*":?|^ *\w+:)/m;
+const JSON_TOKENS = /("[^"\\\n]*(?:\\.[^"\\\n]*)*":?)/;
+const YAML_TOKENS = /((?<=^[ -]{0,200})\w[^ \n]{0,200}:(?= |$)|"[^"\\\n]*(?:\\.[^"\\\n]*)*":?)/m;
+
+function Hidden() {
+  return (
+    <p class="empty">
+      This is a Secret, or contains one.{" "}
+      {useContext(Scope).forbidsSecrets
+        ? "This dashboard is set never to show its content."
+        : "Its content stays on the server until you ask for it."}
+    </p>
+  );
+}
+
+/** The texts to show, and the line that unfolds their managed fields if they have any. */
+function useTexts(before: Value | undefined, after: Value | undefined) {
+  const [isFolded, setFolded] = useState(true);
+  const { parts, isYaml } = useMemo(() => {
+    // A draft is JSON, so the value that it replaces is compared as JSON.
+    const isYaml = [before, after].every((value) => value === undefined || yamlOf(value) !== undefined);
+    const partsOf = (value: Value | undefined) => {
+      const whole = value === undefined ? "" : isYaml ? yamlOf(value)! : shownText(value);
+      return { whole, ...(isYaml ? foldManagedFields(whole) : { folded: whole, managed: "" }) };
+    };
+    return { parts: [partsOf(before), partsOf(after)] as const, isYaml };
+  }, [before, after]);
+  const [first, second] = parts;
+  const areChanged = before && after && first.managed !== second.managed;
+  const toggle = first.managed + second.managed !== "" && (
+    <footer class="line">
+      <span class="quiet grow">
+        {isFolded &&
+          (areChanged ? "Managed fields have changed, and are folded." : "Managed fields are folded.")}
+      </span>
+      <Button shortcut="m" press={() => setFolded(!isFolded)}>
+        {isFolded ? "Show" : "Fold"} managed fields
+      </Button>
+    </footer>
+  );
+  const texts = parts.map(({ whole, folded }) => (isFolded ? folded : whole)) as [string, string];
+  return { texts, isYaml, toggle, areChanged };
+}
 
 export function Code({ value }: { value: Value }) {
   const [shown, setShown] = useState(PART_CHARACTERS);
-  const text = useMemo(() => shownText(value), [value]);
+  const {
+    texts: [, text],
+    isYaml,
+    toggle,
+  } = useTexts(undefined, value);
   const part = text.slice(0, shown);
-  const tokens = value.format === "json" || value.format === "protobuf" ? part.split(TOKENS) : [part];
-  if (value.format === "hidden")
-    return <p class="empty">This is a Secret. Its content stays on the server until you ask for it.</p>;
+  const tokens = isYaml
+    ? part.split(YAML_TOKENS)
+    : value.format === "json"
+      ? part.split(JSON_TOKENS)
+      : [part];
+  if (value.format === "hidden") return <Hidden />;
   if (text === "") return <p class="empty">The value is empty.</p>;
   return (
     <>
-      <pre class={`code ${value.format}`}>
+      {value.object && value.format === "binary" && (
+        <p class="notice warning">This object is damaged, or too large to decode. Read it with kubectl.</p>
+      )}
+      <pre class={`code ${isYaml ? "yaml" : value.format}`}>
         {tokens.map((token, at) =>
           at % 2 === 0 ? (
             token
@@ -32,6 +85,7 @@ export function Code({ value }: { value: Value }) {
         )}
       </pre>
       <More left={text.length - shown} unit="characters" press={() => setShown(4 * shown)} />
+      {toggle}
     </>
   );
 }
@@ -39,17 +93,24 @@ export function Code({ value }: { value: Value }) {
 /** An absent value is that of a key that does not exist. */
 export function Diff({ before, after }: { before: Value | undefined; after: Value | undefined }) {
   const [shown, setShown] = useState(PART_LINES);
+  const { texts, toggle, areChanged } = useTexts(before, after);
   const lines = useMemo(() => {
-    const all = diffLines(before ? shownText(before) : "", after ? shownText(after) : "");
+    const all = diffLines(...texts);
     const isNear = (at: number): boolean =>
       all.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1).some(({ mark }) => mark !== " ");
     return all.flatMap((line, at) =>
       isNear(at) ? [line] : isNear(at - 1) || isNear(at + 1) ? [{ mark: " ", text: "⋯" }] : [],
     );
-  }, [before, after]);
-  if (before?.format === "hidden" || after?.format === "hidden")
-    return <p class="empty">The content of this Secret is hidden.</p>;
+  }, texts);
+  if (before?.format === "hidden" || after?.format === "hidden") return <Hidden />;
   const isSame = (before?.text ?? "") === (after?.text ?? "") && before?.base64 === after?.base64;
+  if (lines.length === 0 && areChanged)
+    return (
+      <>
+        <p class="empty">Only the managed fields differ.</p>
+        {toggle}
+      </>
+    );
   if (lines.length === 0)
     return (
       <p class="empty">
@@ -73,6 +134,7 @@ export function Diff({ before, after }: { before: Value | undefined; after: Valu
         })}
       </pre>
       <More left={lines.length - shown} unit="lines" press={() => setShown(4 * shown)} />
+      {toggle}
     </>
   );
 }

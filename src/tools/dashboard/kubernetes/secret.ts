@@ -1,0 +1,29 @@
+// Decides what counts as a Secret. Every call that could tell something about a value asks here. In doubt it is one.
+import { bufferOf } from "../key-text.ts";
+import { JSON_PARTS_MAX, parseLimited } from "../limited-json.ts";
+import { envelopeOf } from "./object.ts";
+
+/** Below an `--etcd-prefix` of one folder. Below longer ones the content decides, unless it is encrypted. */
+const SECRET_KEY = /^\/[^/]+\/secrets\//;
+/** A manifest in JSON or YAML, also within a string: in an annotation, a ConfigMap or a custom resource. */
+const SECRET_KIND = /kind[\\"']*\s*:[\s\\"']*Secret(?:List)?\b/;
+/** A mere reference to a Secret has its kind too, but no content. */
+const SECRET_CONTENT = /(?:["'\s{,]|\\n)(?:data|stringData)[\\"']*\s*:/;
+
+export function isSecret(key: Uint8Array, value: Uint8Array): boolean {
+  const name = bufferOf(key).toString("latin1");
+  if (SECRET_KEY.test(name)) return true;
+  const bytes = bufferOf(value);
+  const text = bytes.toString("latin1");
+  if (text.startsWith("k8s:enc:")) return name.includes("/secrets/");
+  if (text.startsWith("k8s\0") && /^Secret(?:List)?$/.test(envelopeOf(bytes)?.kind ?? "Secret")) return true;
+  const namesKind = SECRET_KIND.test(text);
+  if (namesKind && SECRET_CONTENT.test(text)) return true;
+  // Any letter of JSON may be written as an escape.
+  if (!text.trimStart().startsWith("{") || !(namesKind || /\\u00[4-7]/.test(text))) return false;
+  try {
+    return Object(parseLimited(bytes, JSON_PARTS_MAX)).kind === "Secret";
+  } catch {
+    return namesKind;
+  }
+}

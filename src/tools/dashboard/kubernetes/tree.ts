@@ -1,0 +1,34 @@
+// An object as JSON's data model, and the limits that keep a hostile value from stopping a member.
+
+/** Integers that a double would round are bigints. */
+export type Tree = null | boolean | number | bigint | string | Tree[] | Mapping;
+export type Mapping = { [name: string]: Tree };
+
+/** The schemas of the largest custom resources have a third of this depth. */
+export const DEPTH_MAX = 100;
+
+/** A value is beyond a limit, so it is shown in a plainer form. */
+export class TooLarge extends RangeError {}
+
+/** Counts the work for one value. */
+export class Budget {
+  #left: number;
+
+  constructor(units: number) {
+    this.#left = units;
+  }
+
+  get left(): number {
+    return this.#left;
+  }
+
+  spend(units: number): void {
+    this.#left -= units;
+    if (this.#left < 0) throw new TooLarge();
+  }
+}
+
+/** Without a prototype, because names such as `__proto__` come from the value. */
+export function newMapping(): Mapping {
+  return Object.create(null);
+}
