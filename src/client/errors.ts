@@ -48,6 +48,23 @@ const TEMPORARY = new Set(
   ),
 );
 
+/**
+ * Makes `instanceof type` true for the errors of every copy of the client. A program that uses the package
+ * cairnd-client has a second copy in its tests, inside cairnd/testing (decision 190).
+ * @internal
+ */
+export function recognizeInEveryCopy(type: { readonly prototype: Error }, name: string): void {
+  const mark = Symbol.for(`cairnd.${name}`);
+  Object.defineProperty(type.prototype, mark, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: Record<symbol, unknown> | undefined): boolean {
+      // A subclass inherits this method, and must not match its parent's errors.
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return value?.[mark] === true;
+    },
+  });
+}
+
 /** A failed call. `code` is the gRPC status code, `description` the text from the server or the transport. */
 export class RpcError extends Error {
   override readonly name: string = "RpcError";
@@ -90,6 +107,7 @@ export class RpcError extends Error {
     return statusText(this.code, this.description);
   }
 }
+recognizeInEveryCopy(RpcError, "RpcError");
 
 /**
  * The events that a watch needs no longer exist: they were compacted, or the cluster was restored from an older
@@ -106,6 +124,7 @@ export class CompactedError extends RpcError {
     this.compactRevision = compactRevision;
   }
 }
+recognizeInEveryCopy(CompactedError, "CompactedError");
 
 /** The error for an expired deadline of the caller. `description` may name the transport's last error. */
 export function deadlineExceeded(description = "context deadline exceeded"): RpcError {

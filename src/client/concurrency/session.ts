@@ -2,7 +2,7 @@
 // silent: the time to live counts from the moment a renewal was sent.
 import { Code } from "../../base/errors.ts";
 import { closedError, pause, retrying } from "../background.ts";
-import { RpcError } from "../errors.ts";
+import { RpcError, recognizeInEveryCopy } from "../errors.ts";
 import type { KeyServices } from "../services/key-services.ts";
 import type { CallOptions } from "../transport/rpc.ts";
 
@@ -21,6 +21,7 @@ export class LostError extends RpcError {
     if (cause !== undefined) this.cause = cause;
   }
 }
+recognizeInEveryCopy(LostError, "LostError");
 
 const DEFAULT_TTL_SECONDS = 60;
 /** The signal fires this share of the time to live early, for clocks that drift and for work that must stop. */
