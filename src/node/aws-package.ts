@@ -1,6 +1,7 @@
 // Loads AWS's clients, which are installed by those who need them (docs/decisions/070). Their names must stay
 // strings that neither compiler nor bundler resolves.
 import { fileURLToPath } from "node:url";
+import { CAIRN_VERSION } from "../base/version.ts";
 
 /** Undefined if the package is not installed. */
 export async function loadAwsPackage<T>(name: string): Promise<T | undefined> {
@@ -14,11 +15,12 @@ export async function loadAwsPackage<T>(name: string): Promise<T | undefined> {
   }
 }
 
-/** The command that puts packages where this program finds them. `words` follow `cairn` if it was run by npx. */
-export function installCommand(packages: readonly string[], words: string): string {
+/** The command that puts packages where this program finds them. */
+export function installCommand(packages: readonly string[]): string {
   const program = fileURLToPath(import.meta.url);
+  // Nothing can be added to npx's own folder. Cairn is named by its file: no registry has it.
   if (/[\\/]_npx[\\/]/.test(program))
-    return `npx ${["cairnd", ...packages].map((name) => `-p ${name}`).join(" ")} cairn ${words}`;
+    return `npm install --global ./cairnd-${CAIRN_VERSION}.tgz ${packages.join(" ")}`;
   const isGlobal = /[\\/]lib[\\/]node_modules[\\/]/.test(program);
   return `npm install ${isGlobal ? "--global " : ""}${packages.join(" ")}`;
 }

@@ -36,7 +36,7 @@ export async function openBucket(url: string, options: S3Options): Promise<Bucke
   const config = configOf(options);
   const sdk = await loadAwsPackage<{ readonly S3: typeof S3 }>(PACKAGE);
   if (sdk === undefined) {
-    const command = installCommand([PACKAGE], "backup …");
+    const command = installCommand([PACKAGE]);
     throw new StoreError("failed", `${url} needs the package ${PACKAGE}. Install it: ${command}`);
   }
   const region = options.region || (await new sdk.S3(config).config.region().catch(() => DEFAULT_REGION));

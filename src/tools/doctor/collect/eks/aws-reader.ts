@@ -31,7 +31,7 @@ export class MissingSdk extends Error {
   constructor(name: string) {
     super(`the package ${name} is not installed`);
     const packages = Object.values(SERVICES).map((service) => service.package);
-    this.command = installCommand(packages, "doctor --eks NAME");
+    this.command = installCommand(packages);
   }
 }
 
