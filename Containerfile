@@ -1,4 +1,4 @@
-# An image that takes the place of etcd's: the same paths, user and command (docs/install.md, decision 125).
+# The image of `npm run release`, on a base of your own (docs/install.md, decisions 125 and 189).
 # Run `npm run executable` first. There is no RUN step, so any machine builds it for both architectures.
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}

@@ -62,6 +62,7 @@ import { postgresFailoverCases } from "./cases/postgres-failover.ts";
 import { proxyCases } from "./cases/proxies.ts";
 import { quotaCases } from "./cases/quota.ts";
 import { raftTraceCases } from "./cases/raft-traces.ts";
+import { releaseCases } from "./cases/release.ts";
 import { rollbackCases } from "./cases/rollback.ts";
 import { shippedCases } from "./cases/shipped.ts";
 import { slipCases } from "./cases/slips.ts";
@@ -96,6 +97,7 @@ const all: readonly Case[] = [
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
+  ...releaseCases,
   ...shippedCases,
   ...executableCases,
   ...installCases,

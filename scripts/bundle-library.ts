@@ -1,9 +1,10 @@
 // Builds what programs import from the package into dist/lib (decision 116). The code exists once, as
 // CommonJS in shared chunks, and each ES module only re-exports it: a class must never exist twice.
+// dist/client gets those of the same files that the client needs, for its own package (decision 190).
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { basename, dirname, join } from "node:path";
-import { build, transform } from "esbuild";
+import { build, type Metafile, transform } from "esbuild";
 import { declarationsOf } from "./library-types.ts";
 import { licencesOf } from "./licences.ts";
 
@@ -81,6 +82,18 @@ function replaceFolder(folder: string, files: ReadonlyMap<string, string>): void
     if (!files.has(name) && statSync(join(folder, name)).isFile()) rmSync(join(folder, name));
 }
 
+/** The files of dist/lib that the client's entry reaches, and the licences of the packages in them. */
+function clientPart(root: string, files: ReadonlyMap<string, string>, { outputs }: Metafile) {
+  const chunks = new Set(["dist/lib/client.cjs"]);
+  for (const chunk of chunks)
+    for (const { path, external } of outputs[chunk]!.imports) if (!external) chunks.add(path);
+  const code = [...chunks, "runtime.cjs", "client.js", "client.d.ts", "client.d.cts"];
+  const part = declarationsOf(join(root, "dist/src"), ["client/index"]);
+  for (const path of code) part.set(basename(path), files.get(basename(path))!);
+  const sources = [...chunks].flatMap((chunk) => Object.keys(outputs[chunk]!.inputs));
+  return part.set("LICENSES", licencesOf(root, sources));
+}
+
 /** Reads the output of tsc below `root`, the project's folder. Returns the licences of bundled packages. */
 export async function bundleLibrary(root: string): Promise<string> {
   // esbuild splits only ES modules into chunks, so these are converted afterwards.
@@ -118,5 +131,6 @@ export async function bundleLibrary(root: string): Promise<string> {
       files.set(`${name}.d.${kind}`, `export * from "./types/${source}.cjs";\n`);
   }
   replaceFolder(join(root, "dist/lib"), files);
+  replaceFolder(join(root, "dist/client"), clientPart(root, files, metafile));
   return licencesOf(root, Object.keys(metafile.inputs));
 }

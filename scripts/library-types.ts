@@ -29,6 +29,8 @@ function portable(text: string): string {
       .replace(RELATIVE_IMPORT, '$1"$2.cjs"')
       // Typed arrays have a type parameter only since TypeScript 5.7.
       .replace(/(\dArray|Buffer|DataView)<ArrayBuffer(?:Like)?>/g, "$1")
+      // A class with this mark is only its own type, and a Client of cairnd must fit one of cairnd-client.
+      .replace(/^ *#private;\n/gm, "")
       .replace(NEEDS_NODE, "// @ts-ignore without @types/node\n$&")
   );
 }

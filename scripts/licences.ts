@@ -19,6 +19,15 @@ export function mergeLicences(texts: readonly string[]): string {
   return [...new Set(texts.flatMap((text) => text.split(/^(?=== \S+ \d)/m)))].sort().join("");
 }
 
+/** The packages that a result of licencesOf() names. */
+export function packagesIn(licences: string): { name: string; version: string; licence: string }[] {
+  return [...licences.matchAll(/^== (\S+) (\d\S*) \((.*)\)$/gm)].map(([, name, version, licence]) => ({
+    name: name!,
+    version: version!,
+    licence: licence!,
+  }));
+}
+
 function sectionOf(folder: string): string {
   const read = (file: string): string => readFileSync(resolve(folder, file), "utf8").trim();
   const { name, version, license } = JSON.parse(read("package.json"));

@@ -8,6 +8,7 @@ import { dirname, join, posix } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { PLANTED_BUGS } from "../scripts/planted-bugs.ts";
+import { CAIRN_VERSION } from "./base/version.ts";
 
 /**
  * The folders of src, lowest first. This is the only list of them. A file imports from its own folder and
@@ -389,6 +390,29 @@ test("paths and links in documents exist", () => {
       const target = quoted ?? posix.join(posix.dirname(path), linked!);
       if (!existsSync(join(ROOT, target))) wrong.push(`${path} names ${target}: fix the name, or drop it`);
     }
+  }
+  none(wrong);
+});
+
+test("nothing installs or runs Cairn by a name that a stranger could publish", () => {
+  const byName =
+    /\b(?:npx|npm (?:install|i|exec))(?: +-[\w-]+)* +(?:cairnd?|cairnd-client|etcd(?:ctl|utl)?)(?![\w.-])/;
+  const wrong = files.filter(({ text }) => byName.test(text));
+  none(
+    wrong.map(
+      ({ path, text }) => `${path}: "${byName.exec(text)![0]}": name the file of the release, or bin/`,
+    ),
+  );
+});
+
+test("documents name the files of this version, and the changelog has it", () => {
+  const wrong: string[] = [];
+  for (const { path, text } of files) {
+    if (path === "CHANGELOG.md" && !text.includes(`\n## ${CAIRN_VERSION}\n`))
+      wrong.push(`${path}: add a section for ${CAIRN_VERSION}`);
+    if (!path.endsWith(".md") || /^(CHANGELOG|docs\/decisions)/.test(path)) continue;
+    for (const [name, version] of text.matchAll(/\bcairn(?:d|d-client)?[-.](\d+\.\d+\.\d+)/g))
+      if (version !== CAIRN_VERSION) wrong.push(`${path}: "${name}": the version is ${CAIRN_VERSION}`);
   }
   none(wrong);
 });

@@ -7,9 +7,17 @@ import { type Case, check, equal, match } from "../lib/case.ts";
 import { makeCertificates } from "../lib/certificates.ts";
 import { buildClient, type ClientProgram, missingTool } from "../lib/client-program.ts";
 import { mustRun } from "../lib/command.ts";
-import { buildImage, CONTAINER_ADDRESS, Container, debianArchive } from "../lib/container.ts";
+import {
+  buildImage,
+  CONTAINER_ADDRESS,
+  Container,
+  debianArchive,
+  type Image,
+  unpackImage,
+} from "../lib/container.ts";
 import { executableFolder } from "../lib/own-programs.ts";
 import { makeRunDir, projectRoot } from "../lib/paths.ts";
+import { imageArchive } from "../lib/release.ts";
 import { peer } from "../peers.ts";
 
 const PROBES = ["startupProbe", "livenessProbe", "readinessProbe"] as const;
@@ -73,12 +81,10 @@ async function passProbes(container: Container, pod: PodContainer): Promise<void
   }
 }
 
-async function staticPod(): Promise<void> {
-  await executableFolder();
+async function staticPod({ root, config }: Image): Promise<void> {
   const host = makeRunDir("node");
   const pod = await writeStaticPod(host);
-  check(documented("The image", "sh").includes(pod.image), `the page builds another image than ${pod.image}`);
-  const { root, config } = await buildImage(pod.image);
+  check(documented("The image", "sh").includes(pod.image), `the page names another image than ${pod.image}`);
   equal([config.User, config.Entrypoint, config.Cmd], ["0", undefined, ["/usr/local/bin/etcd"]], "the image");
   const volumes = Object.fromEntries(pod.volumeMounts.map(({ mountPath }) => [mountPath, host + mountPath]));
   const options = { root, args: pod.command, env: config.Env, cwd: config.WorkingDir, volumes };
@@ -167,7 +173,14 @@ export const installCases: readonly Case[] = [
     limitMs: 1_200_000,
     repeats: true,
     cannotRun: () => lacks("buildah", "micromamba", "curl"),
-    run: staticPod,
+    run: async () => staticPod(await unpackImage(await imageArchive())),
+  },
+  {
+    name: "install: so does the image of the Containerfile",
+    limitMs: 1_200_000,
+    repeats: true,
+    cannotRun: () => lacks("buildah", "micromamba", "curl"),
+    run: () => executableFolder().then(buildImage).then(staticPod),
   },
   {
     name: "install: systemd starts, restarts and stops the unit",

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { PROMPT, withBackup } from "../lib/backup.ts";
 import { type Case, check, equal, match } from "../lib/case.ts";
-import { buildClient, type ClientProgram, missingTool } from "../lib/client-program.ts";
 import type { Cluster } from "../lib/cluster.ts";
 import { times, withCluster } from "../lib/cluster-case.ts";
 import { mustRun, runCommand } from "../lib/command.ts";
@@ -13,32 +12,16 @@ import { ownProgram } from "../lib/own-programs.ts";
 import { makeRunDir, projectRoot } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { needsPostgres, onJournal, withPostgres } from "../lib/postgres.ts";
+import { needsPrometheus, prometheusProgram } from "../lib/prometheus.ts";
 import { until } from "../lib/until.ts";
 
 type Sample = { readonly metric: Readonly<Record<string, string>>; readonly value: [number, string] };
 type Query = (expression: string) => Promise<Sample[]>;
 
-/** Only unpacked, because an installation would start a service. */
-const PROMETHEUS: ClientProgram = {
-  folder: "prometheus",
-  needs: [["apt-cache", "show", "prometheus"]],
-  build: "rm -f *.deb; apt-get download $(cat packages.txt); dpkg --extract *.deb .; rm *.deb",
-  run: [],
-};
 const ALERTS = join(projectRoot, "deploy/prometheus/alerts.yaml");
 const WAIT_MILLIS = 120_000;
 /** A busy machine is enough for these. */
 const OF_SPEED = /Slow|Starved|Flapping|Failing|CutOff|JournalUnavailable|NoLeader/;
-let unpacked: Promise<string> | undefined;
-
-async function program(name: "prometheus" | "promtool"): Promise<string> {
-  unpacked ??= buildClient(PROMETHEUS);
-  return join(await unpacked, "usr/bin", name);
-}
-
-async function needsPrometheus(): Promise<string | undefined> {
-  return (await missingTool(PROMETHEUS)) && "apt does not know the package prometheus: run apt-get update";
-}
 
 /** `jobs`: the targets of each job. */
 async function withPrometheus(
@@ -62,7 +45,7 @@ async function withPrometheus(
   ];
   const stop = new AbortController();
   const options = { cwd: dir, signal: stop.signal, timeoutMs: 600_000 };
-  const ended = runCommand([await program("prometheus"), ...flags], options);
+  const ended = runCommand([await prometheusProgram("prometheus"), ...flags], options);
   try {
     const isReady = () =>
       fetch(`http://${address}/-/ready`).then(
@@ -174,7 +157,7 @@ export const monitoringCases: readonly Case[] = [
     name: "monitoring: promtool accepts the alerts, and their tests pass",
     cannotRun: needsPrometheus,
     async run() {
-      const promtool = await program("promtool");
+      const promtool = await prometheusProgram("promtool");
       await mustRun([promtool, "check", "rules", "--lint-fatal", ALERTS]);
       const tests = ALERTS.replace(/yaml$/, "test.yaml");
       match(await mustRun([promtool, "test", "rules", tests], { timeoutMs: 240_000 }), /SUCCESS/, "promtool");

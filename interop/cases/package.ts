@@ -1,8 +1,10 @@
 // The packed package works for its users: the README's program and the recipes of docs/testing.md run with
 // every module system, test runner, compiler setting and runtime, and every example compiles and runs.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
+import { CAIRN_VERSION } from "../../src/base/version.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../lib/case.ts";
 import { mustRun, runCommand, tail } from "../lib/command.ts";
 import { allExamples, blockBelow, programOf, wrap } from "../lib/examples.ts";
@@ -29,7 +31,10 @@ function withReadme({ subject }: Settings, body: (code: string) => Promise<void>
 function runsOn(runtime: readonly string[], settings: Settings): Promise<void> {
   return withReadme(settings, async (code) => {
     const files = { "readme.mjs": code, "readme.cjs": commonJs(asMain(code)), "probe.mjs": probe() };
-    const cwd = await userProject({ ...files, "package.json": '{"dependencies":{"cairnd":"*"}}' });
+    const cwd = await userProject({
+      ...files,
+      "package.json": '{"dependencies":{"cairnd":"*","cairnd-client":"*"}}',
+    });
     const env = { DENO_DIR: join(cwd, "deno"), DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" };
     for (const file of Object.keys(files))
       match(await mustRun([...runtime, file], { cwd, env }), /hello/, file);
@@ -77,6 +82,27 @@ async function contents(): Promise<void> {
     match(await mustRun(`node_modules/.bin/${command}`.split(" "), { cwd }), /3\.7/, command);
 }
 
+/** The folder has no other package, so the client cannot lean on cairnd or on one of its dependencies. */
+async function clientAlone({ subject }: Settings): Promise<void> {
+  const cwd = mkdtempSync(join(tmpdir(), "cairn-client-"));
+  process.once("exit", () => rmSync(cwd, { recursive: true, force: true }));
+  const archive = join(await installedFolder(), `../release/cairnd-client-${CAIRN_VERSION}.tgz`);
+  await mustRun(["npm", "install", "--prefix", cwd, "--offline", "--no-audit", "--no-fund", archive], {
+    cwd,
+  });
+  const installed = readdirSync(join(cwd, "node_modules")).filter((name) => name !== ".package-lock.json");
+  equal(installed, ["cairnd-client"], "packages and executables");
+  const hasServer = await runCommand(["grep", "-rl", "function startServer(", "node_modules"], { cwd });
+  equal(hasServer.stdout, "", "files with the server");
+  await withServer(subject, {}, async ({ clientPort }) => {
+    const code = blockBelow("docs/client.md", "The client", "ts").replace(":2379", `:${clientPort}`);
+    for (const [file, text] of Object.entries({ "first.mjs": code, "first.cjs": commonJs(asMain(code)) })) {
+      writeFileSync(join(cwd, file), text);
+      equal(await mustRun([node, file], { cwd }), "hello\n", file);
+    }
+  });
+}
+
 async function jest(code: string): Promise<void> {
   const cwd = await userProject({
     "readme.test.js": commonJs(asTest(code)),
@@ -100,9 +126,9 @@ async function vitest(code: string): Promise<void> {
   match(await mustRun(argv, { cwd, env: { NO_COLOR: "1" } }), /Test Files +2 passed/, "Vitest's report");
 }
 
-/** Fails to compile if an entry has no types, or if they are `any`. */
+/** Fails to compile if an entry has no types, if they are `any`, or if the Clients of the two packages differ. */
 const TYPED = `import { embed } from "cairnd";
-import type { Client } from "cairnd/client";
+import type { Client } from "cairnd-client";
 import { startCairn } from "cairnd/testing";
 export async function typed(): Promise<Client> {
   // @ts-expect-error
@@ -136,7 +162,7 @@ async function types(): Promise<void> {
 }
 
 async function examples(): Promise<void> {
-  const listing = [node, "-p", 'Object.keys(require("cairnd/client")).join()'];
+  const listing = [node, "-p", 'Object.keys(require("cairnd-client")).join()'];
   const names = (await mustRun(listing, { cwd: await installedFolder() })).trim().split(",");
   const all = allExamples();
   const files = Object.fromEntries(all.map(({ name, code }) => [`${name}.mts`, programOf(code, names)]));
@@ -173,6 +199,7 @@ async function envtest(): Promise<void> {
 
 export const packageCases: readonly Case[] = [
   { name: "package: import and require share classes, the client loads no server", run: contents },
+  { name: "package: the client installs and works without the server", run: clientAlone },
   { name: "package: works as ES module and as CommonJS", run: (settings) => runsOn([node], settings) },
   {
     name: "package: the recipe for node:test passes",
@@ -203,7 +230,7 @@ export const packageCases: readonly Case[] = [
     async run() {
       const out = join(await userProject({}), "api");
       await mustRun([node, join(projectRoot, "dist/scripts/docs.js"), out], { timeoutMs: 170_000 });
-      check(existsSync(join(out, "classes/cairnd_client.Client.html")), "the page of Client is missing");
+      check(existsSync(join(out, "classes/cairnd-client.Client.html")), "the page of Client is missing");
     },
   },
 ];

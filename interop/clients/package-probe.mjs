@@ -5,11 +5,16 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { embed, StartError } from "cairnd";
 import { Client, RpcError } from "cairnd/client";
 import { startCairn } from "cairnd/testing";
+import * as alone from "cairnd-client";
 
 const cairn = await startCairn({ members: 3 });
 const tested = cairn.client();
 assert.ok(tested instanceof Client);
 await assert.rejects(async () => await tested.put("", "no key"), RpcError);
+// The client's own package is a second copy of the classes.
+const isOnlyRpcError = (error) => error instanceof alone.RpcError && !(error instanceof alone.CompactedError);
+await assert.rejects(async () => await tested.put("", "no key"), isOnlyRpcError);
+assert.ok(!(new RpcError(2, "any") instanceof class extends RpcError {}));
 const watcher = await tested.watch("bytes");
 const lock = await tested.lock("lock");
 await cairn.faults.changeLeader();

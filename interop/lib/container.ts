@@ -42,27 +42,34 @@ export async function debianArchive(...packages: string[]): Promise<string> {
   return archive;
 }
 
-/** Builds the project's Containerfile, and unpacks the result. */
-export async function buildImage(tag: string): Promise<Image> {
+type Buildah = (...words: string[]) => Promise<string>;
+
+function buildahWithOwnStore(): Buildah {
   const dir = makeRunDir("image");
   const store = ["--storage-driver=vfs", `--root=${dir}/store`, `--runroot=${dir}/run`];
-  const buildah = async (...words: string[]): Promise<string> =>
+  return async (...words) =>
     (await mustRun(["buildah", ...store, ...words], { ...slow, cwd: projectRoot })).trim();
+}
+
+async function mountImage(buildah: Buildah, name: string): Promise<Image> {
+  const container = await buildah("from", name);
+  const { config } = JSON.parse(await buildah("inspect", container)).OCIv1;
+  return { root: await buildah("mount", container), config };
+}
+
+/** Builds the project's Containerfile, and unpacks the result. */
+export async function buildImage(): Promise<Image> {
+  const buildah = buildahWithOwnStore();
   const base = await buildah("from", "scratch");
   await buildah("add", base, await debianArchive(), "/");
   await buildah("commit", "--rm", base, "localhost/base");
-  await buildah(
-    "build",
-    "--pull-never",
-    "--build-arg=BASE=localhost/base",
-    "-f",
-    "Containerfile",
-    "-t",
-    tag,
-    ".",
-  );
-  const { config } = JSON.parse(await buildah("inspect", "--type=image", tag)).OCIv1;
-  return { root: await buildah("mount", await buildah("from", "--pull-never", tag)), config };
+  const flags = ["--pull-never", "--build-arg=BASE=localhost/base", "--file=Containerfile"];
+  await buildah("build", ...flags, "--tag=localhost/built", ".");
+  return await mountImage(buildah, "localhost/built");
+}
+
+export function unpackImage(archive: string): Promise<Image> {
+  return mountImage(buildahWithOwnStore(), `oci-archive:${archive}`);
 }
 
 async function writeSpec(

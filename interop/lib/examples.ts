@@ -16,7 +16,8 @@ const PAGES = ["README.md", "docs/client.md", "docs/testing.md", "docs/from-etcd
 const SOURCES = ["src/client", "src/testkit", "src/server/embed"];
 const IMPORT = /^import (?:[^;"]+ from )?"[^"]+";.*\n/gm;
 
-function blocksOf(path: string): Example[] {
+/** The code blocks of a document or a source file, by its path in the project. */
+export function blocksOf(path: string): Example[] {
   const whole = readFileSync(join(projectRoot, path), "utf8");
   const text = path.endsWith(".ts") ? whole.replace(/^ *\* ?/gm, "") : whole;
   const blocks: Example[] = [];
@@ -52,7 +53,7 @@ export function wrap(code: string, before: string, after: string): string {
   return `${(code.match(IMPORT) ?? []).join("")}${before}\n${code.replace(IMPORT, "")}${after}\n`;
 }
 
-/** A module that runs the example. `clientNames` are the values that cairnd/client exports. */
+/** A module that runs the example. `clientNames` are the values that cairnd-client exports. */
 export function programOf(example: string, clientNames: readonly string[]): string {
   const code = example.replace(/"((?:http:\/\/)?)127\.0\.0\.1:2379"/g, '"$1" + exampleAddress');
   const isWhole = /from "cairnd/.test(code);
@@ -61,7 +62,7 @@ export function programOf(example: string, clientNames: readonly string[]): stri
 const exampleCairn = await startExample();
 const exampleAddress = exampleCairn.endpoints[0]!.replace("http://", "");`;
   const scope = `${/^import assert\b/m.test(code) ? "" : 'import assert from "node:assert/strict";'}
-import { ${clientNames.join(", ")} } from "cairnd/client";
+import { ${clientNames.join(", ")} } from "cairnd-client";
 const cairn = exampleCairn;
 const client = cairn.client();`;
   return wrap(code, `${member}\n${isWhole ? "" : scope}\n{`, "}\nawait exampleCairn.close();");

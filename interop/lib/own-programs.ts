@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { mustRun } from "./command.ts";
 import { projectRoot } from "./paths.ts";
+import { ARCHITECTURE } from "./release.ts";
 
 export const PROGRAMS_VARIABLE = "CAIRN_PROGRAMS";
 
@@ -13,7 +14,7 @@ export function ownProgram(name: "etcd" | "etcdctl" | "etcdutl" | "cairn"): stri
 const built = new Map<string, Promise<string>>();
 
 /** Builds the executable once per run, and returns the folder with its four names. */
-export function executableFolder(arch: string = process.arch.replace("x64", "amd64")): Promise<string> {
+export function executableFolder(arch: string = ARCHITECTURE): Promise<string> {
   const argv = [process.execPath, join(projectRoot, "dist/scripts/executable.js"), arch];
   const folder = join(projectRoot, `dist/executable/linux-${arch}/bin`);
   if (folder === process.env[PROGRAMS_VARIABLE]) return Promise.resolve(folder);

@@ -1,11 +1,13 @@
-// The package as a user gets it: packed, and installed into an empty folder. That folder is outside the
+// The npm packages as a user gets them: packed, and installed into an empty folder. That folder is outside the
 // checkout, so that nothing is found in the project's own node_modules by accident.
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { CAIRN_VERSION } from "../../src/base/version.ts";
 import { buildClient } from "./client-program.ts";
 import { mustRun } from "./command.ts";
 import { projectRoot } from "./paths.ts";
+import { buildRelease } from "./release.ts";
 
 /** The compiler of the project itself. */
 export const currentTsc = [process.execPath, join(projectRoot, "node_modules/typescript/bin/tsc")];
@@ -26,23 +28,16 @@ export async function tool(folder: ToolFolder, file: string): Promise<string> {
 async function install(): Promise<string> {
   const dir = mkdtempSync(join(tmpdir(), "cairn-package-"));
   process.once("exit", () => rmSync(dir, { recursive: true, force: true }));
-  // In the checkout, `npm pack` would build dist again while other cases run from it.
-  const source = join(dir, "source");
-  const { files } = JSON.parse(readFileSync(join(projectRoot, "package.json"), "utf8")) as {
-    files: string[];
-  };
-  const folders = files.filter((name) => !name.startsWith("!")).map((name) => name.replace(/\/\*.*/, ""));
-  for (const name of ["package.json", "README.md", "LICENSE", ...folders])
-    cpSync(join(projectRoot, name), join(source, name), { recursive: true });
-  const archive = (await mustRun(["npm", "pack", "--silent"], { cwd: source })).trim();
+  await buildRelease(join(dir, "release"), "npm");
   const user = join(dir, "user");
   mkdirSync(user);
   const flags = ["--prefix", user, "--prefer-offline", "--no-audit", "--no-fund"];
-  await mustRun(["npm", "install", ...flags, join(source, archive)], { cwd: user, timeoutMs: 280_000 });
+  const archives = ["cairnd", "cairnd-client"].map((name) => `../release/${name}-${CAIRN_VERSION}.tgz`);
+  await mustRun(["npm", "install", ...flags, ...archives], { cwd: user, timeoutMs: 280_000 });
   return user;
 }
 
-/** The folder in which the package is installed, once per run. */
+/** The folder in which both packages are installed, once per run. */
 export function installedFolder(): Promise<string> {
   packageInstalled ??= install();
   return packageInstalled;

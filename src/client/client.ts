@@ -51,7 +51,7 @@ class Parent {
  *
  * @example
  * ```ts
- * import { Client } from "cairnd/client";
+ * import { Client } from "cairnd-client";
  *
  * const client = new Client({ endpoints: ["127.0.0.1:2379"] });
  * await client.put("greeting", "hello");

@@ -1,9 +1,9 @@
-// biome-ignore-all lint/performance/noBarrelFile: the public entry of the package ("./client"), for users only.
+// biome-ignore-all lint/performance/noBarrelFile: the entry of cairnd-client and cairnd/client, for users only.
 // The client for Cairn and etcd. Code inside the project imports the single files instead, so that command
 // lines load only what they use.
 /**
  * The client for Cairn and etcd. Start with {@link Client}.
- * @module cairnd/client
+ * @module cairnd-client
  */
 
 export { Code } from "../base/errors.ts";

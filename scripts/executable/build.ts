@@ -1,0 +1,60 @@
+// Builds the single executable for Linux (decision 124). A half-written file must never have the final name.
+import { execFileSync } from "node:child_process";
+import * as fs from "node:fs";
+import { join } from "node:path";
+import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
+import { LAUNCHER_ASSET } from "../../src/node/executable-layout.ts";
+import { START_FLAGS } from "../../src/node/v8-flags.ts";
+import { type Contents, collectContents } from "./assets.ts";
+import { NODE_VERSION, nodeFolder, OWN_ARCHITECTURE } from "./node-binary.ts";
+
+/** The string in Node's binary that postject changes to mark it as an application. */
+const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
+
+/** Without V8's code cache or snapshot, the blob is the same for all architectures. */
+function writeBlob(node: string, { assets }: Contents, cwd: string): string {
+  const config = {
+    main: LAUNCHER_ASSET,
+    output: "blob",
+    disableExperimentalSEAWarning: true,
+    execArgv: START_FLAGS,
+    assets,
+  };
+  fs.writeFileSync(join(cwd, "config.json"), JSON.stringify(config));
+  execFileSync(node, ["--experimental-sea-config", "config.json"], { cwd, stdio: "pipe" });
+  return join(cwd, config.output);
+}
+
+function assemble(arch: string, blob: string, { licences }: Contents, part: string): void {
+  const node = nodeFolder(arch, cacheDir);
+  const file = join(part, "bin/cairn");
+  fs.cpSync(join(node, "bin/node"), file);
+  const postject = join(projectRoot, "node_modules/.bin/postject");
+  const words = [postject, file, "NODE_SEA_BLOB", blob, "--sentinel-fuse", FUSE];
+  execFileSync(process.execPath, words, { stdio: "pipe", encoding: "utf8" });
+  fs.chmodSync(file, 0o755);
+  for (const program of fs.readdirSync(join(projectRoot, "bin")))
+    if (program !== "cairn") fs.symlinkSync("cairn", join(part, "bin", program));
+  const [ours, nodes] = [projectRoot, node].map((from) => fs.readFileSync(join(from, "LICENSE"), "utf8"));
+  fs.writeFileSync(join(part, "LICENSES"), `== Cairn\n\n${ours}\n== Node\n\n${nodes}\n${licences}`);
+  fs.cpSync(join(projectRoot, "NOTICE"), join(part, "NOTICE"));
+}
+
+/** Writes the folder `linux-ARCH` into `out` for each architecture, with `bin/`, `LICENSES` and `NOTICE`. */
+export async function buildExecutables(architectures: readonly string[], out: string): Promise<void> {
+  fs.mkdirSync(out, { recursive: true });
+  const scratch = fs.mkdtempSync(join(out, "part-"));
+  try {
+    const contents = await collectContents(projectRoot, scratch);
+    const blob = writeBlob(join(nodeFolder(OWN_ARCHITECTURE, cacheDir), "bin/node"), contents, scratch);
+    for (const arch of architectures) {
+      const name = `linux-${arch}`;
+      console.log(`building the executable for ${name} with Node ${NODE_VERSION}`);
+      assemble(arch, blob, contents, join(scratch, name));
+      fs.rmSync(join(out, name), { recursive: true, force: true });
+      fs.renameSync(join(scratch, name), join(out, name));
+    }
+  } finally {
+    fs.rmSync(scratch, { recursive: true, force: true });
+  }
+}
