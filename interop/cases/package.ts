@@ -60,7 +60,7 @@ async function contents(): Promise<void> {
   const cwd = await installedFolder();
   const names = readdirSync(join(cwd, "node_modules/cairnd"), { recursive: true, encoding: "utf8" });
   equal(
-    names.filter((name) => /\.test\.|\.map$|tsbuildinfo|testdata|^dist\/src/.test(name)),
+    names.filter((name) => /\.test\.(?!yaml)|\.map$|tsbuildinfo|testdata|^dist\/src/.test(name)),
     [],
     "needless files",
   );
