@@ -146,7 +146,10 @@ test("a directory keeps its revision only if it continues the journal and all re
       (await read(await journalWith(letters), (old) => judge({ ...copy, ...change }, old, acceptLoss))) ??
       "kept";
     for (const letters of ["", "ab", "abc"]) assert.equal(await verdict(letters), "kept");
-    for (const letters of ["x", "xb", "abx"]) assert.match(await verdict(letters), /other writes/);
+    for (const letters of ["x", "xb", "abx"]) {
+      await assert.rejects(verdict(letters), /has other writes .* add --accept-loss/);
+      assert.match(await verdict(letters, {}, true), /has other writes/);
+    }
     await assert.rejects(verdict("abcd"), /not the newest copy: the journal has entry 4/);
     assert.match(await verdict("abcd", {}, true), /has entry 4/);
     assert.match(await verdict("ab", { origin: { ...identity, generation: 6 } }), /older generation/);

@@ -106,9 +106,20 @@ export function judge(copy: Copy, old: Content | undefined, acceptLoss: boolean)
       `the directory is not the newest copy: ${newer}. See cairn journal status; to give up what is newer, add --accept-loss`,
     );
   }
-  if (origin.generation !== identity.generation) return "the database was set back to an older generation";
-  if (old.state === undefined || !continues(state, old.state))
-    return "the journal has other writes than the directory, or too little history to compare";
+  const isSetBack = origin.generation !== identity.generation;
+  const relation = old.state === undefined ? "unknown" : relationOf(state, old.state);
+  // A recovery since then may have given up the writes of an older generation on purpose.
+  if (relation === "forked" && !isSetBack) {
+    const fork = "the journal has other writes than the directory";
+    if (acceptLoss) return fork;
+    refuse(
+      `${fork}: a replica went on after the database had lost rows, and only one side can be kept. ` +
+        "To keep the directory's, add --accept-loss; the journal's are then saved as a snapshot",
+    );
+  }
+  if (isSetBack) return "the database was set back to an older generation";
+  if (relation === "unknown")
+    return "too little history is left to show that the journal has no other writes";
   const silent = state.tables.members.find(
     ({ id, name }) => id !== copy.memberId && !alarms.some(({ replica }) => replica === name),
   );
@@ -128,10 +139,10 @@ function newerThan({ state, origin }: Copy, old: Content): string | undefined {
     : undefined;
 }
 
-/** True if `later` has the same revisions as `earlier`, as far as both have kept them. */
-function continues(later: State, earlier: State): boolean {
-  if (later.revision < earlier.revision) return false;
-  if (later.compacted >= earlier.revision && later.compacted !== earlier.compacted) return false;
+/** Whether `later` has the same revisions as `earlier`, as far as both have kept them. */
+function relationOf(later: State, earlier: State): "continues" | "forked" | "unknown" {
+  if (later.revision < earlier.revision) return "forked";
+  if (later.compacted >= earlier.revision && later.compacted !== earlier.compacted) return "unknown";
   function* shared({ file }: State): Generator<Uint8Array, undefined> {
     for (const { key, value } of keyRows(file)) {
       const { main } = decodeRevision(key);
@@ -142,7 +153,7 @@ function continues(later: State, earlier: State): boolean {
   const others = shared(later);
   for (const bytes of shared(earlier)) {
     const other = others.next().value;
-    if (other === undefined || compareBytes(bytes, other) !== 0) return false;
+    if (other === undefined || compareBytes(bytes, other) !== 0) return "forked";
   }
-  return others.next().done === true;
+  return others.next().done ? "continues" : "forked";
 }

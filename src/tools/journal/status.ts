@@ -47,6 +47,7 @@ export async function printStatus(journal: Journal, asJson: boolean, { print }: 
     `${best ? "an alarm has stopped the cluster" : "the last row is missing or damaged"}. Keep every data directory.
 Start each replica that is not listed, so that it reports what it has. Then stop all, and run one of:
   cairn journal recover --data-dir DIR   keeps the writes of the replica that knows most${best ? `, so far ${best.replica}` : ""}
-  cairn journal recover --accept-loss    goes on from what the database has`,
+  cairn journal recover --accept-loss    goes on from what the database has
+The first command refuses if the database has writes that the replica lacks.`,
   );
 }
