@@ -252,6 +252,11 @@ async function roles(postgres: Postgres, open: Open): Promise<void> {
     /^denied/,
     "another's schema",
   );
+  await postgres.sql("create user late; grant create on database postgres to late");
+  check(await create(await open(as("late"))), "a role without a schema of its name");
+  await postgres.sql("create schema authorization late");
+  match(await outcome(create(await open(as("late")))), /^format.*"cairn".*now "late"/, "a changed default");
+  check(await create(await open(as("late"), { schema: "late" })), "a second cluster that is asked for");
   const rivals = await Promise.all([1, 2, 3, 4].map(() => open(as("the_role"), { schema: "given" })));
   match(await outcome(create(rivals[0]!)), /^denied.*cairn journal schema/, "a role that may create nothing");
   const script = schemaSql("given").replaceAll("--   GRANT", "GRANT");

@@ -43,7 +43,7 @@ export class Database {
       refuse(connection, "format", `PostgreSQL ${VERSION_MIN} or later is needed`);
     if (fsync !== "on") refuse(connection, "durability", NO_FSYNC);
     if (this.#needsStandby && standbys === "") refuse(connection, "durability", NO_STANDBY);
-    this.#schema ??= defaultSchema(searchPath!, ownSchema ?? undefined);
+    this.#schema ??= await chooseSchema(connection, defaultSchema(searchPath!, ownSchema ?? undefined));
     await this.#inspect(connection);
     const { server } = connection;
     if (server === this.#lastServer) return;
@@ -141,6 +141,20 @@ export function requireFormat(format: string): void {
       "format",
       `the journal has format ${format}, not ${JOURNAL_FORMAT}: use the version of Cairn that wrote it`,
     );
+}
+
+/**
+ * A new schema with the role's name, or a change of its search_path, changes the default. A replica with an empty
+ * directory would then begin a second cluster under the URL of the first.
+ */
+async function chooseSchema(connection: Connection, schema: string): Promise<string> {
+  const text = `SELECT nspname FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+    WHERE proname = 'raise_alarm' AND (nspname = $1
+      OR nspname IN ('${DEFAULT_SCHEMA}', current_user) AND pg_get_userbyid(proowner) = current_user)`;
+  const { rows } = await connection.exchange([{ text, values: [schema] }], DEADLINE_MILLIS);
+  if (rows.length === 0 || rows.some(([name]) => name === schema)) return schema;
+  const found = `this role has a journal in the schema "${rows[0]![0]}", but its default is now "${schema}"`;
+  refuse(connection, "format", `${found}: name the one that you mean with --journal-schema`);
 }
 
 /** A schema that the path names counts even if it is missing: otherwise two clusters could meet in the default. */
