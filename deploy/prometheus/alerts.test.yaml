@@ -78,7 +78,7 @@ tests:
     alert_rule_test:
       - { eval_time: 12m, alertname: CairnMemberMissing, exp_alerts: [] }
     promql_expr_test:
-      - eval_time: 20m
+      - eval_time: 30m
         expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberMissing", alertstate="firing"})
         exp_samples:
           - { labels: '{job="cairn", severity="warning"}', value: 1 }

@@ -1,18 +1,20 @@
 // The containers of the Helm chart, run as the API server holds them (lib/pods.ts). They must form one cluster,
 // keep its data through restarts and lost volumes, and never form a second one.
 import { execFileSync } from "node:child_process";
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Postgres } from "../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match } from "../lib/case.ts";
 import { mustRun } from "../lib/command.ts";
 import { needsHelm, Release, withApiServer } from "../lib/helm.ts";
+import { projectRoot } from "../lib/paths.ts";
 import { Pods } from "../lib/pods.ts";
 import { needsPostgres, withPostgres } from "../lib/postgres.ts";
 import { s3CannotRun, withS3 } from "../lib/s3-server.ts";
 import { until } from "../lib/until.ts";
 
 const MEMBERS = ["cairn-0", "cairn-1", "cairn-2"];
+const REPLICAS = ["cairn-0", "cairn-1"];
 const BACKUP = "cairn-backup-0";
 const WAIT_MILLIS = 120_000;
 const PEERS = "cairn-peers.store.svc.cluster.local";
@@ -119,32 +121,46 @@ async function loseVolumes(pods: Pods, members: readonly string[]): Promise<void
   pods.publishNames();
 }
 
-/** "Restore everything" of docs/kubernetes.md. `save` writes /tmp/restored.db in the held pod `source`. */
-async function restoreAll(release: Release, pods: Pods, source: string, save: string): Promise<void> {
-  const all = [...MEMBERS, BACKUP];
+/** The shell block of docs/kubernetes.md that contains `words`, as the pod, and the command that it runs there. */
+function printedCommand(words: string): { pod: string; script: string } {
+  const page = readFileSync(join(projectRoot, "docs/kubernetes.md"), "utf8");
+  const block = page.split("```").find((one) => one.startsWith("sh\n") && one.includes(words)) ?? "";
+  const [, pod, script] = match(block, /exec (?:-i )?(\S+) -c prepare -- sh -c \\\s+'([^']+)'/, words);
+  return { pod: pod!, script: script! };
+}
+
+/** "Restore everything" of docs/kubernetes.md, with the snapshot from `source`. */
+async function restoreAll(
+  release: Release,
+  pods: Pods,
+  members: string[],
+  source: "a member" | "the backup",
+) {
+  const all = [...members, BACKUP];
   await release.kubectl(["create", "configmap", "cairn-hold", "--from-literal=pods=all"]);
   await pods.stop(all, "SIGTERM");
   await pods.start(all);
   for (const pod of all) await pods.prints(pod, /is held/);
-  await inPod(pods, source, "prepare", save);
-  const file = join(release.dir, "restored.db");
-  const redirected = async (redirection: string, pod: string, command: string[]) =>
-    mustRun([
-      "sh",
-      "-c",
-      `exec "$@" ${redirection} "$0"`,
-      file,
-      ...(await pods.execArgv(pod, "prepare", command)),
-    ]);
-  await redirected(">", source, ["cat", "/tmp/restored.db"]);
-  const restore = ["sh", "/etc/cairn/scripts/restore.sh", "1000000000"];
-  const volume = () => readdirSync(pods.claimFolder("data-cairn-0"), { recursive: true });
-  const before = volume();
-  check((await pods.exec("cairn-0", "prepare", restore)).code !== 0, "an empty snapshot was restored");
-  equal(volume(), before, "the volume after a failed restore");
-  for (const member of MEMBERS) await redirected("<", member, restore);
+  const withFile = async (redirection: "<" | ">", { pod, script }: { pod: string; script: string }) => {
+    const argv = await pods.execArgv(pod, "prepare", ["sh", "-c", script]);
+    const file = join(release.dir, "saved.db");
+    await mustRun(["sh", "-c", `exec "$@" ${redirection} "$0"`, file, ...argv], { timeoutMs: WAIT_MILLIS });
+  };
+  await withFile(">", printedCommand(`# from ${source}`));
+  if (members === REPLICAS) await withFile("<", printedCommand("journal import"));
+  else {
+    const script = "sh /etc/cairn/scripts/restore.sh 1000000000";
+    const volume = () => readdirSync(pods.claimFolder("data-cairn-0"), { recursive: true });
+    const before = volume();
+    check(
+      (await pods.exec("cairn-0", "prepare", script.split(" "))).code !== 0,
+      "an empty file was restored",
+    );
+    equal(volume(), before, "the volume after a failed restore");
+    for (const pod of members) await withFile("<", { pod, script });
+  }
   await release.kubectl(["delete", "configmap", "cairn-hold"]);
-  await restartAll(pods, MEMBERS, "SIGTERM");
+  await restartAll(pods, members, "SIGTERM");
 }
 
 async function addRole(postgres: Postgres): Promise<void> {
@@ -169,26 +185,27 @@ async function onDatabase(release: Release, pods: Pods, postgres: Postgres, s3Po
     endpoint: `http://${await pods.expose(s3Port)}`,
     credentialsSecret: "s3",
   };
-  const replicas = MEMBERS.slice(0, 2);
-  await install(release, pods, replicas, {
+  await install(release, pods, REPLICAS, {
     engine: "postgresql",
     replicas: 2,
     postgresql: { url, durability: "single-copy", passwordSecret: "db" },
     backup: { s3, encryptionKeySecret: "key" },
   });
   await put(pods, "a");
-  await restartAll(pods, replicas, "SIGKILL");
-  await loseVolumes(pods, replicas);
-  await pods.untilProbed(replicas);
+  await restartAll(pods, REPLICAS, "SIGKILL");
+  await loseVolumes(pods, REPLICAS);
+  await pods.untilProbed(REPLICAS);
   await put(pods, "b");
-  await allHave(pods, replicas, ["a", "b"]);
+  await restoreAll(release, pods, REPLICAS, "the backup");
+  await put(pods, "c");
+  await allHave(pods, REPLICAS, ["a", "b", "c"]);
   await postgres.crash();
   await until(
     async () => !(await pods.passes("cairn-0", "readinessProbe")),
     "the end of readiness",
     WAIT_MILLIS,
   );
-  await pods.untilProbed(replicas, "livenessProbe");
+  await pods.untilProbed(REPLICAS, "livenessProbe");
 }
 
 export const chartPodCases: readonly Case[] = [
@@ -218,6 +235,9 @@ export const chartPodCases: readonly Case[] = [
         await install(release, pods, MEMBERS, {});
         await put(pods, "a");
         const before = await memberIds(pods);
+        await pods.start(["cairn-3"]);
+        await pods.prints("cairn-3", /is no member/);
+        await pods.stop(["cairn-3"], "SIGTERM");
         await loseVolumes(pods, ["cairn-0"]);
         await pods.untilProbed(MEMBERS);
         await allHave(pods, MEMBERS, ["a"]);
@@ -233,14 +253,14 @@ export const chartPodCases: readonly Case[] = [
         await loseVolumes(pods, ["cairn-1", "cairn-2"]);
         for (const pod of ["cairn-1", "cairn-2"]) await pods.prints(pod, /stays stopped/);
         await pods.start(["cairn-0"]);
-        await restoreAll(release, pods, "cairn-0", "cairn export --data-dir $ETCD_DATA_DIR /tmp/restored.db");
+        await restoreAll(release, pods, MEMBERS, "a member");
         await put(pods, "b");
         await allHave(pods, MEMBERS, ["a", "b"]);
         check(readdirSync(pods.claimFolder("data-cairn-0")).includes("data.~1~"), "the old data is gone");
 
         await loseVolumes(pods, MEMBERS);
         for (const pod of MEMBERS) await pods.prints(pod, /stays stopped/);
-        await restoreAll(release, pods, BACKUP, "cairn restore $STORE_FLAGS --snapshot-out /tmp/restored.db");
+        await restoreAll(release, pods, MEMBERS, "the backup");
         await put(pods, "c");
         await allHave(pods, MEMBERS, ["a", "b", "c"]);
       }),

@@ -2,6 +2,7 @@
 // It must never read the user's own kubeconfig or helm settings.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { errorText } from "../../src/base/error-text.ts";
 import { check, withServer } from "./case.ts";
 import { buildClient, type ClientProgram, missingTool } from "./client-program.ts";
 import { type CommandResult, runCommand } from "./command.ts";
@@ -96,7 +97,9 @@ export class Release {
   /** Installs the chart. `runHook` gets the Job for which helm waits, which then counts as complete. */
   async install(values: object, runHook: (job: Workload) => Promise<unknown>): Promise<void> {
     let result: CommandResult | undefined;
-    const ended = this.tryHelm(["install", "cairn", CHART], values).then((one) => (result = one));
+    const ended = this.tryHelm(["install", "cairn", CHART], values)
+      .catch((error: unknown) => ({ code: 1, stdout: "", stderr: errorText(error) }))
+      .then((one) => (result = one));
     const path = `/apis/batch/v1/namespaces/${this.namespace}/jobs/cairn-wait`;
     const findJob = async () => {
       check(result === undefined, `helm ended before its hook ran in ${this.namespace}: ${result?.stderr}`);

@@ -68,8 +68,10 @@ type Pod = {
 
 const WAIT_MILLIS = 120_000;
 const RESTART_MILLIS = 1000;
+/** Mounted one by one, because the folder of the checkout may be closed to other users. */
+const PROGRAM_FOLDERS = ["bin", "dist", "node_modules"];
 const HUB_ADDRESS = "10.77.2.254";
-const ENTER = 'mount --all --fstab "$1"; echo "$2" > /proc/sys/kernel/hostname; shift 2; exec chroot "$@"';
+const ENTER = 'mount --all --fstab "$1"; hostname "$2"; shift 2; exec chroot "$@"';
 const GET = 'exec 3<>"/dev/tcp/$1/$2"; printf "GET $3 HTTP/1.0\\r\\n\\r\\n" >&3; cat <&3';
 const FORWARD = `const net = require("node:net"), [host, port, path] = process.argv.slice(1);
   net.createServer((a) => require("node:stream").pipeline(a, net.connect(path), a, () => {}))
@@ -239,10 +241,18 @@ export class Pods {
   /** Stands for the image: the machine's /usr, Node and this checkout. Its user has no name. */
   #makeRoot(): void {
     const root = join(this.#dir, "root");
-    for (const folder of ["usr", "etc", "proc", "dev", "opt/cairn", "opt/node"])
+    for (const folder of [
+      "usr",
+      "etc",
+      "proc",
+      "dev",
+      "opt/node",
+      ...PROGRAM_FOLDERS.map((one) => `opt/cairn/${one}`),
+    ])
       fs.mkdirSync(join(root, folder), { recursive: true });
     for (const folder of ["bin", "sbin", "lib", "lib64"]) fs.symlinkSync(`usr/${folder}`, join(root, folder));
     fs.writeFileSync(join(root, "opt/node/node"), "");
+    fs.copyFileSync(join(projectRoot, "package.json"), join(root, "opt/cairn/package.json"));
     fs.writeFileSync(join(root, "etc/nsswitch.conf"), "hosts: files\n");
     this.publishNames();
   }
@@ -344,7 +354,7 @@ export class Pods {
       ["/proc", "/proc", "rbind"],
       ["/dev", "/dev", "rbind"],
       [process.execPath, "/opt/node/node", "bind,ro"],
-      [projectRoot, "/opt/cairn", "bind,ro"],
+      ...PROGRAM_FOLDERS.map((one) => [join(projectRoot, one), `/opt/cairn/${one}`, "bind,ro"]),
     ];
     for (const { name, mountPath, readOnly } of container.volumeMounts) {
       fs.mkdirSync(root + mountPath, { recursive: true });

@@ -50,7 +50,8 @@ groups:
           )
           - count by (cluster, namespace, job) (up{job=~".*(cairn|etcd).*"})
           > 0
-        for: 5m
+        # A replica on PostgreSQL that was scaled away stays in the list for ten minutes.
+        for: 15m
         labels:
           severity: warning
         annotations:

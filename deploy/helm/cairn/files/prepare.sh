@@ -10,6 +10,15 @@ case " ${HOLD:-} " in
   ;;
 esac
 
+# cairn heal would add this pod to the cluster, which would miss its vote once it is scaled away.
+case ",${ETCD_INITIAL_CLUSTER:-$POD_NAME=}" in
+*",$POD_NAME="*) ;;
+*)
+  echo "$POD_NAME is no member, and the number of members is fixed. Scale the StatefulSet back."
+  exit 1
+  ;;
+esac
+
 # Only a member of a Raft cluster that has formed has this value.
 [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = existing ] || exit 0
 # cairn heal keeps its note in this place until it has finished.
