@@ -113,7 +113,9 @@ async function imageRuns(): Promise<void> {
   await mustRun(["umoci", "unpack", `--image=.:${name}`, "bundle"], { cwd: dir, timeoutMs: limitMs });
   const { process: first } = JSON.parse(fs.readFileSync(join(dir, "bundle/config.json"), "utf8"));
   const root = join(dir, "bundle/rootfs");
-  const use = `flock --version; ${first.args.join(" ")} --data-dir /tmp/data 2> /tmp/log &
+  // The lock of a data directory and the scripts of the chart need these programs.
+  const use = `for tool in flock mktemp mv sleep sync; do $tool --version; done
+    ${first.args.join(" ")} --data-dir /tmp/data 2> /tmp/log &
     until etcdctl put greeting hello; do kill -0 $!; done; etcdctl get greeting`;
   const enter = `ip link set lo up; mount -t proc proc proc; mount --rbind /dev dev; echo 127.0.0.1 localhost > etc/hosts
     exec chroot --userspec=nonroot . /usr/bin/env -i "$@"`;
