@@ -18,7 +18,7 @@ const limitMs = 900_000;
 const BLOCK_MARK = "== block";
 /** The doctor's exit code says that it found the killed member. Any other failure ends the walk. */
 const PRELUDE = `exec 2>&1
-trap '[ "$BASH_COMMAND" = "cairn doctor" ] || { echo "failed: $BASH_COMMAND"; exit 1; }' ERR
+trap '[[ $BASH_COMMAND = "cairn doctor "* ]] || { echo "failed: $BASH_COMMAND"; exit 1; }' ERR
 [ $(id -u) != 0 ] && ! node --version && [ ! -e "$CHECKOUT/package.json" ] || exit 1
 `;
 /** Arguments: the checkout, then the command. Without any Node, no script of bin/ could stand in for the release. */

@@ -64,7 +64,9 @@ function methodsOf(views: readonly MemberView[]): Sample["methods"] {
     for (const [series, count] of Object.entries(metrics.last)) {
       const name = /^grpc_server_msg_received_total\{.*grpc_method="(\w+)"/.exec(series)?.[1];
       const grown = count - (metrics.first[series] ?? 0);
-      if (name !== undefined && grown > 0) rates.set(name, (rates.get(name) ?? 0) + grown / metrics.seconds);
+      // The dashboard's own question about the load is none of it.
+      if (name !== undefined && name !== "Busiest" && grown > 0)
+        rates.set(name, (rates.get(name) ?? 0) + grown / metrics.seconds);
     }
   }
   const rows = [...rates].map(([name, rate]) => ({ name, rate }));
