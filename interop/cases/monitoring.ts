@@ -92,7 +92,8 @@ function grafanaQueries(): string[] {
 
 async function setAlarms(cluster: Cluster, action: "ACTIVATE" | "DEACTIVATE"): Promise<void> {
   const member = cluster.members[0]!;
-  const memberID = (await until(() => cluster.status(member), "the member's id")).memberId;
+  // The id of no member: soon after its start, a member clears its own NOSPACE if it has space.
+  const memberID = "1";
   for (const alarm of ["NOSPACE", "CORRUPT"]) {
     const body = JSON.stringify({ action, memberID, alarm });
     const answer = await fetch(`${member.server.clientUrl}/v3/maintenance/alarm`, { method: "POST", body });
