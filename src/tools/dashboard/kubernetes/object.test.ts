@@ -161,6 +161,9 @@ test("a Secret is recognized by its key, its kind, or as a manifest within anoth
   for (const value of [
     storedObject("Secret", "db", "hunter2"),
     storedObject("ConfigMap", "setup", "kind: Secret\nstringData:\n  a: hunter2\n"),
+    storedObject("ConfigMap", "setup", "stringData:\n  a: hunter2\nkind: Secret\n"),
+    Buffer.from("data:\n  a: aHVudGVyMg==\nkind: &k !!str Secret\n"),
+    Buffer.from(JSON.stringify({ manifest: "kind:\n  Secret\nstringData:\n  a: hunter2\n" })),
     JSON.stringify({
       kind: "Release",
       metadata: { annotations: { "last-applied-configuration": manifest } },

@@ -7,8 +7,10 @@ import { envelopeOf } from "./object.ts";
 const SECRET_KEY = /^\/[^/]+\/secrets\//;
 /** A manifest in JSON or YAML, also within a string: in an annotation, a ConfigMap or a custom resource. */
 const SECRET_KIND = /kind[\\"']*\s*:[\s\\"']*Secret(?:List)?\b/;
-/** A mere reference to a Secret has its kind too, but no content. */
-const SECRET_CONTENT = /(?:["'\s{,]|\\n)(?:data|stringData)[\\"']*\s*:/;
+/** YAML can have an anchor, a tag, a comment or a line break before the word. The bound keeps the search linear. */
+const SECRET_KIND_LATER = /kind[\\"']*\s*:[^,}]{0,80}?(?:[\s"']|\\[nrt])Secret(?:List)?\b/;
+/** A mere reference to a Secret has its kind too, but no content. In protobuf any byte can precede the field. */
+const SECRET_CONTENT = /(?<!meta)(?:data|stringData)[\\"']*\s*:/;
 
 export function isSecret(key: Uint8Array, value: Uint8Array): boolean {
   const name = bufferOf(key).toString("latin1");
@@ -17,7 +19,7 @@ export function isSecret(key: Uint8Array, value: Uint8Array): boolean {
   const text = bytes.toString("latin1");
   if (text.startsWith("k8s:enc:")) return name.includes("/secrets/");
   if (text.startsWith("k8s\0") && /^Secret(?:List)?$/.test(envelopeOf(bytes)?.kind ?? "Secret")) return true;
-  const namesKind = SECRET_KIND.test(text);
+  const namesKind = SECRET_KIND.test(text) || SECRET_KIND_LATER.test(text);
   if (namesKind && SECRET_CONTENT.test(text)) return true;
   // Any letter of JSON may be written as an escape.
   if (!text.trimStart().startsWith("{") || !(namesKind || /\\u00[4-7]/.test(text))) return false;
