@@ -1,6 +1,6 @@
 // docs/upgrading.md with the real programs of the version before. The commands come from that page; only `install` and
 // `systemctl` are played by the case.
-import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
@@ -217,7 +217,7 @@ async function singleMember(): Promise<void> {
     ]) {
       await callOnce(targetOf(server), paths.put, put(Buffer.from("last"), Buffer.from(heading)));
       const before = await hashKv(server);
-      await follow(heading, server, folders, { ALL: server.endpoint });
+      await follow(heading, server, folders, { ALL: server.endpoint, WORK: mkdtempSync(join(dir, "back-")) });
       equal(await hashKv(server), before, heading);
     }
     const expected = await hashKv(server);
