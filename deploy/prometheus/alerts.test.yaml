@@ -5,11 +5,13 @@ rule_files:
   - alerts.yaml
 evaluation_interval: 1m
 tests:
-  - name: only the jobs of other programs are left
+  - name: only the backup and the jobs of other programs are left
     interval: 1m
     input_series:
       - series: up{job="cairn", instance="a"}
         values: 1x14 stale
+      - series: up{job="cairn-backup", instance="a"}
+        values: 1x60
       - series: up{job="node", instance="a"}
         values: 1x60
     alert_rule_test:
@@ -40,6 +42,38 @@ tests:
         expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnClusterDown", alertstate="firing"})
         exp_samples:
           - { labels: '{job="cairn", namespace="one", severity="critical"}', value: 1 }
+
+  - name: all targets of a cluster vanish, while its backup and another cluster stay
+    interval: 1m
+    input_series:
+      - series: up{job="cairn", instance="a", namespace="one"}
+        values: 1x9 stale
+      - series: up{job="cairn-backup", instance="b", namespace="one"}
+        values: 1x60
+      - series: up{job="cairn", instance="c", namespace="two"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 11m, alertname: CairnClusterGone, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 14m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnClusterGone", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", namespace="one", severity="critical"}', value: 1 }
+
+  - name: one member crashes again and again, and another is upgraded
+    interval: 1m
+    input_series:
+      - series: process_start_time_seconds{job="cairn", instance="a"}
+        values: 1x9 2 stale _ 3 stale _ 4 stale _ 5
+      - series: process_start_time_seconds{job="cairn", instance="b"}
+        values: 1x9 2x20
+    alert_rule_test:
+      - { eval_time: 14m, alertname: CairnMemberRestarting, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 18m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberRestarting", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
 
   - name: one member stays down, and another only restarts
     interval: 1m

@@ -7,14 +7,14 @@ groups:
   - name: cairn-members
     rules:
       - alert: CairnNotScraped
-        expr: absent(up{job=~".*(cairn|etcd).*"})
+        expr: absent(up{job=~".*(cairn|etcd).*", job!~".*-backup"})
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: Prometheus has no target of Cairn.
+          summary: Prometheus has no member of Cairn as a target.
           description: >-
-            No other alert of Cairn can fire. Check that the members exist, and that the name of their job
+            No other alert about members can fire. Check that the members exist, and that the name of their job
             contains "cairn" or "etcd".
           runbook_url: docs/monitoring.md#scraping
 
@@ -29,6 +29,36 @@ groups:
             Clients are not served, unless only the way from Prometheus is broken. Run cairn doctor on the
             machine of a member.
           runbook_url: docs/runbook.md#quorum-not-serving
+
+      # Pods that are deleted or cannot be scheduled are no targets, so they are never down.
+      - alert: CairnClusterGone
+        expr: |
+          (
+            count by (cluster, namespace, job) (up{job=~".*(cairn|etcd).*", job!~".*-backup"})
+            or 0 * count by (cluster, namespace, job) (
+              last_over_time(up{job=~".*(cairn|etcd).*", job!~".*-backup"}[1h])
+            )
+          ) == 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: All members of {{ $labels.job }} have vanished from the targets.
+          description: >-
+            Check that their pods or machines exist. If the cluster was removed on purpose, this alert ends
+            after an hour.
+          runbook_url: docs/runbook.md#quorum-not-serving
+
+      # A member that answers between two crashes is never down for long.
+      - alert: CairnMemberRestarting
+        expr: changes(process_start_time_seconds{job=~".*(cairn|etcd).*", job!~".*-backup"}[30m]) > 2
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} starts again and again.
+          description: >-
+            Read the last line that it logged before a restart, and check whether its memory limit ended it.
+          runbook_url: docs/runbook.md#member-cannot-start
 
       - alert: CairnMemberDown
         expr: up{job=~".*(cairn|etcd).*", job!~".*-backup"} == 0

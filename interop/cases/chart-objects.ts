@@ -57,6 +57,11 @@ const REFUSED: readonly (readonly [object, RegExp])[] = [
   [{ engine: "postgresql" }, /set both/],
   [{ postgresql: ON_DATABASE.postgresql }, /set both/],
   [{ ...ON_DATABASE, postgresql: { url: "postgres://cairn:secret@db/app" } }, /contains a password/],
+  [{ ...ON_DATABASE, postgresql: { url: "postgres://cairn@server:secret@db/app" } }, /contains a password/],
+  [{ ...ON_DATABASE, postgresql: { url: "postgres://cairn:sec/ret@db/app" } }, /contains a password/],
+  [{ ...ON_DATABASE, postgresql: { url: "postgres://db/app?sslpassword=secret" } }, /contains a password/],
+  [{ autoCompactionRetention: "1d" }, /autoCompactionRetention/],
+  [{ tls: { extraNames: ["10.0.0.5"] } }, /extraNames/],
   [{ extraArgs: ["--force-new-cluster"] }, /second cluster/],
   [{ tls: { source: "secrets" } }, /needs tls.\w+Secret/],
   [{ replicas: 5 }, /has formed as/],
@@ -98,7 +103,11 @@ async function installVariant(release: Release, values: object): Promise<void> {
 async function checkRules(release: Release): Promise<void> {
   const { spec } = JSON.parse(await release.kubectl(["get", "prometheusrule", "cairn", "--output=json"]));
   const text = JSON.stringify(spec).replaceAll('\\"', "'");
-  match(text, /absent\(up\{namespace='cert-manager', job=~'cairn\(-backup\)\?'\}\)/, "the release's jobs");
+  match(
+    text,
+    /absent\(up\{namespace='cert-manager', job=~'cairn\(-backup\)\?', job!~'[^']*'\}\)/,
+    "the release's jobs",
+  );
   match(text, /"https:\/\/git\.example\/cairn\/docs\/runbook\.md#quorum-lost"/, "the links");
   check(!/cairn\|etcd|CairnDiskSlow/.test(text), "a rule sees other releases, or is disabled");
 }

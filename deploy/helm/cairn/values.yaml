@@ -38,7 +38,7 @@ storage:
   className: ""
 
 quotaBytes: 2147483648
-# How much history is kept, such as 1h. Leave it empty under kube-apiserver, which compacts by itself.
+# How much history is kept, such as 1h or 48h. Leave it empty under kube-apiserver, which compacts by itself.
 # If nothing compacts, the history fills the quota.
 autoCompactionRetention: ""
 # More flags of etcd, such as --log-level=warn.
@@ -57,7 +57,7 @@ tls:
   # With certManager: the name, kind and group of your issuer. Every certificate that it signs is accepted
   # as a client. Empty for an authority of this cluster alone.
   issuerRef: {}
-  # More DNS names under which clients reach the members.
+  # More DNS names under which clients reach the members. No IP addresses.
   extraNames: []
 
 backup:

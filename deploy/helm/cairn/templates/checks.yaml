@@ -11,7 +11,7 @@
 {{- if eq $isRaft (not (empty .Values.postgresql.url)) }}
 {{- fail "set both engine=postgresql and postgresql.url, or neither" }}
 {{- end }}
-{{- if regexMatch "://[^/@]*:[^/]*@|[?&]password=" .Values.postgresql.url }}
+{{- if regexMatch "://[^/]*:[^/]*@|://[^/@]*:[^?]*@|[?&](ssl)?password=" .Values.postgresql.url }}
 {{- fail "postgresql.url contains a password, which everybody who can read pods would see: put it in a Secret, and name that in postgresql.passwordSecret" }}
 {{- end }}
 {{- if and (ne .Values.tls.source "secrets") (or .Values.tls.memberSecret .Values.tls.clientSecret) }}
