@@ -153,6 +153,8 @@ const endurance: Body = async (cluster, plane, { nodes, churn, minutes, killSeco
     for (let round = 0; (round + 0.5) * killSeconds < minutes * 60; round++) {
       await reach(started + (round + 0.5) * killSeconds * 1000);
       await killOne(cluster, round).catch(note);
+      const dropped = await plane.repeatDroppedUpdates().catch(note);
+      if (dropped) say(`repeated ${dropped} updates that kwok had given up`);
     }
   };
   const killing = kill();

@@ -43,6 +43,7 @@ export class ControlPlane {
   readonly #programs = new Map<string, ChildProcess>();
   readonly #firstHolders = new Map<string, string>();
   #nodes = 0;
+  #dropsSeen = 0;
 
   private constructor(api: Kubernetes, dir: string) {
     this.#api = api;
@@ -113,6 +114,23 @@ export class ControlPlane {
       return done.includes(answer.status);
     };
     await until(isDone, { what: `${method} ${path}`, logs: () => answer.text }, PATIENCE_MS, 1_000);
+  }
+
+  /**
+   * A kubelet repeats a status update that has failed, but kwok gives up after an internal error, such as a write that
+   * was in a killed member. A change of the pod makes it try again. Only pods that kwok's log names are touched, so
+   * an event that the store has lost still leaves its pod stuck. Returns their number.
+   */
+  async repeatDroppedUpdates(): Promise<number> {
+    const log = readFileSync(join(this.#dir, "kwok.log"), "utf8");
+    const drops = [
+      ...log.matchAll(/"failed to apply stage".*(?:rpc error|etcdserver:).*"pod":"default\/([\w-]+)"/g),
+    ].slice(this.#dropsSeen);
+    for (const [, pod] of drops) {
+      const change = { metadata: { annotations: { repeated: `${++this.#dropsSeen}` } } };
+      await this.#change("PATCH", `/api/v1/namespaces/default/pods/${pod}`, change, [200, 404]);
+    }
+    return drops.length;
   }
 
   /** Registers nodes until there are `count`. */

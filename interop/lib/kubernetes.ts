@@ -145,7 +145,8 @@ export class Kubernetes {
   /** Makes one API call. The status is 0 when there was no answer. */
   call(method: string, path: string, body?: unknown): Promise<{ status: number; text: string }> {
     return new Promise((resolve) => {
-      const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+      const type = method === "PATCH" ? "application/merge-patch+json" : "application/json";
+      const headers = { authorization: `Bearer ${token}`, "content-type": type };
       const outgoing = request(
         {
           host: "127.0.0.1",
