@@ -103,11 +103,18 @@ export class Chain {
   reported(from: MemberId, position: Position): void {
     const known = this.#reports.get(from);
     if (isAt(position, this.#options.recent.at(position.seq))) return;
-    if (known === undefined ? this.#reports.size >= REPORTS_MAX : known.hash === position.hash) return;
+    if (known === undefined ? !this.#makeRoomForReport() : known.hash === position.hash) return;
     // A replica that has lost its disk must not take back what it has reported.
     if (known?.isChecked === false && known.seq > position.seq) return;
     this.#reports.set(from, { ...position, isChecked: false });
     this.#isStale = true;
+  }
+
+  /** A checked report only saves a second check, so it may go. Returns false if all reports still await their check. */
+  #makeRoomForReport(): boolean {
+    if (this.#reports.size < REPORTS_MAX) return true;
+    for (const [id, { isChecked }] of this.#reports) if (isChecked) this.#reports.delete(id);
+    return this.#reports.size < REPORTS_MAX;
   }
 
   get lagRows(): number {

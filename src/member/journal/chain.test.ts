@@ -1,0 +1,45 @@
+// Goal: a replica hears what others report, however many have come and gone. Method: a chain reads a journal that is an
+// array of rows.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { MemberId, Millis } from "../../base/brand.ts";
+import { NONE } from "../../core/raft/message.ts";
+import { nodeDigest } from "../../node/digest.ts";
+import type { JournalIdentity } from "../../ports/journal.ts";
+import { Chain, type ChainOptions, MissingRowsError } from "./chain.ts";
+import { type LocalLog, positionOf } from "./local-log.ts";
+import { RecentRows } from "./recent-rows.ts";
+import { firstRow, nextRow } from "./row.ts";
+
+test("a report of lost rows is heard after a thousand other replicas have reported", async () => {
+  const hasher = nodeDigest();
+  const content = { epoch: 1, writer: NONE, mark: 1n, acknowledged: 0, successor: NONE, entries: [] };
+  const first = firstRow(1, 0, 0, hasher);
+  const rows = [first, nextRow(first, content, hasher)];
+  const identity = { clusterId: 1n, generation: 1 } as JournalIdentity;
+  const read = async (seq: number) => ({
+    identity,
+    first: 0,
+    last: 1,
+    rows: rows.slice(seq),
+    alarms: [],
+    marks: [],
+  });
+  const chain = new Chain({
+    journal: { read } as unknown as ChainOptions["journal"],
+    identity,
+    hasher,
+    local: { hasRoom: true } as LocalLog,
+    recent: new RecentRows({ now: () => 0 as Millis }),
+    snapshots: { install: () => assert.fail("no snapshot is needed") },
+    onFollowed: () => undefined,
+  });
+  chain.head = rows[1];
+  for (let id = 1n; id <= 1000n; id++) {
+    chain.reported(id as MemberId, positionOf(first));
+    await chain.read();
+  }
+  chain.reported(1001n as MemberId, positionOf(nextRow(rows[1]!, content, hasher)));
+  assert.ok(chain.needsRead);
+  await assert.rejects(chain.read(), MissingRowsError);
+});
