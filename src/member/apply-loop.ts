@@ -11,6 +11,7 @@ import type { MemberChange } from "../core/cluster/membership.ts";
 import { convertV2EntryData } from "../storage/etcdfile/v2-request.ts";
 import { type Entry, EntryType } from "../storage/log/contract.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
+import { PUT_TAG } from "../wire/entry-request.ts";
 import type { AppliedChange, ChangeApplier } from "./membership/member-change.ts";
 import type { VersionMonitor } from "./membership/version-monitor.ts";
 import { ApplyTimer } from "./observe/apply-timer.ts";
@@ -199,8 +200,6 @@ function oversizedReply({ id, op }: Applied, error: EtcdError): Applied {
   return { id, op, response: undefined, error };
 }
 
-/** First byte of an entry with a put, as members encode it. */
-const PUT_TAG = 0x22;
 /** First byte of a request of the v2 API, in a log that etcd 3.5 started. No current entry starts with it. */
 const V2_TAG = 0x08;
 

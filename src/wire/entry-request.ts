@@ -18,7 +18,7 @@ import {
 import { Reader } from "./reader.ts";
 
 /** First bytes of an InternalRaftRequest with a put or a txn: fields 4 and 6, length-delimited. */
-const PUT_TAG = 0x22;
+export const PUT_TAG = 0x22;
 const TXN_TAG = 0x32;
 
 export type PlainWrite = { readonly header: RequestHeader; readonly request: PutRequest | TxnRequest };
