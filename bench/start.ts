@@ -64,7 +64,7 @@ async function startTimes({ command, pairs }: ComparisonOptions): Promise<Compar
       results.ours.push({
         emptyNode: millisOf([node, empty]),
         ...(await measure([node, ownProgram("etcdctl")], [node, ownProgram("etcdutl")], ours)),
-        help: millisOf([node, ownProgram("cairn"), "--help"]),
+        help: millisOf([node, ownProgram("cairn"), "member", "--help"]),
       });
       results.peer.push(await measure([await peer("etcdctl")], [await peer("etcdutl")], plain));
     }

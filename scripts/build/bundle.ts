@@ -1,9 +1,10 @@
 // Bundles each command into one file in dist/bin, which halves its start time compared with the five hundred files that
 // tsc writes. `npm run build` runs it; tests of commands use the bundle.
 import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import http from "node:http";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build } from "esbuild";
+import { build, type Plugin } from "esbuild";
 import { bundleLibrary } from "./bundle-library.ts";
 import { bundlePage } from "./bundle-page.ts";
 import { bundleScripts, writeCaches } from "./bundle-scripts.ts";
@@ -18,6 +19,22 @@ for (const folder of ["src", "test", "interop", "scripts", "bench"])
     const source = name.replace(/(\.d)?\.[jt]s(\.map)?$/, ".ts");
     if (source !== name && !existsSync(`${ROOT}${folder}/${source}`)) rmSync(`${ROOT}dist/${folder}/${name}`);
   }
+
+/**
+ * Importing node:http into an ES module evaluates its getters. One of them loads Node's WebSocket client, and with it
+ * fetch, http2 and zlib, which no command needs at its start. require() evaluates none.
+ */
+const httpWithoutGetters: Plugin = {
+  name: "http-without-getters",
+  setup({ onResolve, onLoad }) {
+    const names = Object.keys(http).filter((name) => "value" in Object.getOwnPropertyDescriptor(http, name)!);
+    onResolve({ filter: /^node:http$/ }, () => ({ path: "http", namespace: "required" }));
+    onLoad({ filter: /^http$/, namespace: "required" }, () => ({
+      contents: `import { createRequire } from "node:module";
+        export const { ${names} } = createRequire(import.meta.url)("node:http");`,
+    }));
+  },
+};
 
 const pageLicenses = await bundlePage(ROOT);
 
@@ -54,6 +71,7 @@ const { metafile } = await build({
   target: "node20",
   // These packages are CommonJS, and their require() of Node's modules would fail inside an ES module.
   external: ["pg", "ws", "yaml"],
+  plugins: [httpWithoutGetters],
   // Inlines constants but keeps names, so that stack traces stay readable.
   minifySyntax: true,
   sourcemap: "linked",
@@ -64,7 +82,8 @@ const scripts = await bundleScripts(ROOT);
 // Old files are removed only after the build: a running program may still load them, and unchanged chunks
 // keep their names.
 const made = new Set([...Object.keys(metafile.outputs), ...scripts.outputs].map((path) => basename(path)));
-for (const name of readdirSync(OUT)) if (!made.has(name)) rmSync(`${OUT}/${name}`, { force: true });
+for (const name of readdirSync(OUT))
+  if (!made.has(name)) rmSync(`${OUT}/${name}`, { force: true, recursive: true });
 writeCaches(OUT, process.execPath);
 
 const libraryLicenses = await bundleLibrary(ROOT);

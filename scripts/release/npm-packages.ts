@@ -30,7 +30,10 @@ function pack(folder: string, contents: object, licensesFile: string, out: strin
 export function packServer(folder: string, out: string): Artifact {
   copyDocuments(folder);
   for (const name of ["bin", "dist/bin", "dist/lib", LICENSES_FILE])
-    cpSync(join(projectRoot, name), join(folder, name), { recursive: true });
+    cpSync(join(projectRoot, name), join(folder, name), {
+      recursive: true,
+      filter: (path) => !/\.(cache|part)$/.test(path),
+    });
   // The installed package has no install scripts.
   const { scripts, devDependencies, ...shipped } = manifest;
   return pack(folder, shipped, LICENSES_FILE, out);

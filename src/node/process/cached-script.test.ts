@@ -1,5 +1,5 @@
-// Goal: a code cache is written once, and is never used for another source. Method: the built loader runs a tiny bundle
-// in child processes.
+// Goal: a code cache is written once, and is never used for another source; a start loads only what it needs. Method:
+// the built loader runs a tiny bundle in child processes, and the built commands list the modules that they have loaded.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, readdirSync, statSync, writeFileSync } from "node:fs";
@@ -24,4 +24,19 @@ test("a cache is kept while its source stays, and replaced after a change of the
   const first = run("one");
   assert.equal(run("one"), first);
   assert.notEqual(run("two"), first);
+});
+
+test("the server and the tools start without loading Node's fetch", () => {
+  const probe = join(temporaryDirectory(), "probe.cjs");
+  writeFileSync(probe, 'process.on("exit", () => console.log(process.moduleLoadList.join("\\n")));');
+  for (const args of [["--version"], ["member", "--help"]]) {
+    const loaded = execFileSync(process.execPath, [
+      "--require",
+      probe,
+      builtFile("bin/cairn"),
+      ...args,
+    ]).toString();
+    assert.match(loaded, /^NativeModule net$/m);
+    assert.doesNotMatch(loaded, /undici/);
+  }
 });

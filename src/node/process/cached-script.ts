@@ -1,8 +1,8 @@
-// Loads the bundles of etcdctl and etcdutl with V8's code cache (decision 232). A cache lies beside its bundle, so
-// a user who can replace it can also replace the bundle. It must never be used for another source than its own, and a
-// command must work without it.
+// Loads the commands with V8's code cache (decision 232). A cache lies beside its bundle, so a user who can replace it
+// can also replace the bundle. It must never be used for another source than its own, and a command must work without it.
 import * as fs from "node:fs";
 import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
 import type * as V8 from "node:v8";
 import { Script } from "node:vm";
 import { IS_EXECUTABLE, readOwnFile } from "./own-files.ts";
@@ -32,6 +32,16 @@ export function loadScript(name: string): unknown {
   const module = { exports: {} };
   (script.runInThisContext() as Wrapper)(module, requireOwn, lazily, bundle.href);
   return module.exports;
+}
+
+/**
+ * Lets Node 22 and later cache the ES modules of the server and of cairn's tools. Node writes the cache when the process
+ * exits, and ignores a directory that it cannot write.
+ */
+export function cacheModules(): void {
+  if (IS_EXECUTABLE || process.env["NODE_V8_COVERAGE"]) return;
+  const { enableCompileCache } = requireOwn("node:module") as { enableCompileCache?(path: string): unknown };
+  enableCompileCache?.(fileURLToPath(new URL("modules.cache", import.meta.url)));
 }
 
 /** Loads a module of Node at its first use. Most commands need neither tls, crypto, http nor child_process. */

@@ -5,7 +5,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { projectFile } from "../../node/testing/project-files.ts";
+import { builtFile, projectFile } from "../../node/testing/project-files.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 
 /** Creates a package with copies of the executables. `main` is the content of dist/bin/etcd.js. */
@@ -16,6 +16,7 @@ function packageWith(main: string | undefined): string {
   if (main !== undefined) {
     mkdirSync(join(directory, "dist/bin"), { recursive: true });
     writeFileSync(join(directory, "dist/bin/etcd.js"), main);
+    cpSync(builtFile("dist/bin/cached-script.cjs"), join(directory, "dist/bin/cached-script.cjs"));
   }
   return directory;
 }
