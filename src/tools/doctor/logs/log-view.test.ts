@@ -48,6 +48,8 @@ test("servers among processes", () => {
   assert.deepEqual(serverArgs([`/bin/etcd ${flags.join(" ")}`]), flags);
   assert.equal(serverArgs(["/bin/cairn", "doctor"]), undefined);
   assert.equal(serverArgs(["vi", "etcd"]), undefined);
+  assert.equal(serverArgs(["node", "deploy.js", "--server", "etcd"]), undefined);
+  assert.deepEqual(serverArgs(["node", "--require", "hook.cjs", "bin/etcd", ...flags]), flags);
   assert.deepEqual(flagsIn(flags), { name: "a", "client-cert-auth": "true", "data-dir": "/d" });
 });
 

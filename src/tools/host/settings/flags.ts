@@ -21,8 +21,11 @@ export function serverArgs(args: readonly string[]): readonly string[] | undefin
   const all = args.length === 1 ? args[0]!.split(" ") : args;
   const isServer = (word: string | undefined): boolean =>
     /^(etcd|cairn|cairnd)(-\d[\w.]*)?(\.js)?$/.test(basename(word ?? ""));
-  const at = isServer(all[0]) ? 0 : /^node/.test(basename(all[0] ?? "")) ? all.findIndex(isServer) : -1;
-  if (at < 0) return undefined;
+  // Only Node's script counts: the word "etcd" may also be an argument of another script.
+  const isScript = (word: string, at: number): boolean =>
+    at > 0 && !word.startsWith("-") && !["-r", "--require", "--import"].includes(all[at - 1]!);
+  const at = /^node/.test(basename(all[0] ?? "")) ? all.findIndex(isScript) : 0;
+  if (!isServer(all[at])) return undefined;
   const [first, ...rest] = all.slice(at + 1);
   if (first === "serve") return rest;
   return first === undefined || first.startsWith("-") ? all.slice(at + 1) : undefined;
