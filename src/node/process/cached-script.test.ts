@@ -2,16 +2,17 @@
 // the built loader runs a tiny bundle in child processes, and the built commands list the modules that they have loaded.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { builtFile } from "../testing/project-files.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 
-test("a cache is kept while its source stays, and replaced after a change of the same length", () => {
+test("a cache is kept while its source stays, and replaced after damage or a change of the same length", () => {
   const folder = temporaryDirectory();
   cpSync(builtFile("dist/bin/cached-script.cjs"), join(folder, "loader.cjs"));
   writeFileSync(join(folder, "run.cjs"), 'console.log(require("./loader.cjs").loadScript("a.cjs"));');
+  const cache = (): string => join(folder, readdirSync(folder).find((name) => name.endsWith(".cache"))!);
   const run = (word: string): number => {
     writeFileSync(join(folder, "a.cjs"), `(function (module) { module.exports = "${word}"; })`);
     const output = execFileSync(process.execPath, ["run.cjs"], {
@@ -19,11 +20,16 @@ test("a cache is kept while its source stays, and replaced after a change of the
       env: { NODE_V8_COVERAGE: "" },
     });
     assert.equal(output.toString(), `${word}\n`);
-    return statSync(join(folder, readdirSync(folder).find((name) => name.endsWith(".cache"))!)).ino;
+    return statSync(cache()).ino;
   };
   const first = run("one");
   assert.equal(run("one"), first);
-  assert.notEqual(run("two"), first);
+  const second = run("two");
+  assert.notEqual(second, first);
+  const bytes = readFileSync(cache());
+  bytes.write("bad", bytes.indexOf("two"));
+  writeFileSync(cache(), bytes);
+  assert.notEqual(run("two"), second);
 });
 
 test("the server and the tools start without loading Node's fetch", () => {

@@ -5,6 +5,7 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import type * as V8 from "node:v8";
 import { Script } from "node:vm";
+import type * as Zlib from "node:zlib";
 import { IS_EXECUTABLE, readOwnFile } from "./own-files.ts";
 
 /** The value of a bundle; scripts/build/bundle-scripts.ts writes this function around it. */
@@ -15,6 +16,7 @@ type Wrapper = (
   url: string,
 ) => void;
 
+const CHECKSUM_BYTES = 4;
 const requireOwn = createRequire(import.meta.url);
 
 /** V8 checks its own version and flags, but not the architecture. */
@@ -34,14 +36,20 @@ export function loadScript(name: string): unknown {
   return module.exports;
 }
 
-/**
- * Lets Node 22 and later cache the ES modules of the server and of cairn's tools. Node writes the cache when the process
- * exits, and ignores a directory that it cannot write.
- */
+/** Lets Node 22 and later cache the ES modules of the server and of cairn's tools. It writes when the process exits. */
 export function cacheModules(): void {
-  if (IS_EXECUTABLE || process.env["NODE_V8_COVERAGE"]) return;
   const { enableCompileCache } = requireOwn("node:module") as { enableCompileCache?(path: string): unknown };
-  enableCompileCache?.(fileURLToPath(new URL("modules.cache", import.meta.url)));
+  if (enableCompileCache === undefined || IS_EXECUTABLE || process.env["NODE_V8_COVERAGE"]) return;
+  try {
+    // After `sudo cairn doctor`, the owner of a clone could not delete root's directory, and the next build would fail.
+    if (fs.statSync(new URL(".", import.meta.url)).uid !== process.geteuid?.()) return;
+    const directory = fileURLToPath(new URL("modules.cache", import.meta.url));
+    // Node's own directories follow the umask, which may let other users replace the code.
+    fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+    enableCompileCache(directory);
+  } catch {
+    // The installation is read-only, and the command only starts more slowly.
+  }
 }
 
 /** Loads a module of Node at its first use. Most commands need neither tls, crypto, http nor child_process. */
@@ -54,12 +62,19 @@ function lazily(name: string): object {
   return new Proxy({}, { get });
 }
 
-/** V8 compares only the length of the source, so the file ends with the whole source. */
+/** V8 compares only the length of the source, and runs damaged bytecode. So a cache ends with a checksum of both. */
+function checksum(source: Buffer, code: Buffer): Buffer {
+  const { crc32 } = requireOwn("node:zlib") as typeof Zlib;
+  const bytes = Buffer.alloc(CHECKSUM_BYTES);
+  bytes.writeUInt32LE(crc32(code, crc32(source)));
+  return bytes;
+}
+
 function readCache(bundle: URL, source: Buffer): Buffer | undefined {
   try {
     const file = readOwnFile(cacheOf(bundle));
-    const end = file.length - source.length;
-    return end > 0 && source.equals(file.subarray(end)) ? file.subarray(0, end) : undefined;
+    const code = file.subarray(0, -CHECKSUM_BYTES);
+    return checksum(source, code).equals(file.subarray(-CHECKSUM_BYTES)) ? code : undefined;
   } catch {
     return undefined;
   }
@@ -88,9 +103,8 @@ export function writeCache(bundle: URL): void {
     const script = new Script(source.toString("latin1"));
     // The cache records the flags that are set when it is written.
     setFlagsFromString("--lazy");
-    fs.writeFileSync(fd, Buffer.concat([script.createCachedData(), source]));
-    // V8 does not verify a checksum, so a power failure must not leave a part of the file.
-    fs.fsyncSync(fd);
+    const code = script.createCachedData();
+    fs.writeFileSync(fd, Buffer.concat([code, checksum(source, code)]));
     fs.renameSync(part, cacheOf(bundle));
   } finally {
     fs.closeSync(fd);
