@@ -48,22 +48,40 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
   --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
   --ours COMMAND measures another server instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships`;
 
-const { values } = parseArgs({
-  options: {
-    only: { type: "string" },
-    pairs: { type: "string" },
-    quick: { type: "boolean", default: false },
-    seconds: { type: "string" },
-    json: { type: "string" },
-    ours: { type: "string" },
-    alone: { type: "boolean", default: false },
-    logs: { type: "string" },
-    "node-flags": { type: "string" },
-    list: { type: "boolean", default: false },
-    help: { type: "boolean", short: "h", default: false },
-  },
-});
+const LEGEND = `× above 1 means that ours is better: the median of the pairs, with their range. The floor is bare Node.
+bench/README.md explains the workloads and their rows.
+`;
 
+const OPTIONS = {
+  only: { type: "string" },
+  pairs: { type: "string" },
+  quick: { type: "boolean", default: false },
+  seconds: { type: "string" },
+  json: { type: "string" },
+  ours: { type: "string" },
+  alone: { type: "boolean", default: false },
+  logs: { type: "string" },
+  "node-flags": { type: "string" },
+  list: { type: "boolean", default: false },
+  help: { type: "boolean", short: "h", default: false },
+} as const;
+
+function refuse(problem: string): never {
+  console.error(`${problem}\n\n${USAGE}`);
+  process.exit(2);
+}
+
+function readOptions() {
+  try {
+    return parseArgs({ options: OPTIONS }).values;
+  } catch (error) {
+    return refuse(errorText(error));
+  }
+}
+
+const values = readOptions();
+for (const name of ["pairs", "seconds"] as const)
+  if (!/^[1-9]\d*$/.test(values[name] ?? "1")) refuse(`--${name} must be a whole number, at least 1`);
 const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
 
 function median(numbers: readonly number[]): number {
@@ -156,6 +174,7 @@ async function runWorkload(
         logPrefix,
         ...(workload.tls === true ? { tls } : {}),
       };
+      log("starting");
       measured.push(await withSession(command, options, (session) => workload.run(session)));
     }
     if (workload.floor === undefined) continue;
@@ -171,7 +190,6 @@ async function main(): Promise<void> {
     console.log(USAGE);
     return;
   }
-  if (seconds !== undefined && !(seconds >= 1)) throw new Error("--seconds must be a number, at least 1");
   const only = values.only?.split(",");
   const all = [...workloads, startWorkload, ...postgresWorkloads];
   // A filter that is a complete name selects only that workload: put-1 does not select put-1000.
@@ -183,9 +201,9 @@ async function main(): Promise<void> {
     for (const { name } of chosen) console.log(name);
     return;
   }
-  if (chosen.length === 0) throw new Error(`no workload matches ${values.only}; --list shows all`);
+  if (chosen.length === 0) refuse(`no workload matches ${values.only}; --list shows all`);
   if (process.platform !== "linux")
-    throw new Error("the bench reads CPU and memory from /proc, so it runs on Linux only");
+    refuse("the bench reads CPU and memory from /proc, so it runs on Linux only");
   const ours =
     values.ours === undefined
       ? cairnOnShippedNode(values["node-flags"]?.split(" ") ?? [])
@@ -196,6 +214,7 @@ async function main(): Promise<void> {
   console.log(
     `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: etcd 3.7.4, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
+  console.log(LEGEND);
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}${"floor".padStart(12)}`);
   const rows: Row[] = [];
   const failed: string[] = [];

@@ -39,7 +39,7 @@ async function firstAnswer(server: Server): Promise<number> {
   return millis;
 }
 
-export const startWorkload: StandaloneWorkload = { name: "start", main: "get", compare: startTimes };
+export const startWorkload: StandaloneWorkload = { name: "start", compare: startTimes };
 
 async function startTimes({ command, pairs }: ComparisonOptions): Promise<Comparison> {
   const dir = makeRunDir("bench-start");

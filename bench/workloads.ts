@@ -207,7 +207,7 @@ export const workloads: readonly Workload[] = [
   { name: "put-1000-own", run: ownPut },
   { name: "txn-put-100", run: (session) => etcdBenchmark(session, [...txnArgs, ...hundred], 40_000) },
   { name: "txn-put-1000", run: (session) => etcdBenchmark(session, [...txnArgs, ...many], 80_000) },
-  { name: "kubernetes-writes-own", main: "rate@update", run: kubernetesWrites },
+  { name: "kubernetes-writes-own", run: kubernetesWrites },
   {
     name: "txn-mixed-100",
     run: (session) => etcdBenchmark(session, [...mixedArgs, ...hundred], 20_000, { secondP99: "writeP99" }),
