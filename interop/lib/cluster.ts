@@ -250,7 +250,8 @@ export class Cluster {
     const hashes: string[] = [];
     for (const { server, name } of this.members) {
       const etcdctl = [...this.exec, await peer("etcdctl"), ...server.clientFlags];
-      const argv = [...etcdctl, "endpoint", "hashkv", "--rev", `${newest}`];
+      // etcd can need more than etcdctl's default of 5 s for a million keys.
+      const argv = [...etcdctl, "endpoint", "hashkv", `--rev=${newest}`, `--command-timeout=${limitMs}ms`];
       const [{ HashKV }] = JSON.parse(await mustRun([...argv, "-w", "json"])) as [
         { HashKV: { hash: number; compact_revision?: number } },
       ];
