@@ -1,5 +1,5 @@
 // Tests the simulation itself: plants one known bug at a time (planted-bugs.ts) in a copy of the built
-// program, and runs seeds of clusters until one fails. Prints the rows of the table in docs/reproductions.md.
+// program, and runs seeds of clusters until one fails. Prints a table row for each bug.
 // Fails when a bug was not found. Options: --seeds N (maximum for each bug), --only WORDS (part of a bug's
 // name).
 import { type ChildProcess, execFile } from "node:child_process";

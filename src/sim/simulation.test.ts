@@ -1,6 +1,6 @@
 // Goal: histories with faults keep every guarantee, and one seed always gives the same history. Method: run a
 // few seeds of the whole simulation (npm run sim runs hundreds), one seed several times, and the seeds that
-// once found a bug (docs/reproductions.md).
+// once found a bug.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
