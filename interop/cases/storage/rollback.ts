@@ -1,4 +1,4 @@
-// Tests the rollback from the server under test to etcd, as described in README and docs/operations.md, and data
+// Tests the rollback from the server under test to etcd, as described in docs/migration.md, and data
 // directories that both servers have used.
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

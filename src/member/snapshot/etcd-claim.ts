@@ -233,6 +233,6 @@ ${data}/${FROZEN_DATABASE} to db, remove the directory
 ${data}/${MARKER}
 and start etcd. Cairn will then refuse to start here until one of the two histories is moved away.
 
-docs/operations.md of Cairn, "Back to etcd", has the details.
+docs/migration.md of Cairn, "Back to etcd", has the details.
 `;
 }
