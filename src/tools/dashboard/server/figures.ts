@@ -89,6 +89,13 @@ function journalOf(views: readonly MemberView[]): JournalMetrics | null {
   };
 }
 
+/** etcd_mvcc_range_total would also count the comparisons of transactions, which every member evaluates. */
+function readsOf({ metrics }: MemberView): Figures {
+  return ["Range", "RangeStream"].map((method) =>
+    rate(metrics, "grpc_server_msg_received_total", { grpc_method: method }),
+  );
+}
+
 /** Every member applies every write, but a read is served by only one member. */
 export function pointOf(at: number, views: readonly MemberView[], { members, totals }: Sample): Point {
   // Values are rounded, because every overview response carries a whole hour of points.
@@ -102,7 +109,7 @@ export function pointOf(at: number, views: readonly MemberView[], { members, tot
         ),
       ),
     ),
-    reads: short(sum(views.map(({ metrics }) => rate(metrics, "etcd_mvcc_range_total")))),
+    reads: short(sum(views.flatMap(readsOf))),
     request: short(highest(members.map(({ stages }) => stages.request))),
     flush: short(highest(members.map(({ stages }) => stages.flush))),
     bytes: totals.bytes,
