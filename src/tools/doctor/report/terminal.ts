@@ -72,7 +72,7 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
     ...(undecided.length > 0
       ? [`${undecided.length}${healthy > 0 ? "" : " checks"} could not be decided`]
       : []),
-    ...(notes > 0 ? [`${notes} notes`] : []),
+    ...(notes > 0 ? [notes === 1 ? "1 note" : `${notes} notes`] : []),
   ];
   const hint = look.all || notes + undecided.length === 0 ? "" : " (--all shows them)";
   lines.push(paint("dim", counts.join(", ") + hint));
