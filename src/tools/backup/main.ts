@@ -90,7 +90,7 @@ export const ROOT: CommandSpec = {
   commands: [
     {
       use: "backup <subcommand>",
-      short: "Continuous backup of Cairn or etcd to a directory or to S3. To restore, use cairn restore",
+      short: "Backs up Cairn or etcd continuously, to a directory or to S3. To restore, use cairn restore",
       args: args.none,
       persistentFlags: STORE_FLAGS,
       commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, RELEASE],

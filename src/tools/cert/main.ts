@@ -134,7 +134,10 @@ the new CA before drop.`,
   flags: [
     string("new-ca", "the certificate file of the new CA"),
     CA_KEY,
-    choice("port", "the port whose CA is replaced, if the two have separate CAs", ["client", "peer"]),
+    choice("port", "client or peer: the port whose CA is replaced, if the two have separate CAs", [
+      "client",
+      "peer",
+    ]),
     string("old-ca", "the certificate file of the CA to drop, if the member trusts several others"),
     bool("offline", "do not check the members; for a cluster that is down, or whose CA has expired"),
     APPLY,

@@ -16,20 +16,19 @@ const commands = (): Promise<Commands> => import("./command.ts");
 const SECOND = 1_000_000_000n;
 
 const LONG = `
-Looks at an etcd or Cairn cluster for some seconds and says what is wrong, why, and which
+Observes an etcd or Cairn cluster for a few seconds and reports what is wrong, why, and which
 commands fix it. It changes nothing: it times reads, and sends writes to the API server only as dry
-runs. Members of etcd 3.5 and later are understood.
+runs. It supports etcd 3.5 and later.
 
 Without flags it finds the cluster by itself: ETCDCTL_* variables, then the member of this machine,
-running or not (kubeadm, k3s, RKE2, MicroK8s, k0s, OpenShift, systemd),
-then 127.0.0.1:2379. On a machine where a
-member runs, it also looks at the disk, the log, the certificates and the limits there; run it
-as root for that.
+running or not (kubeadm, k3s, RKE2, MicroK8s, k0s, OpenShift, systemd), then 127.0.0.1:2379. On a
+machine where a member runs, it also checks the disk, the log, the certificates and the resource
+limits; run it as root for that.
 
-The Kubernetes API server is looked at with --kubeconfig or --context, on a control-plane node, and
-where no etcd is found: then the kubeconfig's current context is used. If that is a cluster of
-Amazon EKS, AWS is asked as well, with the credentials of the aws command. docs/eks.md names the
-packages and the permissions that this needs.
+It checks the Kubernetes API server if --kubeconfig or --context is given, and on a control-plane
+node. If it finds no etcd, it checks the API server of the kubeconfig's current context. For a
+cluster of Amazon EKS it also queries AWS, with the credentials of the aws command. docs/eks.md
+names the packages and the permissions that this needs.
 
 Exit code: 0 healthy, 1 something is wrong or slow, 2 too little was seen to tell.`;
 
@@ -49,13 +48,13 @@ const strings = (name: string, usage: string): NonNullable<CommandSpec["flags"]>
 /** How members are reached. */
 export const CONNECTION_FLAGS: NonNullable<CommandSpec["flags"]> = [
   strings("endpoints", "client URLs of members; the others are found through them"),
-  string("cacert", "authority that signed the servers' certificates"),
+  string("cacert", "certificate of the CA that signed the servers' certificates"),
   string("cert", "client certificate"),
   string("key", "key of the client certificate"),
   bool("insecure-skip-tls-verify", "do not check the servers' certificates"),
-  string("user", "name, or name:password, where authentication is on"),
+  string("user", "user name, or name:password, if authentication is enabled"),
   string("password", "password of --user"),
-  strings("metrics-urls", "the members' --listen-metrics-urls, where the client port wants a certificate"),
+  strings("metrics-urls", "the members' --listen-metrics-urls, if the client port requires a certificate"),
 ];
 
 /** Flags that select the target. */
@@ -65,15 +64,18 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
   string("config-file", "configuration file of a member on this machine, if it is not found"),
   string("root", "where this machine's file system is mounted, if the doctor runs in a container: /host"),
   string("log-file", "log of the member on this machine, if it is not found"),
-  strings("backup-dir", "where backups lie on this machine"),
+  strings("backup-dir", "directories on this machine that contain backups"),
   ...STORE_FLAGS,
   string("eks", "name of an EKS cluster, if the kubeconfig does not lead to it"),
   string("region", "AWS region, if neither kubeconfig nor profile names it"),
   string("profile", "AWS profile, if the kubeconfig does not name it"),
   bool("logs", "also search the logs of an EKS control plane, for which AWS charges"),
-  string("kubeconfig", "look at the Kubernetes API server that this file names"),
+  string("kubeconfig", "check the Kubernetes API server that this file names"),
   string("context", "context of the kubeconfig, instead of the current one"),
-  string("prometheus", "URL of a Prometheus that scrapes the members: hours instead of seconds"),
+  string(
+    "prometheus",
+    "URL of a Prometheus that scrapes the members, to diagnose hours of metrics instead of seconds",
+  ),
   bool("keys", "count keys, writes and bytes by prefix, also when the database is healthy"),
   {
     name: "timeout",
@@ -89,23 +91,30 @@ const command = (
 
 const DOCTOR: CommandSpec = {
   use: "doctor",
-  short: "Says what is wrong with a cluster, and how to fix it",
+  short: "Diagnoses a cluster of etcd or Cairn, and prints how to fix it",
   long: LONG,
   example: EXAMPLE,
   persistentFlags: TARGET_FLAGS,
   flags: [
-    choice("output", "text, json or markdown", FORMATS, "text"),
+    choice("output", "format of the report: text, json or markdown", FORMATS, "text"),
     bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show notes and undecided checks too"),
     strings(
       "from",
-      "diagnose logs, metrics pages, files of collect, or folders of them; - is standard input",
+      "diagnose logs, metrics pages, files of cairn doctor collect, or folders of them; - is standard input",
     ),
     strings("gone", "members whose machines are off for good: plan the recovery without them"),
     string("keep", "the member with the right data: plan to give up the copies that differ from it"),
-    choice("explain", "explain the finding of this id", async () => (await commands()).findingChoices()),
-    bool("watch", "keep looking, and print what changes"),
-    { name: "interval", kind: "duration", usage: "pause between the looks of --watch", value: 10n * SECOND },
+    choice("explain", "explain the finding with this id; cairn doctor list shows the ids", async () =>
+      (await commands()).findingChoices(),
+    ),
+    bool("watch", "repeat the diagnosis, and print what changes"),
+    {
+      name: "interval",
+      kind: "duration",
+      usage: "pause between the diagnoses of --watch",
+      value: 10n * SECOND,
+    },
   ],
   run: command(({ runDoctor }) => runDoctor),
   commands: [
@@ -117,9 +126,9 @@ const DOCTOR: CommandSpec = {
     },
     {
       use: "collect FILE",
-      short: "Writes everything that it sees to a file, for --from",
+      short: "Writes the doctor's observations to a file, for --from",
       long: `
-Writes everything that it sees to one file, for "cairn doctor --from FILE" somewhere else. The
+Writes the doctor's observations to one file, for "cairn doctor --from FILE" elsewhere. The
 file holds names, addresses, sizes and metrics, but no values, passwords or private keys. Names
 of keys are in it only where keys were counted.`,
       args: args.exactly(1),

@@ -92,8 +92,8 @@ up. When the command has finished, the next member can be restarted.`,
     use: "start",
     short: "Starts this node's member, unless it would form a second cluster",
     long: `
-Refuses if the member has no data, if it is not in the cluster that the others serve, or if it has
-data that they lack.`,
+Starts this node's member. It refuses if the member has no data, if it is not in the cluster that
+the others serve, or if it has data that they lack.`,
     args: args.none,
     flags: [APPLY, bool("bootstrap", "start a member without data, for the first start of a new cluster")],
     run: withLocalMember("other", start),

@@ -62,8 +62,8 @@ list again. The old data is renamed, but only after the new data is verified.
 For replicas on PostgreSQL, write a file with --snapshot-out and load it with cairn journal import.
 
 With --prefix or --namespace, only those keys of the backup are written, to the running cluster at
---endpoints (default 127.0.0.1:2379). Existing keys are not changed. By default a namespace is
-restored from just before its deletion.`,
+--endpoints (default 127.0.0.1:2379). Existing keys are changed only with --overwrite. By default a
+namespace is restored from just before its deletion.`,
   example: `  cairn restore snapshot.db
   cairn restore --store /backup --time 2026-03-01T09:30:00Z
   cairn restore --from-member --gone cp2,cp3

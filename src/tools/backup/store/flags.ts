@@ -4,7 +4,10 @@ import { string } from "../../../cli/specs.ts";
 
 export const STORE_FLAGS: readonly FlagSpec[] = [
   string("store", "the backup location: a directory, or s3://BUCKET/PREFIX"),
-  string("encryption-key-file", "a file with an age identity: age-keygen -o FILE"),
+  string(
+    "encryption-key-file",
+    "the age identity with which the backup is encrypted; create one with age-keygen -o FILE",
+  ),
   string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
   string("s3-region", "the bucket's region (default: from AWS's settings)"),
   string("s3-cacert", "the CA bundle for verifying the S3 server"),
