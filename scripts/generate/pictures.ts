@@ -1,0 +1,138 @@
+// `npm run pictures [-- doctor | dashboard]`: writes docs/doctor.svg and docs/dashboard.webp from runs of real clusters.
+// It may cut output and mark the cut, but must never edit it. It needs the lab's isolated nodes, util-linux's `script`,
+// Go and Chromium, and an idle machine, because the pictures show latencies.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
+import type { Page } from "playwright-core";
+import { type BackupProcess, withBackup } from "../../interop/lib/backup.ts";
+import { check, equal, match } from "../../interop/lib/case.ts";
+import type { Cluster } from "../../interop/lib/cluster.ts";
+import { times, withCluster } from "../../interop/lib/cluster-case.ts";
+import { makeRunDir, projectRoot, removeRunDirs } from "../../interop/lib/paths.ts";
+import { needsChromium, press, withPage } from "../../interop/lib/peers/browser.ts";
+import { freePort } from "../../interop/lib/ports.ts";
+import { killAll, killOnExit } from "../../interop/lib/process/children.ts";
+import { mustRun, runCommand } from "../../interop/lib/process/command.ts";
+import { until } from "../../interop/lib/until.ts";
+import { peer } from "../../interop/peers.ts";
+import { writeToSlowDisk } from "../../src/tools/lab/engine/disk-faults.ts";
+import { Lab } from "../../src/tools/lab/engine/lab.ts";
+import { whyNoNodes } from "../../src/tools/lab/engine/namespaces.ts";
+import { diskSlow } from "../../src/tools/lab/lessons/disk-slow.ts";
+import { prepare } from "../../src/tools/lab/play.ts";
+import { terminalSvg } from "./terminal-svg.ts";
+
+const CAIRN = { label: "cairn", argv: [join(projectRoot, "bin", "cairn")] };
+const TERMINAL = { columns: 100, rows: 30 };
+/** The lesson slows down member a, but in a sentence that name reads like the article. */
+const SLOW = { member: "b", millis: 150 };
+/** Requests per second, each for 10 s. The last one continues while the picture is taken. */
+const RATES = [150, 180, 240, 330, 420, 380, 290, 250, 280, 300];
+const LOAD_MILLIS = 300_000;
+/** The whole overview fits. */
+const PAGE = { width: 1280, height: 1292 };
+
+async function doctor(): Promise<void> {
+  const whyShared = whyNoNodes();
+  check(whyShared === undefined, `the report would show this machine's files: ${whyShared}`);
+  const directory = join(makeRunDir("lab"), "lab");
+  const options = { directory, seed: 1, etcd: "", apiServer: "", owner: process.pid, whyShared };
+  const lab = await prepare(diskSlow, options);
+  try {
+    await writeToSlowDisk(lab, SLOW.member, { millis: SLOW.millis, every: 1 });
+    await lab.makeLeader(SLOW.member);
+    await lab.moreWrites();
+    const command = "cairn doctor";
+    const report = await runInTerminal(directory, command);
+    const text = stripVTControlCharacters(report.join("\n"));
+    const heading = text.split("\n").find((line) => /^[✖▲•] /.test(line)) ?? "";
+    check(
+      diskSlow.expected.some((id) => heading.endsWith(` on ${SLOW.member}  ${id}`)),
+      `the doctor does not name the slow disk first:\n${text}`,
+    );
+    const shown = report.slice(0, report.findIndex((line) => line.includes("Then check:")) + 1);
+    const dim = (words: string): string => `\u001b[2m${words}\u001b[0m`;
+    const lines = [
+      `${dim(`${SLOW.member}#`)} \u001b[1m${command}\u001b[0m`,
+      ...shown,
+      dim(`  [${report.length - shown.length} more lines are not shown]`),
+    ];
+    check(shown.length > 0 && lines.length <= TERMINAL.rows, `the first finding does not fit:\n${text}`);
+    const title = `Three members. Every fsync of member ${SLOW.member} is delayed by ${SLOW.millis} ms.`;
+    writeFileSync(join(projectRoot, "docs/doctor.svg"), terminalSvg({ ...TERMINAL, title, lines }));
+  } finally {
+    await Lab.stop(directory);
+  }
+}
+
+/** Runs the command on the slow member's node in a pseudo-terminal, because the doctor prints colours only there. */
+async function runInTerminal(directory: string, command: string): Promise<string[]> {
+  const script = `stty cols ${TERMINAL.columns}; "$CAIRN" lab --dir "$LAB" shell ${SLOW.member} ${command}`;
+  const { stdout, stderr } = await runCommand(["script", "--quiet", "--command", script, "/dev/null"], {
+    env: { CAIRN: CAIRN.argv[0]!, LAB: directory, SHELL: "/bin/sh" },
+    timeoutMs: 90_000,
+  });
+  equal(stderr, "", "the errors of script");
+  return stdout.trimEnd().split("\r\n");
+}
+
+/** The load is that of the benchmark's `day`: a control plane's pods, node leases and events. */
+async function dashboard(cluster: Cluster, backup: BackupProcess): Promise<void> {
+  const backupUrl = `127.0.0.1:${await freePort()}`;
+  const flags = ["--pods=2000", `--rates=${RATES.join(",")}`, "--warm-up=1s", "--duration=9s"];
+  let started = 0;
+  const reach = (count: number): Promise<unknown> =>
+    until(async () => started >= count, `rate number ${count} of the load`, LOAD_MILLIS);
+  const load = mustRun([await peer("dayload"), ...cluster.clientFlags, ...flags], {
+    timeoutMs: LOAD_MILLIS,
+    onLine: (line) => line === "start" && started++,
+  });
+  const observe = async (): Promise<void> => {
+    // The dashboard starts after the initial fill, which would set the scale of the plots.
+    await reach(1);
+    backup.start([...cluster.clientFlags, `--listen-metrics=${backupUrl}`]);
+    const target = `--cluster=example=${cluster.endpoints},backup=${backupUrl}`;
+    const server = spawn(CAIRN.argv[0]!, ["dashboard", "--listen=127.0.0.1:0", target]);
+    killOnExit(server);
+    const [output] = await Promise.race([once(server.stdout, "data"), once(server.stderr, "data")]);
+    await withPage(match(`${output}`, /http\S+/, "the link")[0], async (page) => {
+      await page.setViewportSize(PAGE);
+      await reach(RATES.length);
+      writeFileSync(join(projectRoot, "docs/dashboard.webp"), await overview(page));
+    });
+  };
+  await Promise.all([load, observe()]);
+}
+
+async function overview(page: Page): Promise<Buffer> {
+  for (const text of ["The cluster is healthy", "/registry/pods", /^healthy$/]) await press(page, "", text);
+  // Playwright's own screenshots are PNG or JPEG only.
+  const session = await page.context().newCDPSession(page);
+  const { data } = await session.send("Page.captureScreenshot", { format: "webp", quality: 90 });
+  return Buffer.from(data, "base64");
+}
+
+async function dashboardOfNewCluster(): Promise<void> {
+  equal(await needsChromium(), undefined, "what is missing");
+  await withCluster(times(3, CAIRN), (cluster) => withBackup([], (backup) => dashboard(cluster, backup)));
+}
+
+const PICTURES = new Map([
+  ["doctor", doctor],
+  ["dashboard", dashboardOfNewCluster],
+]);
+
+process.once("exit", () => {
+  killAll();
+  removeRunDirs();
+});
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+for (const name of process.argv.length > 2 ? process.argv.slice(2) : PICTURES.keys()) {
+  const make = PICTURES.get(name);
+  if (make === undefined) throw new Error(`there is no picture ${name}: choose doctor or dashboard`);
+  await make();
+  console.log(`wrote the picture of the ${name}`);
+}
