@@ -49,7 +49,7 @@ function serverFlag({ name, kind, usage, choices }: FlagDefinition): FlagSpec {
   return { ...spec, choices: kind === "gates" ? gates : choices };
 }
 
-/** The full command tree of `cairn`, used only for completion: bin/cairn starts the server and the tools. */
+/** The full command tree of `cairn`, used only for completion and docs/commands.md: bin/cairn starts the server and the tools. */
 export function cairnTree(): Command {
   const flags = FLAGS.map(serverFlag);
   const serve = { use: "serve", short: "Starts a server", args: args.none, flags, run: () => undefined };

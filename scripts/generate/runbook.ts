@@ -1,4 +1,4 @@
-// `npm run runbook`: writes docs/runbook.md from the texts of the doctor's findings. The commands of a
+// `npm run generate:docs`: writes docs/runbook.md from the texts of the doctor's findings. The commands of a
 // finding depend on the cluster, so they are taken from the findings' tests: each fault in a test is an
 // example. With --check nothing is written, and the exit code says whether the file is up to date.
 // --examples=FILE also writes what all tests showed, for the tests of the commands and the metrics.
@@ -37,7 +37,7 @@ For people on call. Each section goes from what you see to the cause, the comman
 2. Follow the commands that it prints: names and paths are filled in for your cluster. Below they are those of an example with members a, b and c on 10.0.0.1 to 10.0.0.3.
 3. Run it again. Exit code 0 means healthy.
 
-Where the doctor cannot run, look up what you see in the table. This file is made by \`npm run runbook\` from the doctor's own texts; \`cairn doctor --explain ID\` shows one of them.
+Where the doctor cannot run, look up what you see in the table. This file is made by \`npm run generate:docs\` from the doctor's own texts; \`cairn doctor --explain ID\` shows one of them.
 `;
 
 const examples = new Map<string, Occurrence>();
@@ -142,7 +142,7 @@ process.once("exit", () => {
   const text = runbook(findings);
   if (!process.argv.includes("--check")) writeFileSync(RUNBOOK, text);
   else if (readFileSync(RUNBOOK, "utf8") !== text) {
-    process.stderr.write("docs/runbook.md is not up to date. Run: npm run runbook\n");
+    process.stderr.write("docs/runbook.md is not up to date. Run: npm run generate:docs\n");
     process.exitCode = 3;
   }
 });

@@ -187,13 +187,13 @@ const TYPE_NAME: Record<FlagKind, string> = {
  * Returns the placeholder for the flag's value, and the usage text with back quotes removed. If the usage text has a
  * back-quoted word, that word is the placeholder.
  */
-function placeholder(spec: FlagSpec): { name: string; usage: string } {
+export function placeholder(spec: FlagSpec): { name: string; usage: string } {
   const quoted = /`([^`]*)`/.exec(spec.usage);
   if (quoted === null) return { name: TYPE_NAME[spec.kind], usage: spec.usage };
   return { name: quoted[1]!, usage: spec.usage.replace(quoted[0], quoted[1]!) };
 }
 
-function shownDefault(flag: Flag): string {
+export function shownDefault(flag: Flag): string {
   const value = flag.initial;
   if (flag.spec.kind === "duration")
     return value === 0n ? "" : ` (default ${formatDuration(value as bigint)})`;
@@ -202,13 +202,19 @@ function shownDefault(flag: Flag): string {
   return value === false || value === 0n || value === 0 ? "" : ` (default ${String(value)})`;
 }
 
+/** The flags that a usage text lists, sorted by name. */
+export function listedFlags(flags: readonly Flag[]): Flag[] {
+  return flags
+    .filter(({ spec }) => spec.hidden !== true && spec.deprecated === undefined)
+    .sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1));
+}
+
 /** pflag's FlagUsages: one line per visible flag, sorted by name, with the usages aligned in one column. */
 export function flagUsages(flags: readonly Flag[]): string {
   const lines: { head: string; tail: string }[] = [];
   let longest = 0;
-  for (const flag of [...flags].sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1))) {
+  for (const flag of listedFlags(flags)) {
     const { spec } = flag;
-    if (spec.hidden === true || spec.deprecated !== undefined) continue;
     const { name, usage } = placeholder(spec);
     const start = spec.short === undefined ? `      --${spec.name}` : `  -${spec.short}, --${spec.name}`;
     const head = name === "" ? start : `${start} ${name}`;

@@ -1,13 +1,13 @@
 // Help and usage texts in cobra's layout, byte for byte.
 import type { Command } from "./command.ts";
 import type { Flag } from "./flag.ts";
-import { flagUsages } from "./flag.ts";
+import { flagUsages, listedFlags } from "./flag.ts";
 
 /** Minimum width of cobra's column of command names. */
 const NAME_COLUMN_MIN = 11;
 
 function visible(flags: readonly Flag[]): boolean {
-  return flags.some((flag) => flag.spec.hidden !== true && flag.spec.deprecated === undefined);
+  return listedFlags(flags).length > 0;
 }
 
 function useLine(command: Command): string {

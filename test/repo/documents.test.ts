@@ -1,7 +1,8 @@
-// Goal: links between documents lead to existing headings, and each guarantee names tests that exist and that CI
-// runs (decision 207). Method: read the Markdown files, the tree, and the interop runner's list of cases.
+// Goal: links between documents lead to existing headings, docs/commands.md is up to date, and each guarantee names
+// tests that exist and that CI runs (decision 207). Method: read the Markdown files, the tree, and the interop runner's
+// list of cases.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { test } from "node:test";
@@ -49,6 +50,12 @@ test("each anchor in a link or an alert is a heading of its document", () => {
   for (const [link, target, anchor] of read(alerts).matchAll(/(docs\/[\w-]+\.md)#([\w-]+)/g))
     if (known.get(target!)?.has(anchor!) !== true) dead.push(`${alerts} links to ${link}`);
   assert.deepEqual(dead, []);
+});
+
+test("the reference of the commands is up to date: npm run generate:docs writes it", () => {
+  const script = fileURLToPath(moduleUrl("../../scripts/generate/commands.ts", import.meta.url));
+  const { status, stderr } = spawnSync(process.execPath, [script, "--check"], { encoding: "utf8" });
+  assert.equal(status, 0, stderr);
 });
 
 function interopCases(...flags: string[]): string[] {

@@ -21,7 +21,7 @@ const USUAL_PROGRAMS = [
 const { status, stderr, fired, commands, memberSeries, apiSeries } = recordExamples();
 const calls = callsOf(commands.map(({ command }) => command));
 
-test("the runbook is up to date: npm run runbook writes it", () => {
+test("the runbook is up to date: npm run generate:docs writes it", () => {
   assert.equal(status, 0, stderr);
 });
 
