@@ -42,6 +42,7 @@ import { membershipCases } from "./cases/cluster/membership.ts";
 import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
+import { apiDownCase } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases } from "./cases/kubernetes/apiserver.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
 import { chartObjectCases } from "./cases/kubernetes/chart-objects.ts";
@@ -173,6 +174,7 @@ const all: readonly Case[] = [
   ...rigCases,
   ...nodeCases,
   ...runbookCases,
+  apiDownCase,
   ...systemdRunbookCases,
   ...chartNodeCases,
 ];

@@ -159,8 +159,8 @@ async function partition(site: Site): Promise<void> {
   await nodes.until("cp3", `${LOCAL_KUBECTL} get configmap ${written}`);
 }
 
-async function fullDisk(site: Site): Promise<void> {
-  const { nodes, operator } = site;
+/** Fills the disk of cp3, and writes until its member fails. */
+export async function exhaustDisk(nodes: Nodes): Promise<void> {
   await nodes.fillDisk("cp3");
   // Both servers allocate files in advance, so the member fails only when it has used those up.
   const write = `for key in $(seq 10); do head -c 1000000 /dev/zero | tr '\\0' x | ${ETCDCTL} put /ballast/$key; done`;
@@ -173,6 +173,11 @@ async function fullDisk(site: Site): Promise<void> {
     await nodes.until("cp1", write);
   }
   await nodes.until("cp1", `${ETCDCTL} del --prefix /ballast/`);
+}
+
+async function fullDisk(site: Site): Promise<void> {
+  const { nodes, operator } = site;
+  await exhaustDisk(nodes);
   await checkCluster(nodes, ["cp1", "cp2"]);
   await doctorFinds(site, "cp3", "disk.full");
   await nodes.freeDisk("cp3");
@@ -182,7 +187,7 @@ async function fullDisk(site: Site): Promise<void> {
 }
 
 /** Deletes the data under the member, and waits until the kubelet has started it on the empty directory. */
-async function wipe(nodes: Nodes, node: NodeName): Promise<void> {
+export async function wipe(nodes: Nodes, node: NodeName): Promise<void> {
   const container = await nodes.on(node, MEMBER_CONTAINER);
   await nodes.on(node, `pid=$(${MEMBER_PID}); kill -STOP $pid; rm -rf /var/lib/etcd/*; kill -KILL $pid`);
   await nodes.until(node, `test "$(crictl ps -a -q --latest --name '^etcd$')" != ${container}`);

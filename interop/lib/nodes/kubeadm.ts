@@ -10,6 +10,10 @@ import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, KUBERNETES_VERSION } from "./sof
 export const SERVERS = {
   cairn: { imageRepository: CAIRN_REPOSITORY, imageTag: CAIRN_TAG },
   etcd: { imageTag: ETCD_TAG },
+  "etcd-small-quota": {
+    imageTag: ETCD_TAG,
+    extraArgs: [{ name: "quota-backend-bytes", value: `${256 * 2 ** 20}` }],
+  },
   "etcd-3.6": {},
 } as const;
 export type ServerName = keyof typeof SERVERS;

@@ -2,9 +2,11 @@
 // a kubeconfig as `aws eks update-kubeconfig` writes it, an `aws` program that prints a token, AWS's own
 // clients on a local endpoint, and an HTTPS server as the API server.
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { after, before, test } from "node:test";
+import { packageRoot } from "../../node/process/package-root.ts";
 import { type AwsServer, serveAws } from "./collect/eks/testing/aws-server.ts";
 import { type ApiServer, serveApi } from "./collect/kubernetes/testing/api-server.ts";
 import { diagnose } from "./diagnose.ts";
@@ -12,7 +14,7 @@ import { allFindings } from "./findings/all.ts";
 import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { findTarget } from "./target.ts";
-import { healthyAnswers } from "./testing/observe-eks.ts";
+import { healthyAnswers, series } from "./testing/observe-eks.ts";
 
 const LIMIT_MILLIS = 300_000;
 const QUEUES = "/apis/metrics.eks.amazonaws.com/v1/kcm/container/metrics";
@@ -47,7 +49,7 @@ after(() => {
   aws.close();
 });
 
-async function lookFromLaptop(plugin: string): Promise<Observation> {
+function writeKubeconfig(plugin: string): string {
   const { directory, port } = api;
   mkdirSync(join(directory, "bin"), { recursive: true });
   writeFileSync(join(directory, "bin", "aws"), `#!/bin/sh\n${plugin}\n`, { mode: 0o755 });
@@ -62,6 +64,11 @@ async function lookFromLaptop(plugin: string): Promise<Observation> {
   };
   const kubeconfig = join(directory, "config");
   writeFileSync(kubeconfig, JSON.stringify(config));
+  return kubeconfig;
+}
+
+async function lookFromLaptop(plugin: string): Promise<Observation> {
+  const kubeconfig = writeKubeconfig(plugin);
   const files = { cacert: "", cert: "", key: "" };
   const found = findTarget({
     ...{ endpoints: ["127.0.0.1:1"], foundBy: "test", files, insecureSkipVerify: false },
@@ -106,4 +113,28 @@ test("with an expired login, AWS's answers and the health pages remain", async (
     [],
     verdict,
   );
+});
+
+test("the command of docs/kubernetes-api-is-down.md finds a full database", async (context) => {
+  const answers = healthyAnswers(Date.now());
+  const full = { etcd_mvcc_db_total_size_in_use_in_bytes: series(Date.now(), 16 * 1024 ** 3) };
+  const { endpoint, close } = await serveAws({
+    ...answers,
+    GetMetricData: { ...answers.GetMetricData, ...full },
+  });
+  context.after(close);
+  const page = readFileSync(join(packageRoot(), "docs/kubernetes-api-is-down.md"), "utf8");
+  const [program, ...args] = /^cairn doctor --eks .*/m.exec(page)![0].split(" ");
+  const env = {
+    ...process.env,
+    AWS_ENDPOINT_URL: endpoint,
+    KUBECONFIG: writeKubeconfig(`echo '{"status":{"token":"planted-token"}}'`),
+  };
+  const report = await new Promise<string>((resolve) =>
+    execFile(process.execPath, [join(packageRoot(), "bin", program!), ...args], { env }, (_, out, err) =>
+      resolve(out + err),
+    ),
+  );
+  assert.match(/^✖ .*/m.exec(report)?.[0] ?? report, /eks\.db-read-only$/);
+  assert.match(report, /aws support create-case/);
 });
