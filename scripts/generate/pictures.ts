@@ -14,7 +14,7 @@ import { times, withCluster } from "../../interop/lib/cluster-case.ts";
 import { makeRunDir, projectRoot, removeRunDirs } from "../../interop/lib/paths.ts";
 import { needsChromium, press, withPage } from "../../interop/lib/peers/browser.ts";
 import { freePort } from "../../interop/lib/ports.ts";
-import { killAll, killOnExit } from "../../interop/lib/process/children.ts";
+import { killAll, killOnExit, withOwnChildren } from "../../interop/lib/process/children.ts";
 import { mustRun, runCommand } from "../../interop/lib/process/command.ts";
 import { until } from "../../interop/lib/until.ts";
 import { peer } from "../../interop/peers.ts";
@@ -133,6 +133,6 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.e
 for (const name of process.argv.length > 2 ? process.argv.slice(2) : PICTURES.keys()) {
   const make = PICTURES.get(name);
   if (make === undefined) throw new Error(`there is no picture ${name}: choose doctor or dashboard`);
-  await make();
+  await withOwnChildren(make);
   console.log(`wrote the picture of the ${name}`);
 }
