@@ -1,6 +1,7 @@
 // The periodic tasks of a backup, run sequentially: full snapshots, test restores and clean-ups. Nothing is deleted
 // unless a test restore has just succeeded. The schedule follows the monotonic clock.
 
+import { countOf } from "../../../base/count-of.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { pause } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
@@ -179,6 +180,6 @@ export class Upkeep {
     const { retention, print } = this.#settings;
     if (retention === undefined) return;
     const deleted = await prune(await Catalog.load(this.#repository), retention, run);
-    if (deleted > 0) print(`cleaned up: ${deleted} objects deleted`);
+    if (deleted > 0) print(`cleaned up: ${countOf(deleted, "object")} deleted`);
   }
 }

@@ -1,7 +1,9 @@
 // Decides whether a copy of the data can be given up because another copy contains its history (decision 220). Cluster
 // ids, revisions, terms and indexes can prove a loss, but never its absence: a cluster that was wiped or rolled back
 // repeats them all. Only keys or a hash can show that a copy is contained. Values are never printed.
+
 import { latin1ToBytes } from "../../../base/bytes.ts";
+import { countOf } from "../../../base/count-of.ts";
 import { goQuoteBytes } from "../../../base/go/quote.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { Copy, KeyState } from "./copy.ts";
@@ -98,7 +100,7 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
   const atShared = givenUp.states!.find(({ revision }) => revision >= shared)!;
   if (atShared !== mine && conflicting.length === 0)
     for (const key of keyDifferences(atShared, theirs, shared).conflicting) conflicting.push(key);
-  const mineText = `${givenUp.name} (${count(mine.keys.size, "key")} at revision ${mine.revision})`;
+  const mineText = `${givenUp.name} (${countOf(mine.keys.size, "key")} at revision ${mine.revision})`;
   if (conflicting.length > 0) {
     // After a fork, a key can be identical by coincidence, so it confirms nothing.
     const held = [...new Set([...newer, ...conflicting.filter((key) => mine.keys.has(key)), ...missing])];
@@ -135,7 +137,7 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
   }
   const loss =
     unconfirmed.length === 0
-      ? `earlier values of ${count(updated + missing.length, "key")}`
+      ? `earlier values of ${countOf(updated + missing.length, "key")}`
       : examples(unconfirmed);
   const text = `It is not known whether ${stayingText(pair)} contains the history of ${mineText}: that revision is compacted, and ${doubt}. The loss may include ${loss}.`;
   return { ...unknown(text), lostKeys: unconfirmed.length || updated + missing.length };
@@ -143,7 +145,7 @@ function compareKeys(pair: Pair, mine: KeyState): Comparison {
 
 function compareWithoutKeys(pair: Pair): Comparison {
   const { givenUp, stays, origin } = pair;
-  const mineText = `${givenUp.name} (${givenUp.keys === undefined ? "" : `${count(givenUp.keys, "key")} at `}revision ${givenUp.revision})`;
+  const mineText = `${givenUp.name} (${givenUp.keys === undefined ? "" : `${countOf(givenUp.keys, "key")} at `}revision ${givenUp.revision})`;
   const hashes = (givenUp.hashes ?? []).flatMap(({ revision, compactRevision, hash }) =>
     (stays.hashes ?? [])
       .filter((other) => other.revision === revision && other.compactRevision === compactRevision)
@@ -250,10 +252,6 @@ function revisionsText(first: number, last: number): string {
   return first === last ? `revision ${last}` : `revisions ${first} to ${last}`;
 }
 
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? "" : "s"}`;
-}
-
 function examples(keys: readonly string[]): string {
   const shown = keys
     .slice(0, EXAMPLES_MAX)
@@ -262,5 +260,5 @@ function examples(keys: readonly string[]): string {
         goQuoteBytes(latin1ToBytes(key.slice(0, EXAMPLE_BYTES_MAX))) +
         (key.length > EXAMPLE_BYTES_MAX ? "..." : ""),
     );
-  return `${count(keys.length, "key")}${keys.length > EXAMPLES_MAX ? ", such as" : ":"} ${shown.join(", ")}`;
+  return `${countOf(keys.length, "key")}${keys.length > EXAMPLES_MAX ? ", such as" : ":"} ${shown.join(", ")}`;
 }

@@ -29,7 +29,7 @@ test("missing keys are restored, changed and leased keys only on request, and a 
   assert.match(await restore("--prefix=a/", "--prefix=typo", "--apply"), /no key began with "typo"/);
   assert.match(await restore("--prefix=", "--apply"), /is empty/);
   assert.match(await restore("--prefix=a/", "--data-dir", rig.directory), /omit --data-dir/);
-  assert.match(await restore("--prefix=a/", "--apply"), /Restored 1 keys/);
+  assert.match(await restore("--prefix=a/", "--apply"), /Restored 1 key\./);
   assert.deepEqual(shown(await client.list()), ["a/changed=new", "a/gone=old", "a/later=new"]);
   const all = ["--prefix=a/", "--overwrite", "--with-leased", "--apply"];
   assert.match(await restore(...all), /Restored 3 keys/);

@@ -1,6 +1,8 @@
 // `cairn restore --prefix` and `--namespace`: writes keys from a past revision into the running cluster. It never
 // deletes a key, and without --apply it only prints the difference.
+
 import { latin1FromBytes, latin1ToBytes, utf8ToBytes } from "../../../base/bytes.ts";
+import { countOf } from "../../../base/count-of.ts";
 import { goQuoteBytes } from "../../../base/go/quote.ts";
 import { openContext } from "../../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
@@ -119,7 +121,9 @@ class PartialRestore {
         if (writes.length === 0) print(`There is nothing to write. If keys are missing, ${FIND_POINT}.`);
         else if (flags.bool("apply")) await this.#write(writes, file);
         else
-          print(`This was a dry run. To write ${writes.length} keys, run this command again with --apply.`);
+          print(
+            `This was a dry run. To write ${countOf(writes.length, "key")}, run this command again with --apply.`,
+          );
       }),
     );
   }
@@ -218,7 +222,8 @@ class PartialRestore {
         if (outcome !== "same") print(`  ${outcome.padEnd(8)} ${quoted(each.key)}`);
         if (outcome === "create" || outcome === "replace") writes.push(each);
       }
-    for (const [outcome, count] of counts) print(`${outcome.padEnd(9)} ${count} keys ${OUTCOMES[outcome]}`);
+    for (const [outcome, count] of counts)
+      print(`${outcome.padEnd(9)} ${countOf(count, "key")} ${OUTCOMES[outcome]}`);
     return writes;
   }
 
@@ -272,7 +277,7 @@ class PartialRestore {
       written += batch.length - changed.length;
       work.progress("writing keys", written, writes.length);
     }
-    print(`Restored ${written} keys.`);
+    print(`Restored ${countOf(written, "key")}.`);
     if (written < writes.length)
       throw new BackupError(
         `${writes.length - written} keys changed during the restore and were skipped: run the command again without --apply to see them`,
