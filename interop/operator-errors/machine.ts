@@ -71,11 +71,14 @@ export class Machine {
     return this.#member !== undefined && this.#member.code === undefined;
   }
 
-  /** The program that the unit runs. A drop-in overrides the unit file. */
-  get program(): string {
+  /** The drop-in that overrides the unit file, or else the unit file. */
+  get unit(): string {
     const files = [UNIT_FILE, `${UNIT_FILE}.d/zz-program.conf`].map((path) => this.home + path);
-    const text = fs.readFileSync(files.findLast((path) => fs.existsSync(path))!, "utf8");
-    return /^ExecStart=(\S+)/m.exec(text)![1]!;
+    return fs.readFileSync(files.findLast((path) => fs.existsSync(path))!, "utf8");
+  }
+
+  get program(): string {
+    return /^ExecStart=(\S+)/m.exec(this.unit)![1]!;
   }
 
   install(program: string): void {

@@ -242,6 +242,8 @@ class Operator {
     if (!left.every((machine) => views[machines.indexOf(machine)]?.keys === wanted)) return false;
     if (accident.to !== undefined && left.some(({ program }) => program !== programs[accident.to!]))
       return false;
+    // Under a unit with Type=notify, systemd would otherwise never see Cairn as ready.
+    if (accident.to === "cairn" && left.some(({ unit }) => !/^NotifyAccess=all$/m.test(unit))) return false;
     const { members = [] } = (await left[0]!.call("cluster/member/list", {})) ?? {};
     const listed = members.map(
       ({ name, isLearner, peerURLs }) => `${name} ${peerURLs} ${isLearner ?? false}`,

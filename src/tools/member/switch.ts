@@ -255,7 +255,9 @@ async function executableOf({ local, again }: Procedure, server: Server, given: 
   if (program === current) return { version, preparation: [], installation: [] };
   // A drop-in survives an upgrade of the package that owns the unit.
   const path = `/etc/systemd/system/${unit}.d/zz-program.conf`;
-  const text = `# Written by cairn member switch.\n[Service]\nExecStart=\nExecStart=${line.replace(current, () => program).replaceAll("%", "%%")}\n`;
+  // Debian's unit has Type=notify, and Cairn notifies systemd from a child process.
+  const notify = server === "cairn" ? "NotifyAccess=all\n" : "";
+  const text = `# Written by cairn member switch.\n[Service]\n${notify}ExecStart=\nExecStart=${line.replace(current, () => program).replaceAll("%", "%%")}\n`;
   return {
     version,
     preparation: [],
