@@ -9,7 +9,7 @@ import { readText } from "../../../src/node/read-text.ts";
 import { restore } from "../../../src/tools/lab/engine/backup.ts";
 import { Lab } from "../../../src/tools/lab/engine/lab.ts";
 import { paths, readState } from "../../../src/tools/lab-state/layout.ts";
-import { type Case, check, match, type Settings } from "../../lib/case.ts";
+import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
 import { needsPostgres } from "../../lib/peers/postgres.ts";
 import { killOnExit } from "../../lib/process/children.ts";
@@ -18,6 +18,7 @@ import { runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { until } from "../../lib/until.ts";
 import { peer } from "../../peers.ts";
+import { blocksOf } from "../release/examples.ts";
 
 const LIMIT_MILLIS = 300_000;
 /** One fault of each kind: processes, data directories, data and network. */
@@ -97,6 +98,29 @@ async function isolation(): Promise<void> {
   }
 }
 
+/** Runs the README's commands as printed, in one shell. */
+async function readmeTour(): Promise<void> {
+  const blocks = blocksOf("README.md").filter(({ heading }) => heading === "Try it in ten minutes");
+  const script = ["trap 'echo \"failed: $BASH_COMMAND\"' ERR", ...blocks.map(({ code }) => code)].join("\n");
+  const env = { TMPDIR: makeRunDir("readme") };
+  try {
+    const options = { cwd: projectRoot, env, timeoutMs: LIMIT_MILLIS };
+    const { stdout, stderr } = await runCommand(["bash", "-c", script], options);
+    const failed = stdout.match(/^failed: .*/gm);
+    equal(
+      failed,
+      ["failed: cairn lab shell a 'cairn doctor'"],
+      `the commands that fail in\n${stdout}${stderr}`,
+    );
+    match(stdout, /The cause: the disk of a /, "the verdict");
+    match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
+    match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");
+  } finally {
+    await runCommand([ownProgram("cairn"), "lab", "stop"], { env });
+    removeRunDir(env.TMPDIR);
+  }
+}
+
 /** Kills `cairn lab run` while its lab runs. Processes and files must vanish. */
 async function killRun(signal: "SIGINT" | "SIGKILL"): Promise<void> {
   const dir = makeRunDir("lab-killed");
@@ -134,6 +158,13 @@ export const labCases: readonly Case[] = [
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: async (settings) => run(settings, [`--etcd=${await peer("etcd")}`]),
+  },
+  {
+    name: "lab: the README's ten minutes run as printed",
+    repeats: true,
+    limitMs: LIMIT_MILLIS,
+    alone: true,
+    run: readmeTour,
   },
   {
     name: "lab: replicas survive a failover of their database",
