@@ -126,3 +126,13 @@ test("a fragmented database is shrunk where that is why commits are slow, on etc
   assert.match(commands("etcd"), /10\.0\.0\.3:2379 .*defrag/);
   assert.doesNotMatch(commands("cairn"), /defrag/);
 });
+
+test("other members speak against a slow disk only if they are about as slow", () => {
+  const doubts = (others: number): number | undefined => {
+    const busy = withTimes(withTimes(healthy(), "a", FSYNC, others), "c", FSYNC, others);
+    const { occurrences } = diskFsyncSlow.check(withTimes(busy, "b", FSYNC, 0.25));
+    return occurrences.find(({ subject }) => subject === "b")!.against?.length;
+  };
+  assert.equal(doubts(0.03), 0);
+  assert.equal(doubts(0.25), 1);
+});

@@ -30,7 +30,7 @@ export const diskFsyncSlow: Finding = {
         subject: name,
         summary: `the disk of ${name} takes up to ${secondsText(slow.seconds)} for an fsync`,
         evidence: [evidence(`WAL fsync (${slow.what})`, secondsText(slow.seconds), "< 10 ms", slow.span)],
-        against: against(observation, member),
+        against: against(observation, member, slow.seconds),
         fix: [
           {
             text: "see what else uses the disk with iostat (package sysstat), and stop or move it.",
@@ -50,9 +50,11 @@ export const diskFsyncSlow: Finding = {
 };
 
 /** If all members are slow at the same time, the cause is not one member's disk. */
-function against({ members }: Observation, member: MemberView): string[] {
+function against({ members }: Observation, member: MemberView, seconds: number): string[] {
   const others = members.filter((one) => one !== member && one.reachable);
-  const slowOthers = others.filter((one) => (slowTimes(one.metrics, FSYNC)?.seconds ?? 0) > 0.01);
+  // On a busy machine every fsync takes a little longer, which says nothing against a disk that is far slower.
+  const alike = Math.max(0.01, seconds / 3);
+  const slowOthers = others.filter((one) => (slowTimes(one.metrics, FSYNC)?.seconds ?? 0) > alike);
   return others.length > 0 && slowOthers.length === others.length
     ? ["all members are slow at once: look at what their disks share, or at the CPU"]
     : [];
