@@ -118,9 +118,8 @@ const lostQuorum: Fault = async (nodes, operator) => {
   for (const node of ["cp2", "cp3"] as const) await nodes.off(node);
   await nodes.until("cp1", `! ${ETCDCTL} endpoint health`);
   await diagnose(operator, "cp1", /quorum\.lost/);
-  const [plan, ...restore] = page("cp1", "The quorum is lost");
-  await operator.run([plan!]);
-  await operator.follow(restore);
+  await operator.run(page("cp1", "The quorum is lost"));
+  await operator.follow(page("cp1", "The quorum is lost", 1));
 };
 
 /** The last one leaves a single node. */
