@@ -11,11 +11,12 @@ import { type BackupProcess, withBackup } from "../../interop/lib/backup.ts";
 import { check, equal, match } from "../../interop/lib/case.ts";
 import type { Cluster } from "../../interop/lib/cluster.ts";
 import { times, withCluster } from "../../interop/lib/cluster-case.ts";
-import { makeRunDir, projectRoot, removeRunDirs } from "../../interop/lib/paths.ts";
+import { makeRunDir, projectRoot } from "../../interop/lib/paths.ts";
 import { needsChromium, press, withPage } from "../../interop/lib/peers/browser.ts";
 import { freePort } from "../../interop/lib/ports.ts";
-import { killAll, killOnExit, withOwnChildren } from "../../interop/lib/process/children.ts";
+import { killOnExit, withOwnChildren } from "../../interop/lib/process/children.ts";
 import { mustRun, runCommand } from "../../interop/lib/process/command.ts";
+import { runProgram } from "../../interop/lib/process/run-program.ts";
 import { until } from "../../interop/lib/until.ts";
 import { peer } from "../../interop/peers.ts";
 import { writeToSlowDisk } from "../../src/tools/lab/engine/disk-faults.ts";
@@ -125,14 +126,11 @@ const PICTURES = new Map([
   ["dashboard", dashboardOfNewCluster],
 ]);
 
-process.once("exit", () => {
-  killAll();
-  removeRunDirs();
+await runProgram(async () => {
+  for (const name of process.argv.length > 2 ? process.argv.slice(2) : PICTURES.keys()) {
+    const make = PICTURES.get(name);
+    if (make === undefined) throw new Error(`there is no picture ${name}: choose doctor or dashboard`);
+    await withOwnChildren(make);
+    console.log(`wrote the picture of the ${name}`);
+  }
 });
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
-for (const name of process.argv.length > 2 ? process.argv.slice(2) : PICTURES.keys()) {
-  const make = PICTURES.get(name);
-  if (make === undefined) throw new Error(`there is no picture ${name}: choose doctor or dashboard`);
-  await withOwnChildren(make);
-  console.log(`wrote the picture of the ${name}`);
-}

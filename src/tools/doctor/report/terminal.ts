@@ -1,5 +1,6 @@
 // The diagnosis for a terminal: the verdict first, then each problem with its evidence and the commands that
 // fix it, wrapped to the terminal's width. Only uses colours if the caller enables them.
+import { countOf } from "../../../base/count-of.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import { percentText } from "../evidence.ts";
 import type { Severity } from "../finding.ts";
@@ -72,7 +73,7 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
     ...(undecided.length > 0
       ? [`${undecided.length}${healthy > 0 ? "" : " checks"} could not be decided`]
       : []),
-    ...(notes > 0 ? [notes === 1 ? "1 note" : `${notes} notes`] : []),
+    ...(notes > 0 ? [countOf(notes, "note")] : []),
   ];
   const hint = look.all || notes + undecided.length === 0 ? "" : " (--all shows them)";
   lines.push(paint("dim", counts.join(", ") + hint));
