@@ -1,8 +1,7 @@
 // Names the files in a data directory, except the log's own files (decision 010), and locates the log. Never writes.
 import { utf8FromBytes } from "../base/bytes.ts";
 import type { Disk } from "../ports/disk.ts";
-import { isDiskErrorCode } from "../storage/log/errors.ts";
-import { readWholeFile } from "../storage/log/files/replace-file.ts";
+import { readWholeFile, unlessMissing } from "../storage/log/files/replace-file.ts";
 
 /** etcd's database. It does not exist once Cairn has served from the directory. */
 export const DATABASE = "member/snap/db";
@@ -33,13 +32,8 @@ export const SET_ASIDE = "set-aside";
 export const IMPORT_SUFFIX = ".import";
 
 /** Undefined if `path` is not a directory. */
-export async function namesIn(disk: Disk, path: string): Promise<string[] | undefined> {
-  try {
-    return await disk.list(path);
-  } catch (error) {
-    if (isDiskErrorCode(error, "ENOENT") || isDiskErrorCode(error, "ENOTDIR")) return undefined;
-    throw error;
-  }
+export function namesIn(disk: Disk, path: string): Promise<string[] | undefined> {
+  return unlessMissing(disk.list(path));
 }
 
 /**

@@ -8,7 +8,7 @@ import { errorText } from "../../base/error-text.ts";
 import { formatBigJson, jsonBool, jsonObject, jsonText, parseBigJson } from "../../base/go/json.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Disk } from "../../ports/disk.ts";
-import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
+import { readWholeFile, removeIfPresent, replaceFile } from "../../storage/log/files/replace-file.ts";
 
 /**
  * While `cairn member join` moves member/ aside, this file is next to that directory. Afterwards it is inside the new member/,
@@ -62,14 +62,13 @@ export async function writeHealMarker(disk: Disk, dataDirectory: string, marker:
   await removeFrom(disk, dataDirectory);
 }
 
+/** The command and the new member both call this once the member is a voter, possibly at the same moment. */
 export async function removeHealMarker(disk: Disk, dataDirectory: string): Promise<void> {
   for (const directory of [`${dataDirectory}/member`, dataDirectory]) await removeFrom(disk, directory);
 }
 
 async function removeFrom(disk: Disk, directory: string): Promise<void> {
-  if (!(await disk.exists(healMarkerPath(directory)))) return;
-  await disk.remove(healMarkerPath(directory));
-  await disk.syncDirectory(directory);
+  if (await removeIfPresent(disk, healMarkerPath(directory))) await disk.syncDirectory(directory);
 }
 
 function encode(marker: HealMarker): string {

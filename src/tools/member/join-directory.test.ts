@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
-import { readHealMarker } from "../../member/upkeep/heal-marker.ts";
+import { readHealMarker, removeHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { SimDisk } from "../../sim/disk.ts";
@@ -88,4 +88,16 @@ test("the directory of a running member is not changed", async () => {
   await assert.rejects(prepare(disk), /is in use: stop this member first/);
   assert.equal(await readHealMarker(disk.attach(), "/data"), undefined);
   await lock.unlock();
+});
+
+test("the command and the member can read and remove the marker file at the same moment", async () => {
+  const disk = newDisk();
+  await prepare(disk);
+  const [command, member] = [disk.attach(), disk.attach()];
+  await Promise.all([
+    removeHealMarker(command, "/data"),
+    removeHealMarker(member, "/data"),
+    readHealMarker(member, "/data"),
+  ]);
+  assert.equal(await readHealMarker(member, "/data"), undefined);
 });

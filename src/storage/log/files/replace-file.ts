@@ -1,8 +1,13 @@
-// Atomic replacement of small files: a crash leaves either the old or the new content.
+// Reads, replaces and removes small files. A command and a running member may work on the same file, so a missing file
+// is recognised by the error of the operation itself, never by an earlier check.
 import type { Disk } from "../../../ports/disk.ts";
+import { isDiskErrorCode } from "../errors.ts";
 import { TEMPORARY_SUFFIX } from "./paths.ts";
 
-/** Replaces the file `name` in `directory`. The new content is durable when this resolves. */
+/**
+ * Replaces the file `name` in `directory`. A crash leaves either the old or the new content, and the new content is
+ * durable when this resolves.
+ */
 export async function replaceFile(
   disk: Disk,
   directory: string,
@@ -11,7 +16,7 @@ export async function replaceFile(
 ): Promise<void> {
   const path = `${directory}/${name}`;
   const temporary = `${path}${TEMPORARY_SUFFIX}`;
-  if (await disk.exists(temporary)) await disk.remove(temporary);
+  await removeIfPresent(disk, temporary);
   const file = await disk.open(temporary, "create");
   try {
     await file.write([bytes], 0);
@@ -25,12 +30,27 @@ export async function replaceFile(
 
 /** The whole content, or undefined when the file does not exist. */
 export async function readWholeFile(disk: Disk, path: string): Promise<Uint8Array | undefined> {
-  if (!(await disk.exists(path))) return undefined;
-  const file = await disk.open(path, "read");
+  const file = await unlessMissing(disk.open(path, "read"));
+  if (file === undefined) return undefined;
   try {
     const bytes = new Uint8Array(file.sizeSync());
     return bytes.subarray(0, await file.read(bytes, 0));
   } finally {
     await file.close();
+  }
+}
+
+/** Returns false if there was no such file. The removal is durable only after an fsync of the directory. */
+export async function removeIfPresent(disk: Disk, path: string): Promise<boolean> {
+  return (await unlessMissing(disk.remove(path).then(() => true))) ?? false;
+}
+
+/** The result of a disk operation, or undefined if its path does not exist. */
+export async function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
+  try {
+    return await operation;
+  } catch (error) {
+    if (isDiskErrorCode(error, "ENOENT") || isDiskErrorCode(error, "ENOTDIR")) return undefined;
+    throw error;
   }
 }
