@@ -116,6 +116,17 @@ export function rate(
   return grown === undefined ? undefined : grown / metrics!.seconds;
 }
 
+/** The mean of the values that a histogram counted between the readings. Undefined if there are none. */
+export function meanOf(
+  metrics: MetricsView | undefined,
+  name: Metric,
+  labels: Labels = {},
+): number | undefined {
+  const total = increase(metrics, `${name}_sum`, labels);
+  const count = increase(metrics, `${name}_count`, labels);
+  return total === undefined || !count ? undefined : total / count;
+}
+
 /**
  * A quantile (0 to 1) of a histogram between the readings, interpolated within its bucket as in Prometheus.
  * With fewer than `countMin` values between the readings, those since the start of the process are used.

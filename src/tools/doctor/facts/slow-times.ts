@@ -5,7 +5,7 @@ import type { Severity } from "../finding.ts";
 import { grade, type Limits } from "../judge.ts";
 import type { MetricsView } from "../observation.ts";
 import type { Metric } from "./metric-catalog.ts";
-import { type Labels, quantile } from "./metrics-view.ts";
+import { type Labels, meanOf, quantile } from "./metrics-view.ts";
 
 const COUNT_MIN = 10;
 const MANY = 100;
@@ -14,6 +14,8 @@ export type Slow = {
   readonly seconds: number;
   readonly what: "p99" | "p90";
   readonly median: number;
+  /** Exact, unlike the percentiles, which are estimates within a bucket. Only known between two readings. */
+  readonly mean: number | undefined;
   /** A tenth of the operations were faster. A busy CPU delays many operations, a slow disk all. */
   readonly fastest: number;
   readonly count: number;
@@ -39,6 +41,7 @@ export function slowTimes(
     seconds: value.value,
     what: count >= MANY ? "p99" : "p90",
     median: quantile(metrics, name, 0.5, labels, COUNT_MIN)!.value,
+    mean: isNow ? meanOf(metrics, name, labels) : undefined,
     fastest: quantile(metrics, name, 0.1, labels, COUNT_MIN)!.value,
     count,
     isNow: isNow || metrics!.isSaved === true,

@@ -1,7 +1,7 @@
 // Splits the time of a request to a member into network, CPU, fsync, apply and waiting. Each part has a measurement of
 // its own; what they leave over is waiting. docs/doctor.md describes the method.
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
-import { increase, quantile } from "../facts/metrics-view.ts";
+import { increase, meanOf, quantile } from "../facts/metrics-view.ts";
 import { lossTo } from "../facts/network-facts.ts";
 import { networkTime } from "../facts/network-time.ts";
 import { nodesOf } from "../facts/node-facts.ts";
@@ -122,7 +122,7 @@ function meanSeconds(
   { metrics }: MemberView,
   name: typeof FSYNC | typeof JOURNAL_COMMIT | typeof COMMIT | typeof APPLY,
 ): number {
-  return (increase(metrics, `${name}_sum`) ?? 0) / (increase(metrics, `${name}_count`) || 1);
+  return meanOf(metrics, name) ?? 0;
 }
 
 /** Merges equal parts, and makes them add up to `seconds`. Parts overlap, so their sum can be larger. */

@@ -136,3 +136,15 @@ test("other members speak against a slow disk only if they are about as slow", (
   assert.equal(doubts(0.03), 0);
   assert.equal(doubts(0.25), 1);
 });
+
+test("disk.fsync-slow states the exact time of a disk that is always slow, and a percentile for rare slow fsyncs", () => {
+  const summaryOf = (observation: Observation) => diskFsyncSlow.check(observation).occurrences[0]?.summary;
+  const always = withTimes(healthy(), "b", FSYNC, 0.15);
+  assert.equal(summaryOf(always), "the disk of b takes 150 ms for an fsync");
+  const rarely = withMetrics(always, "b", {
+    [`${FSYNC}_bucket{le="0.064"}`]: [0, 90],
+    [`${FSYNC}_bucket{le="0.128"}`]: [0, 90],
+    [`${FSYNC}_sum`]: [0, 5],
+  });
+  assert.equal(summaryOf(rarely), "the disk of b takes up to 243 ms for an fsync");
+});

@@ -2,7 +2,7 @@
 
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
-import { slowSeverity, slowTimes } from "../../facts/slow-times.ts";
+import { type Slow, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import type { Finding } from "../../finding.ts";
 import { eachMember } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -28,8 +28,10 @@ export const diskFsyncSlow: Finding = {
       return {
         severity,
         subject: name,
-        summary: `the disk of ${name} takes up to ${secondsText(slow.seconds)} for an fsync`,
-        evidence: [evidence(`WAL fsync (${slow.what})`, secondsText(slow.seconds), "< 10 ms", slow.span)],
+        summary: `the disk of ${name} takes ${durationText(slow)} for an fsync`,
+        evidence: [
+          evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
+        ],
         against: against(observation, member, slow.seconds),
         fix: [
           {
@@ -48,6 +50,11 @@ export const diskFsyncSlow: Finding = {
       };
     }),
 };
+
+/** Buckets double in size, so a percentile can be twice the real time. The mean is exact, but hides rare slow fsyncs. */
+function durationText({ mean, seconds }: Slow): string {
+  return mean !== undefined && mean >= seconds / 2 ? secondsText(mean) : `up to ${secondsText(seconds)}`;
+}
 
 /** If all members are slow at the same time, the cause is not one member's disk. */
 function against({ members }: Observation, member: MemberView, seconds: number): string[] {
