@@ -1,7 +1,7 @@
-// `node dist/bench/auth.js [--seconds N]` measures the cost of authentication on one Cairn member: the CPU time of
-// small requests with and without the token of a non-root user, and the latency of puts with no logins, with 50 logins
-// per second, and with a flood of wrong passwords.
-import { parseArgs } from "node:util";
+// Measures the cost of authentication on one Cairn member: the CPU time of small requests with and without the token
+// of a non-root user, and the latency of puts with no logins, with 50 logins per second, and with a flood of wrong
+// passwords.
+import { readCommandLine } from "../interop/lib/command-line.ts";
 import { keyOf, paths, put, range } from "../interop/lib/load/requests.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
 import { subject } from "../interop/lib/server.ts";
@@ -15,7 +15,9 @@ const LOGINS_PER_SECOND = 50;
 const ROUNDS = 3;
 const value = Buffer.alloc(256, 1);
 
-const { values } = parseArgs({ options: { seconds: { type: "string", default: "5" } } });
+const USAGE = `node dist/bench/auth.js [--seconds N]   measures the cost of authentication`;
+
+const { values } = readCommandLine(USAGE, { options: { seconds: { type: "string", default: "5" } } });
 const runMs = Number(values.seconds) * 1000;
 
 async function createUsers(endpoint: string): Promise<void> {

@@ -1,9 +1,9 @@
-// `node dist/bench/client.js [--seconds N] [--callers N] [--etcd]` Compares clients on one server: ours, the npm
-// package etcd3, and Go's clientv3 through etcd's `benchmark`. Each has one connection and its default options.
+// Compares clients on one server: ours, the npm package etcd3, and Go's clientv3 through etcd's `benchmark`. Each has
+// one connection and its default options.
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { npmEtcd3 } from "../interop/cases/clients/other-clients.ts";
+import { readCommandLine } from "../interop/lib/command-line.ts";
 import { buildClient } from "../interop/lib/process/client-program.ts";
 import { mustRun } from "../interop/lib/process/command.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
@@ -20,7 +20,9 @@ const ROUNDS = 3;
 const KEY = "some-key";
 const VALUE = "v".repeat(256);
 
-const { values } = parseArgs({
+const USAGE = `node dist/bench/client.js [--seconds N] [--callers N] [--etcd]   compares clients on one server`;
+
+const { values } = readCommandLine(USAGE, {
   options: {
     seconds: { type: "string", default: "2" },
     callers: { type: "string", default: "256" },

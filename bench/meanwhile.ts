@@ -1,9 +1,8 @@
-// `node dist/bench/meanwhile.js [--keys N] [--members N] [--only WORD,…] [--ours CMD] [--alone]` Measures how much
-// requests that touch all keys delay other clients. One client puts continuously while another sends such requests one
-// by one, both to the leader. For each request, prints the highest put latency on Cairn and on a real etcd, Cairn's
-// longest event-loop block, and whether the leader changed.
+// Measures how much requests that touch all keys delay other clients. One client puts continuously while another sends
+// such requests one by one, both to the leader. For each request, prints the highest put latency on Cairn and on a
+// real etcd, Cairn's longest event-loop block, and whether the leader changed.
 
-import { parseArgs } from "node:util";
+import { readCommandLine } from "../interop/lib/command-line.ts";
 import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection, type Target } from "../interop/lib/load/connection.ts";
 import { countField, fieldOf, message, numberField } from "../interop/lib/load/protobuf.ts";
@@ -26,7 +25,11 @@ interface Measured {
   readonly blockMs: number | undefined;
 }
 
-const { values } = parseArgs({
+const USAGE = `node dist/bench/meanwhile.js [--keys N] [--members N] [--only WORD,…] [--ours CMD] [--alone]
+
+Measures how much requests that touch all keys delay other clients.`;
+
+const { values } = readCommandLine(USAGE, {
   options: {
     keys: { type: "string", default: "200000" },
     members: { type: "string", default: "1" },

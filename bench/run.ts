@@ -5,8 +5,8 @@
 import { writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { type Certificates, makeCertificates } from "../interop/lib/certificates.ts";
+import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { makeRunDir } from "../interop/lib/paths.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
@@ -63,25 +63,11 @@ const OPTIONS = {
   logs: { type: "string" },
   "node-flags": { type: "string" },
   list: { type: "boolean", default: false },
-  help: { type: "boolean", short: "h", default: false },
 } as const;
 
-function refuse(problem: string): never {
-  console.error(`${problem}\n\n${USAGE}`);
-  process.exit(2);
-}
-
-function readOptions() {
-  try {
-    return parseArgs({ options: OPTIONS }).values;
-  } catch (error) {
-    return refuse(errorText(error));
-  }
-}
-
-const values = readOptions();
+const { values } = readCommandLine(USAGE, { options: OPTIONS });
 for (const name of ["pairs", "seconds"] as const)
-  if (!/^[1-9]\d*$/.test(values[name] ?? "1")) refuse(`--${name} must be a whole number, at least 1`);
+  if (!/^[1-9]\d*$/.test(values[name] ?? "1")) refuse(USAGE, `--${name} must be a whole number, at least 1`);
 const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
 
 function median(numbers: readonly number[]): number {
@@ -186,10 +172,6 @@ async function runWorkload(
 }
 
 async function main(): Promise<void> {
-  if (values.help) {
-    console.log(USAGE);
-    return;
-  }
   const only = values.only?.split(",");
   const all = [...workloads, startWorkload, ...postgresWorkloads];
   // A filter that is a complete name selects only that workload: put-1 does not select put-1000.
@@ -201,9 +183,9 @@ async function main(): Promise<void> {
     for (const { name } of chosen) console.log(name);
     return;
   }
-  if (chosen.length === 0) refuse(`no workload matches ${values.only}; --list shows all`);
+  if (chosen.length === 0) refuse(USAGE, `no workload matches ${values.only}; --list shows all`);
   if (process.platform !== "linux")
-    refuse("the bench reads CPU and memory from /proc, so it runs on Linux only");
+    refuse(USAGE, "the bench reads CPU and memory from /proc, so it runs on Linux only");
   const ours =
     values.ours === undefined
       ? cairnOnShippedNode(values["node-flags"]?.split(" ") ?? [])

@@ -1,13 +1,12 @@
-// `node dist/bench/size.js [--sizes GB,…] [--ours CMD] [--defragment] [--spare GB]` Grows one member through
-// several sizes, and prints the table of docs/sizing.md. It never starts a step that could leave less than
-// `--spare` GB of disk.
+// Grows one member through several sizes, and prints the table of docs/sizing.md. It never starts a step that could
+// leave less than `--spare` GB of disk.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { readdirSync, statfsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { Cluster } from "../interop/lib/cluster.ts";
+import { readCommandLine } from "../interop/lib/command-line.ts";
 import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection, type Target } from "../interop/lib/load/connection.ts";
 import { fieldOf, numberField } from "../interop/lib/load/protobuf.ts";
@@ -32,7 +31,11 @@ const PUT_PAUSE_MS = 20;
 const NOTHING = Buffer.alloc(0);
 const noise = randomBytes(1 << 20);
 
-const { values } = parseArgs({
+const USAGE = `node dist/bench/size.js [--sizes GB,…] [--ours CMD] [--defragment] [--spare GB]
+
+Grows one member through several sizes, and prints the table of docs/sizing.md.`;
+
+const { values } = readCommandLine(USAGE, {
   options: {
     sizes: { type: "string", default: "1,8,20" },
     ours: { type: "string" },

@@ -3,7 +3,6 @@
 // The run must end by itself and leave no process behind.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { parseArgs } from "node:util";
 import { errorText } from "../src/base/error-text.ts";
 import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
@@ -86,6 +85,7 @@ import { rollbackCases } from "./cases/storage/rollback.ts";
 import { snapshotCases } from "./cases/storage/snapshot.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
+import { readCommandLine } from "./lib/command-line.ts";
 import { withOwnChildren } from "./lib/process/children.ts";
 import { executableDir, ownProgram, PROGRAMS_VARIABLE } from "./lib/process/own-programs.ts";
 import { runProgram } from "./lib/process/run-program.ts";
@@ -199,7 +199,7 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
 
 With the variable CI set, a case that cannot run on this host fails.`;
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     subject: { type: "string" },
@@ -217,7 +217,6 @@ const { values, positionals } = parseArgs({
     "kill-seconds": { type: "string", default: "300" },
     jobs: { type: "string", default: "1" },
     list: { type: "boolean", default: false },
-    help: { type: "boolean", short: "h", default: false },
   },
 });
 
@@ -296,10 +295,6 @@ function count(option: "nodes" | "churn" | "minutes" | "kill-seconds"): number {
 }
 
 async function main(): Promise<void> {
-  if (values.help) {
-    console.log(USAGE);
-    return;
-  }
   const allowed = all.filter(({ name }) => values.except === undefined || !name.includes(values.except));
   const chosen = allowed.filter(({ name, repeats }) =>
     positionals.length === 0

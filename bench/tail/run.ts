@@ -1,11 +1,9 @@
 // Runs the ordinary day on three members, and prints what each member did during the slowest 0.1 % of the writes
-// (decision 233).
-//   node dist/bench/tail/run.js [--seconds N] [--etcd]
-// For etcd it has only the scheduler's figures, because the disk calls are recorded inside Node.
+// (decision 233). For etcd it has only the scheduler's figures, because the disk calls are recorded inside Node.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { makeCertificates } from "../../interop/lib/certificates.ts";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { makeRunDir } from "../../interop/lib/paths.ts";
 import { processTree } from "../../interop/lib/process/process-usage.ts";
 import { runProgram } from "../../interop/lib/process/run-program.ts";
@@ -33,7 +31,9 @@ interface Process {
 /** Background jobs by the file that they write. They are listed also if they slowed no write. */
 const JOBS = { " image": "checkpoint", [` segment${TEMPORARY_SUFFIX}`]: "segment creation" };
 
-const { values } = parseArgs({
+const USAGE = `node dist/bench/tail/run.js [--seconds N] [--etcd]   explains the slowest writes of an ordinary day`;
+
+const { values } = readCommandLine(USAGE, {
   options: { seconds: { type: "string", default: "120" }, etcd: { type: "boolean", default: false } },
 });
 

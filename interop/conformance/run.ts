@@ -3,7 +3,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { dirname, join, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { readCommandLine } from "../lib/command-line.ts";
 import { cacheDir, makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { mustRun, runCommand, tail } from "../lib/process/command.ts";
 import { goModuleDir } from "../lib/process/go-module.ts";
@@ -29,14 +29,13 @@ const IN_NAMESPACES = [
   ...["sh", "-c", 'ip link set lo up && "$@"', "sh"],
 ];
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     list: { type: "boolean", default: false },
     quick: { type: "boolean", default: false },
     jobs: { type: "string", default: String(Math.max(1, availableParallelism() >> 1)) },
     "bin-dir": { type: "string", default: dirname(ownProgram("etcd")) },
-    help: { type: "boolean", short: "h", default: false },
   },
 });
 
@@ -86,7 +85,6 @@ function reportFailure(name: string, output: string): void {
 }
 
 async function main(): Promise<void> {
-  if (values.help) return console.log(USAGE);
   const suite = await peer("conformance");
   const waiting = await chooseTests(suite);
   if (values.list) return console.log(waiting.join("\n"));

@@ -1,8 +1,8 @@
 // `npm run incidents`: injects one seeded fault into a real control plane, runs `cairn doctor` without flags on one of
 // its machines, and judges the report. The last line is `N passed, N failed`.
 import { resolve } from "node:path";
-import { parseArgs } from "node:util";
 import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine } from "../lib/command-line.ts";
 import { runProgram } from "../lib/process/run-program.ts";
 import { realPeer } from "../peers.ts";
 import { FAULTS } from "./faults.ts";
@@ -20,7 +20,7 @@ const USAGE = `npm run incidents -- [SEED...] [options]   runs these seeds, or a
 
 It needs root, cgroup v1, /dev/net/tun and an otherwise idle machine.`;
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     first: { type: "string", default: "1" },
@@ -29,7 +29,6 @@ const { values, positionals } = parseArgs({
     jobs: { type: "string", default: "2" },
     out: { type: "string" },
     list: { type: "boolean", default: false },
-    help: { type: "boolean", short: "h", default: false },
   },
 });
 
@@ -77,7 +76,6 @@ async function runAndPrint(incident: Incident): Promise<Judgement["met"] | undef
 }
 
 await runProgram(async () => {
-  if (values.help) return console.log(USAGE);
   const incidents = chosenIncidents();
   if (values.list) return console.log(incidents.map(listLine).join("\n"));
   for (const name of ["incident", "etcd", "etcdctl", "kube-apiserver"] as const) await realPeer(name);

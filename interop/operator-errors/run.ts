@@ -1,7 +1,8 @@
 // `npm run operator-errors`: runs the procedures of docs/recovery.md with one seeded mistake each. The last line is
 // `N passed, N failed`.
-import { parseArgs } from "node:util";
+
 import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine } from "../lib/command-line.ts";
 import { runProgram } from "../lib/process/run-program.ts";
 import { runTrial, trialOf } from "./trial.ts";
 
@@ -15,7 +16,7 @@ const USAGE = `npm run operator-errors -- [SEED...] [options]   runs these seeds
 
 It needs mount namespaces. Running a step without sudo needs root.`;
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     seed: { type: "string", default: "1" },
@@ -23,12 +24,10 @@ const { values, positionals } = parseArgs({
     jobs: { type: "string", default: "8" },
     verbose: { type: "boolean", default: false },
     list: { type: "boolean", default: false },
-    help: { type: "boolean", short: "h", default: false },
   },
 });
 
 await runProgram(async () => {
-  if (values.help) return console.log(USAGE);
   const range = Array.from({ length: Number(values.runs) }, (_, n) => Number(values.seed) + n);
   const seeds = positionals.length > 0 ? positionals.map(Number) : range;
   if (values.list) return console.log(seeds.map((seed) => `${seed} ${trialOf(seed).name}`).join("\n"));

@@ -1,14 +1,14 @@
-// `npm run coverage -- [WORD...] [--files]`: runs the tests like `npm test`, then prints the executed lines of src by
-// directory. V8 records every process, and source maps lead from tsc's files and from the bundles back to src. A line
-// counts as covered only if V8 recorded its execution (decision 149).
+// `npm run coverage`: runs the tests like `npm test`, then prints the executed lines of src by directory. V8 records
+// every process, and source maps lead from tsc's files and from the bundles back to src. A line counts as covered only
+// if V8 recorded its execution (decision 149).
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import type { Profiler } from "node:inspector";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { parseArgs } from "node:util";
 import { eachMapping, TraceMap } from "@jridgewell/trace-mapping";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const DIST_URL = new URL("../..", import.meta.url).href;
@@ -82,7 +82,12 @@ function report(scripts: ReadonlyMap<string, Uint8Array>, byFile: boolean): void
       console.log(`${((100 * hit) / all).toFixed(1).padStart(5)} % ${`${hit}/${all}`.padStart(12)}  ${name}`);
 }
 
-const { values, positionals } = parseArgs({
+const USAGE = `npm run coverage -- [WORD...] [--files]   runs the tests, and prints the executed lines of src
+
+  WORD      selects test files, as in npm test
+  --files   prints a row for each file`;
+
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: { files: { type: "boolean" } },
 });

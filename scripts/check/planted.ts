@@ -1,12 +1,12 @@
-// Tests the simulation itself: plants one known bug at a time (planted-bugs.ts) in a copy of the built
-// program, and runs seeds of clusters until one fails. Prints a table row for each bug.
-// Fails when a bug was not found. Options: --seeds N (maximum for each bug), --only WORDS (part of a bug's
-// name).
+// Tests the simulation itself: plants one known bug at a time (planted-bugs.ts) in a copy of the built program, and
+// runs seeds of clusters until one fails. Prints a table row for each bug. Fails when a bug was not found.
+
 import { type ChildProcess, execFile } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -16,10 +16,14 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const SEEDS_MAX = 600;
 const SEEDS_AT_ONCE = 20;
 
-function option(name: string): string | undefined {
-  const at = process.argv.indexOf(`--${name}`);
-  return at < 0 ? undefined : process.argv[at + 1];
-}
+const USAGE = `node dist/scripts/check/planted.js [options]   checks that the simulation finds each planted bug
+
+  --seeds N     the most seeds to try for each bug (${SEEDS_MAX})
+  --only WORDS  only the bugs whose names contain the words`;
+
+const { values } = readCommandLine(USAGE, {
+  options: { seeds: { type: "string" }, only: { type: "string" } },
+});
 
 function copyOfTheBuild(): string {
   const directory = mkdtempSync(join(tmpdir(), "planted-"));
@@ -76,8 +80,8 @@ async function search(directory: string, bug: PlantedBug, from: number): Promise
   return { failed, seed, message: message.slice(0, 110).replaceAll("|", "/") };
 }
 
-const seeds = Number(option("seeds") ?? SEEDS_MAX);
-const only = option("only") ?? "";
+const seeds = Number(values.seeds ?? SEEDS_MAX);
+const only = values.only ?? "";
 const directory = copyOfTheBuild();
 for (const signal of ["SIGINT", "SIGTERM"])
   process.once(signal, () => {

@@ -3,8 +3,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
-import { parseArgs } from "node:util";
-import { errorText } from "../../src/base/error-text.ts";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { nodeDigest } from "../../src/node/digest.ts";
 import { type SimulationResult, simulate } from "../../src/sim/simulation.ts";
 
@@ -79,33 +78,15 @@ const OPTIONS = {
   members: { type: "string" },
   journal: { type: "boolean" },
   jobs: { type: "string" },
-  help: { type: "boolean", short: "h" },
 } as const;
 
-function fail(problem: string): never {
-  console.error(`${problem}\n\n${USAGE}`);
-  process.exit(2);
-}
-
-function readOptions(): (name: Exclude<keyof typeof OPTIONS, "help" | "journal">) => number | undefined {
-  try {
-    const { values } = parseArgs({ options: OPTIONS });
-    if (values.help === true) {
-      console.log(USAGE);
-      process.exit(0);
-    }
-    return (name) => {
-      const text = values[name];
-      if (text === undefined) return undefined;
-      return Number.isFinite(Number(text)) ? Number(text) : fail(`--${name} needs a number`);
-    };
-  } catch (error) {
-    return fail(errorText(error));
-  }
-}
-
 function main(): void {
-  const numberOption = readOptions();
+  const { values } = readCommandLine(USAGE, { options: OPTIONS });
+  const numberOption = (name: Exclude<keyof typeof OPTIONS, "journal">): number | undefined => {
+    const text = values[name];
+    if (text === undefined) return undefined;
+    return Number.isFinite(Number(text)) ? Number(text) : refuse(USAGE, `--${name} needs a number`);
+  };
   const seed = numberOption("seed");
   const first = seed ?? 1;
   const minutes = numberOption("minutes");
@@ -114,7 +95,7 @@ function main(): void {
     ? 1
     : (numberOption("seeds") ?? (minutes === undefined ? SEEDS : Number.POSITIVE_INFINITY));
   const members = numberOption("members");
-  const journal = process.argv.includes("--journal");
+  const journal = values.journal === true;
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;

@@ -1,12 +1,10 @@
-// `npm run fuzz:calls`: sends calls of any method, with random bytes and frames in random order, to real
-// member processes.
-//   npm run fuzz:calls -- [--minutes N] [--seed S] [--members 3] [--conversations N]
-// A round consists of many conversations, each on one connection and determined by its seed. After a round
-// all members must run, respond, have stayed within their memory limit, and serve the same HashKV after kill
-// -9 and a restart. A failure is reduced to as few seeds as possible. The last line is `N passed, N failed`,
-// counted in rounds. CAIRN_SUBJECT=etcd tests a real etcd.
-import { parseArgs } from "node:util";
+// `npm run fuzz:calls`: sends calls of any method, with random bytes and frames in random order, to real member
+// processes. A round consists of many conversations, each on one connection and determined by its seed. After a round
+// all members must run, respond, have stayed within their memory limit, and serve the same HashKV after kill -9 and a
+// restart. A failure is reduced to as few seeds as possible. The last line is `N passed, N failed`, counted in rounds.
+
 import { Worker } from "node:worker_threads";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { removeRunDirs } from "../../interop/lib/paths.ts";
 import { killAll } from "../../interop/lib/process/children.ts";
 import { type ServerCommand, subject } from "../../interop/lib/server.ts";
@@ -36,7 +34,16 @@ const SLOWER_MAX = 3;
 const CHECKED_ROUNDS_MIN = 60;
 const P99_FLOOR_MILLIS = 50;
 
-const { values } = parseArgs({
+const USAGE = `npm run fuzz:calls -- [options]   sends random calls, bytes and frames to real members
+
+  --minutes N        duration (1)
+  --seed S           the first seed (default: random)
+  --members N        the size of the cluster (1)
+  --conversations N  conversations in each round (${CONVERSATIONS})
+
+CAIRN_SUBJECT=etcd tests a real etcd.`;
+
+const { values } = readCommandLine(USAGE, {
   options: {
     minutes: { type: "string", default: "1" },
     seed: { type: "string" },

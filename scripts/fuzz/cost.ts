@@ -1,8 +1,8 @@
 // `npm run fuzz:cost`: grows inputs for every listener and RPC of a real member process, and fails when their cost
 // grows superlinearly or stalls the member. It must survive a member that freezes or exits.
 import { join, resolve } from "node:path";
-import { parseArgs } from "node:util";
 import { makeCertificates } from "../../interop/lib/certificates.ts";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { allInputs, roundsOf } from "../../interop/lib/cost/catalog.ts";
 import { type Input, nameOf } from "../../interop/lib/cost/input.ts";
 import { makeRunDir, removeRunDirs } from "../../interop/lib/paths.ts";
@@ -36,39 +36,24 @@ const ENOUGH_MILLIS = { short: 100, long: 1500 } as const;
 /** Leases, users and the log accumulate, so the member is replaced after this many inputs. */
 const INPUTS_PER_MEMBER = 150;
 
-function usageError(message: string): never {
-  console.error(`${message}\n\n${USAGE}`);
-  process.exit(2);
-}
-
-function readOptions() {
-  try {
-    const flag = { type: "boolean", default: false } as const;
-    return parseArgs({
-      options: {
-        minutes: { type: "string" },
-        seed: { type: "string", default: "1" },
-        only: { type: "string", multiple: true },
-        bin: { type: "string" },
-        list: flag,
-        verbose: flag,
-        help: flag,
-      },
-    }).values;
-  } catch (error) {
-    return usageError(errorText(error));
-  }
-}
-
-const options = readOptions();
+const { values: options } = readCommandLine(USAGE, {
+  options: {
+    minutes: { type: "string" },
+    seed: { type: "string", default: "1" },
+    only: { type: "string", multiple: true },
+    bin: { type: "string" },
+    list: { type: "boolean", default: false },
+    verbose: { type: "boolean", default: false },
+  },
+});
 const isShort = options.minutes === undefined && options.only === undefined;
 
 function chosenInputs(): Input[] {
   const { only, seed, minutes = "1" } = options;
-  if (!/^\d+$/.test(seed)) usageError("--seed must be an integer.");
-  if (!(Number(minutes) > 0)) usageError("--minutes must be a positive number.");
+  if (!/^\d+$/.test(seed)) refuse(USAGE, "--seed must be an integer.");
+  if (!(Number(minutes) > 0)) refuse(USAGE, "--minutes must be a positive number.");
   const inputs = allInputs().filter((input) => only?.some((text) => nameOf(input).includes(text)) ?? true);
-  if (inputs.length === 0) usageError("No input has such a name. --list --minutes 1 prints all names.");
+  if (inputs.length === 0) refuse(USAGE, "No input has such a name. --list --minutes 1 prints all names.");
   const rounds = roundsOf(inputs, Number(seed));
   return isShort ? rounds[0]! : rounds.flat();
 }
@@ -142,6 +127,5 @@ process.once("exit", () => {
   removeRunDirs();
 });
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(1));
-if (options.help) console.log(USAGE);
-else if (options.list) console.log(chosenInputs().map(nameOf).join("\n"));
+if (options.list) console.log(chosenInputs().map(nameOf).join("\n"));
 else await run(chosenInputs());

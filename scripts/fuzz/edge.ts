@@ -1,20 +1,22 @@
-// A long fuzz test of the network code: `node dist/scripts/fuzz/edge.js --minutes N [--seed S]`. It runs one
-// seeded connection after another (src/server/grpc/testing/fuzz) and checks that memory does not grow. The
-// last line is `N passed, N failed`.
+// A long fuzz test of the network code. It runs one seeded connection after another (src/server/grpc/testing/fuzz) and
+// checks that memory does not grow. The last line is `N passed, N failed`.
+
 import { setImmediate as turn } from "node:timers/promises";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { Life } from "../../src/server/grpc/testing/fuzz.ts";
 
-function option(name: string, otherwise: number): number {
-  const at = process.argv.indexOf(`--${name}`);
-  return at < 0 ? otherwise : Number(process.argv[at + 1]);
-}
+const USAGE = `node dist/scripts/fuzz/edge.js [--minutes N] [--seed S]   fuzzes the network code, by default for a minute`;
+
+const { values } = readCommandLine(USAGE, {
+  options: { minutes: { type: "string", default: "1" }, seed: { type: "string" } },
+});
 
 const RSS_GROWTH_MAX = 150 << 20;
 /** Connections before memory is first measured, as a warm-up. */
 const WARM_LIVES = 2000;
 
-const until = Date.now() + option("minutes", 1) * 60_000;
-const first = option("seed", Date.now() % 1_000_000_000);
+const until = Date.now() + Number(values.minutes) * 60_000;
+const first = Number(values.seed ?? Date.now() % 1_000_000_000);
 console.log(`first seed ${first}`);
 let passed = 0;
 let failed = 0;

@@ -1,11 +1,8 @@
-// `npm run fuzz`: repeats the seeded tests (cluster faults, power losses, model tests), each round with new
-// seeds.
-//   npm run fuzz -- [WORD...] [--minutes N] [--seed S]
-// The default is one minute. Words select test files, as in npm test. A failure prints the command that
-// reproduces it. The last line is `N passed, N failed`.
+// `npm run fuzz`: repeats the seeded tests (cluster faults, power losses, model tests), each round with new seeds. A
+// failure prints the command that reproduces it. The last line is `N passed, N failed`.
 import { readFileSync } from "node:fs";
 import { run } from "node:test";
-import { parseArgs } from "node:util";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { failureText, selectTests, sourceOf } from "../check/test-files.ts";
 
 const MINUTES_DEFAULT = 1;
@@ -13,7 +10,13 @@ const MINUTES_DEFAULT = 1;
 const SEED_STEP = 10_000;
 const SEED_MAX = 1_000_000_000;
 
-const { values, positionals: filters } = parseArgs({
+const USAGE = `npm run fuzz -- [WORD...] [options]   repeats the seeded tests with new seeds
+
+  WORD         selects test files, as in npm test
+  --minutes N  duration (1)
+  --seed S     the first seed (default: random)`;
+
+const { values, positionals: filters } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: { minutes: { type: "string" }, seed: { type: "string" } },
 });

@@ -1,6 +1,7 @@
 // `npm run pictures [-- doctor | dashboard]`: writes docs/doctor.svg and docs/dashboard.webp from runs of real clusters.
 // It may cut output and mark the cut, but must never edit it. It needs the lab's isolated nodes, util-linux's `script`,
 // Go and Chromium, and an idle machine, because the pictures show latencies.
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -11,6 +12,7 @@ import { type BackupProcess, withBackup } from "../../interop/lib/backup.ts";
 import { check, equal, match } from "../../interop/lib/case.ts";
 import type { Cluster } from "../../interop/lib/cluster.ts";
 import { times, withCluster } from "../../interop/lib/cluster-case.ts";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { makeRunDir, projectRoot } from "../../interop/lib/paths.ts";
 import { needsChromium, press, withPage } from "../../interop/lib/peers/browser.ts";
 import { freePort } from "../../interop/lib/ports.ts";
@@ -126,10 +128,14 @@ const PICTURES = new Map([
   ["dashboard", dashboardOfNewCluster],
 ]);
 
+const USAGE = `npm run pictures -- [doctor] [dashboard]   redraws these pictures of the README, or both`;
+
+const { positionals } = readCommandLine(USAGE, { allowPositionals: true });
+
 await runProgram(async () => {
-  for (const name of process.argv.length > 2 ? process.argv.slice(2) : PICTURES.keys()) {
+  for (const name of positionals.length > 0 ? positionals : PICTURES.keys()) {
     const make = PICTURES.get(name);
-    if (make === undefined) throw new Error(`there is no picture ${name}: choose doctor or dashboard`);
+    if (make === undefined) refuse(USAGE, `there is no picture ${name}`);
     await withOwnChildren(make);
     console.log(`wrote the picture of the ${name}`);
   }

@@ -2,7 +2,7 @@
 // It publishes nothing, and may delete only files that an earlier release wrote.
 import * as fs from "node:fs";
 import { join, relative, resolve } from "node:path";
-import { parseArgs } from "node:util";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { projectRoot } from "../../interop/lib/paths.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { CAIRN_VERSION } from "../../src/base/version.ts";
@@ -106,11 +106,10 @@ const needsLinux = (parts: readonly string[]): boolean =>
   parts.includes("executable") || parts.includes("image");
 
 async function main(): Promise<void> {
-  const { values, positionals } = parseArgs({
+  const { values, positionals } = readCommandLine(USAGE, {
     allowPositionals: true,
-    options: { arch: { type: "string" }, out: { type: "string" }, help: { type: "boolean", short: "h" } },
+    options: { arch: { type: "string" }, out: { type: "string" } },
   });
-  if (values.help) return console.log(USAGE);
   const parts = positionals.length > 0 ? positionals : PARTS;
   const architectures = values.arch === undefined ? ARCHITECTURES : [values.arch];
   if (parts.some((part) => !PARTS.includes(part))) throw new Error(`the parts are ${PARTS.join(", ")}`);

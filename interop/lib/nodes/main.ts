@@ -3,8 +3,8 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, realpathSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { errorText } from "../../../src/base/error-text.ts";
+import { readCommandLine } from "../command-line.ts";
 import { projectRoot } from "../paths.ts";
 import { linuxReleaseDir } from "../process/release.ts";
 import { runProgram } from "../process/run-program.ts";
@@ -44,14 +44,13 @@ const USAGE = `node dist/interop/lib/nodes/main.js COMMAND DIR ...
   fill|free DIR NODE        fills a node's disk, or frees it again
   address DIR NODE ADDRESS  reboots a node with another address of 10.77.0.0/24`;
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     server: { type: "string", default: "cairn" },
     nodes: { type: "string", default: "3" },
     release: { type: "string" },
     minutes: { type: "string", default: "120" },
-    help: { type: "boolean", short: "h", default: false },
   },
 });
 const [command = "", path, name, argument] = positionals;
@@ -129,7 +128,7 @@ async function operate(nodes: Nodes): Promise<unknown> {
 
 await runProgram(async () => {
   try {
-    if (values.help || path === undefined) console.log(USAGE);
+    if (path === undefined) console.log(USAGE);
     else if (command === "up") await up(resolve(path));
     else await operate(new Nodes(resolve(path)));
   } catch (error) {
