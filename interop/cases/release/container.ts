@@ -1,7 +1,15 @@
 // Runs containers without a container engine or a registry, using a base image of Debian packages, buildah and runc.
 // Each container has its own network namespace, so that it can use etcd's ports. This module must never change the
 // host's images or services.
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { cacheDir, makeRunDir, projectRoot } from "../../lib/paths.ts";
@@ -83,7 +91,8 @@ async function writeSpec(
   const spec = JSON.parse(readFileSync(join(dir, "config.json"), "utf8"));
   const names = boots ? SYSTEMD_CAPABILITIES.split(" ").map((name) => `CAP_${name}`) : [];
   const capabilities = { bounding: names, effective: names, permitted: names };
-  spec.root = { path: root, readonly: !boots };
+  // runc refuses a path that leads through a symbolic link, and the cache directory may be one.
+  spec.root = { path: realpathSync(root), readonly: !boots };
   spec.process = { user: { uid: 0, gid: 0 }, args, env, cwd, capabilities };
   const namespaces = ["pid", "ipc", "uts", "mount", "cgroup"];
   spec.linux.namespaces = namespaces.map((type) => ({ type }));
