@@ -4,8 +4,11 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { type TestContext, test } from "node:test";
+import { Code, errors } from "../../base/errors.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
+import { RpcError } from "../../client/errors.ts";
+import { Cluster } from "../../client/services/cluster.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { type Cairn, startCairn } from "../../testkit/index.ts";
 import { ROOT } from "./main.ts";
@@ -84,4 +87,15 @@ test("only a member that does not serve is removed, and only with --apply", asyn
     assert.match((await member(`${remove} --apply`, leader.endpoint)).text, expected);
     assert.ok(!(await names()).includes(victim.name));
   }
+});
+
+test("an election during the first look at the cluster is not taken for a lost quorum", async (t) => {
+  const one = await cluster(t, 1);
+  const memberList = t.mock.method(Cluster.prototype, "memberList");
+  memberList.mock.mockImplementationOnce(() =>
+    Promise.reject(new RpcError(Code.Unavailable, errors.leaderChanged.message)),
+  );
+  const { code, text } = await member(`join ${NEW_NODE}`, one.endpoint);
+  assert.match(text, /Add new as a learner/);
+  assert.equal(code, 0);
 });

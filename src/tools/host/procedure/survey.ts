@@ -1,6 +1,7 @@
 // Finds out which members a cluster has and what each of them is doing. The membership comes from the living members
 // and from the data. --initial-cluster only suggests where to ask, because it is stale on most nodes.
 import { connect } from "node:net";
+import { errors } from "../../../base/errors.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { httpGet } from "../../../client/transport/http-get.ts";
@@ -164,7 +165,10 @@ async function ask(
   const noLeader = status.leader === 0n ? "it has no leader" : undefined;
   if (status.isLearner) return { status, state: noLeader ? "waiting" : "serving", problem: noLeader };
   // A linearizable member list proves a quorum and a current member. Unlike a read, it also works under an alarm.
-  const current = noLeader ?? (await orProblem(client.cluster.memberList({ timeoutMillis })));
+  const list = () => orProblem(client.cluster.memberList({ timeoutMillis }));
+  let current = noLeader ?? (await list());
+  // An election has just ended, as it does after the leader's node has failed. That is not a lost quorum.
+  if (current instanceof RpcError && current.is(errors.leaderChanged)) current = await list();
   if (typeof current !== "string" && !(current instanceof RpcError))
     return { status, state: "serving", members: current.members };
   const { members } = await client.cluster.memberList({ timeoutMillis, serializable: true });
