@@ -91,18 +91,21 @@ export async function survey(known: readonly Listed[], access: Access): Promise<
   // The lists of serving members are the most recent.
   const lists = first.toSorted((a, b) => Number(b.state === "serving") - Number(a.state === "serving"));
   const listed = distinct(lists.flatMap(({ members = [] }) => members));
-  const more = listed.filter(
-    (member) =>
-      !first.some(
-        (peer) => isSameNode(peer, member) && (peer.status !== undefined || peer.peerUrls.length > 0),
-      ),
-  );
+  const more = listed.filter((member) => !first.some((peer) => wasProbedAs(peer, member)));
   const probed = [...(await Promise.all(more.map((member) => probe(member, access)))), ...first];
-  // A stored list lacks the client URLs of a member that never ran beside this one, so a node may have been probed twice.
+  // A node may have been probed twice.
   const all = distinct(
     probed.toSorted((a, b) => Number(b.status !== undefined) - Number(a.status !== undefined)),
   );
   return all.map((peer) => named(peer, listed)).sort((a, b) => nameOf(a).localeCompare(nameOf(b)));
+}
+
+/** A stored list lacks the client URLs of a member that never ran beside this one, so such a probe proves nothing. */
+function wasProbedAs(peer: Peer, member: Listed): boolean {
+  if (!isSameNode(peer, member)) return false;
+  const hadAllUrls =
+    peer.peerUrls.length > 0 && (peer.clientUrls.length > 0 || member.clientUrls.length === 0);
+  return peer.status !== undefined || hadAllUrls;
 }
 
 function named(peer: Peer, listed: readonly Listed[]): Peer {
