@@ -9,6 +9,7 @@ import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
 import { RpcError } from "../../client/errors.ts";
 import { Cluster } from "../../client/services/cluster.ts";
+import { Maintenance } from "../../client/services/maintenance.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { type Cairn, startCairn } from "../../testkit/index.ts";
 import { ROOT } from "./main.ts";
@@ -91,11 +92,16 @@ test("only a member that does not serve is removed, and only with --apply", asyn
 
 test("an election during the first look at the cluster is not taken for a lost quorum", async (t) => {
   const one = await cluster(t, 1);
-  const memberList = t.mock.method(Cluster.prototype, "memberList");
-  memberList.mock.mockImplementationOnce(() =>
-    Promise.reject(new RpcError(Code.Unavailable, errors.leaderChanged.message)),
-  );
-  const { code, text } = await member(`join ${NEW_NODE}`, one.endpoint);
-  assert.match(text, /Add new as a learner/);
-  assert.equal(code, 0);
+  const election = () => Promise.reject(new RpcError(Code.Unavailable, errors.leaderChanged.message));
+  // With --user, the first call includes the login, which also waits for the leader.
+  const calls = [
+    t.mock.method(Maintenance.prototype, "status"),
+    t.mock.method(Cluster.prototype, "memberList"),
+  ];
+  for (const { mock } of calls) {
+    mock.mockImplementationOnce(election);
+    const { code, text } = await member(`join ${NEW_NODE}`, one.endpoint);
+    assert.match(text, /Add new as a learner/);
+    assert.equal(code, 0);
+  }
 });

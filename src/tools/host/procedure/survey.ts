@@ -138,6 +138,12 @@ function distinct<T extends Listed>(members: readonly T[]): T[] {
 }
 
 export async function probe(member: Listed, access: Access): Promise<Peer> {
+  const peer = await probeOnce(member, access);
+  // An election has just ended, as it does after the leader's node has failed. That is not a lost quorum.
+  return peer.problem?.includes(errors.leaderChanged.message) ? await probeOnce(member, access) : peer;
+}
+
+async function probeOnce(member: Listed, access: Access): Promise<Peer> {
   const { id, name, peerUrls, clientUrls, isLearner } = member;
   const listed = { id, name, peerUrls, clientUrls, isLearner };
   const urls = [...clientUrls, ...peerUrls];
@@ -168,10 +174,7 @@ async function ask(
   const noLeader = status.leader === 0n ? "it has no leader" : undefined;
   if (status.isLearner) return { status, state: noLeader ? "waiting" : "serving", problem: noLeader };
   // A linearizable member list proves a quorum and a current member. Unlike a read, it also works under an alarm.
-  const list = () => orProblem(client.cluster.memberList({ timeoutMillis }));
-  let current = noLeader ?? (await list());
-  // An election has just ended, as it does after the leader's node has failed. That is not a lost quorum.
-  if (current instanceof RpcError && current.is(errors.leaderChanged)) current = await list();
+  const current = noLeader ?? (await orProblem(client.cluster.memberList({ timeoutMillis })));
   if (typeof current !== "string" && !(current instanceof RpcError))
     return { status, state: "serving", members: current.members };
   const { members } = await client.cluster.memberList({ timeoutMillis, serializable: true });
