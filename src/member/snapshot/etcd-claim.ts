@@ -9,7 +9,7 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
 import { type EtcdData, EtcdDataError, readEtcdDataDir } from "../../storage/etcdfile/import.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
-import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
+import { readWholeFile, removeIfPresent, replaceFile } from "../../storage/log/files/replace-file.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
 import {
   DATABASE,
@@ -203,10 +203,10 @@ async function mark(disk: Disk, { data, log }: Place): Promise<void> {
     // Sync the log's files before writing the marker: a marker with an empty log directory would mean that the log is
     // lost.
     if (await disk.exists(log)) await disk.syncDirectory(log);
-    if (await disk.exists(marker)) await disk.remove(marker);
+    await removeIfPresent(disk, marker);
     await disk.makeDirectory(marker);
   }
-  if (await disk.exists(`${data}/${NOTICE_NAME}`)) await disk.remove(`${data}/${NOTICE_NAME}`);
+  await removeIfPresent(disk, `${data}/${NOTICE_NAME}`);
   const text = noticeText(data, log);
   const present = await readWholeFile(disk, `${marker}/${NOTICE_NAME}`);
   if (present !== undefined && utf8FromBytes(present) === text) return;
