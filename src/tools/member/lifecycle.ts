@@ -17,7 +17,14 @@ import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.t
 import { isLocal, listedOf, type Procedure, startByHand, startSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, waitForExit } from "../host/procedure/service.ts";
-import { nameOf, orProblem, type Peer, probe, withClient } from "../host/procedure/survey.ts";
+import {
+  ELECTION_MILLIS,
+  nameOf,
+  orProblem,
+  type Peer,
+  probe,
+  withClient,
+} from "../host/procedure/survey.ts";
 import {
   handOverSteps,
   hasQuorumWithoutLocal,
@@ -99,9 +106,6 @@ function stopStep({ local }: Procedure): Step {
     },
   };
 }
-
-/** Longer than an election takes. A member that has found no leader by then needs other members. */
-const ELECTION_MILLIS = 10_000;
 
 /** Starts the member, and waits until it serves, or until it is clear that it lacks a quorum. */
 export function startWithOrWithoutQuorum(procedure: Procedure, others: readonly Peer[]): Step[] {

@@ -105,3 +105,16 @@ test("an election during the first look at the cluster is not taken for a lost q
     assert.equal(code, 0);
   }
 });
+
+test("a command that begins during an election waits for the new leader", async (t) => {
+  const one = await cluster(t, 1);
+  const { status } = Maintenance.prototype;
+  let leaderless = 0;
+  t.mock.method(Maintenance.prototype, "status", async function (this: Maintenance, options: object) {
+    const response = await status.call(this, options);
+    return leaderless++ < 4 ? { ...response, leader: 0n } : response;
+  });
+  const { code, text } = await member(`join ${NEW_NODE}`, one.endpoint);
+  assert.match(text, /Add new as a learner/);
+  assert.equal(code, 0);
+});

@@ -23,8 +23,10 @@ import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from ".
 import { isRunning } from "./service.ts";
 import {
   type Access,
+  ELECTION_MILLIS,
   endpointsBehind,
   type Listed,
+  mayBeElecting,
   memberAt,
   type Peer,
   probe,
@@ -193,10 +195,21 @@ export function isLocal(member: Listed, local: LocalMember): boolean {
 /**
  * Surveys the local member, the `stored` members (from a data directory or a snapshot), those at --endpoints, and all
  * that they list. If no other member serves, it also asks at the addresses in --initial-cluster, and Kubernetes.
+ * It waits for an election to end, because a cluster that has just lost its leader looks like one without a quorum.
  */
-export async function surveyCluster(
+export async function surveyCluster(procedure: Procedure, stored: readonly Listed[] = []): Promise<Peer[]> {
+  let peers: Peer[] = [];
+  const election = async (waitedMillis: number): Promise<string | undefined> => {
+    peers = await surveyOnce(procedure, stored);
+    return mayBeElecting(peers) && waitedMillis < ELECTION_MILLIS ? "the members have no leader" : undefined;
+  };
+  await waitUntil(election, Infinity, procedure.print);
+  return peers;
+}
+
+async function surveyOnce(
   { local, access, endpoints }: Procedure,
-  stored: readonly Listed[] = [],
+  stored: readonly Listed[],
 ): Promise<Peer[]> {
   const known = [
     ...(local.peerUrls.length > 0 ? [listedOf(local)] : []),

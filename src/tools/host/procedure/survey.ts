@@ -8,6 +8,7 @@ import { httpGet } from "../../../client/transport/http-get.ts";
 import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
+import { quorumOf } from "../../../core/cluster/quorum.ts";
 import type { StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { bare } from "../settings/client-access.ts";
 
@@ -98,6 +99,25 @@ export async function survey(known: readonly Listed[], access: Access): Promise<
     probed.toSorted((a, b) => Number(b.status !== undefined) - Number(a.status !== undefined)),
   );
   return all.map((peer) => named(peer, listed)).sort((a, b) => nameOf(a).localeCompare(nameOf(b)));
+}
+
+/** Longer than an election takes. A member that has found no leader by then needs other members. */
+export const ELECTION_MILLIS = 10_000;
+
+/** Whether some voters have no leader although a majority responds, and too few serve without them. */
+export function mayBeElecting(peers: readonly Peer[]): boolean {
+  return peers.some(({ status: own, members }) => {
+    if (own?.leader !== 0n || members === undefined) return false;
+    const voters = members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
+    const responding = peers.filter(
+      ({ status }) =>
+        status?.header?.clusterId === own.header!.clusterId && voters.includes(status.header.memberId),
+    );
+    const quorum = quorumOf(voters.length);
+    return (
+      responding.length >= quorum && responding.filter(({ state }) => state === "serving").length < quorum
+    );
+  });
 }
 
 /** A stored list lacks the client URLs of a member that never ran beside this one, so such a probe proves nothing. */
