@@ -2,7 +2,8 @@
 // not keep the others from running. The last line is `N passed, N failed`, counted in steps.
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
-import { fileURLToPath } from "node:url";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+import { projectRoot } from "../../interop/lib/paths.ts";
 
 const STEPS = [
   "node dist/scripts/check/test.js",
@@ -30,18 +31,15 @@ const USAGE = `npm run long -- [WORD...]   runs the steps that contain one of th
 
 Nothing may be skipped: ".ci/tools --long" installs what the steps need.`;
 
-const filters = process.argv.slice(2);
+const filters = readCommandLine(USAGE, { allowPositionals: true }).positionals;
 const chosen = STEPS.filter((step) => filters.length === 0 || filters.some((word) => step.includes(word)));
-if (filters.includes("--help") || chosen.length === 0) {
-  console.log(USAGE);
-  process.exit(filters.includes("--help") ? 0 : 2);
-}
-const cwd = fileURLToPath(new URL("../../..", import.meta.url));
+if (chosen.length === 0) refuse(USAGE, "No step contains one of these words.");
 const env = { ...process.env, CI: "true" };
 const failed: string[] = [];
 for (const step of chosen) {
   console.log(`\n== ${step} (${Math.round(process.uptime() / 60)} min so far)`);
-  if (spawnSync(step, { shell: true, stdio: "inherit", cwd, env }).status !== 0) failed.push(step);
+  if (spawnSync(step, { shell: true, stdio: "inherit", cwd: projectRoot, env }).status !== 0)
+    failed.push(step);
 }
 for (const step of failed) console.log(`FAILED: ${step}`);
 console.log(`${chosen.length - failed.length} passed, ${failed.length} failed`);

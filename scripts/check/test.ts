@@ -1,16 +1,22 @@
 // `npm test`: runs the compiled tests with Node's test runner. The last line is `N passed, N failed`.
-// `npm test -- mvcc src/core/lease/lessor.test.ts` runs only the files whose source path contains an argument.
 import { mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "node:test";
+import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
+
+const USAGE = `npm test -- [WORD...]   runs the test files whose source path contains one of the words, or all
+
+For example: npm test -- mvcc src/core/lease/lessor.test.ts
+With the variable CI set, a test that skips itself fails.`;
 
 /** These take longest. They start first, so that no CPU is idle while the last file runs. */
 const SLOW = /\/tools\/(backup|dashboard\/server|lab)\/|\/sim\/|odd-lines|\.fuzz\./;
 
 const isSlow = (file: string): number => Number(SLOW.test(sourceOf(file)));
-const files = selectTests(process.argv.slice(2)).sort((a, b) => isSlow(b) - isSlow(a));
+const words = readCommandLine(USAGE, { allowPositionals: true }).positionals;
+const files = selectTests(words).sort((a, b) => isSlow(b) - isSlow(a));
 
 const isCi = Boolean(process.env["CI"]);
 let passed = 0;

@@ -2,6 +2,7 @@
 // dist/executable/linux-ARCH (decision 124).
 import { statSync } from "node:fs";
 import { join, relative } from "node:path";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { projectRoot } from "../../interop/lib/paths.ts";
 import { buildExecutables } from "./build.ts";
 import { canBuild, OWN_ARCHITECTURE } from "./node-binary.ts";
@@ -11,11 +12,9 @@ const USAGE = `npm run executable -- [amd64] [arm64]
 Builds dist/executable/linux-ARCH, by default for this host. Runs on Linux, amd64 or arm64.`;
 const OUT = join(projectRoot, "dist/executable");
 
-const asked = process.argv.length > 2 ? process.argv.slice(2) : [OWN_ARCHITECTURE];
-if (!canBuild(asked)) {
-  console.error(USAGE);
-  process.exit(asked.includes("--help") ? 0 : 2);
-}
+const { positionals } = readCommandLine(USAGE, { allowPositionals: true });
+const asked = positionals.length > 0 ? positionals : [OWN_ARCHITECTURE];
+if (!canBuild(asked)) refuse(USAGE, `This host cannot build for ${asked.join(" and ")}.`);
 await buildExecutables(asked, OUT);
 for (const arch of asked) {
   const file = join(OUT, `linux-${arch}/bin/cairn`);
