@@ -69,7 +69,9 @@ async function killRunner(): Promise<void> {
   check(await hasLoopDevice(), "the node has no loop device");
   runner.kill("SIGKILL");
   await until(() => !existsSync(dir), "the removal of the rig's directory", 300_000);
-  equal([hub, ...cgroups].filter(existsSync), [], "what is left of the processes and cgroups");
+  equal(cgroups.filter(existsSync), [], "what is left of the cgroups");
+  // The hub removes the directory, so it exits later.
+  await until(() => !existsSync(hub), "the exit of the hub");
   await until(async () => !(await hasLoopDevice()), "the release of the loop device", 120_000, 200);
   equal(await hostState(), before, "the host after the rig");
 }
