@@ -72,7 +72,9 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   assert.ok(second.revision > revision);
 
   rmSync(member.place.dataDirectory, { recursive: true });
-  assert.match((await member.restore(file, "--apply")).text, /Nothing will be lost.*Restored to/s);
+  const withoutData = (await member.restore(file, "--apply")).text;
+  assert.match(withoutData, /^May be lost: Any writes after the restored revision.*Restored to/ms);
+  assert.doesNotMatch(withoutData, /Nothing will be lost/);
   assert.ok((await member.facts()).revision! > second.revision, "also without any trace of the last restore");
 });
 
@@ -115,6 +117,8 @@ test("the members in the data must be stopped or declared gone, whatever --initi
   await new Promise((resolve) => listener.close(resolve));
   assert.match(await restore(), RegExp(`${unreachable} cannot be reached.*--gone=${unreachable}\n$`, "s"));
   const text = await restore(`--gone=${unreachable}`);
+  assert.match(text, RegExp(`^May be lost: Any writes that only ${unreachable} had received`, "m"));
+  assert.doesNotMatch(text, /Nothing will be lost/);
   assert.match(
     text,
     RegExp(

@@ -101,7 +101,16 @@ class Restore {
       ...rivalSteps(procedure, stored),
     ];
     const loss = losses.length === 0 ? undefined : losses.join(" ");
-    await runPlan({ steps, loss, next: () => nextAfterRestore(procedure, []) }, procedure);
+    const unknownLoss = this.#unknownLoss(others);
+    await runPlan({ steps, loss, unknownLoss, next: () => nextAfterRestore(procedure, []) }, procedure);
+  }
+
+  /** A comparison shows only what the copies that are left contain. */
+  #unknownLoss({ gone }: Others): string | undefined {
+    if (gone.length > 0) return `Any writes that only ${gone.join(", ")} had received.`;
+    return this.#snapshot === undefined || isUsable(this.#facts)
+      ? undefined
+      : "Any writes after the restored revision. This node has no intact data that would show them.";
   }
 
   /** True if the old cluster's history goes beyond the snapshot, so that the other members have such writes too. */

@@ -19,6 +19,8 @@ export type Plan = {
   readonly steps: readonly Step[];
   /** What the steps give up, in whole sentences. If it is set, --apply needs --accept-loss. */
   readonly loss?: string | undefined;
+  /** What may be lost with copies that cannot be read, in whole sentences. It needs no --accept-loss. */
+  readonly unknownLoss?: string | undefined;
   /** Called after the last step. */
   readonly next: () => readonly Next[] | Promise<readonly Next[]>;
 };
@@ -45,13 +47,15 @@ export class Refusal extends Error {
 
 /** Prints the plan, and with --apply carries it out. */
 export async function runPlan(
-  { steps, loss, next }: Plan,
+  { steps, loss, unknownLoss, next }: Plan,
   { print, applies, acceptsLoss, again }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
     print("\nPlan:");
     for (const [at, { text }] of steps.entries()) print(`  ${at + 1}. ${text}`);
-    print(loss === undefined ? "Nothing will be lost." : `Lost: ${loss}`);
+    if (loss !== undefined) print(`Lost: ${loss}`);
+    if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
+    if ((loss ?? unknownLoss) === undefined) print("Nothing will be lost.");
     const confirmed = again(...(loss === undefined ? [] : ["--accept-loss"]), "--apply");
     if (!applies) {
       print("\nThis was a dry run. Nothing was changed.");
