@@ -242,7 +242,7 @@ function checkLog(reaction: string, output: string): string[] {
   const violations = lines.filter((line) => /uncaught exception|assertion failed/.test(line));
   if (reaction === "continued" || reaction === "not triggered") return violations;
   const last = lines.find((line) => line.includes('"level":"fatal"')) ?? "";
-  // A full device is not specific to one file, so naming the directory is enough.
+  // A full device is not specific to one file, so naming the file's directory is enough.
   const place = path !== undefined && last.includes('"kind":"no-space"') ? dirname(path) : path;
   if (place === undefined || !last.includes(place)) violations.push(`${path} is not named: ${last}`);
   if (!/dmesg|free some|raise|restore/.test(last)) violations.push(`no next step: ${last}`);

@@ -73,7 +73,11 @@ test("a permission error says what to check", async () => {
 test("a disk without space for the first segment is reported as full", async () => {
   const disk = new SimDisk({ random: new SeededRandom(1), capacityBytes: 100 });
   const log = await open(disk);
-  await assert.rejects(log.start(identity), { name: "LogOpenError", kind: "no-space" });
+  await assert.rejects(log.start(identity), {
+    name: "LogOpenError",
+    kind: "no-space",
+    message: /\.segment/,
+  });
   await log.close();
 });
 

@@ -37,7 +37,7 @@ export function asOpenError(error: unknown, directory: string): unknown {
     return new LogOpenError(
       "no-space",
       directory,
-      `no space left for ${directory}; free some space and start again`,
+      `no space left for ${directory}: ${errorText(error)}; free some space and start again`,
       error,
     );
   }
