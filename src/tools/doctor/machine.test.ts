@@ -47,10 +47,10 @@ async function withMachine(
   }
 }
 
-function find(root: string): Promise<Found> {
+function find(root: string, endpoints: readonly string[] = []): Promise<Found> {
   const files = { cacert: "", cert: "", key: "" };
   return findOnMachine(
-    { endpoints: [], foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] },
+    { endpoints, foundBy: "", files, insecureSkipVerify: false, auth: {}, metricsUrls: [] },
     root,
   );
 }
@@ -119,6 +119,16 @@ test("kubeadm's member, its files and its API server's flags are found", () =>
     assert.deepEqual(node.container, { restarts: 3, livenessPath: "/livez" });
     assert.deepEqual(node.files, { walFiles: 1, walBytes: 5, snapBytes: 0 });
     assert.equal(node.log?.counts["fsync-slow"], 1);
+  }));
+
+test("another member that --endpoints names is reached with this node's certificates", () =>
+  withMachine(PKI, ["server", "healthcheck-client"], async ({ root, url, write }) => {
+    write(KUBEADM_MANIFEST, manifest("https://192.0.2.1:2379"));
+    const found = await find(root, [url]);
+    assert.deepEqual([found.target.endpoints, found.isLocal], [[url], false]);
+    const [member] = (await lookAt(found, root)).members;
+    assert.deepEqual([member?.reachable, member?.error], [true, undefined]);
+    assert.deepEqual((await find(root, ["http://192.0.2.2:2379"])).target.etcdctlFlags, []);
   }));
 
 test("the member inside k3s is found", () =>

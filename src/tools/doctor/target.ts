@@ -59,15 +59,23 @@ export async function findOnMachine(asked: Asked, root = "", configFile = ""): P
       : // A process on another port that nothing supervises is somebody's experiment.
         kind !== "process" || endpointOf(flags).endsWith(":2379"),
   );
-  return findTarget(asked, root, local);
+  // Other members accept the same client certificate, and have the same CA.
+  const neighbour = local === undefined ? merged(members).find(({ kind }) => kind !== "process") : undefined;
+  return findTarget(asked, root, local, neighbour);
 }
 
 /**
  * Explicit settings take precedence over files that were found. `root` is the directory in which the machine's
- * file system is mounted; "" = this one. Printed commands have the paths without it.
+ * file system is mounted; "" = this one. Printed commands have the paths without it. `neighbour` is this machine's
+ * member if the endpoints name another one; only its TLS files are used.
  */
-export function findTarget(asked: Asked, root = "", local?: MemberSettings): Found {
-  const place = placeOf(local, root);
+export function findTarget(
+  asked: Asked,
+  root = "",
+  local?: MemberSettings,
+  neighbour?: MemberSettings,
+): Found {
+  const place = placeOf(local ?? neighbour, root);
   const isSecure = asked.endpoints.every((url) => url.startsWith("https:"));
   const found =
     asked.endpoints.length > 0 ? { ...asked, files: isSecure ? place.files : asked.files } : place;

@@ -95,14 +95,20 @@ function untrusted(observation: Observation): Verdict {
   const occurrences = refused.map((member): Occurrence => {
     const name = ownerOf(member);
     const issuer = (member.certificate ?? foreignFile(member))?.issuer ?? "unknown";
+    const checkOwnCa =
+      "run the doctor again with the cluster's CA in --cacert. Go on only if that does not help.";
     const ca = expected === undefined ? "the CA that all members trust" : `the others' CA (${expected})`;
     return {
       severity: "critical",
       subject: name,
       summary: `the certificate of ${name} was signed by a CA that is not trusted: ${issuer}`,
       evidence: [evidence(`issuer of ${name}'s certificate`, issuer, expected ?? "the CA in --cacert")],
-      against: expected === undefined ? ["no member is trusted: --cacert may name the wrong file"] : [],
+      against:
+        expected === undefined
+          ? ["no member is trusted: --cacert may be missing, or name the wrong file"]
+          : [],
       fix: [
+        ...(expected === undefined ? [{ text: checkOwnCa }] : []),
         {
           text: `list the certificates of ${name}, and sign each with ${ca}: \`cairn cert renew FILE --ca CA-FILE --apply\`. No restart is needed.`,
           command: "cairn cert list",
