@@ -12,6 +12,7 @@ import { allFindings } from "./findings/all.ts";
 import { eksTarget } from "./kubernetes-target.ts";
 import { type LookOptions, look } from "./look.ts";
 import type { Observation } from "./observation.ts";
+import { machinesOf } from "./planner/situation.ts";
 import { FORMATS } from "./report/formats.ts";
 import { jsonReport } from "./report/json.ts";
 import { markdownReport } from "./report/markdown.ts";
@@ -52,6 +53,9 @@ export async function runDoctor({ flags, args, output }: Invocation): Promise<vo
   const observation =
     from.length === 0 ? await collectObservation(flags) : await withStore(readSaved(from), flags, false);
   const decided = { gone: flags.strings("gone"), keep: flags.string("keep") || undefined };
+  const known = machinesOf(observation).map(({ name }) => name);
+  for (const name of [...decided.gone, decided.keep ?? []].flat().filter((each) => !known.includes(each)))
+    output.err(`Warning: no member is named ${name}. The members are: ${known.join(", ") || "unknown"}.\n`);
   const diagnosis = diagnose({ ...observation, decided }, findings, { isStrict: flags.bool("strict") });
   show(diagnosis, observation);
   const code = exitCode(diagnosis);
