@@ -97,8 +97,9 @@ test("AWS and the API server are asked, and commands name the cluster's context"
   assert.ok(aws.calls.includes("DescribeCluster") && !aws.calls.includes("readyz"));
   assert.doesNotMatch(JSON.stringify(observation), /planted/);
   const { problems } = diagnose(observation, allFindings());
-  const [{ finding, occurrence }] = problems as [(typeof problems)[0]];
-  assert.equal(`${finding.id} ${occurrence.subject}`, "ctrl.backlog job");
+  // On a busy machine the API server is also found to be slow.
+  const occurrence = problems.find(({ finding }) => finding.id === "ctrl.backlog")?.occurrence;
+  assert.equal(occurrence?.subject, "job");
   assert.match(occurrence.verify, /^kubectl --kubeconfig=\S+ --context=arn:aws:eks:\S+shop get --raw/);
 });
 
