@@ -39,12 +39,16 @@ import {
 } from "./cluster.ts";
 
 /** Fails unless all members serve in one cluster, so that a script can use it as a check. */
+const NO_OTHER_IS_KNOWN = "no other member is known. If there is one, give its client URL in --endpoints";
+
 export async function list(procedure: Procedure): Promise<void> {
   const { own, others } = await lookAround(procedure);
   const peers = own === undefined ? others : [own, ...others];
   const cluster = servingCluster({ ...procedure, endpoints: [] }, peers);
   const missing = peers.filter(({ state }) => state !== "serving").map(nameOf);
   const doctor = { on: procedure.local.name, command: "cairn doctor" };
+  if (cluster === undefined && others.length === 0)
+    throw new Refusal(`${procedure.local.name} does not serve, and ${NO_OTHER_IS_KNOWN}`, doctor);
   if (cluster === undefined) throw new Refusal("the cluster has no quorum", doctor);
   if (missing.length > 0)
     throw new Refusal(
@@ -183,7 +187,9 @@ function refuseSplit(procedure: Procedure, facts: DirectoryFacts, { others }: Su
     if (hasRun || isAdded === false)
       refuse(serving === undefined ? `${reason}. ${IF_MOST_ARE_LOST}` : reason);
     if (isAdded === undefined && !procedure.invocation.flags.bool("bootstrap"))
-      refuse(`${reason}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`);
+      refuse(
+        `${reason}${others.length === 0 ? `, and ${NO_OTHER_IS_KNOWN}` : ""}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`,
+      );
   } else if (facts.condition === "damaged" && serving !== undefined) {
     refuse(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
   } else if (serving !== undefined && facts.clusterId !== undefined) {
