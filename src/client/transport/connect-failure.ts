@@ -49,8 +49,8 @@ export function prefaceFailure(
 ): ConnectFailure {
   const reason = error === undefined ? "EOF" : tlsFailureText(error);
   const hint = tls
-    ? "If the server requires a client certificate, set tls.cert and tls.key."
-    : "If the server uses TLS, use an https:// endpoint and set tls.ca.";
+    ? "If the server requires a client certificate, set tls.cert and tls.key, or --cert and --key."
+    : "If the server uses TLS, use an https:// endpoint and set tls.ca or --cacert.";
   return {
     goText: connectionError(`error reading server preface: ${reason}`),
     text: `${authority(endpoint.text)} accepted the connection but did not respond with gRPC (${reason})`,

@@ -32,7 +32,7 @@ export const quotaFindings: readonly Finding[] = [
     id: "db.nospace",
     title: "The database is full",
     symptom:
-      "Creating and updating fail with `mvcc: database space exceeded`; reading and deleting work. `/health` says false.",
+      "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false.",
     cause:
       "The database has reached its quota (--quota-backend-bytes), so a member raised the NOSPACE alarm.",
     effect:
