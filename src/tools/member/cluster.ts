@@ -22,6 +22,7 @@ import {
   type Peer,
   probe,
   sharesUrl,
+  votersOf,
   withClient,
 } from "../host/procedure/survey.ts";
 
@@ -101,10 +102,6 @@ export function belongsTo(
 
 export function isLeader({ status }: Peer): boolean {
   return status !== undefined && status.leader === status.header!.memberId;
-}
-
-export function votersOf(members: readonly Listed[]): Listed[] {
-  return members.filter(({ isLearner }) => !isLearner);
 }
 
 /** The voters among `peers` that serve in this cluster. */

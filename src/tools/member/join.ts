@@ -37,7 +37,7 @@ import {
   stopSteps,
 } from "../host/procedure/procedure.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { type Listed, nameOf, orProblem, type Peer, probe } from "../host/procedure/survey.ts";
+import { type Listed, nameOf, orProblem, type Peer, probe, votersOf } from "../host/procedure/survey.ts";
 import {
   belongsTo,
   change,
@@ -51,7 +51,6 @@ import {
   type Surroundings,
   servingCluster,
   servingVoters,
-  votersOf,
   waysToQuorum,
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";

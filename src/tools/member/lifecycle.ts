@@ -23,6 +23,7 @@ import {
   orProblem,
   type Peer,
   probe,
+  votersOf,
   withClient,
 } from "../host/procedure/survey.ts";
 import {
@@ -34,13 +35,12 @@ import {
   type Surroundings,
   servingCluster,
   servingVoters,
-  votersOf,
   waysToQuorum,
 } from "./cluster.ts";
 
-/** Fails unless all members serve in one cluster, so that a script can use it as a check. */
 const NO_OTHER_IS_KNOWN = "no other member is known. If there is one, give its client URL in --endpoints";
 
+/** Fails unless all members serve in one cluster, so that a script can use it as a check. */
 export async function list(procedure: Procedure): Promise<void> {
   const { own, others } = await lookAround(procedure);
   const peers = own === undefined ? others : [own, ...others];
@@ -186,10 +186,9 @@ function refuseSplit(procedure: Procedure, facts: DirectoryFacts, { others }: Su
     const reason = `${local.dataDirectory} has no data, so ${local.name} could start a second, empty cluster`;
     if (hasRun || isAdded === false)
       refuse(serving === undefined ? `${reason}. ${IF_MOST_ARE_LOST}` : reason);
+    const hint = others.length === 0 ? `, and ${NO_OTHER_IS_KNOWN}` : "";
     if (isAdded === undefined && !procedure.invocation.flags.bool("bootstrap"))
-      refuse(
-        `${reason}${others.length === 0 ? `, and ${NO_OTHER_IS_KNOWN}` : ""}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`,
-      );
+      refuse(`${reason}${hint}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`);
   } else if (facts.condition === "damaged" && serving !== undefined) {
     refuse(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
   } else if (serving !== undefined && facts.clusterId !== undefined) {

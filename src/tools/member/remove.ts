@@ -3,7 +3,7 @@
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Next, Refusal, runPlan } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { nameOf, sharesUrl } from "../host/procedure/survey.ts";
+import { nameOf, sharesUrl, votersOf } from "../host/procedure/survey.ts";
 import {
   belongsTo,
   lookAround,
@@ -11,7 +11,6 @@ import {
   refuseJournal,
   removeStep,
   servingCluster,
-  votersOf,
   waysToQuorum,
 } from "./cluster.ts";
 

@@ -74,6 +74,10 @@ export function nameOf({ name, id, peerUrls, clientUrls }: Listed): string {
   return name || (id === 0n ? (peerUrls[0] ?? clientUrls[0] ?? "") : hexId(id));
 }
 
+export function votersOf(members: readonly Listed[]): Listed[] {
+  return members.filter(({ isLearner }) => !isLearner);
+}
+
 export function sharesUrl(some: readonly string[], others: readonly string[]): boolean {
   return some.some((one) => others.some((other) => bare(one) === bare(other)));
 }
@@ -108,7 +112,7 @@ export const ELECTION_MILLIS = 10_000;
 export function mayBeElecting(peers: readonly Peer[]): boolean {
   return peers.some(({ status: own, members }) => {
     if (own?.leader !== 0n || members === undefined) return false;
-    const voters = members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
+    const voters = votersOf(members).map(({ id }) => id);
     const responding = peers.filter(
       ({ status }) =>
         status?.header?.clusterId === own.header!.clusterId && voters.includes(status.header.memberId),
