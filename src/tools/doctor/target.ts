@@ -53,14 +53,15 @@ const NO_FILES: TlsFiles = { cacert: "", cert: "", key: "" };
 export async function findOnMachine(asked: Asked, root = "", configFile = ""): Promise<Found> {
   const { members } = await findMembers(root);
   if (configFile !== "") return findTarget(asked, root, await configuredMember(configFile, members));
-  const local = merged(members).find(({ kind, flags }) =>
+  const onMachine = merged(members);
+  const local = onMachine.find(({ kind, flags }) =>
     asked.endpoints.length > 0
       ? kind !== "process" && isAt(flags, asked.endpoints)
       : // A process on another port that nothing supervises is somebody's experiment.
         kind !== "process" || endpointOf(flags).endsWith(":2379"),
   );
   // Other members accept the same client certificate, and have the same CA.
-  const neighbour = local === undefined ? merged(members).find(({ kind }) => kind !== "process") : undefined;
+  const neighbour = local === undefined ? onMachine.find(({ kind }) => kind !== "process") : undefined;
   return findTarget(asked, root, local, neighbour);
 }
 
