@@ -36,7 +36,7 @@ export function dialFailure(endpoint: Endpoint, error: SystemError, tls: boolean
   }
   const reason = tlsFailureText(error);
   const advice = /certificate|x509/.test(reason)
-    ? "Check tls.ca and tls.serverName, and tls.cert and tls.key if the server requires a client certificate."
+    ? "Check tls.ca or --cacert, and tls.serverName. If the server requires a client certificate, check tls.cert and tls.key, or --cert and --key."
     : "If the server does not use TLS, use an http:// endpoint.";
   return { goText, text: `TLS handshake with ${address} failed (${reason})`, advice, systemCode };
 }
