@@ -9,7 +9,8 @@ export function refusal(what: string, code: number, message = ""): Gap {
 
 /** The text of a Status object; "" for any other body. */
 export function messageOf(body: string): string {
-  return /"message": ?"((?:[^"\\]|\\.)*)"/.exec(body)?.[1]?.slice(0, MESSAGE_CHARACTERS_MAX) ?? "";
+  const quoted = /"message": ?"((?:[^"\\]|\\.)*)"/.exec(body)?.[1] ?? "";
+  return quoted.slice(0, MESSAGE_CHARACTERS_MAX).replaceAll('\\"', '"');
 }
 
 const MESSAGE_CHARACTERS_MAX = 300;

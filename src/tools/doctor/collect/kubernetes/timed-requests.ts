@@ -126,7 +126,7 @@ function denial(verb: string, resource: string, code: number, message: string): 
 function failureOf(answer: ApiAnswer, isExpired: boolean): RequestFailure | undefined {
   if (!answer.ok) return { kind: isExpired ? "silent" : "refused", text: answer.error };
   if (answer.code < 500 && answer.code !== 429) return undefined;
-  const message = messageOf(answer.body).replaceAll('\\"', '"');
+  const message = messageOf(answer.body);
   const text = `HTTP ${answer.code}${message === "" ? "" : `, ${message}`}`;
   return { kind: answer.code === 504 ? "silent" : "error", text };
 }
