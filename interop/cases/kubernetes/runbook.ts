@@ -223,6 +223,30 @@ async function wipedFirstMember(site: Site): Promise<void> {
   await operator.follow(page(site, "Join a member", { cp3: "cp1", "10.0.0.1": nodes.address("cp2") }));
 }
 
+/** The API server and the kubelet fill the new store, so after a reboot the cluster looks healthy. */
+async function wipedOnlyMember(nodes: Nodes): Promise<void> {
+  await formCluster(nodes, "etcd", ["cp1"]);
+  const kept = await checkCluster(nodes, ["cp1"]);
+  await withOperator(nodes, async (operator) => {
+    const site = { nodes, operator, kept };
+    await nodes.on("cp1", `mkdir -p /backup; ${ETCDCTL} snapshot save /backup/snapshot.db`);
+    check(
+      !(await operator.doctor("cp1")).ids.includes("data.emptied"),
+      "a healthy cluster counts as emptied",
+    );
+    await wipe(nodes, "cp1");
+    await nodes.until("cp1", `${ETCDCTL} endpoint health`);
+    await doctorSays(site, "cp1", /^cp1 serves a new store/);
+    await nodes.off("cp1");
+    await nodes.boot("cp1");
+    await nodes.until("cp1", "kubectl --kubeconfig=/etc/kubernetes/super-admin.conf get node cp1");
+    await doctorSays(site, "cp1", /^cp1 serves a new store/);
+    await followDoctor(site, "cp1");
+    await requireListed(nodes, ["cp1"], kept, true);
+    await checkCluster(nodes, ["cp1"]);
+  });
+}
+
 /** Every node restores the same snapshot as a cluster of one. */
 async function separateRestores(site: Site): Promise<void> {
   const { nodes, operator } = site;
@@ -453,6 +477,7 @@ export const runbookCases: readonly Case[] = [
       }),
     ),
   ),
+  nodeCase({ name: "runbook: the only member loses its data, on etcd", count: 1, run: wipedOnlyMember }),
   nodeCase({
     name: "runbook: back to etcd, also after it was started on Cairn's directory, and on to Cairn again",
     run: (nodes) => playAll(nodes, "cairn", ["back to etcd", "on to Cairn"]),

@@ -9,6 +9,7 @@ import { Deadline, type Extension } from "./collect/deadline.ts";
 import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
 import { known } from "./collect/known.ts";
+import { withKubeadmObjects } from "./collect/kubeadm-objects.ts";
 import { withAuditLog } from "./collect/kubernetes/audit-log.ts";
 import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
 import type { CollectedKubernetes } from "./collect/kubernetes/kubernetes.ts";
@@ -102,15 +103,9 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     gaps: [...unusable, ...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
   });
   if (connection === undefined) return observation;
-  const probed = await withLoad(
-    await withPaths(
-      await withAuditLog(observation, options.node.root),
-      connection,
-      rest(),
-      options.node.root,
-    ),
-    connection,
-  );
+  const { root } = options.node;
+  const audited = await withAuditLog(await withKubeadmObjects(observation, connection, rest(), root), root);
+  const probed = await withLoad(await withPaths(audited, connection, rest(), root), connection);
   return await withKeys(probed, allFindings(), connection, rest(), options.keys);
 }
 

@@ -290,6 +290,8 @@ export type NodeView = {
   readonly isLogOnly?: boolean;
   /** False if the data directory is missing or empty. Absent if it may not be read. */
   readonly hasData?: boolean;
+  /** Whether the objects of `kubeadm init` exist. Only asked of the single member of a kubeadm cluster. */
+  readonly hasKubeadmObjects?: boolean;
   readonly filesystem?: FilesystemView;
   /** `wal` and `snap` below the data directory. */
   readonly files?: { readonly walFiles: number; readonly walBytes: number; readonly snapBytes: number };

@@ -1,6 +1,7 @@
-// The one function that findings call for advice that touches data or membership. A finding names its concern; the
+// The one place from which findings get advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
 
+import { shellQuote } from "../../../base/shell-quote.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { compareHashes } from "../corrupt-member.ts";
@@ -8,9 +9,9 @@ import { etcdctl, nameOf } from "../facts/cluster-facts.ts";
 import { isJournal } from "../facts/journal-facts.ts";
 import { isBlocked, isCertificateFault, pathsOf } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
-import type { Observation } from "../observation.ts";
+import type { NodeView, Observation } from "../observation.ts";
 import { type Action, choose, plan, planBump, planChange, type Situation } from "./plan.ts";
-import { render } from "./render.ts";
+import { FIND_BACKUP, render } from "./render.ts";
 import { machinesOf, situationOf } from "./situation.ts";
 
 /** What a finding knows beyond the observation. `member` is a name, or the id of a member without one. */
@@ -39,6 +40,34 @@ export const SEPARATE_CLUSTERS: readonly Step[] = [
     text: "run `cairn member stop --apply` on the other nodes, and `cairn restore --from-member` on the chosen one. Then run `cairn member join` on the others, which names what each would lose.",
   },
 ];
+
+/**
+ * For a member that serves a new store of its own. Nothing on its machine proves that it was the only member, or that a
+ * backup is older than the loss, so these steps change nothing.
+ */
+export function emptiedSteps({ memberName: on, dataDirectory, snapshots = [] }: NodeView): Step[] {
+  const backup = snapshots.find(({ intact }) => intact !== false);
+  const restore =
+    "only if this was the only member, and its data is gone, restore a backup from before the loss.";
+  return [
+    {
+      text: `check whether the volume of ${dataDirectory} is mounted. If it is not, stop the member, mount the volume, and start the member.`,
+      on,
+    },
+    {
+      text: "if the cluster has other control-plane nodes, restore nothing: run the doctor with `--endpoints` of their members.",
+    },
+    backup === undefined
+      ? { text: `${restore} ${FIND_BACKUP}`, on }
+      : {
+          text: `${restore} This shows the plan for the newest one here, of ${backup.modified}.`,
+          command: `cairn restore ${shellQuote(backup.path)}`,
+          destructive: true,
+          losesData: true,
+          on,
+        },
+  ];
+}
 
 export function recoverySteps(observation: Observation, concern: Concern): Step[] {
   if (isJournal(observation)) return replicaSteps(observation, concern);

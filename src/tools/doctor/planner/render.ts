@@ -12,6 +12,9 @@ export type Scene = {
   readonly situation: Situation;
 };
 
+export const FIND_BACKUP =
+  "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`.";
+
 export function render(actions: readonly Action[], scene: Scene): Step[] {
   return actions.flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
 }
@@ -121,7 +124,7 @@ function question(action: Extract<Action, { names: unknown }>, { machines, situa
     case "find-backup":
       return [
         {
-          text: `no usable copy was found on ${names.join(", ")}. Leave the directories as they are, and check that their volumes are mounted. Then fetch a snapshot and run the doctor with \`--backup-dir\`, or use \`cairn restore --store\` with a store of \`cairn backup\`. If there is none, \`kubeadm upgrade\` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to \`cairn restore --skip-hash-check\`.`,
+          text: `no usable copy was found on ${names.join(", ")}. Leave the directories as they are, and check that their volumes are mounted. ${FIND_BACKUP}`,
         },
       ];
   }

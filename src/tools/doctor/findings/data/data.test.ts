@@ -17,6 +17,8 @@ import {
 const WELL = healthy();
 const CAIRN = healthy("cairn");
 const NOBODY = withDown(WELL, "all");
+const ALONE = { ...WELL, members: WELL.members.slice(0, 1) };
+const BACKUP = { modified: TAKEN_AT, bytes: 4128, sameDevice: false };
 const HASH = WELL.members[0]!.hash!;
 const OTHER = { ...HASH, hash: 1 };
 const ALARM = [{ memberId: IDS.c, alarm: "CORRUPT" as const }];
@@ -159,6 +161,39 @@ const OTHERS: readonly FindingCase[] = [
     says: "warning",
   },
   { finding: "data.revision-fell", when: "without an earlier revision", observation: WELL, says: "missing" },
+  {
+    finding: "data.revision-fell",
+    when: "when the cache is ahead of a store that was emptied",
+    observation: withNode(cacheAt(700_000), { hasKubeadmObjects: false }),
+    says: "fine",
+  },
+  {
+    finding: "data.emptied",
+    when: "with kubeadm's objects",
+    observation: withNode(ALONE, { hasKubeadmObjects: true }),
+    says: "fine",
+  },
+  { finding: "data.emptied", when: "when they were not counted", observation: ALONE, says: "missing" },
+  {
+    finding: "data.emptied",
+    when: "without them, and without a backup",
+    observation: withNode(ALONE, { hasKubeadmObjects: false, snapshots: [] }),
+    says: "critical",
+    subject: "a",
+  },
+  {
+    finding: "data.emptied",
+    when: "without them, and the newest backup is damaged",
+    observation: withNode(ALONE, {
+      hasKubeadmObjects: false,
+      snapshots: [
+        { ...BACKUP, path: "/backup/new.db", intact: false },
+        { ...BACKUP, path: "/backup/old.db" },
+      ],
+    }),
+    says: "critical",
+    text: "cairn restore /backup/old.db",
+  },
   { finding: "data.wal-broken", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
   {
     finding: "data.wal-broken",

@@ -1,4 +1,5 @@
-// Findings about the integrity of the data: members that differ, a revision that went back, and risky settings.
+// Findings about the integrity of the data: members that differ, a store that was emptied, a revision that went back,
+// and risky settings.
 import { showMetric } from "../../advice/member-commands.ts";
 import { compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
@@ -7,7 +8,7 @@ import { gauge, rate } from "../../facts/metrics-view.ts";
 import type { Evidence, Finding, Occurrence, Severity } from "../../finding.ts";
 import { eachMember, isCairn, type Judgement, logHit, uptimeSeconds, verdictOf } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
-import { recoverySteps } from "../../planner/recovery-steps.ts";
+import { emptiedSteps, recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FEATURES = "etcd_server_feature_enabled";
 const REVISION = "etcd_debugging_mvcc_current_revision";
@@ -50,6 +51,17 @@ export const dataFindings: readonly Finding[] = [
     layer: "resource",
     explains: ["split"],
     check: (observation) => verdictOf(differentHashes(observation)),
+  },
+  {
+    id: "data.emptied",
+    title: "The only member has lost the data of Kubernetes",
+    symptom:
+      "kubectl fails with `Forbidden` for kubernetes-admin, or the workloads are gone. etcd is healthy.",
+    cause: "The member started on an empty directory: its volume was not mounted, or its files were deleted.",
+    effect: "Kubernetes runs without its objects, and kubelets stop the pods that it does not know.",
+    layer: "origin",
+    explains: ["split", "api-outage"],
+    check: (observation) => verdictOf([emptiedStore(observation)]),
   },
   {
     id: "data.revision-fell",
@@ -177,8 +189,26 @@ function differentHashes(observation: Observation): Judgement[] {
     : [{ ...common, summary: `${names.join(" and ")} hold different data, and there is no majority` }];
 }
 
+function emptiedStore(observation: Observation): Judgement {
+  const { node, members } = observation;
+  if (node?.hasKubeadmObjects === undefined)
+    return members.length > 1 ? undefined : "no single member of kubeadm: run the doctor on its machine";
+  if (node.hasKubeadmObjects) return undefined;
+  return {
+    severity: "critical",
+    subject: node.memberName,
+    summary: `${node.memberName} serves a new store, without the objects that kubeadm created`,
+    evidence: [evidence("kubeadm's ConfigMap and ClusterRoleBindings", "none", "present")],
+    against: ["`kubeadm init` may still be running, or may have failed before it created them"],
+    fix: emptiedSteps(node),
+    verify: "kubectl -n kube-system get configmap kubeadm-config",
+  };
+}
+
 function loweredRevision(observation: Observation): Judgement {
-  const { members, kubernetes, history } = observation;
+  const { members, kubernetes, history, node } = observation;
+  // A higher revision would only make the empty store look like the right one.
+  if (node?.hasKubeadmObjects === false) return undefined;
   const revision = highest(members.flatMap(({ status }) => status?.revision ?? []));
   if (revision === 0) return "no member reported its revision";
   const found = (severity: Severity, summary: string, proof: Evidence, against: string): Occurrence => ({
