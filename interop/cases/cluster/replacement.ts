@@ -63,11 +63,14 @@ async function replaceMembers({ subject, rounds, quick }: Settings): Promise<voi
       for (let round = 0; round < rounds; round++) {
         const member = cluster.members[round % 3]!;
         const takeErrors = proxies.get(member.server.peerPort)!;
+        const logged = member.server.log().length;
         try {
           millis.push(await replace(cluster, member));
         } catch (error) {
           throw new Error(`${errorText(error)}\nerrors of its proxy:\n${(await takeErrors()).join("\n")}`);
         }
+        // The logs are gone by the time that the limit is checked.
+        if (millis.at(-1)! > READY_MILLIS_MAX) console.log(member.server.log().slice(logged));
         match(await member.server.httpText("/metrics"), SNAPSHOT_RECEIVED, "the new member's metrics");
         errorCounts.push((await takeErrors()).length);
       }
