@@ -293,15 +293,12 @@ for (const release of NAMES) {
       assert.equal(await received(fixture, form), jsonIn(fixture, `${form}.json`).state);
     });
 
-  test(`the doctor warns if --gone names no member in a file of ${release}`, async () => {
-    const { stderr } = await cairn(
-      "doctor",
-      "--from",
-      `${unpacked(release, "doctor")}/seen.json.gz`,
-      "--gone=x",
-    );
-    assert.match(stderr, /^Warning: no member is named x\. The members are: \w/);
-  });
+  for (const flag of ["--gone", "--keep"])
+    test(`the doctor warns if ${flag} names no member in a file of ${release}`, async () => {
+      const file = `${unpacked(release, "doctor")}/seen.json.gz`;
+      const { stderr } = await cairn("doctor", "--from", file, `${flag}=x`);
+      assert.match(stderr, /^Warning: no member is named x\. The members are: \w/);
+    });
 
   test(`the doctor reads a file of ${release}, and its JSON has every field that the release had`, async () => {
     const fixture = unpacked(release, "doctor");
