@@ -32,9 +32,14 @@ async function asPrinted(server: "etcd" | "cairn", quick: boolean): Promise<void
   await Promise.all(Array.from({ length: JOBS }, work));
 }
 
-async function recovers(pattern: RegExp): Promise<void> {
+function firstSeed(pattern: RegExp): number {
   let seed = 1;
   while (!pattern.test(trialOf(seed).name)) check(++seed < SEEDS_MAX, `no seed gives ${pattern}`);
+  return seed;
+}
+
+async function recovers(pattern: RegExp): Promise<void> {
+  const seed = firstSeed(pattern);
   match(await runTrial({ ...trialOf(seed), isPatient: true }), /^recovered/, `seed ${seed}`);
 }
 
@@ -55,6 +60,16 @@ export const operatorErrorCases: readonly Case[] = [
     limitMs: LIMIT_MILLIS,
     async run({ quick }) {
       await Promise.all(MISTAKES.slice(0, quick ? 1 : undefined).map(recovers));
+    },
+  },
+  {
+    name: "operator errors: starting etcd's old members instead of a restore does not leave two histories in service",
+    repeats: true,
+    limitMs: LIMIT_MILLIS,
+    async run() {
+      // A trial throws as soon as linearizable reads differ. Most of these did, depending on the terms of the elections.
+      const trial = trialOf(firstSeed(/^rolled-back majority \(3 × etcd.*restore, left out/));
+      await Promise.all(Array.from({ length: JOBS }, () => runTrial(trial)));
     },
   },
 ];

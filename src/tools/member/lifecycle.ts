@@ -13,7 +13,7 @@ import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { isLocal, listedOf, type Procedure, startByHand, startSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, waitForExit } from "../host/procedure/service.ts";
@@ -55,14 +55,21 @@ export async function list(procedure: Procedure): Promise<void> {
       `the cluster has a quorum, but these members do not serve: ${missing.join(", ")}`,
       doctor,
     );
-  await requireEqualData(procedure, peers);
+  const difference = await differenceAmong(procedure, peers);
+  if (difference !== undefined) throw new Refusal(difference, doctor);
   procedure.print(peers.length === 1 ? "The only member serves." : `All ${peers.length} members serve.`);
 }
 
-/** Members of etcd serve whatever history they have, so their hashes are compared at a revision that all have reached. */
-async function requireEqualData({ access, local, print }: Procedure, peers: readonly Peer[]): Promise<void> {
+/**
+ * Members of etcd serve whatever history they have, so their hashes are compared at a revision that all have reached.
+ * Returns a sentence that names two members whose data differs, if there are any.
+ */
+async function differenceAmong(
+  { access, print }: Procedure,
+  peers: readonly Peer[],
+): Promise<string | undefined> {
   const voters = peers.filter(({ isLearner }) => !isLearner);
-  if (voters.length < 2) return;
+  if (voters.length < 2) return undefined;
   const revision = Math.min(...voters.map(({ status }) => status!.header!.revision));
   const options = { timeoutMillis: access.timeoutMillis };
   const answers = await Promise.all(
@@ -75,16 +82,13 @@ async function requireEqualData({ access, local, print }: Procedure, peers: read
   );
   for (const { name, hash, compactRevision } of hashes) {
     const other = hashes.find((one) => one.compactRevision === compactRevision && one.hash !== hash);
-    if (other !== undefined)
-      throw new Refusal(`${name} and ${other.name} have different data at revision ${revision}`, {
-        on: local.name,
-        command: "cairn doctor",
-      });
+    if (other !== undefined) return `${name} and ${other.name} have different data at revision ${revision}`;
   }
   const failed = answers.find((answer) => answer instanceof RpcError);
   // A revision that a restore has marked as compacted cannot be hashed, and nothing was written since.
   if (failed !== undefined && !failed.is(errors.compacted))
     print(`Not all members' data was compared: ${failed.message}.`);
+  return undefined;
 }
 
 export async function stop(procedure: Procedure): Promise<void> {
@@ -149,24 +153,67 @@ export async function start(procedure: Procedure): Promise<void> {
         (await serves()) ? run(report) : report("Skipped, because there is no quorum yet."),
     }),
   );
-  // The others may have been waiting for this member.
-  const probeAll = (peers: readonly Peer[]): Promise<Peer[]> =>
-    Promise.all(peers.map((peer) => (peer.state === "waiting" ? probe(peer, access) : peer)));
   const next = async (): Promise<Next[]> => {
     if (local.service === undefined && !isStarted) return startByHand(local);
     if (isJoining) return [here("member join --apply")];
-    const own = await probe(listedOf(local), access);
-    if (own.state !== "serving") return waysToQuorum(procedure, found.others);
-    const others = await probeAll(found.others);
-    // An etcd that has started without a quorum responds only now, so its data could not be compared before.
-    if (!found.others.some(({ state }) => state === "serving") && !isReplica(local))
-      await requireEqualData(procedure, [own, ...others.filter(({ state }) => state === "serving")]);
-    return needsOf(procedure, others);
+    if (!(await serves())) return waysToQuorum(procedure, found.others);
+    return needsOf(procedure, await probeWaiting(procedure, found.others));
   };
-  await runPlan(
-    { steps: [...startWithOrWithoutQuorum(procedure, found.others), ...apiServer], next },
-    procedure,
-  );
+  const steps = [
+    ...startWithOrWithoutQuorum(procedure, found.others),
+    ...(isJoining ? [] : comparisonSteps(procedure, found.others, { wasRunning: isStarted })),
+    ...apiServer,
+  ];
+  await runPlan({ steps, next }, procedure);
+}
+
+/** Looks again at the members that lacked a quorum, because they may have been waiting for the local one. */
+function probeWaiting({ access }: Procedure, peers: readonly Peer[]): Promise<Peer[]> {
+  return Promise.all(peers.map((peer) => (peer.state === "waiting" ? probe(peer, access) : peer)));
+}
+
+/**
+ * An etcd that has started without a quorum responds only once it has one, so `refuseFork` could not read its data.
+ * If that data differs, stopping the local member takes the quorum away again, before clients write to both histories.
+ */
+export function comparisonSteps(
+  procedure: Procedure,
+  others: readonly Peer[],
+  { wasRunning = false } = {},
+): Step[] {
+  const { local, access } = procedure;
+  const mayCompleteQuorum =
+    others.some(({ state }) => state === "waiting") && !others.some(({ state }) => state === "serving");
+  const undo = wasRunning ? undefined : local.service;
+  // A member without a service is started by hand, after the plan.
+  if (!mayCompleteQuorum || isReplica(local) || (!wasRunning && undo === undefined)) return [];
+  const run: Step["run"] = async (report) => {
+    const own = await probe(listedOf(local), access);
+    if (own.state !== "serving") return report("Skipped, because there is no quorum yet.");
+    let peers = others;
+    const silence = async (waitedMillis: number): Promise<string | undefined> => {
+      peers = await probeWaiting(procedure, peers);
+      const late = peers.find(({ state }) => state === "waiting");
+      return late && waitedMillis < ELECTION_MILLIS ? `${nameOf(late)} does not serve` : undefined;
+    };
+    await waitUntil(silence, Infinity, report);
+    for (const late of peers.filter(({ state }) => state === "waiting"))
+      report(`The data of ${nameOf(late)} was not compared, because it does not serve.`);
+    const difference = await differenceAmong(procedure, [
+      own,
+      ...peers.filter(({ state }) => state === "serving"),
+    ]);
+    if (difference === undefined) return;
+    const doctor = { on: local.name, command: "cairn doctor" };
+    if (undo === undefined) throw new Refusal(difference, doctor);
+    await undo.stop(report);
+    throw new Refusal(
+      `${difference}. ${local.name} was stopped again, so that the cluster does not serve two histories`,
+      doctor,
+    );
+  };
+  const ifDifferent = undo === undefined ? "" : `, and stop ${local.name} again if it differs`;
+  return [{ text: `Compare the members' data${ifDifferent}.`, run }];
 }
 
 /** A member without data would bootstrap a cluster of its own, and members of a replaced cluster would revive it. */

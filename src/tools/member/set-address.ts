@@ -19,7 +19,7 @@ import { nameOf, type Peer, probe, survey } from "../host/procedure/survey.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
 import { change, lookAround, refuseJournal, servingCluster, waysToQuorum } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
-import { refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
+import { comparisonSteps, refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
 
 const KUBERNETES = "/etc/kubernetes";
 /** The files in which kubeadm writes the node's address. */
@@ -110,7 +110,12 @@ export async function setAddress(given: Procedure): Promise<void> {
       run: async (report) => (isListed ? run(report) : report("Skipped, because there is no quorum yet.")),
     }),
   );
-  const steps = [...changes, ...(hasQuorum ? [update, ...start] : [...start, update]), ...apiServer];
+  const steps = [
+    ...changes,
+    ...(hasQuorum ? [update, ...start] : [...start, update]),
+    ...comparisonSteps(procedure, others),
+    ...apiServer,
+  ];
   await runPlan({ steps, next: () => nextOf(procedure, others, isListed) }, procedure);
 }
 

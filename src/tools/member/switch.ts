@@ -21,7 +21,7 @@ import {
 } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
-import { refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
+import { comparisonSteps, refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
@@ -109,6 +109,7 @@ async function inPlace(procedure: Procedure, { installation }: Program, found: S
       ...(await stopSteps(procedure)),
       ...installation,
       ...start,
+      ...comparisonSteps(procedure, found.others),
       ...(hasQuorum ? await apiServerSteps(local, access, { restarts: false }) : []),
     ],
     next: () =>
