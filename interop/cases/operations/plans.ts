@@ -72,7 +72,10 @@ async function injectFault(site: Site, states: readonly string[], hasBackup: boo
   await write(site, "b");
   for (const machine of those(/behind/)) await machine.stop();
   await write(site, "c");
-  for (const machine of site.machines) await machine.stop();
+  // A leader that stops hands over, and its successor commits an entry. The members that lose their data stop first, so
+  // that none of them has an entry that the intact ones lack.
+  const losing = those(/wiped|foreign|damaged/);
+  for (const machine of new Set([...losing, ...site.machines])) await machine.stop();
   await Promise.all(those(/wiped|foreign/).map(wipe));
   for (const path of those(/damaged/).flatMap(dataFiles)) overwrite(path, 0, "y\n".repeat(8192));
   for (const machine of those(/foreign/)) machine.setFlags({ "initial-cluster-token": "other" });
