@@ -3,6 +3,7 @@
 // The run must end by itself and leave no process behind.
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { join } from "node:path";
 import { errorText } from "../src/base/error-text.ts";
 import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
@@ -86,6 +87,8 @@ import { snapshotCases } from "./cases/storage/snapshot.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { readCommandLine } from "./lib/command-line.ts";
+import { withFailureLogs } from "./lib/failure-logs.ts";
+import { outputDir } from "./lib/paths.ts";
 import { withOwnChildren } from "./lib/process/children.ts";
 import { executableDir, ownProgram, PROGRAMS_VARIABLE } from "./lib/process/own-programs.ts";
 import { runProgram } from "./lib/process/run-program.ts";
@@ -197,9 +200,11 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --own-tools       uses our etcdctl and etcdutl where the cases use the real ones
   --subject COMMAND tests another server instead of bin/etcd
 
-With the variable CI set, a case that cannot run on this host fails.`;
+A failed case keeps the logs of its members in .cache/failed. With the variable CI set, a case
+that cannot run on this host fails.`;
 
-const { values, positionals } = readCommandLine(USAGE, {
+const { values, positionals, tokens } = readCommandLine(USAGE, {
+  tokens: true,
   allowPositionals: true,
   options: {
     subject: { type: "string" },
@@ -241,19 +246,38 @@ async function withLimit({ limitMs = defaultLimitMs, run }: Case, settings: Sett
   }
 }
 
+/** The number keeps cases apart whose names begin alike. */
+function logsOf(one: Case): string {
+  const words = one.name.match(/\w+/g)!.slice(0, 6);
+  return join(outputDir, "failed", [...words, all.indexOf(one)].join("-"));
+}
+
+/** The command that runs only this case, with the same options and seed. */
+function replayOf({ name }: Case, { seed }: Settings): string {
+  const quote = (word: string): string =>
+    /^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  const options = tokens.flatMap((token) =>
+    token.kind !== "option" || ["seed", "jobs", "except"].includes(token.name)
+      ? []
+      : [token.value === undefined ? token.rawName : `${token.rawName}=${token.value}`],
+  );
+  return `npm run interop -- ${[name, ...options, `--seed=${seed}`].map(quote).join(" ")}`;
+}
+
 async function passes(one: Case, settings: Settings): Promise<boolean> {
   const started = Date.now();
   const lines: string[] = [];
   let failure: unknown;
   try {
-    await printed.run(lines, () => withOwnChildren(() => withLimit(one, settings)));
+    const run = (): Promise<void> => withOwnChildren(() => withLimit(one, settings));
+    await printed.run(lines, () => withFailureLogs(logsOf(one), run));
   } catch (error) {
     failure = error ?? new Error("unknown");
   }
   for (const line of lines) print(line);
   const outcome = failure === undefined ? "ok     " : "FAILED ";
   print(`${outcome} ${one.name} (${((Date.now() - started) / 1000).toFixed(1)} s)`);
-  if (failure !== undefined) print(indent(errorText(failure)));
+  if (failure !== undefined) print(indent(`${errorText(failure)}\nreplay: ${replayOf(one, settings)}`));
   return failure === undefined;
 }
 

@@ -4,7 +4,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { readCommandLine } from "../lib/command-line.ts";
-import { cacheDir, makeRunDir, removeRunDir } from "../lib/paths.ts";
+import { makeRunDir, outputDir, removeRunDir } from "../lib/paths.ts";
 import { mustRun, runCommand, tail } from "../lib/process/command.ts";
 import { goModuleDir } from "../lib/process/go-module.ts";
 import { ownProgram } from "../lib/process/own-programs.ts";
@@ -75,13 +75,14 @@ async function runTest(command: readonly string[], fixtures: string, name: strin
 }
 
 function reportFailure(name: string, output: string): void {
-  const file = join(cacheDir, "conformance", `${name}.log`);
+  const file = join(outputDir, "failed", `${name}.log`);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, output);
   const reasons = output
     .match(/^\s*(--- FAIL|Error Trace:|Error:.*\n|panic:|.*test timed out).*/gm)
     ?.join("\n");
   console.log(`${tail(reasons ?? output)}\nwhole output: ${file}`.replace(/^/gm, "        "));
+  console.log(`        replay: npm run conformance -- ${name}${values.quick ? " --quick" : ""}`);
 }
 
 async function main(): Promise<void> {

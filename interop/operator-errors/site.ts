@@ -4,6 +4,7 @@ import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
 import { check } from "../lib/case.ts";
+import { keepLog } from "../lib/failure-logs.ts";
 import { makeRunDir, removeRunDir } from "../lib/paths.ts";
 import { freePort } from "../lib/ports.ts";
 import { tail } from "../lib/process/command.ts";
@@ -45,6 +46,10 @@ export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<
       });
     return await body(site);
   } catch (error) {
+    keepLog(
+      "transcript.log",
+      site.runs.map(({ what, code, output }) => `$ ${what} → ${code}\n${output}`).join(""),
+    );
     throw new Error(`${errorText(error)}\n${transcript(site, 6)}`);
   } finally {
     for (const run of site.runs) run.child.kill("SIGKILL");

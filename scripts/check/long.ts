@@ -29,7 +29,7 @@ const USAGE = `npm run long -- [WORD...]   runs the steps that contain one of th
 
   ${STEPS.join("\n  ")}
 
-Nothing may be skipped: ".ci/tools --long" installs what the steps need.`;
+Nothing may be skipped: ".ci/tools long" installs what the steps need.`;
 
 const filters = readCommandLine(USAGE, { allowPositionals: true }).positionals;
 const chosen = STEPS.filter((step) => filters.length === 0 || filters.some((word) => step.includes(word)));

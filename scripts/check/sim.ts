@@ -162,7 +162,7 @@ class Tally {
     }
     this.#failed++;
     const cluster = `${report.journal ? "--journal " : ""}--members ${report.members} `;
-    console.log(`FAILED: npm run sim -- ${cluster}--seed ${report.seed}`);
+    console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${cluster}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);
   }

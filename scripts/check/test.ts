@@ -27,6 +27,9 @@ const started = Date.now();
 /** A test file that exceeds this limit is stopped and counts as failed. */
 const FILE_LIMIT_MILLIS = 240_000;
 
+/** In CI, a test that takes this long is listed, so that the run can name its slowest cases. */
+const REPORTED_SECONDS = 5;
+
 // All temporary files of the tests are created here and deleted at the end.
 const scratch = mkdtempSync(join(tmpdir(), "cairn-test-"));
 process.env["TMPDIR"] = scratch;
@@ -46,11 +49,13 @@ stream.on("test:pass", (event) => {
     return;
   }
   passed++;
+  const seconds = event.details.duration_ms / 1000;
+  if (isCi && seconds >= REPORTED_SECONDS) console.log(`slow    ${event.name} (${seconds.toFixed(1)} s)`);
 });
 stream.on("test:fail", (event) => {
   if (event.details.type === "suite") return;
   failed++;
-  console.log(failureText(event));
+  console.log(`${failureText(event)}\n  replay: npm test -- ${sourceOf(event.file ?? "")}`);
 });
 stream.on("test:stderr", (event) => process.stderr.write(withSourcePositions(event.message)));
 stream.on("end", () => {

@@ -91,7 +91,7 @@ async function runInput(meter: Meter, input: Input, position: string): Promise<R
   const shown = options.verbose ? costs : fault === undefined ? [] : costs.slice(-3);
   for (const cost of shown) console.log(`    ${describe(cost)}`);
   const bin = options.bin === undefined ? "" : ` --bin ${options.bin}`;
-  if (fault !== undefined) console.log(`  reproduce: npm run fuzz:cost -- --only '${nameOf(input)}'${bin}`);
+  if (fault !== undefined) console.log(`  replay: npm run fuzz:cost -- --only '${nameOf(input)}'${bin}`);
   return result;
 }
 

@@ -64,12 +64,12 @@ function interopCases(...flags: string[]): string[] {
 }
 
 test("each guarantee names tests that exist, and CI runs one of them", () => {
-  const [cases, quickCases, ci] = [interopCases(), interopCases("--quick"), read(".ci/run")];
+  const [cases, quickCases, ci] = [interopCases(), interopCases("--quick"), read("scripts/ci/stages.mjs")];
   const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
   const judge = (name: string): { exists: boolean; isInCi: boolean } => {
     const [, script] = /^npm run (\S+)/.exec(name) ?? [];
     if (script !== undefined)
-      return { exists: script in scripts, isInCi: ci.includes(`npm run ${script}\n`) };
+      return { exists: script in scripts, isInCi: ci.includes(`"npm run ${script}"`) };
     const [command, program] = /^node dist\/(\S+)\.js/.exec(name) ?? [];
     if (command !== undefined)
       return { exists: existsSync(join(ROOT, `${program}.ts`)), isInCi: ci.includes(command) };

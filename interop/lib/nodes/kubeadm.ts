@@ -1,7 +1,9 @@
 // Forms a Kubernetes cluster on a rig with the real kubeadm, and checks that it works. Every node is a control-plane
 // node with a stacked member. No preflight check of `init` or `join` is ignored.
+
 import { randomBytes } from "node:crypto";
 import { stringify } from "yaml";
+import { keepLog } from "../failure-logs.ts";
 import { API_ENDPOINT, API_PORT, type NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
 import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, KUBERNETES_VERSION } from "./software.ts";
@@ -150,6 +152,9 @@ export async function describeNodes(nodes: Nodes): Promise<string> {
     journalctl -u kubelet -n 5 -o cat | cut -c 1-300`;
   const parts = nodes.running.map(async (node) => {
     const { stdout, stderr } = await nodes.try(node, script, { seconds: 60 });
+    const logs =
+      "tail -n 5000 /var/log/pods/kube-system_etcd-*/etcd/*.log; journalctl -n 5000 -u etcd -u kubelet";
+    keepLog(`${node}.log`, (await nodes.try(node, `{ ${logs}; } || true`, { seconds: 60 })).stdout);
     return `== ${node}\n${stdout}${stderr}`;
   });
   return (await Promise.all(parts)).join("");

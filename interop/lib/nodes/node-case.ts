@@ -1,9 +1,7 @@
 // Defines an interop case that runs on a rig of kubeadm nodes, with the executable and the image of a new release.
-import { mkdirSync, mkdtempSync } from "node:fs";
-import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import type { Case } from "../case.ts";
-import { cacheDir } from "../paths.ts";
+import { makeUnmanagedRunDir } from "../paths.ts";
 import { linuxReleaseDir } from "../process/release.ts";
 import { describeNodes } from "./kubeadm.ts";
 import { Nodes } from "./nodes.ts";
@@ -22,12 +20,6 @@ export interface NodeCase {
   run(nodes: Nodes): Promise<void>;
 }
 
-/** Unlike a directory of makeRunDir, this one is removed by the rig, after its nodes have stopped. */
-function makeRigDir(): string {
-  mkdirSync(join(cacheDir, "run"), { recursive: true });
-  return mkdtempSync(join(cacheDir, "run", "nodes-"));
-}
-
 export function nodeCase({ name, count = 3, quick = false, run }: NodeCase): Case {
   return {
     name: `nodes: ${name}`,
@@ -36,8 +28,9 @@ export function nodeCase({ name, count = 3, quick = false, run }: NodeCase): Cas
     alone: true,
     repeats: !quick,
     cannotRun: needsNodes,
+    // The rig removes its directory, after its nodes have stopped.
     run: async () =>
-      Nodes.run({ release: await linuxReleaseDir(), count, dir: makeRigDir() }, (nodes) =>
+      Nodes.run({ release: await linuxReleaseDir(), count, dir: makeUnmanagedRunDir("nodes") }, (nodes) =>
         run(nodes).catch(async (error: unknown) => {
           throw new Error(`${errorText(error)}\n${await describeNodes(nodes)}`);
         }),

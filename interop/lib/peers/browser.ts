@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import type { Page } from "playwright-core";
 import { check, equal } from "../case.ts";
-import { cacheDir } from "../paths.ts";
+import { outputDir } from "../paths.ts";
 
 const DESKTOP = { width: 1280, height: 860 };
 const PHONE = { width: 390, height: 844 };
@@ -62,7 +62,7 @@ export async function screenshot(page: Page, name: string): Promise<void> {
     ["desktop", DESKTOP],
   ] as const) {
     await page.setViewportSize(size);
-    await page.screenshot({ path: join(cacheDir, "screenshots", `${name}-${kind}.png`), caret: "initial" });
+    await page.screenshot({ path: join(outputDir, "screenshots", `${name}-${kind}.png`), caret: "initial" });
     check(
       await page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
       `${name} is wider than a ${kind}`,

@@ -1,0 +1,94 @@
+// Runs stages and summarizes them. A failure must never keep a later step from running, and a stage that did not run
+// must never count as passed.
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+
+/** The lines with which our test runners report a case, and the command that repeats a failed one. */
+const CASE = /^(?:ok|FAILED|slow) +(\S.*) \((\d+\.\d) s\)$/;
+const REPLAY = /^ +replay: (.*)$/;
+const SLOWEST = 10;
+
+/**
+ * @typedef {object} Result
+ * @property {string} name
+ * @property {"passed" | "FAILED" | "not run"} outcome
+ * @property {number} seconds
+ * @property {string} [why] Why the stage was not run.
+ * @property {{ name: string, seconds: number }[]} cases
+ * @property {string[]} replays For each failure, the command that repeats it.
+ */
+
+/**
+ * @param {import("./stages.mjs").Stage} stage
+ * @param {(line: string) => void} print
+ * @returns {Promise<Result>}
+ */
+export async function runStage({ name, setup, steps, cannotRun }, print) {
+  const started = performance.now();
+  const result = { name, outcome: "passed", seconds: 0, cases: [], replays: [] };
+  const why = cannotRun?.();
+  if (why !== undefined) {
+    print(`\n== ${name}: not run, because ${why}`);
+    return { ...result, outcome: "not run", why };
+  }
+  for (const command of setup) if (result.outcome === "passed") await runStep(command, result, print);
+  if (result.outcome === "passed")
+    for (const step of steps) await Promise.all([step].flat().map((one) => runStep(one, result, print)));
+  return { ...result, seconds: (performance.now() - started) / 1000 };
+}
+
+async function runStep(command, result, print) {
+  print(`\n== ${result.name}: ${command}`);
+  // With CI set, a test that skips itself fails, and so does a case that cannot run.
+  const child = spawn(command, {
+    shell: true,
+    env: { ...process.env, CI: "true" },
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  const replays = new Set();
+  createInterface({ input: child.stdout }).on("line", (line) => {
+    print(line);
+    const [, name, seconds] = CASE.exec(line) ?? [];
+    if (name !== undefined) result.cases.push({ name, seconds: Number(seconds) });
+    const [, replay] = REPLAY.exec(line) ?? [];
+    if (replay !== undefined) replays.add(replay);
+  });
+  const code = await new Promise((resolve) => child.on("error", () => resolve(1)).on("close", resolve));
+  if (code === 0) return;
+  result.outcome = "FAILED";
+  // A test that failed on another version of Node may pass on this one.
+  const isReplayed = replays.size > 0 && /^(npm test|node dist\/(?!scripts\/ci\/))/.test(command);
+  result.replays.push(...(isReplayed ? replays : [command]));
+}
+
+const duration = (seconds) =>
+  seconds < 60
+    ? `${seconds.toFixed(0)} s`
+    : `${Math.floor(seconds / 60)} min ${String(Math.floor(seconds % 60)).padStart(2)} s`;
+
+/**
+ * @param {readonly Result[]} results
+ * @returns {string[]} The closing lines of a run. The last one is `stages: N passed, N failed`.
+ */
+export function summary(results) {
+  const row = (name, outcome, seconds, why = "") =>
+    `${name.padEnd(13)}${outcome.padEnd(9)}${duration(seconds).padStart(11)}  ${why}`.trimEnd();
+  const total = results.reduce((sum, { seconds }) => sum + seconds, 0);
+  const slowest = results
+    .flatMap(({ name: stage, cases }) => cases.map((one) => ({ ...one, stage })))
+    .sort((a, b) => b.seconds - a.seconds)
+    .slice(0, SLOWEST)
+    .map(({ stage, name, seconds }) => `${duration(seconds).padStart(11)}  ${stage}: ${name}`);
+  const replays = results.flatMap(({ replays }) => replays.map((command) => `  ${command}`));
+  const count = (wanted) => results.filter(({ outcome }) => outcome === wanted).length;
+  const notRun = count("not run") > 0 ? `, ${count("not run")} not run` : "";
+  return [
+    "",
+    ...results.map(({ name, outcome, seconds, why }) => row(name, outcome, seconds, why)),
+    row("total", "", total),
+    ...(slowest.length > 0 ? ["", "The slowest cases:", ...slowest] : []),
+    ...(replays.length > 0 ? ["", "To repeat each failure:", ...replays] : []),
+    "",
+    `stages: ${count("passed")} passed, ${count("FAILED")} failed${notRun}`,
+  ];
+}

@@ -1,0 +1,97 @@
+// The stages of `.ci/run`. Together they must stay under an hour on two cores with empty caches, and with the default
+// seed their result must depend only on the commit.
+
+/**
+ * @typedef {object} Stage
+ * @property {string} name
+ * @property {string} about What the stage runs, for --help.
+ * @property {string} needs What the host must have besides Node, for --help.
+ * @property {string[]} setup Shell commands without which the steps cannot run.
+ * @property {(string | string[])[]} steps Shell commands. Those in an inner list run at the same time.
+ * @property {() => string | undefined} [cannotRun] Why this kind of host cannot run the stage. Anything else that a host
+ *   lacks is a failure.
+ */
+
+import { existsSync } from "node:fs";
+
+const NODES = '"nodes: kubeadm init"';
+const WORKLOADS = "put-1000,range-1000-linearizable,list-10000-256B,watch-fanout";
+/** `npm test` has already used the lowest seeds. */
+const SEEDED_OFFSET = 499_999;
+
+/**
+ * @param {number} seed The first seed of every random test.
+ * @returns {Stage[]}
+ */
+export function stages(seed) {
+  return [
+    {
+      name: "check",
+      about: "lint, build and the unit tests",
+      needs: "",
+      setup: [],
+      steps: ["npm run lint", "npm test"],
+    },
+    {
+      name: "versions",
+      about: "unit tests on the Node that the executable ships, and on the newest",
+      needs: "",
+      setup: [],
+      // The other directories use neither Node's internals (src/node/internals.ts) nor many APIs that change.
+      steps: [
+        "node dist/scripts/ci/shipped-node.js dist/scripts/check/test.js src/node/ src/server/",
+        "npx --yes node@26 dist/scripts/check/test.js src/client/ src/node/ src/server/ src/storage/",
+      ],
+    },
+    {
+      name: "fuzz",
+      about: "seeded tests, simulations, and the fuzzers of calls and cost",
+      needs: "Go",
+      setup: [".ci/tools fuzz", "node dist/interop/peers.js certificates"],
+      steps: [
+        [
+          `node dist/scripts/fuzz/seeded.js --minutes 0 --seed ${seed + SEEDED_OFFSET}`,
+          `node dist/scripts/check/sim.js --seeds 12 --seed ${seed}`,
+        ],
+        `node dist/scripts/check/sim.js --journal --seeds 24 --seed ${seed}`,
+        `node dist/scripts/fuzz/calls.js --seed ${seed}`,
+        `node dist/scripts/fuzz/cost.js --seed ${seed}`,
+      ],
+    },
+    {
+      name: "interop",
+      about: "the short interop cases, with real clients, etcd and kube-apiserver",
+      needs: "root, Debian, Go, micromamba",
+      setup: [".ci/tools interop", "node dist/interop/peers.js"],
+      steps: [`node dist/interop/run.js --quick --jobs 2 --seed ${seed} --except ${NODES}`],
+    },
+    {
+      name: "nodes",
+      about: "real kubeadm nodes: init, two joins and a restore",
+      needs: "root, Debian, Go, micromamba, cgroup v1",
+      cannotRun: () =>
+        existsSync("/sys/fs/cgroup/cgroup.controllers")
+          ? "the nodes need cgroup v1, and this host has only cgroup v2"
+          : undefined,
+      setup: [
+        ".ci/tools nodes",
+        "node dist/interop/peers.js etcd etcdctl etcdutl etcd-3.6 etcdutl-3.6 crictl pause",
+      ],
+      steps: [`node dist/interop/run.js --quick --seed ${seed} ${NODES}`],
+    },
+    {
+      name: "conformance",
+      about: "some of etcd's own tests, and our etcdctl against the real one",
+      needs: "Go",
+      setup: [".ci/tools conformance"],
+      steps: ["node dist/interop/conformance/run.js --quick", "node dist/interop/ctl-compare/run.js"],
+    },
+    {
+      name: "bench",
+      about: "one short pair of four workloads, to show that the benchmark runs",
+      needs: "Go",
+      setup: [".ci/tools bench"],
+      steps: [`node dist/bench/run.js --quick --only ${WORKLOADS}`],
+    },
+  ];
+}
