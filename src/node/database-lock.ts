@@ -1,9 +1,10 @@
 // Locks a bbolt file in the same way as etcd, which holds an exclusive flock while it runs. Node has no
 // flock, so flock(1) is run with the open file as descriptor 3; the lock belongs to the open file and
-// outlives that command. If flock(1) is missing, the state is "unknown", and the user must make sure that no
-// etcd is running. The file is never written to.
+// outlives that command. macOS takes the same lock as it opens the file. On Windows, or if flock(1) is missing, the
+// state is "unknown", and the user must make sure that no etcd is running. The file is never written to.
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
+import { type LockMode, openLocking, openUnlessHeld } from "./locking-open.ts";
 
 export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Promise<void> };
 
@@ -15,8 +16,12 @@ const RETRY_MILLIS = 50;
  * Tries once to lock the file. Returns undefined if another process holds a conflicting lock. Several processes can
  * hold a shared lock.
  */
-export function tryLockDatabase(path: string, mode: "shared" | "exclusive"): DatabaseLock | undefined {
-  const fd = fs.openSync(path, "r");
+export function tryLockDatabase(path: string, mode: LockMode): DatabaseLock | undefined {
+  if (process.platform === "win32") return probeOnWindows(path);
+  const opened = openLocking(path, fs.constants.O_RDONLY, mode);
+  if (opened === undefined) return undefined;
+  const { fd, isLocked } = opened;
+  if (isLocked) return { state: "locked", unlock: async () => fs.closeSync(fd) };
   const flags = mode === "shared" ? "-sn" : "-xn";
   const result = spawnSync("flock", [flags, "3"], { stdio: ["ignore", "ignore", "ignore", fd] });
   if (result.error === undefined && result.status === FLOCK_HELD) {
@@ -27,10 +32,18 @@ export function tryLockDatabase(path: string, mode: "shared" | "exclusive"): Dat
   return { state, unlock: async () => fs.closeSync(fd) };
 }
 
+/** Node can neither take nor see bbolt's lock on Windows, but it sees the lock of a Cairn member. */
+function probeOnWindows(path: string): DatabaseLock | undefined {
+  const fd = openUnlessHeld(path, fs.constants.O_RDONLY);
+  if (fd === undefined) return undefined;
+  fs.closeSync(fd);
+  return { state: "unknown", unlock: async () => {} };
+}
+
 /** Retries for `timeoutMillis`, or forever if that is 0, like bbolt's Timeout option. */
 export async function lockDatabase(
   path: string,
-  mode: "shared" | "exclusive",
+  mode: LockMode,
   timeoutMillis: number,
 ): Promise<DatabaseLock | undefined> {
   const started = performance.now();

@@ -2,7 +2,7 @@
 // across containers. So flock(1) is run with the open lock file as descriptor 3. The lock belongs to the open file, so
 // it survives the exit of flock(1), and the kernel releases it when this process dies. If flock(1) is missing, the lock
 // on Linux is an abstract unix socket. The kernel also releases that socket, but it is visible in only one network
-// namespace. On other systems, the lock is a process id in the file.
+// namespace. macOS and Windows lock the file as they open it. If no lock works, the directory must not be used.
 
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
@@ -10,10 +10,10 @@ import { createServer } from "node:net";
 import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
 import { tryLockDatabase } from "./database-lock.ts";
+import { openLocking, openUnlessHeld } from "./locking-open.ts";
 
 type Lock = { unlock(): Promise<void> };
 
-const FILE_MODE = 0o600;
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
 /**
@@ -27,23 +27,17 @@ function held(path: string): DiskError {
   return new DiskError("EAGAIN", path, `${path} is locked by another process`);
 }
 
-function openLockFile(path: string): number {
-  try {
-    return fs.openSync(path, fs.constants.O_RDWR | fs.constants.O_CREAT, FILE_MODE);
-  } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
-    throw new DiskError(code, path, errorText(error));
-  }
-}
-
 /** "missing" means that there is no flock(1), or one that does not accept a descriptor. */
 function tryFlock(fd: number): "locked" | "held" | "missing" {
+  // The flock(1) of Cygwin or MSYS2 takes a lock that ends with that command.
+  if (process.platform === "win32") return "missing";
   const result = spawnSync("flock", ["-n", "3"], { stdio: ["ignore", "ignore", "ignore", fd] });
   if (result.error !== undefined || result.status === null) return "missing";
   if (result.status === 0) return "locked";
   return result.status === FLOCK_HELD ? "held" : "missing";
 }
 
+/** Only Linux has abstract sockets, so this fails on other systems. */
 function lockAbstractSocket(path: string, fd: number): Promise<Lock> {
   const { dev, ino } = fs.fstatSync(fd, { bigint: true });
   return new Promise((resolve, reject) => {
@@ -51,11 +45,11 @@ function lockAbstractSocket(path: string, fd: number): Promise<Lock> {
     server.unref();
     server.once("error", (error: Error & { code?: string }) => {
       fs.closeSync(fd);
-      reject(
-        error.code === "EADDRINUSE" ? held(path) : new DiskError(error.code ?? "EIO", path, error.message),
-      );
+      const text = `${path} cannot be locked with this system and JavaScript runtime (${error.code})`;
+      reject(error.code === "EADDRINUSE" ? held(path) : new DiskError("ENOLCK", path, text));
     });
-    server.listen(`\0cairn-lock-${dev}-${ino}`, () => {
+    // Without `exclusive`, the workers of node:cluster would share the socket.
+    server.listen({ path: `\0cairn-lock-${dev}-${ino}`, exclusive: true }, () => {
       resolve({
         unlock: () =>
           new Promise((done) => {
@@ -67,46 +61,41 @@ function lockAbstractSocket(path: string, fd: number): Promise<Lock> {
   });
 }
 
-function isProcessAlive(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch (error) {
-    return error instanceof Error && "code" in error && error.code === "EPERM";
-  }
+/** Returns undefined if the lock is held. */
+async function tryLock(path: string): Promise<Lock | undefined> {
+  const opened = openLocking(path, fs.constants.O_RDWR | fs.constants.O_CREAT, "exclusive");
+  if (opened === undefined) return undefined;
+  const { fd, isLocked } = opened;
+  const outcome = isLocked ? "locked" : tryFlock(fd);
+  if (outcome === "locked") return { unlock: async () => fs.closeSync(fd) };
+  if (outcome === "missing") return await lockAbstractSocket(path, fd);
+  fs.closeSync(fd);
+  return undefined;
 }
 
-function lockProcessId(path: string, fd: number): Lock {
-  const owner = Number(fs.readFileSync(fd, "latin1").trim());
-  if (Number.isSafeInteger(owner) && owner > 0 && owner !== process.pid && isProcessAlive(owner)) {
-    fs.closeSync(fd);
-    throw held(path);
+/** Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member. */
+async function isHeldByReader(path: string): Promise<boolean> {
+  if (process.platform === "win32") {
+    // Every open handle acts as a shared lock there, including that of a virus scanner.
+    const fd = openUnlessHeld(path, fs.constants.O_RDONLY);
+    if (fd !== undefined) fs.closeSync(fd);
+    return fd !== undefined;
   }
-  fs.ftruncateSync(fd, 0);
-  fs.writeSync(fd, `${process.pid}\n`, 0, "latin1");
-  return {
-    unlock: async () => {
-      fs.ftruncateSync(fd, 0);
-      fs.closeSync(fd);
-    },
-  };
+  const shared = tryLockDatabase(path, "shared");
+  await shared?.unlock();
+  return shared?.state === "locked";
 }
 
 export async function lockFile(path: string): Promise<Lock> {
-  const fd = openLockFile(path);
-  let outcome = tryFlock(fd);
-  for (let waits = 0; outcome === "held" && waits < READER_WAITS_MAX; waits++) {
-    // Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member.
-    const shared = tryLockDatabase(path, "shared");
-    await shared?.unlock();
-    if (shared?.state !== "locked") break;
-    await new Promise((resolve) => setTimeout(resolve, READER_WAIT_MILLIS));
-    outcome = tryFlock(fd);
+  try {
+    for (let waits = 0; ; waits++) {
+      const lock = await tryLock(path);
+      if (lock !== undefined) return lock;
+      if (waits === READER_WAITS_MAX || !(await isHeldByReader(path))) throw held(path);
+      await new Promise((resolve) => setTimeout(resolve, READER_WAIT_MILLIS));
+    }
+  } catch (error) {
+    if (error instanceof DiskError) throw error;
+    throw new DiskError((error as NodeJS.ErrnoException).code ?? "EIO", path, errorText(error));
   }
-  if (outcome === "held") {
-    fs.closeSync(fd);
-    throw held(path);
-  }
-  if (outcome === "locked") return { unlock: async () => fs.closeSync(fd) };
-  return process.platform === "linux" ? await lockAbstractSocket(path, fd) : lockProcessId(path, fd);
 }

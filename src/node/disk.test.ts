@@ -1,14 +1,13 @@
-// Goal: the real disk does what the Disk port promises: file modes, complete writes, named errors, and a
-// reliable lock. Method: real files in a temporary directory; a second process tests the lock and kill -9.
+// Goal: the real disk does what the Disk port promises: file modes, complete writes, named errors.
+// Method: real files in a temporary directory. disk-lock.test.ts tests who is excluded by a lock.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { nodeDisk } from "./disk.ts";
-import { moduleUrl } from "./process/module-url.ts";
 import { temporaryDirectory } from "./testing/temporary-directory.ts";
+
+const HAS_MODES = process.platform !== "win32";
 
 test("many chunks are written completely, synchronously or not, and can be read back", async () => {
   const path = join(temporaryDirectory(), "file");
@@ -25,7 +24,7 @@ test("many chunks are written completely, synchronously or not, and can be read 
   assert.equal(file.readSync(into, 10 + whole.length), whole.length);
   assert.deepEqual(Buffer.from(into.subarray(0, whole.length)), whole);
   await file.close();
-  assert.equal(statSync(path).mode & 0o777, 0o600);
+  if (HAS_MODES) assert.equal(statSync(path).mode & 0o777, 0o600);
 });
 
 test("allocated space is filled with zeros, and existing data stays", async () => {
@@ -67,7 +66,7 @@ test("directories are created privately with their parents, and files can be lis
   const directory = join(temporaryDirectory(), "member", "cairn");
   await disk.makeDirectory(directory);
   await disk.makeDirectory(directory);
-  assert.equal(statSync(directory).mode & 0o777, 0o700);
+  if (HAS_MODES) assert.equal(statSync(directory).mode & 0o777, 0o700);
   await (await disk.open(join(directory, "b"), "create")).close();
   await (await disk.open(join(directory, "a"), "create")).close();
   await disk.rename(join(directory, "b"), join(directory, "c"));
@@ -76,29 +75,6 @@ test("directories are created privately with their parents, and files can be lis
   await disk.remove(join(directory, "c"));
   assert.deepEqual(await disk.list(directory), ["a"]);
   assert.ok((await disk.freeBytes(directory)) > 0);
-});
-
-const holder = `
-const { nodeDisk } = await import(process.argv[1]);
-await nodeDisk().lock(process.argv[2]);
-console.log("locked");
-setInterval(() => {}, 1000);
-`;
-
-test("a lock excludes a second process, and kill -9 of its holder frees it", async () => {
-  const path = join(temporaryDirectory(), "LOCK");
-  const module = moduleUrl("./disk.ts", import.meta.url).href;
-  const child = spawn(process.execPath, ["--input-type=module", "-e", holder, module, path], {
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  await once(child.stdout, "data");
-  await assert.rejects(nodeDisk().lock(path), { name: "DiskError", code: "EAGAIN", path });
-  child.kill("SIGKILL");
-  await once(child, "exit");
-  const lock = await nodeDisk().lock(path);
-  await assert.rejects(nodeDisk().lock(path), { code: "EAGAIN" });
-  await lock.unlock();
-  await (await nodeDisk().lock(path)).unlock();
 });
 
 test("a lock does not depend on what its file contains", async () => {
