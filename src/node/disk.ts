@@ -1,10 +1,11 @@
 // The Disk port on real files. It converts Node's fs errors into DiskErrors and never retries a failed fsync.
 
 import * as fs from "node:fs";
-import { dirname } from "node:path";
+import { dirname, toNamespacedPath } from "node:path";
 import { errorText } from "../base/error-text.ts";
 import { type Disk, DiskError, type DiskFile } from "../ports/disk.ts";
 import { lockFile } from "./disk-lock.ts";
+import { fsyncDirectory } from "./sync-directory.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
@@ -17,6 +18,9 @@ const ALLOCATE_CHUNK_BYTES = 1 << 20;
  * dirties a whole page. Large dirty pages cost CPU time, and monitoring tools count them as written (decision 188).
  */
 const zeros: Uint8Array = new Uint8Array(8 << 10);
+/** Windows refuses to rename a file that a virus scanner or an indexer has open. These retries take five seconds. */
+const RENAME_RETRIES_MAX = 100;
+const RENAME_RETRY_MILLIS = 50;
 
 type Errno = NodeJS.ErrnoException;
 type Callback<T> = (error: Errno | null, value: T) => void;
@@ -240,12 +244,19 @@ async function exists(path: string): Promise<boolean> {
   });
 }
 
-async function syncDirectory(directory: string): Promise<void> {
-  const fd = await call<number>(directory, (done) => fs.open(directory, fs.constants.O_RDONLY, done));
-  try {
-    await callVoid(directory, (done) => fs.fsync(fd, done));
-  } finally {
-    fs.closeSync(fd);
+function syncDirectory(directory: string): Promise<void> {
+  return fsyncDirectory(directory).catch((error: unknown) => Promise.reject(diskError(error, directory)));
+}
+
+async function rename(from: string, to: string): Promise<void> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await callVoid(from, (done) => fs.rename(from, to, done));
+    } catch (error) {
+      const isInUse = process.platform === "win32" && ["EPERM", "EBUSY"].includes((error as DiskError).code);
+      if (!isInUse || retries === RENAME_RETRIES_MAX) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, RENAME_RETRY_MILLIS));
   }
 }
 
@@ -257,7 +268,8 @@ async function makeDirectory(directory: string): Promise<void> {
   if (made === undefined) return;
   for (let path = directory; ; path = dirname(path)) {
     await syncDirectory(dirname(path));
-    if (path === made || path === dirname(path)) return;
+    // On Windows, mkdir returns an absolute path with the prefix of long paths.
+    if (toNamespacedPath(path) === toNamespacedPath(made) || path === dirname(path)) return;
   }
 }
 
@@ -272,7 +284,7 @@ export function nodeDisk(options: { readonly flushes: boolean } = { flushes: tru
       const names = await call<string[]>(directory, (done) => fs.readdir(directory, done));
       return names.sort();
     },
-    rename: (from, to) => callVoid(from, (done) => fs.rename(from, to, done)),
+    rename,
     remove: (path) => callVoid(path, (done) => fs.unlink(path, done)),
     makeDirectory,
     syncDirectory,

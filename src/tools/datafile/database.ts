@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { FormatError } from "../../base/format-error.ts";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import { lockDatabase } from "../../node/database-lock.ts";
+import { fsyncDirectoryBlocking } from "../../node/sync-directory.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource } from "../../storage/bbolt/rows.ts";
@@ -134,14 +135,7 @@ export function writeFile(path: string, bytes: Uint8Array, mode: number, size: n
 }
 
 export function syncDirectory(path: string): void {
-  fileCall("fsync", path, () => {
-    const fd = fs.openSync(path, "r");
-    try {
-      fs.fsyncSync(fd);
-    } finally {
-      fs.closeSync(fd);
-    }
-  });
+  fileCall("fsync", path, () => fsyncDirectoryBlocking(path));
 }
 
 /**

@@ -6,6 +6,7 @@ import * as fs from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { errnoText } from "../../../base/go/errno.ts";
+import { fsyncDirectory } from "../../../node/sync-directory.ts";
 import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
 
 const CHUNK_BYTES = 1 << 20;
@@ -125,7 +126,7 @@ export async function createFile(
       await file.close();
     }
     // Fsync the directory even if the name exists: the attempt that created it may have failed before its fsync.
-    await fs.link(temporary, path).finally(() => flush(dirname(path)));
+    await fs.link(temporary, path).finally(() => fsyncDirectory(dirname(path)));
   } catch (error) {
     const isTaken = codeOf(error) === "EEXIST" && (error as NodeJS.ErrnoException).syscall === "link";
     throw isTaken ? new StoreError("exists", `${path} exists`) : failure("write", path, error);
@@ -147,13 +148,8 @@ async function makeDirectory(path: string, owner: Owner | undefined): Promise<vo
   if (first === undefined) return;
   for (let made = path; made.length >= first.length; made = dirname(made)) {
     if (owner !== undefined) await fs.lchown(made, owner.uid, owner.gid).catch(unlessDenied);
-    await flush(dirname(made));
+    await fsyncDirectory(dirname(made));
   }
-}
-
-async function flush(directory: string): Promise<void> {
-  const handle = await fs.open(directory, "r");
-  await handle.sync().finally(() => handle.close());
 }
 
 function* chunksOf(body: Body): Generator<Uint8Array> {
