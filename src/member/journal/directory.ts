@@ -5,6 +5,7 @@ import { crc32c } from "../../base/crc32c.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { JournalIdentity } from "../../ports/journal.ts";
+import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
 import { lockDirectory } from "../../storage/log/recovery/open-error.ts";
@@ -65,7 +66,7 @@ export async function writeJournalFile(
  * directory.
  */
 export async function setAside(disk: Disk, data: string, why: "damaged" | "replaced"): Promise<string> {
-  const lock = await lockDirectory(disk, logDirectory(data, ""));
+  let lock: { unlock(): Promise<void> } | undefined = await lockDirectory(disk, logDirectory(data, ""));
   try {
     const parent = `${data}/${SET_ASIDE}`;
     const earlier = (await namesIn(disk, parent)) ?? [];
@@ -76,10 +77,20 @@ export async function setAside(disk: Disk, data: string, why: "damaged" | "repla
       for (const file of (await namesIn(disk, log)) ?? []) await disk.remove(`${log}/${file}`);
     }
     await disk.makeDirectory(place);
-    await disk.rename(`${data}/member`, `${place}/member`);
+    const move = (): Promise<void> => disk.rename(`${data}/member`, `${place}/member`);
+    try {
+      await move();
+    } catch (error) {
+      if (!isDiskErrorCode(error, "EPERM")) throw error;
+      // Windows does not rename a directory that contains an open file, such as our lock. For the same reason, the
+      // second attempt fails if another member has taken the lock meanwhile.
+      await lock.unlock();
+      lock = undefined;
+      await move();
+    }
     for (const directory of [place, parent, data]) await disk.syncDirectory(directory);
     return place;
   } finally {
-    await lock.unlock();
+    await lock?.unlock();
   }
 }
