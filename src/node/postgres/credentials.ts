@@ -99,6 +99,8 @@ async function readIfPresent(path: string): Promise<string | undefined> {
 /** A file owned by root may be readable by its group: that is how Kubernetes mounts a secret for another user. */
 async function requirePrivate(path: string): Promise<void> {
   const { mode, uid } = await stat(path);
+  // Windows has no such modes, and libpq does not check them there either.
+  if (process.platform === "win32") return;
   if ((mode & (uid === 0 ? 0o037 : 0o077)) !== 0)
     throw new JournalError("denied", `${path} has group or world access: run chmod 0600 on it`);
 }

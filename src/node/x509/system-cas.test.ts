@@ -2,7 +2,7 @@
 // etcd's etcdctl reaches.
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { test } from "node:test";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { systemTrust } from "./system-cas.ts";
@@ -20,7 +20,10 @@ writeFileSync(join(single, "b.0"), certificate("third"));
 writeFileSync(join(single, "README"), "no certificate");
 
 test("SSL_CERT_FILE and SSL_CERT_DIR define the trusted certificates, each one once", () => {
-  const { ca = [] } = systemTrust({ SSL_CERT_FILE: bundle, SSL_CERT_DIR: `${single}:${directory}/nowhere` });
+  const { ca = [] } = systemTrust({
+    SSL_CERT_FILE: bundle,
+    SSL_CERT_DIR: `${single}${delimiter}${directory}/nowhere`,
+  });
   assert.equal(ca.length, 2);
   assert.match(ca[0]!, /first[\s\S]*second/);
   assert.match(ca[1]!, /third/);

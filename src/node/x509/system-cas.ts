@@ -1,6 +1,6 @@
 // The CAs of the operating system, which a Go program trusts by default.
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { FormatError } from "../../base/format-error.ts";
 import { type Certificate, parseCertificate } from "./certificate.ts";
@@ -33,7 +33,7 @@ export function systemTrust(env: NodeJS.ProcessEnv = process.env): { readonly ca
     ca.push(bundle);
     break;
   }
-  for (const directory of SSL_CERT_DIR ? SSL_CERT_DIR.split(":") : [])
+  for (const directory of SSL_CERT_DIR ? SSL_CERT_DIR.split(delimiter) : [])
     for (const text of certificatesIn(directory)) if (!ca.some((had) => had.includes(text))) ca.push(text);
   return ca.length === 0 ? {} : { ca };
 }

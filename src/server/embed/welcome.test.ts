@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import { IMITATION, imitate } from "../../node/testing/other-systems.ts";
 import { projectFile } from "../../node/testing/project-files.ts";
 import type { Config } from "../config/config.ts";
 import { parseConfig } from "../config/parse.ts";
@@ -26,6 +27,11 @@ test("a default start prints the next commands, relative to the current director
   assert.match(text, /^ {2}bin\/etcdctl put greeting hello$/m);
   assert.match(text, /^ {2}curl http:\/\/localhost:2379\/metrics$/m);
   assert.ok(text.includes(`Its data is in ${join(ROOT, "default.etcd")}`));
+});
+
+test("on Windows, the printed commands begin with node", IMITATION, (context) => {
+  context.after(imitate("win32"));
+  assert.match(welcomeText(configOf(), ROOT), /^ {2}node bin\/etcdctl put greeting hello$/m);
 });
 
 test("a replica names PostgreSQL, but not its password", () => {

@@ -75,5 +75,8 @@ function command(name: string, directory: string): string {
   if (IS_EXECUTABLE) return ownCommand(name).join(" ");
   const path = join(packageRoot(), "bin", name);
   const near = relative(directory, path);
-  return near.startsWith("..") || isAbsolute(near) ? path : near;
+  const shown = near.startsWith("..") || isAbsolute(near) ? path : near;
+  // Windows does not read the first line of a script.
+  if (process.platform === "win32") return `node ${shown.includes(" ") ? `"${shown}"` : shown}`;
+  return shown;
 }
