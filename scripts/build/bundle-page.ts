@@ -1,5 +1,6 @@
 // Builds the dashboard's page into one module of strings, so that serving it needs no file and no package.
 import { writeFileSync } from "node:fs";
+import { basename } from "node:path";
 import { build } from "esbuild";
 import { licensesOf } from "./licenses.ts";
 
@@ -21,7 +22,7 @@ export async function bundlePage(root: string): Promise<string> {
     logLevel: "warning",
   });
   const licenses = licensesOf(`${root}${FOLDER}/page`, Object.keys(metafile.inputs));
-  const texts = Object.fromEntries(outputFiles.map(({ path, text }) => [path, text]));
+  const texts = Object.fromEntries(outputFiles.map(({ path, text }) => [`/${basename(path)}`, text]));
   texts["/app.js"] += `/*\n${licenses.replaceAll("*/", "* /")}*/\n`;
   const files = JSON.stringify(texts);
   writeFileSync(`${root}dist/${FOLDER}/page-files.js`, `export const PAGE_FILES = ${files};\n`);
