@@ -66,6 +66,14 @@ test("dataDir is locked and kept, and a server on it advertises its chosen port"
   assert.deepEqual(await advertised(endpoint).finally(() => server.close()), [endpoint]);
 });
 
+test("of two clusters that start on a new dataDir at once, one is refused because of the lock", async (t) => {
+  const dataDir = temporaryDirectory();
+  const results = await Promise.allSettled([started(t, { dataDir }), started(t, { dataDir })]);
+  const refusals = results.flatMap((result) => (result.status === "rejected" ? [String(result.reason)] : []));
+  assert.equal(refusals.length, 1, refusals.join("\n"));
+  assert.match(refusals[0]!, /is in use/);
+});
+
 test("invalid options are rejected with an explanation", async () => {
   await assert.rejects(startCairn({ members: 2 as 3 }), /one of 1, 3, 5/);
   await assert.rejects(startCairn({ flags: ["--name=a"] }), /use embed/);

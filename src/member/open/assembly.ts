@@ -21,7 +21,7 @@ import { silentMetrics } from "../../ports/metrics.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
-import { type Log, openLog } from "../../storage/log/log.ts";
+import { type Log, type LogOptions, openLog } from "../../storage/log/log.ts";
 import { confStateFromBytes } from "../conf-state.ts";
 import { eventEncoder } from "../event-encoder.ts";
 import { Member, type MemberParts } from "../member.ts";
@@ -41,8 +41,7 @@ export async function openOnLog(
   // Placeholders that are replaced by the member's handlers once the member exists.
   const handlers = { spaceChanged: (_full: boolean): void => {}, fatal: world.onFatal };
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
-  await claimFromEtcd(directory, options, world);
-  const log = await openLog({
+  const logOptions: LogOptions = {
     directory,
     disk: world.disk,
     clock,
@@ -52,7 +51,8 @@ export async function openOnLog(
     limits: { ...(world.logLimits ?? LOG_LIMITS), ...entryLimits(options) },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),
-  });
+  };
+  const log = await openLog(logOptions, () => claimFromEtcd(directory, options, world));
   try {
     const member = await build(log);
     handlers.spaceChanged = (full) => member.fullDevice.changed(full);

@@ -73,10 +73,12 @@ export type EntryVisitor = (
 /** Replay yields to the event loop after this many entries. */
 const REPLAY_BATCH_ENTRIES = 4096;
 
-export async function openLog(options: LogOptions): Promise<Log> {
+/** `prepare` runs before the recovery, and may change the directory, because the lock is held by then. */
+export async function openLog(options: LogOptions, prepare?: () => Promise<void>): Promise<Log> {
   const { directory, disk, digest } = options;
   const lock = await lockDirectory(disk, directory);
   try {
+    if (prepare !== undefined) await prepare();
     const recovered = await recover({ directory, disk, digest, expected: options.expected });
     return new Log(options, lock, recovered);
   } catch (error) {
