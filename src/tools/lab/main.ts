@@ -2,7 +2,7 @@
 import { errorText } from "../../base/error-text.ts";
 import { args, type CommandSpec, type Invocation } from "../../cli/command.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
-import { ExitError } from "../../cli/exit.ts";
+import { Exit, ExitError } from "../../cli/exit.ts";
 import { bool, lazily, string } from "../../cli/specs.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { MEMBER_NAMES } from "../lab-state/layout.ts";
@@ -181,5 +181,9 @@ export async function main(args: readonly string[]): Promise<number> {
     out: (text: string | Uint8Array) => void process.stdout.write(text),
     err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : text),
   };
+  if (process.platform === "win32" && !args.some((arg) => arg === "--help" || arg === "-h")) {
+    output.err("Error: the lab needs Linux, because it uses a POSIX shell, signals and namespaces\n");
+    return Exit.Error;
+  }
   return (await execute(commandTree(ROOT, {}), args, output)).code;
 }

@@ -131,7 +131,7 @@ export const ROOT: CommandSpec = {
       long: `
 Each command finds the member of this node in its static pod, its systemd unit or its process. It
 prints its plan and what would be lost, acts only with --apply, and ends with the next command and
-its node. If it is interrupted, run it again. No command deletes data.`,
+its node. If it is interrupted, run it again. No command deletes data. The commands need Linux.`,
       args: args.none,
       persistentFlags: PROCEDURE_FLAGS,
       commands: COMMANDS,

@@ -54,7 +54,7 @@ or that of --revision or --time), or with --from-member from this node's own dat
 Run it on one node only. The other members must be stopped with cairn member stop, or named in
 --gone. This member becomes a cluster of one with a new id, and the command prints how the others
 join it. Without --apply it only prints its plan and what would be lost. If it is interrupted, run
-it again.
+it again. Restoring a cluster needs Linux.
 
 The revision is raised and marked as compacted, so that running clients such as kube-apiserver
 list again. The old data is renamed, but only after the new data is verified.

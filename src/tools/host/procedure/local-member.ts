@@ -66,6 +66,9 @@ export async function findLocalMember(
   isOptional: boolean,
   root = "",
 ): Promise<LocalMember> {
+  // Without /proc, a running member would look stopped.
+  if (process.platform !== "linux")
+    throw new Refusal("this command needs Linux, because it finds the member through /proc");
   const args = DESCRIBING_FLAGS.filter(({ name }) => flags.string(name) !== "").map(
     ({ name }) => `--${name === "peer-urls" ? "initial-advertise-peer-urls" : name}=${flags.string(name)}`,
   );
