@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { runLines } from "./cli/testing/run-lines.ts";
 import { COMPLETED_LINES, completeInShell } from "./cli/testing/shells.ts";
 import { completeCairn } from "./completion.ts";
+import { linuxOnly } from "./node/testing/other-systems.ts";
 import { builtFile } from "./node/testing/project-files.ts";
 import { FLAGS } from "./server/config/flag-table.ts";
 import { parseConfig } from "./server/config/parse.ts";
@@ -73,7 +74,7 @@ test("lessons, members and findings are completed where they are expected", asyn
   assert.deepEqual(await offered("doctor --watch=f"), ["--watch=false"]);
 });
 
-test("Tab completes lines in a real bash", async () => {
+test("Tab completes lines in a real bash", linuxOnly("script(1) and a current bash"), async () => {
   assert.deepEqual(
     await completeInShell("bash", BIN),
     COMPLETED_LINES.map(([, line]) => line),

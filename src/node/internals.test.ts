@@ -11,6 +11,7 @@ import { silentLogger } from "../ports/logger.ts";
 import { silentMetrics } from "../ports/metrics.ts";
 import { INTERNALS, probeInternals } from "./internals.ts";
 import { packageRoot } from "./process/package-root.ts";
+import { posixOnly } from "./testing/other-systems.ts";
 
 /** Returns the features that are off, after checking that the log and the metric agree. */
 async function featuresOff(): Promise<string[]> {
@@ -49,7 +50,7 @@ const sample = new TLSSocket(new Socket());
 const TLS_HANDLE: object = Object.getPrototypeOf(Reflect.get(sample, "_handle"));
 sample.destroy();
 
-test("every internal API works on this version of Node", async () => {
+test("every internal API works on this version of Node", posixOnly("descriptors for sockets"), async () => {
   assert.deepEqual(await featuresOff(), []);
 });
 
@@ -64,11 +65,15 @@ test("an internal API that exists but has no effect is reported", async (context
   assert.deepEqual(await featuresOff(), ["certificate-screening"]);
 });
 
-test("the other internal APIs are reported, even if their probe never completes", async (context) => {
-  dropEvent(context, TLSSocket.prototype, "_tlsError");
-  replace(context, TLSSocket.prototype, "_parent", { get: () => null, set: () => {} });
-  assert.deepEqual(await featuresOff(), ["tls-errors", "rejected-client-address"]);
-});
+test(
+  "the other internal APIs are reported, even if their probe never completes",
+  posixOnly("descriptors for sockets"),
+  async (context) => {
+    dropEvent(context, TLSSocket.prototype, "_tlsError");
+    replace(context, TLSSocket.prototype, "_parent", { get: () => null, set: () => {} });
+    assert.deepEqual(await featuresOff(), ["tls-errors", "rejected-client-address"]);
+  },
+);
 
 test("the list names every property and event with an underscore that the source uses", () => {
   const source = join(packageRoot(), "src");

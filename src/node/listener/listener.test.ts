@@ -15,6 +15,7 @@ import type { Logger } from "../../ports/logger.ts";
 import { silentLogger } from "../../ports/logger.ts";
 import { canReusePort } from "../net/reuse-port.ts";
 import { remoteHost } from "../net/socket-address.ts";
+import { linuxOnly, posixOnly } from "../testing/other-systems.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { TlsContext, type TlsOptions } from "../tls/context.ts";
 import { selfSignedCertificate } from "../tls/self-signed.ts";
@@ -197,7 +198,7 @@ test("HTTP/1.1 is served by node:http on the same port", async () => {
   assert.equal(await body(listener.port, "/health"), "hello /health");
 });
 
-test("a unix socket works, also if a stale file exists", async () => {
+test("a unix socket works, also if a stale file exists", posixOnly("unix sockets in Node"), async () => {
   const path = join(directory, "sock");
   writeFileSync(path, "stale");
   await open(undefined, path);
@@ -266,19 +267,23 @@ function secureBody(port: number, path: string): Promise<string> {
   });
 }
 
-test("a client that disconnects during the handshake is closed immediately, whether it rejects us or sends nothing", async () => {
-  const tls = new TlsContext(tlsOptions(server), logger);
-  const { port } = await open(tls);
-  const mixed = await open(tls, undefined, { alsoPlain: true });
-  debugged.length = 0;
-  const refusing = tlsConnect({ port, host: "127.0.0.1" });
-  await wholeResponse(refusing);
-  const silent = connect(port, "127.0.0.1", () => silent.end());
-  await wholeResponse(silent);
-  const late = connect(mixed.port, "127.0.0.1", () => late.end(Buffer.of(0x16, 3, 1)));
-  await wholeResponse(late);
-  assert.deepEqual(debugged, Array(3).fill("rejected connection on client endpoint EOF"));
-});
+test(
+  "a client that disconnects during the handshake is closed immediately, whether it rejects us or sends nothing",
+  posixOnly("descriptors for sockets"),
+  async () => {
+    const tls = new TlsContext(tlsOptions(server), logger);
+    const { port } = await open(tls);
+    const mixed = await open(tls, undefined, { alsoPlain: true });
+    debugged.length = 0;
+    const refusing = tlsConnect({ port, host: "127.0.0.1" });
+    await wholeResponse(refusing);
+    const silent = connect(port, "127.0.0.1", () => silent.end());
+    await wholeResponse(silent);
+    const late = connect(mixed.port, "127.0.0.1", () => late.end(Buffer.of(0x16, 3, 1)));
+    await wholeResponse(late);
+    assert.deepEqual(debugged, Array(3).fill("rejected connection on client endpoint EOF"));
+  },
+);
 
 test("a failed handshake is logged with Go's message and the client's address", async () => {
   const { port } = await open(new TlsContext(tlsOptions(server), logger));
@@ -499,10 +504,14 @@ test("if too many connections send nothing, the oldest is closed, and served con
   }
 });
 
-test("two listeners share a port if both set reusePort and Node supports it", async () => {
-  const address = { kind: "tcp", host: "127.0.0.1", port: 0, reusePort: true } as const;
-  const first = await open(undefined, undefined, { address });
-  const second = open(undefined, undefined, { address: { ...address, port: first.port } });
-  if (canReusePort()) assert.equal((await second).port, first.port);
-  else await assert.rejects(second, /address already in use/);
-});
+test(
+  "two listeners share a port if both set reusePort and Node supports it",
+  linuxOnly("SO_REUSEPORT"),
+  async () => {
+    const address = { kind: "tcp", host: "127.0.0.1", port: 0, reusePort: true } as const;
+    const first = await open(undefined, undefined, { address });
+    const second = open(undefined, undefined, { address: { ...address, port: first.port } });
+    if (canReusePort()) assert.equal((await second).port, first.port);
+    else await assert.rejects(second, /address already in use/);
+  },
+);

@@ -5,10 +5,12 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { test } from "node:test";
 import { listenOnLoopback } from "../testing/listen.ts";
+import { posixOnly, testWith } from "../testing/other-systems.ts";
 import { builtFile, requireBuild } from "../testing/project-files.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
+
+const test = testWith(posixOnly("POSIX signals"));
 
 requireBuild();
 

@@ -5,6 +5,7 @@ import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { silentLogger } from "../../ports/logger.ts";
+import { posixOnly } from "../testing/other-systems.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { notifySystemd } from "./sd-notify.ts";
 
@@ -23,7 +24,7 @@ test("without NOTIFY_SOCKET the notification counts as sent", async () => {
   assert.deepEqual(await waitForLast({}), ["notifying init daemon", "successfully notified init daemon"]);
 });
 
-test("with NOTIFY_SOCKET systemd-notify is called with --ready", async () => {
+test("with NOTIFY_SOCKET systemd-notify is called with --ready", posixOnly("/bin/sh"), async () => {
   const directory = temporaryDirectory();
   const tool = join(directory, "systemd-notify");
   writeFileSync(tool, '#!/bin/sh\necho "$NOTIFY_SOCKET $@" > "$OUT"\n');

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
+import { posixOnly } from "../testing/other-systems.ts";
 import { moduleUrl } from "./module-url.ts";
 
 type End = { code: number | null; signal: NodeJS.Signals | null; log: string };
@@ -33,17 +34,21 @@ function runChild(body: string, signals: readonly NodeJS.Signals[]): Promise<End
   return new Promise((resolve) => child.on("close", (code, signal) => resolve({ code, signal, log })));
 }
 
-test("a signal runs the stop function, then terminates the process with that signal", async () => {
-  const body = `
+test(
+  "a signal runs the stop function, then terminates the process with that signal",
+  posixOnly("POSIX signals"),
+  async () => {
+    const body = `
     handleSignals(logger, async () => { logger.info("stopped"); clearInterval(alive); });
     console.log("ready");`;
-  const end = await runChild(body, ["SIGTERM"]);
-  assert.equal(end.signal, "SIGTERM");
-  assert.match(end.log, /"msg":"received signal; shutting down","signal":"terminated"/);
-  assert.match(end.log, /"msg":"stopped"/);
-});
+    const end = await runChild(body, ["SIGTERM"]);
+    assert.equal(end.signal, "SIGTERM");
+    assert.match(end.log, /"msg":"received signal; shutting down","signal":"terminated"/);
+    assert.match(end.log, /"msg":"stopped"/);
+  },
+);
 
-test("a second signal terminates the process immediately", async () => {
+test("a second signal terminates the process immediately", posixOnly("POSIX signals"), async () => {
   const body = `
     handleSignals(logger, () => { console.log("stopping"); return new Promise(() => {}); });
     console.log("ready");`;

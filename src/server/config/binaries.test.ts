@@ -5,6 +5,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { posixOnly } from "../../node/testing/other-systems.ts";
 import { builtFile, projectFile } from "../../node/testing/project-files.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 
@@ -47,15 +48,19 @@ test("the server receives etcd's command line, with or without `serve`", () => {
   assert.equal(run(directory, "cairn", ["--name", "x"]).text, "--name x\n");
 });
 
-test("the executables ignore Node's extra certificates, and run through links and with `node FILE`", () => {
-  const directory = packageWith("console.log(process.env.NODE_EXTRA_CA_CERTS, process.argv[2]);");
-  const link = join(directory, "linked");
-  symlinkSync(join(directory, "bin/etcd"), link);
-  const env = { ...process.env, NODE_EXTRA_CA_CERTS: "/etc/hosts" };
-  assert.equal(spawnSync(link, ["two words"], { encoding: "utf8", env }).stdout, "undefined two words\n");
-  const args = [join(directory, "bin/etcd"), "x"];
-  assert.match(spawnSync(process.execPath, args, { encoding: "utf8", env }).stdout, /^\/etc\/hosts x$/m);
-});
+test(
+  "the executables ignore Node's extra certificates, and run through links and with `node FILE`",
+  posixOnly("/bin/sh"),
+  () => {
+    const directory = packageWith("console.log(process.env.NODE_EXTRA_CA_CERTS, process.argv[2]);");
+    const link = join(directory, "linked");
+    symlinkSync(join(directory, "bin/etcd"), link);
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: "/etc/hosts" };
+    assert.equal(spawnSync(link, ["two words"], { encoding: "utf8", env }).stdout, "undefined two words\n");
+    const args = [join(directory, "bin/etcd"), "x"];
+    assert.match(spawnSync(process.execPath, args, { encoding: "utf8", env }).stdout, /^\/etc\/hosts x$/m);
+  },
+);
 
 test("cairn prints its help and rejects unknown commands", () => {
   const directory = packageWith("console.log('served');");

@@ -5,13 +5,15 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
+import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { KUBEADM_MANIFEST } from "../host/settings/static-pods.ts";
 import { issue, makeCa, writeCertificates, writePair } from "../lab-state/certificates.ts";
 import { ROOT } from "./main.ts";
+
+const test = testWith(linuxOnly("finding the member of a host"));
 
 /** A temporary directory, for which `@` stands in command lines and in their output. */
 class Host {

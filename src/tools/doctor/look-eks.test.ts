@@ -5,8 +5,9 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { after, before, test } from "node:test";
+import { after, before } from "node:test";
 import { packageRoot } from "../../node/process/package-root.ts";
+import { posixOnly, testWith } from "../../node/testing/other-systems.ts";
 import { type AwsServer, serveAws } from "./collect/eks/testing/aws-server.ts";
 import { type ApiServer, serveApi } from "./collect/kubernetes/testing/api-server.ts";
 import { diagnose } from "./diagnose.ts";
@@ -15,6 +16,8 @@ import { look } from "./look.ts";
 import type { Observation } from "./observation.ts";
 import { findTarget } from "./target.ts";
 import { healthyAnswers, series } from "./testing/observe-eks.ts";
+
+const test = testWith(posixOnly("/bin/sh"));
 
 const LIMIT_MILLIS = 300_000;
 const QUEUES = "/apis/metrics.eks.amazonaws.com/v1/kcm/container/metrics";

@@ -6,12 +6,14 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { builtFile } from "../../node/testing/project-files.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { paths } from "../lab-state/layout.ts";
 import { Lab } from "./engine/lab.ts";
 import { acknowledge, acknowledged, ledgerKey } from "./engine/ledger.ts";
+
+const test = testWith(linuxOnly("the lab"));
 
 const CAIRN = builtFile("bin/cairn");
 

@@ -3,16 +3,19 @@
 // start and replace real processes.
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { type TestContext, test } from "node:test";
+import type { TestContext } from "node:test";
 import { Code, errors } from "../../base/errors.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
 import { SilentExit } from "../../cli/exit.ts";
 import { RpcError } from "../../client/errors.ts";
 import { Cluster } from "../../client/services/cluster.ts";
 import { Maintenance } from "../../client/services/maintenance.ts";
+import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { type Cairn, startCairn } from "../../testkit/index.ts";
 import { ROOT } from "./main.ts";
+
+const test = testWith(linuxOnly("cairn member"));
 
 async function cluster(t: TestContext, members: 1 | 3): Promise<Cairn> {
   const cairn = await startCairn({ members });

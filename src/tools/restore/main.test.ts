@@ -5,15 +5,18 @@ import fs, { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFile
 import { syncBuiltinESMExports } from "node:module";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import type { TestContext } from "node:test";
 import { Client } from "../../client/index.ts";
 import { shown } from "../../client/testing/behaviours.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
+import { linuxOnly, testWith } from "../../node/testing/other-systems.ts";
 import { startTestServer } from "../../server/embed/testing/test-server.ts";
 import { HOUR, Rig, runTool } from "../backup/testing/rig.ts";
 import { exportSnapshot } from "../datafile/export.ts";
 import { inspectBeforeChange } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+
+const test = testWith(linuxOnly("cairn restore"));
 
 /** A bare member, which the test starts and stops. */
 function memberIn(context: TestContext, directory: string, walDirectory = "") {

@@ -9,6 +9,7 @@ import { bodyOf, DIRECTORY, fill, newDisk, open } from "../../../member/testing/
 import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { nodeDisk } from "../../../node/disk.ts";
 import { lockFile } from "../../../node/disk-lock.ts";
+import { linuxOnly, posixOnly } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { WalEncoder } from "../../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../../storage/etcdfile/wal-reader.ts";
@@ -117,33 +118,41 @@ test("etcd's log is applied beyond its database, with the values of that databas
   }
 });
 
-test("absent, empty, in-use and unreadable directories are distinguished", async () => {
-  assert.equal((await inspect(join(top, "none"))).condition, "absent");
-  assert.equal((await inspect(directoryOf({}))).condition, "empty");
-  const directory = directoryOf(await memberFiles("stopped"));
-  const lock = await nodeDisk().lock(`${directory}/member/cairn/LOCK`);
-  await assert.rejects(inspectBeforeChange(place(directory)), /is in use/);
-  await lock.unlock();
-  const isRoot = process.geteuid?.() === 0;
-  fs.chmodSync(directory, 0);
-  if (isRoot) process.seteuid?.(65534);
-  try {
-    const { condition, use, keys } = await inspect(directory);
-    assert.deepEqual([condition, use.state, keys], ["unreadable", "unknown", undefined]);
-    await assert.rejects(inspectBeforeChange(place(directory)), /sudo/);
-  } finally {
-    if (isRoot) process.seteuid?.(0);
-    fs.chmodSync(directory, 0o700);
-  }
-});
+test(
+  "absent, empty, in-use and unreadable directories are distinguished",
+  linuxOnly("/proc and flock(1)"),
+  async () => {
+    assert.equal((await inspect(join(top, "none"))).condition, "absent");
+    assert.equal((await inspect(directoryOf({}))).condition, "empty");
+    const directory = directoryOf(await memberFiles("stopped"));
+    const lock = await nodeDisk().lock(`${directory}/member/cairn/LOCK`);
+    await assert.rejects(inspectBeforeChange(place(directory)), /is in use/);
+    await lock.unlock();
+    const isRoot = process.geteuid?.() === 0;
+    fs.chmodSync(directory, 0);
+    if (isRoot) process.seteuid?.(65534);
+    try {
+      const { condition, use, keys } = await inspect(directory);
+      assert.deepEqual([condition, use.state, keys], ["unreadable", "unknown", undefined]);
+      await assert.rejects(inspectBeforeChange(place(directory)), /sudo/);
+    } finally {
+      if (isRoot) process.seteuid?.(0);
+      fs.chmodSync(directory, 0o700);
+    }
+  },
+);
 
-test("new files belong to the owner of the directory, also under root", async () => {
-  const directory = directoryOf({});
-  if (process.geteuid?.() === 0) fs.chownSync(directory, 65534, 65534);
-  const file = await ownedDisk((await inspect(directory)).owner).open(`${directory}/note`, "create");
-  await file.close();
-  assert.equal(fs.statSync(file.path).uid, fs.statSync(directory).uid);
-});
+test(
+  "new files belong to the owner of the directory, also under root",
+  posixOnly("file owners"),
+  async () => {
+    const directory = directoryOf({});
+    if (process.geteuid?.() === 0) fs.chownSync(directory, 65534, 65534);
+    const file = await ownedDisk((await inspect(directory)).owner).open(`${directory}/note`, "create");
+    await file.close();
+    assert.equal(fs.statSync(file.path).uid, fs.statSync(directory).uid);
+  },
+);
 
 test("no command changes a directory through flags that name the wrong place", async () => {
   const files = await memberFiles("stopped");
@@ -156,7 +165,7 @@ test("no command changes a directory through flags that name the wrong place", a
   );
 });
 
-test("a starting member waits while a reader probes the lock", async () => {
+test("a starting member waits while a reader probes the lock", linuxOnly("/proc and flock(1)"), async () => {
   const path = `${directoryOf({ LOCK: new Uint8Array(0) })}/LOCK`;
   const probe = tryLockDatabase(path, "shared")!;
   const start = lockFile(path);
@@ -164,30 +173,34 @@ test("a starting member waits while a reader probes the lock", async () => {
   await (await start).unlock();
 });
 
-test("a database that its running etcd keeps writing is busy, and one that stays the same is damaged", async () => {
-  const wal = new WalEncoder({ nodeId: 1n, clusterId: 2n });
-  wal.snapshot({ index: 0, term: 0, confState: undefined });
-  const directory = directoryOf({
-    [DATABASE]: Buffer.alloc(16384, 7),
-    [`member/wal/${walName(0, 0)}`]: wal.bytes(),
-  });
-  const path = join(directory, DATABASE);
-  const lock = tryLockDatabase(path, "exclusive")!;
-  let seconds = 0;
-  // Each read of the directory looks at the settings, so this write falls into every read.
-  const written = {
-    ...place(directory),
-    get settings() {
-      fs.utimesSync(path, ++seconds, seconds);
-      return undefined;
-    },
-  };
-  try {
-    const { condition, memberId } = await inspectDirectory(written);
-    assert.deepEqual([condition, memberId], ["busy", 1n]);
-    assert.equal((await inspect(directory)).condition, "damaged");
-  } finally {
-    await lock.unlock();
-  }
-  assert.equal((await inspectDirectory(written)).condition, "damaged");
-});
+test(
+  "a database that its running etcd keeps writing is busy, and one that stays the same is damaged",
+  linuxOnly("/proc and flock(1)"),
+  async () => {
+    const wal = new WalEncoder({ nodeId: 1n, clusterId: 2n });
+    wal.snapshot({ index: 0, term: 0, confState: undefined });
+    const directory = directoryOf({
+      [DATABASE]: Buffer.alloc(16384, 7),
+      [`member/wal/${walName(0, 0)}`]: wal.bytes(),
+    });
+    const path = join(directory, DATABASE);
+    const lock = tryLockDatabase(path, "exclusive")!;
+    let seconds = 0;
+    // Each read of the directory looks at the settings, so this write falls into every read.
+    const written = {
+      ...place(directory),
+      get settings() {
+        fs.utimesSync(path, ++seconds, seconds);
+        return undefined;
+      },
+    };
+    try {
+      const { condition, memberId } = await inspectDirectory(written);
+      assert.deepEqual([condition, memberId], ["busy", 1n]);
+      assert.equal((await inspect(directory)).condition, "damaged");
+    } finally {
+      await lock.unlock();
+    }
+    assert.equal((await inspectDirectory(written)).condition, "damaged");
+  },
+);
