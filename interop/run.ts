@@ -74,6 +74,7 @@ import { patroniCases } from "./cases/postgres/patroni.ts";
 import { executableCases } from "./cases/release/executable.ts";
 import { installCases } from "./cases/release/install.ts";
 import { packageCases } from "./cases/release/package.ts";
+import { platformCases } from "./cases/release/platforms.ts";
 import { releaseCases } from "./cases/release/release.ts";
 import { shippedCases } from "./cases/release/shipped.ts";
 import { corruptionCases } from "./cases/storage/corruption.ts";
@@ -120,6 +121,7 @@ const all: readonly Case[] = [
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
+  ...platformCases,
   ...releaseCases,
   ...shippedCases,
   ...executableCases,

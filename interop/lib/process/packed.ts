@@ -12,14 +12,16 @@ import { buildRelease } from "./release.ts";
 /** The compiler of the project itself. */
 export const currentTsc = [process.execPath, join(projectRoot, "node_modules/typescript/bin/tsc")];
 
-type ToolFolder = "package-users" | "runtimes" | "typedoc";
+type ToolFolder = "package-users" | "runtimes" | "typedoc" | "windows";
 const toolsInstalled = new Map<ToolFolder, Promise<string>>();
 let packageInstalled: Promise<string> | undefined;
 
 /** The path of a file in the node_modules of a directory of interop/clients, which is installed if necessary. */
 export async function tool(folder: ToolFolder, file: string): Promise<string> {
   // The npm package of a JavaScript runtime needs its install script, which selects the platform's binary.
-  const build = `npm ci --no-audit --no-fund --ignore-scripts=${folder !== "runtimes"}`;
+  const install = `npm ci --no-audit --no-fund --ignore-scripts=${folder !== "runtimes"}`;
+  // Without --force, npm refuses a package for another system.
+  const build = folder === "windows" ? `${install} --force` : install;
   if (!toolsInstalled.has(folder))
     toolsInstalled.set(folder, buildClient({ folder, build, needs: [], run: [] }));
   return join(await toolsInstalled.get(folder)!, "node_modules", file);
