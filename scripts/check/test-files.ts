@@ -1,7 +1,7 @@
 // Shared by `npm test` and `npm run fuzz`. Both run the compiled tests, but take and print source paths. Only
 // failures are mapped to their source, because --enable-source-maps would slow down hundreds of processes.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { isAbsolute, join, relative, resolve } from "node:path";
+import { isAbsolute, join, relative, resolve, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { LEAST_UPPER_BOUND, originalPositionFor, TraceMap } from "@jridgewell/trace-mapping";
 import { packageRoot } from "../../src/node/process/package-root.ts";
@@ -20,6 +20,7 @@ export type Failure = {
 /** The source of a compiled file, relative to the root of the repository. */
 export function sourceOf(file: string): string {
   return relative(ROOT, file.startsWith("file:") ? fileURLToPath(file) : file)
+    .replaceAll(sep, "/")
     .replace(/^dist\//, "")
     .replace(/\.js$/, ".ts");
 }

@@ -32,7 +32,7 @@ const REPORTED_SECONDS = 5;
 
 // All temporary files of the tests are created here and deleted at the end.
 const scratch = mkdtempSync(join(tmpdir(), "cairn-test-"));
-process.env["TMPDIR"] = scratch;
+process.env[process.platform === "win32" ? "TEMP" : "TMPDIR"] = scratch;
 // Otherwise Node would spend a tenth of a second parsing these certificates for each test file.
 delete process.env["NODE_EXTRA_CA_CERTS"];
 
