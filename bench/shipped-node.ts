@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { cacheDir } from "../interop/lib/paths.ts";
 import { ownProgram } from "../interop/lib/process/own-programs.ts";
 import type { ServerCommand } from "../interop/lib/server.ts";
-import { nodeDir } from "../scripts/executable/node-binary.ts";
+import { nodeDir, OWN_ARCHITECTURE } from "../scripts/executable/node-binary.ts";
 import { START_FLAGS } from "../src/node/process/v8-flags.ts";
 
 /** Sets the same environment and flags as the shell preamble of bin/etcd. */
@@ -12,7 +12,7 @@ export function shippedNode(): string[] {
     "env",
     "-u",
     "NODE_EXTRA_CA_CERTS",
-    join(nodeDir(process.arch, cacheDir), "bin/node"),
+    join(nodeDir(OWN_ARCHITECTURE, cacheDir), "bin/node"),
     ...START_FLAGS,
   ];
 }
