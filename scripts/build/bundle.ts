@@ -45,7 +45,6 @@ const { metafile } = await build({
     backup: "dist/src/tools/backup/main.js",
     restore: "dist/src/tools/restore/main.js",
     member: "dist/src/tools/member/main.js",
-    heal: "dist/src/tools/member/main.js",
     inspect: "dist/src/tools/repair/inspect.js",
     export: "dist/src/tools/repair/export.js",
     entry: "dist/src/tools/repair/entry.js",

@@ -126,7 +126,6 @@ function keepsOnlyCopy(command: ServerCommand): Promise<void> {
       equal(treeOf(dataDir), before, "the only copy");
     };
     await keeps("member join");
-    await keeps("heal");
     // More writes do not make the other history contain this one.
     for (let n = 0; n < 8; n++) await cluster.etcdctl(["put", "fresh", `${n}`], a.name);
     await keeps("member join");

@@ -9,6 +9,11 @@ const COMMIT = "856a67c15a363d49bb10eed6074289a3064a083e";
 export const EARLIER = COMMIT.slice(0, 7);
 const BUILD_MILLIS = 600_000;
 
+/** Translates a command of the documents for the pre-release build, in which `cairn member join` had another name. */
+export function inEarlierTerms(command: string): string {
+  return command.replace("cairn member join --apply", "cairn heal");
+}
+
 /** For `Case.cannotRun`. */
 export async function needsHistory(): Promise<string | undefined> {
   const found = await runCommand(["git", "cat-file", "-e", COMMIT], { cwd: projectRoot }).catch(

@@ -27,7 +27,7 @@ import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { Server, type ServerCommand } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
-import { EARLIER, earlierPrograms, needsHistory } from "./earlier-version.ts";
+import { EARLIER, earlierPrograms, inEarlierTerms, needsHistory } from "./earlier-version.ts";
 
 const LIMIT_MILLIS = 900_000;
 /** The log is short, so that a new member needs a snapshot. */
@@ -68,7 +68,8 @@ async function follow(
     else {
       const PATH = `${dirname(server.command.argv[0]!)}:${process.env["PATH"]}`;
       const env = { ...more, PATH, DATA: dataDir, NAME: name, PEER: server.peerUrl };
-      await mustRun(["sh", "-c", line], { env, cwd: dirname(dataDir) });
+      const command = server.command.label === EARLIER ? inEarlierTerms(line) : line;
+      await mustRun(["sh", "-c", command], { env, cwd: dirname(dataDir) });
     }
   }
 }

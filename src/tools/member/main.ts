@@ -142,6 +142,5 @@ its node. If it is interrupted, run it again. No command deletes data. The comma
 
 export function main(given: readonly string[]): Promise<number> {
   reportUnexpected(`cairn ${given[0]}`);
-  // `cairn heal` is the earlier name, which acted at once.
-  return runCommands(ROOT, given[0] === "heal" ? ["member", "join", "--apply", ...given.slice(1)] : given);
+  return runCommands(ROOT, given);
 }

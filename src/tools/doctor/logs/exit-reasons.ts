@@ -182,7 +182,7 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     says: "it refuses, to protect its data",
     remedy: "do what the quoted message says.",
     texts:
-      /has not finished|two different histories|cairn (heal|member join) was interrupted|would split the cluster|--wal-dir|correct --data-dir|both member and proxy|not installed|memory-mlock/,
+      /has not finished|two different histories|cairn member join was interrupted|would split the cluster|--wal-dir|correct --data-dir|both member and proxy|not installed|memory-mlock/,
   },
   version: {
     says: "its version does not match its data or its cluster",

@@ -39,7 +39,6 @@ const DESCRIBING_FLAGS = [
   string("initial-advertise-peer-urls", "the peer URLs of a member that cannot be found"),
   string("advertise-client-urls", "the client URLs of a member that cannot be found"),
   string("config-file", "the configuration file of a member that cannot be found"),
-  { ...string("peer-urls", "the earlier name of --initial-advertise-peer-urls"), hidden: true },
   // These are accepted because operators paste a member's command line.
   ...[
     "initial-cluster",
@@ -70,7 +69,7 @@ export async function findLocalMember(
   if (process.platform !== "linux")
     throw new Refusal("this command needs Linux, because it finds the member through /proc");
   const args = DESCRIBING_FLAGS.filter(({ name }) => flags.string(name) !== "").map(
-    ({ name }) => `--${name === "peer-urls" ? "initial-advertise-peer-urls" : name}=${flags.string(name)}`,
+    ({ name }) => `--${name}=${flags.string(name)}`,
   );
   const labFile = process.env["CAIRN_LAB_SETTINGS"];
   const variables = labFile === undefined ? (process.env as Flags) : variablesIn(readText(labFile));
