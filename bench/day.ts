@@ -55,7 +55,7 @@ export function dayTimes({
 }
 
 /** The arguments of interop/go/dayload. */
-export function dayFlags(session: Session, kind: keyof typeof DAYS): string[] {
+function dayFlags(session: Session, kind: keyof typeof DAYS): string[] {
   const { warmUp, seconds } = dayTimes(session);
   return [...DAYS[kind], `--warm-up=${warmUp}s`, `--duration=${seconds}s`];
 }
@@ -91,7 +91,7 @@ export async function curve(session: Session): Promise<Measures> {
 }
 
 /** One result per rate. */
-export async function dayload(
+async function dayload(
   { cluster, seconds = 0 }: Session,
   args: readonly string[],
   onStart?: () => void,

@@ -4,7 +4,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -51,8 +50,6 @@ type controlPlane struct {
 	writes, reads, watches latencies
 	// How late the generator was. It is part of every other latency.
 	lags latencies
-	// The writes of the last measurement from its p99.9 up.
-	slowest []sample
 }
 
 func main() {
@@ -66,7 +63,6 @@ func main() {
 	warmUp := flag.Duration("warm-up", 5*time.Second, "before each measurement, at its rate")
 	duration := flag.Duration("duration", 30*time.Second, "of each measurement")
 	busy := flag.Bool("busy", false, "also list the pods in pages, and compact")
-	slowest := flag.Bool("slowest", false, "after the measurements, print a line for each of the slowest 0.1 % of the writes")
 	flag.Parse()
 	// The client shares the CPUs with the servers.
 	debug.SetGCPercent(800)
@@ -90,13 +86,6 @@ func main() {
 		c.measure(rate, *warmUp, false)
 		fmt.Println("start")
 		json.NewEncoder(os.Stdout).Encode(c.measure(rate, *duration, *busy))
-		if *slowest {
-			for _, write := range c.slowest {
-				// The time is in milliseconds since 1970, so that other processes can compare it with theirs.
-				due := float64(epoch.Add(write.due).UnixMicro()) / 1000
-				json.NewEncoder(os.Stdout).Encode(map[string]float64{"due": due, "took": write.took.Seconds() * 1000})
-			}
-		}
 	}
 }
 
@@ -127,7 +116,6 @@ func (c *controlPlane) measure(rate float64, duration time.Duration, busy bool) 
 	c.leases.awaitEvents()
 
 	found := map[string]float64{"requests": float64(requests)}
-	c.slowest = slices.Clone(c.writes.from(0.999))
 	c.writes.drain(found, quantiles{"writeP50": 0.5, "writeP99": 0.99, "writeP999": 0.999, "writeMax": 1})
 	c.reads.drain(found, quantiles{"readP50": 0.5, "readP99": 0.99})
 	c.watches.drain(found, quantiles{"watchDelay": 0.5, "watchDelayP99": 0.99})
@@ -181,24 +169,16 @@ func sleepUntil(due time.Duration) {
 
 type quantiles map[string]float64
 
-type sample struct{ due, took time.Duration }
-
 type latencies struct {
 	sync.Mutex
-	all []sample
+	all []time.Duration
 }
 
 func (l *latencies) add(since time.Duration) {
 	elapsed := now() - since
 	l.Lock()
 	defer l.Unlock()
-	l.all = append(l.all, sample{since, elapsed})
-}
-
-// from returns the samples from a quantile up, in ascending order. Nothing may be added meanwhile.
-func (l *latencies) from(quantile float64) []sample {
-	slices.SortFunc(l.all, func(a, b sample) int { return cmp.Compare(a.took, b.took) })
-	return l.all[int(quantile*float64(max(len(l.all)-1, 0))):]
+	l.all = append(l.all, elapsed)
 }
 
 // drain writes the quantiles to found, and discards the samples.
@@ -208,8 +188,9 @@ func (l *latencies) drain(found map[string]float64, wanted quantiles) {
 	if len(l.all) == 0 {
 		return
 	}
+	slices.Sort(l.all)
 	for name, quantile := range wanted {
-		found[name] = l.from(quantile)[0].took.Seconds() * 1000
+		found[name] = l.all[int(quantile*float64(len(l.all)-1))].Seconds() * 1000
 	}
 	l.all = l.all[:0]
 }

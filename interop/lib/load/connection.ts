@@ -8,8 +8,6 @@ export interface Target {
   readonly host: string;
   readonly port: number;
   readonly tls?: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
-  /** An authentication token, sent with each call. */
-  readonly token?: string;
 }
 
 /** Callbacks of a call. A unary call gets at most one message and then its end; a stream gets many. */
@@ -68,7 +66,6 @@ export class Connection {
   readonly #socket: Socket;
   readonly #authority: string;
   readonly #secure: boolean;
-  readonly #token: string | undefined;
   readonly #calls = new Map<number, OpenCall>();
   readonly #headerOrder = new Map<string, number>();
   readonly #headerBlocks = new Map<string, Buffer>();
@@ -86,7 +83,6 @@ export class Connection {
     this.#socket = socket;
     this.#authority = `${target.host}:${target.port}`;
     this.#secure = target.tls !== undefined;
-    this.#token = target.token;
     socket.setNoDelay(true);
     inbox.take = (bytes, end) => this.#frames(bytes, end);
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
@@ -199,7 +195,6 @@ export class Connection {
       this.#header(":authority", this.#authority),
       this.#header("content-type", "application/grpc"),
       this.#header("te", "trailers"),
-      ...(this.#token === undefined ? [] : [this.#header("token", this.#token)]),
     ];
     const block = Buffer.concat([Buffer.from([0x83, this.#secure ? 0x87 : 0x86]), ...fields]);
     if (this.#headerOrder.size === before) this.#headerBlocks.set(path, block);
