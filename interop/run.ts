@@ -11,7 +11,6 @@ import { clientCases } from "./cases/api/clientv3.ts";
 import { costCases } from "./cases/api/cost.ts";
 import { differentialCases } from "./cases/api/differential.ts";
 import { framingCases } from "./cases/api/framing.ts";
-import { garbageCases } from "./cases/api/garbage.ts";
 import { gatewayCases } from "./cases/api/gateway.ts";
 import { memoryCases } from "./cases/api/memory.ts";
 import { metricsCases } from "./cases/api/metrics.ts";
@@ -133,7 +132,6 @@ const all: readonly Case[] = [
   ...metricsCases,
   ...monitoringCases,
   ...framingCases,
-  ...garbageCases,
   ...gatewayCases,
   ...journalDriverCases,
   ...journalProofCases,

@@ -1,17 +1,21 @@
 // `npm run fuzz:calls`: sends calls of any method, with random bytes and frames in random order, to real member
 // processes. A round consists of many conversations, each on one connection and determined by its seed. After a round
 // all members must run, respond, have stayed within their memory limit, and serve the same HashKV after kill -9 and a
-// restart. A failure is reduced to as few seeds as possible. The last line is `N passed, N failed`, counted in rounds.
+// restart. A failure is reduced to as few seeds as possible. A last round sends garbage on many short connections, which
+// must not leak memory. The last line is `N passed, N failed`, counted in rounds.
 
+import { setTimeout as delay } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { removeRunDirs } from "../../interop/lib/paths.ts";
 import { killAll } from "../../interop/lib/process/children.ts";
+import { memoryMb } from "../../interop/lib/process/process-usage.ts";
 import { type ServerCommand, subject } from "../../interop/lib/server.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import type { Measured } from "./calls/bystander.ts";
 import { conversationOf } from "./calls/conversation.ts";
 import { Exchange, type Outcomes } from "./calls/exchange.ts";
+import { sendGarbage } from "./calls/garbage.ts";
 import { Members } from "./calls/members.ts";
 
 const CONVERSATIONS = 200;
@@ -33,6 +37,10 @@ const FAILURES_MAX = 5;
 const SLOWER_MAX = 3;
 const CHECKED_ROUNDS_MIN = 60;
 const P99_FLOOR_MILLIS = 50;
+const GARBAGE_PER_MINUTE = 10_000;
+const GARBAGE_AT_ONCE = 16;
+/** The normal growth of a member between two garbage collections. */
+const GROWTH_MIB_MAX = 150;
 
 const USAGE = `npm run fuzz:calls -- [options]   sends random calls, bytes and frames to real members
 
@@ -40,6 +48,7 @@ const USAGE = `npm run fuzz:calls -- [options]   sends random calls, bytes and f
   --seed S           the first seed (default: random)
   --members N        the size of the cluster (1)
   --conversations N  conversations in each round (${CONVERSATIONS})
+  --garbage N        connections in the round of garbage (${GARBAGE_PER_MINUTE} for each minute)
 
 CAIRN_SUBJECT=etcd tests a real etcd.`;
 
@@ -49,6 +58,7 @@ const { values } = readCommandLine(USAGE, {
     seed: { type: "string" },
     members: { type: "string", default: "1" },
     conversations: { type: "string", default: String(CONVERSATIONS) },
+    garbage: { type: "string" },
   },
 });
 const memberCount = Number(values.members);
@@ -118,7 +128,7 @@ type Round = { readonly quiet: number; readonly disturbed: number };
 async function runRound(members: Members, seeds: readonly number[], outcomes: Outcomes): Promise<Round> {
   const bystander = await Bystander.start(members.servers[0]!.clientPort);
   try {
-    await new Promise((resolve) => setTimeout(resolve, QUIET_MILLIS));
+    await delay(QUIET_MILLIS);
     const quiet = await bystander.measured();
     const timeout = timeoutFor(seeds.length, quiet.p99Millis);
     // A new process first compiles the code that these conversations use. The first quarter is therefore not
@@ -139,6 +149,37 @@ async function runRound(members: Members, seeds: readonly number[], outcomes: Ou
     return { quiet: quiet.p99Millis, disturbed: disturbed.p99Millis };
   } finally {
     await bystander.stop();
+  }
+}
+
+/** Sends the garbage of `count` seeds to a new member, which must keep serving an ordinary client and must not grow. */
+async function runGarbage(command: ServerCommand, firstSeed: number, count: number): Promise<string> {
+  const members = await Members.start(command, 1);
+  const server = members.servers[0]!;
+  let sent = 0;
+  const residentMibAfter = async (connections: number): Promise<number> => {
+    const worker = async (): Promise<void> => {
+      while (sent < connections && server.running) await sendGarbage(server.clientPort, firstSeed + sent++);
+    };
+    await Promise.all(Array.from({ length: GARBAGE_AT_ONCE }, worker));
+    await delay(QUIET_MILLIS);
+    await members.check();
+    return memoryMb(server.pid, "VmRSS");
+  };
+  let bystander: Bystander | undefined;
+  try {
+    bystander = await Bystander.start(server.clientPort);
+    // The first quarter lets the process reach its working size.
+    const before = await residentMibAfter(count >> 2);
+    const after = await residentMibAfter(count);
+    const { failure } = await bystander.measured();
+    if (failure !== undefined) throw new Error(`an ordinary client's call failed: ${failure}`);
+    const growth = `resident memory went from ${before.toFixed(0)} to ${after.toFixed(0)} MiB`;
+    if (after - before >= GROWTH_MIB_MAX) throw new Error(growth);
+    return growth;
+  } finally {
+    await bystander?.stop();
+    await members.remove();
   }
 }
 
@@ -209,7 +250,8 @@ async function reportFailure(
 async function main(): Promise<void> {
   const command = await subject();
   const until = Date.now() + Number(values.minutes) * 60_000;
-  let seed = values.seed === undefined ? Math.floor(Math.random() * 1_000_000_000) : Number(values.seed);
+  const firstSeed = Number(values.seed ?? Math.floor(Math.random() * 1_000_000_000));
+  let seed = firstSeed;
   const outcomes: Outcomes = new Map();
   const rounds: Round[] = [];
   let failed = 0;
@@ -240,7 +282,21 @@ async function main(): Promise<void> {
   const counts = [...outcomes].sort((a, b) => b[1] - a[1]).map(([outcome, count]) => `${outcome}: ${count}`);
   console.log(`calls by grpc-status: ${counts.join(", ")}`);
   if (!isFastEnough(rounds)) failed++;
-  console.log(`${rounds.length} passed, ${failed} failed`);
+  let passed = rounds.length;
+  const garbage = Number(values.garbage ?? Math.ceil(Number(values.minutes) * GARBAGE_PER_MINUTE));
+  if (garbage > 0) {
+    try {
+      console.log(
+        `${garbage} connections of garbage: passed, ${await runGarbage(command, firstSeed, garbage)}`,
+      );
+      passed++;
+    } catch (error) {
+      failed++;
+      console.log(`FAILED: ${errorText(error)}`);
+      console.log(`  replay: npm run fuzz:calls -- --minutes 0 --seed ${firstSeed} --garbage ${garbage}`);
+    }
+  }
+  console.log(`${passed} passed, ${failed} failed`);
   process.exitCode = failed > 0 || rounds.length === 0 ? 1 : 0;
 }
 

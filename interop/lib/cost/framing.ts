@@ -1,5 +1,6 @@
 // Puts requests into HTTP/1.1 messages, HTTP/2 frames and WebSocket frames.
 import { Flag, FRAME_BYTES, FrameType } from "../../../src/node/http2/protocol.ts";
+import { frame as frameOfBytes } from "../../../src/server/grpc/testing/wire.ts";
 import { joined, type Script, uint, varint } from "./input.ts";
 
 export type Headers = Readonly<Record<string, string>>;
@@ -18,7 +19,7 @@ export function httpPost(path: string, body: string, headers: Headers = {}): str
 export const authorization = (token: string): Headers => (token === "" ? {} : { authorization: token });
 
 export function frame(type: number, flags: number, stream: number, payload = ""): string {
-  return uint(3, payload.length) + String.fromCharCode(type, flags) + uint(4, stream) + payload;
+  return frameOfBytes(type, flags, stream, Buffer.from(payload, "latin1")).toString("latin1");
 }
 
 /** An HPACK string; `flags` is 0x80 if it is Huffman-coded. */
