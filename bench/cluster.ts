@@ -8,9 +8,8 @@ import { Connection } from "../interop/lib/load/connection.ts";
 import { keyOf, paths, put } from "../interop/lib/load/requests.ts";
 import { freePort } from "../interop/lib/ports.ts";
 import { tail } from "../interop/lib/process/command.ts";
-import { memoryMb } from "../interop/lib/process/process-usage.ts";
 import { until } from "../interop/lib/until.ts";
-import { fill, type Measures, type Session } from "./session.ts";
+import { fill, type Measures, memoryOf, type Session } from "./session.ts";
 
 const CATCH_UP_LIMIT_MS = 180_000;
 /** A scrape costs either server several milliseconds, so more frequent polling would distort the result. */
@@ -66,7 +65,7 @@ export async function catchUp(session: Session): Promise<Measures> {
     .finally(() => writes.close());
   log(`caught up after ${found["catchUp"]!.toFixed(2)} s, serves after ${found["serving"]!.toFixed(2)} s`);
   await cluster.equalHashes();
-  return { ...found, rss: memoryMb(server.pid, "VmHWM") };
+  return { ...found, ...memoryOf(server) };
 }
 
 /** Waits until the member has applied the last membership change, by listing the members with a linearizable read. */

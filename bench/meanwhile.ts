@@ -6,7 +6,7 @@ import { readCommandLine } from "../interop/lib/command-line.ts";
 import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection, type Target } from "../interop/lib/load/connection.ts";
 import { countField, fieldOf, message, numberField } from "../interop/lib/load/protobuf.ts";
-import { leaseGrant, paths, put, range, txnOfPuts } from "../interop/lib/load/requests.ts";
+import { leaseGrant, paths, put, range } from "../interop/lib/load/requests.ts";
 import { type Filled, type WholePass, wholePasses } from "../interop/lib/load/whole-passes.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
 import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
@@ -14,7 +14,6 @@ import { type Session, withSession } from "./session.ts";
 
 const LEASE = 77;
 const LEASE_SECONDS = 86_400;
-const KEYS_PER_TXN = 100;
 const FILL_ATTEMPTS = 5;
 const TERM_ATTEMPTS = 20;
 const PASS_LIMIT_MS = 300_000;
@@ -39,21 +38,19 @@ const { values } = readCommandLine(USAGE, {
   },
 });
 
-/** Creates keys whose values sort in a different order than the keys. Half of the keys have a lease. */
+/**
+ * Creates keys whose values sort in a different order than the keys. Half of the keys have a lease. Each key has a
+ * revision of its own, because etcd sends a watcher that is behind 1,000 revisions at a time, however large they are.
+ */
 async function fill({ target }: Session, keys: number): Promise<Filled> {
   await callOnce(target, paths.leaseGrant, leaseGrant(LEASE, LEASE_SECONDS));
-  const request = (call: number): Buffer => {
-    const puts: Buffer[] = [];
-    for (let n = call * KEYS_PER_TXN; n < Math.min(keys, (call + 1) * KEYS_PER_TXN); n++) {
-      const half = n % 2 === 0 ? "k" : "l";
-      const value = Buffer.from(`value ${(n * 7919) % (keys + 3)}`);
-      const lease = numberField(3, n % 2 === 0 ? 0 : LEASE);
-      puts.push(message(put(Buffer.from(`${half}${String(n).padStart(9, "0")}`), value), lease));
-    }
-    return txnOfPuts(puts);
+  const request = (n: number): Buffer => {
+    const half = n % 2 === 0 ? "k" : "l";
+    const value = Buffer.from(`value ${(n * 7919) % (keys + 3)}`);
+    const lease = numberField(3, n % 2 === 0 ? 0 : LEASE);
+    return message(put(Buffer.from(`${half}${String(n).padStart(9, "0")}`), value), lease);
   };
-  const count = Math.ceil(keys / KEYS_PER_TXN);
-  const load = { targets: [target], connections: 2, clients: 4, path: paths.txn, request, count };
+  const load = { targets: [target], connections: 20, clients: 500, path: paths.put, request, count: keys };
   // On a busy host members may lose their leader and disconnect their clients. Then the fill is repeated.
   for (let left = FILL_ATTEMPTS; ; left--) {
     try {

@@ -21,23 +21,38 @@ export async function million(session: Session): Promise<Measures> {
   const count = session.quick ? 100_000 : 1_000_000;
   // Warms up briefly. Otherwise the longest event-loop block would measure JIT compilation, whatever the size of the
   // store.
-  await fill(session, count / 50, 256, 1);
+  const warmUp = count / 50;
+  await fill(session, warmUp, 256);
   await server.httpText("/metrics");
   const began = performance.now();
-  await fill(session, count, 256, 1);
-  const load = count / ((performance.now() - began) / 1000);
+  await fill(session, count - warmUp, 256, warmUp);
+  const load = (count - warmUp) / ((performance.now() - began) / 1000);
   await sleep(3_000);
-  const rss = memoryMb(server.pid, "VmRSS");
+  const [rss, unreclaimable] = [memoryMb(server.pid, "VmRSS"), memoryMb(server.pid, "RssAnon")];
   log(`filled at ${load.toFixed(0)} keys/s, ${rss.toFixed(0)} MiB`);
   const snapshot = await snapshotSeconds(session);
   log(`snapshot ${snapshot.toFixed(2)} s`);
   const { ratio, seconds } = await compactionEffect(session, count);
   log(`compaction ${seconds.toFixed(2)} s, p99 × ${ratio.toFixed(2)}`);
   const loopBlock = (await server.metrics())["cairn_event_loop_block_seconds_max"];
+  // A clean stop lets Cairn write a checkpoint, so the restart after a crash is measured too.
+  await server.kill();
+  const restartKilled = await restartSeconds(session);
+  await server.stop();
   const restart = await restartSeconds(session);
-  log(`restart ${restart.toFixed(2)} s`);
-  const measures: Measures = { rss, load, snapshot, compactionP99: ratio, compaction: seconds, restart };
-  measures["restartRss"] = memoryMb(server.pid, "VmRSS");
+  log(`restart ${restart.toFixed(2)} s, after kill -9 ${restartKilled.toFixed(2)} s`);
+  const measures: Measures = {
+    rss,
+    unreclaimable,
+    load,
+    snapshot,
+    compactionP99: ratio,
+    compaction: seconds,
+    restart,
+    restartKilled,
+    restartRss: memoryMb(server.pid, "VmRSS"),
+    restartUnreclaimable: memoryMb(server.pid, "RssAnon"),
+  };
   if (loopBlock !== undefined) measures["loopBlock"] = loopBlock * 1000;
   return measures;
 }
@@ -96,7 +111,6 @@ async function currentRevision(target: Session["target"]): Promise<number> {
 
 /** Seconds from the start of the process to the first successful read. */
 async function restartSeconds({ server, target }: Session): Promise<number> {
-  await server.stop();
   const began = performance.now();
   server.spawn();
   const read = () => callOnce(target, paths.range, range(keyOf(1))).catch(() => undefined);

@@ -44,6 +44,7 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
   --seconds N    how long the ordinary and the busy day are measured (30)
   --json FILE    also writes the results as JSON
   --alone        does not run etcd
+  --no-floor     does not run the floor
   --logs DIR     stops the members cleanly, and keeps their output there
   --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
   --ours COMMAND measures another server instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships`;
@@ -60,6 +61,7 @@ const OPTIONS = {
   json: { type: "string" },
   ours: { type: "string" },
   alone: { type: "boolean", default: false },
+  "no-floor": { type: "boolean", default: false },
   logs: { type: "string" },
   "node-flags": { type: "string" },
   list: { type: "boolean", default: false },
@@ -163,7 +165,7 @@ async function runWorkload(
       log("starting");
       measured.push(await withSession(command, options, (session) => workload.run(session)));
     }
-    if (workload.floor === undefined) continue;
+    if (workload.floor === undefined || values["no-floor"]) continue;
     const log = (text: string): void =>
       console.error(`  ${workload.name}, pair ${pair + 1} of ${pairs}, floor: ${text}`);
     floors.push(await workload.floor({ node: shippedNode(), tls, quick: values.quick, seconds, log }));

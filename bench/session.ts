@@ -5,7 +5,7 @@ import type { Certificates } from "../interop/lib/certificates.ts";
 import { Cluster } from "../interop/lib/cluster.ts";
 import { closedLoop, fixedCount, type LoopOptions } from "../interop/lib/load/closed-loop.ts";
 import type { Target } from "../interop/lib/load/connection.ts";
-import { keyOf, paths, put, txnOfPuts } from "../interop/lib/load/requests.ts";
+import { keyOf, paths, txnPut } from "../interop/lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
 import { mustRun } from "../interop/lib/process/command.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
@@ -15,8 +15,8 @@ import { peer } from "../interop/peers.ts";
 /** The results of one run, by metric. */
 export type Measures = Record<string, number>;
 
-/** Calls per second, latencies in ms, CPU time per call in µs, and resident memory in MiB. */
-export type LoadMeasures = Record<"rate" | "p50" | "p99" | "cpu" | "rss", number>;
+/** Calls per second, latencies in ms, CPU time per call in µs, and memory in MiB. */
+export type LoadMeasures = Record<"rate" | "p50" | "p99" | "cpu" | "rss" | "unreclaimable", number>;
 
 export interface Session {
   /** The only member, or the first of the cluster. */
@@ -46,7 +46,10 @@ export async function withSession<T>(
   body: (session: Session) => Promise<T>,
 ): Promise<T> {
   const dir = makeRunDir(`bench-${command.label}`);
-  const tls = options.tls === undefined ? {} : { tls: options.tls, peerTls: () => options.tls! };
+  // If HTTP and gRPC share a TLS port, etcd serves gRPC through Go's slower HTTP server, and warns against that in
+  // production (server/embed/serve.go of etcd 3.7.4).
+  const tls =
+    options.tls === undefined ? {} : { tls: options.tls, peerTls: () => options.tls!, hasHttpPort: true };
   // The quota is enough for a million keys. The log level suppresses lines that only one of the two servers would
   // write.
   const extra = ["--quota-backend-bytes", `${8 * 1024 ** 3}`];
@@ -125,8 +128,16 @@ export async function etcdBenchmark(
       ? {}
       : { [secondP99]: measurement(/99% in .*99% in ([\d.e+-]+) secs/s) * 1000 }),
     cpu: (cpu * 1000) / count,
-    rss: memoryMb(session.server.pid, "VmHWM"),
+    ...memoryOf(session.server),
   };
+}
+
+/**
+ * The peak resident memory, and the current memory that the kernel cannot reclaim. Only the second is the same measure
+ * for both servers: the first includes the data that etcd maps, but not the data that Cairn reads from the page cache.
+ */
+export function memoryOf({ pid }: Server): Record<"rss" | "unreclaimable", number> {
+  return { rss: memoryMb(pid, "VmHWM"), unreclaimable: memoryMb(pid, "RssAnon") };
 }
 
 /** CPU milliseconds of all members together. */
@@ -161,35 +172,25 @@ export async function ownLoad(
     p50: result.latency.quantile(0.5),
     p99: result.latency.quantile(0.99),
     cpu: (cpu * 1000) / result.operations / share,
-    rss: memoryMb(session.server.pid, "VmHWM"),
+    ...memoryOf(session.server),
   };
 }
 
-/** Puts `count` keys, with `together` keys per transaction. If `together` is 1, each key gets its own revision. */
-export async function fill(
-  session: Session,
-  count: number,
-  valueBytes: number,
-  together = 100,
-): Promise<void> {
+/**
+ * Creates `count` keys as kube-apiserver does, one per transaction. Larger transactions would inflate etcd's memory,
+ * because it keeps its last 5,000 entries there (decision 180).
+ */
+export async function fill(session: Session, count: number, valueBytes: number, firstKey = 0): Promise<void> {
   const value = Buffer.alloc(valueBytes, "v");
-  const calls = Math.ceil(count / together);
-  const request = (n: number): Buffer => {
-    if (together === 1) return put(keyOf(n), value);
-    const puts = [];
-    for (let i = n * together; i < Math.min(count, (n + 1) * together); i++) puts.push(put(keyOf(i), value));
-    return txnOfPuts(puts);
-  };
   await fixedCount({
     targets: [session.target],
     connections: 20,
-    clients: together === 1 ? 500 : 20,
-    path: together === 1 ? paths.put : paths.txn,
-    request,
-    count: calls,
+    clients: 500,
+    path: paths.txn,
+    request: (n) => txnPut(keyOf(firstKey + n), value, 0),
+    count,
     onProgress: (done) => {
-      if (done % 100_000 === 0)
-        session.log(`${((done * together) / 1000).toFixed(0)}k keys of ${count / 1000}k`);
+      if (done % 100_000 === 0) session.log(`${done / 1000}k keys of ${count / 1000}k`);
     },
   });
 }

@@ -9,18 +9,17 @@ import { Cluster } from "../interop/lib/cluster.ts";
 import { readCommandLine } from "../interop/lib/command-line.ts";
 import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection, type Target } from "../interop/lib/load/connection.ts";
-import { fieldOf, numberField } from "../interop/lib/load/protobuf.ts";
-import { compact, paths, put, range, txnOfPuts } from "../interop/lib/load/requests.ts";
+import { countField, fieldOf, numberField } from "../interop/lib/load/protobuf.ts";
+import { compact, paths, put, range, txnPut } from "../interop/lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
 import { type Server, subject } from "../interop/lib/server.ts";
 import { until } from "../interop/lib/until.ts";
+import { cairnOnShippedNode } from "./shipped-node.ts";
 
 const GB = 1e9;
 const VALUE_BYTES = 5_000;
-/** A request must fit into a stream's initial flow-control window. */
-const PUTS_PER_TXN = 10;
 const NAMESPACES = 500;
 /** Every tenth object is updated, so that each file and each part of the index has rows to drop. */
 const UPDATE_STRIDE = 10;
@@ -28,6 +27,7 @@ const UPDATE_STRIDE = 10;
 const DISK_FACTOR = 1.7;
 const STEP_LIMIT_MS = 1_800_000;
 const PUT_PAUSE_MS = 20;
+const SUCCEEDED_FIELD = 2;
 const NOTHING = Buffer.alloc(0);
 const noise = randomBytes(1 << 20);
 
@@ -90,22 +90,29 @@ async function revisionOf(server: Server): Promise<number> {
   return fieldOf(fieldOf(reply, 1)!.bytes, 3)!.number;
 }
 
-/** Reuses one request buffer, because encoding each request would cost as much as the server's work. */
-async function putPods(server: Server, pods: number, pod: (n: number) => number): Promise<void> {
-  needDisk(server, pods * VALUE_BYTES * DISK_FACTOR);
-  const body = txnOfPuts(Array.from({ length: PUTS_PER_TXN }, () => put(podKey(0), podValue(0))));
-  const [keyAt, valueAt] = [body.indexOf(podKey(0)), body.indexOf(podValue(0))];
-  const request = (call: number): Buffer => {
-    for (let i = 0; i < PUTS_PER_TXN; i++) {
-      const n = pod(Math.min(pods - 1, call * PUTS_PER_TXN + i));
-      const at = (i * body.length) / PUTS_PER_TXN;
-      body.set(podKey(n), at + keyAt);
-      body.set(podValue(n), at + valueAt);
-    }
-    return body;
-  };
-  const [targets, count] = [[targetOf(server)], Math.ceil(pods / PUTS_PER_TXN)];
-  await fixedCount({ targets, connections: 4, clients: 96, path: paths.txn, request, count });
+/** The revision of each pod's last write, or 0 if the pod does not exist yet. */
+const podRevisions: number[] = [];
+
+/**
+ * Creates or updates pods as kube-apiserver does, one per transaction. Larger transactions would inflate etcd's memory,
+ * because it keeps its last 5,000 entries there (decision 180).
+ */
+async function putPods(server: Server, count: number, pod: (n: number) => number): Promise<void> {
+  needDisk(server, count * VALUE_BYTES * DISK_FACTOR);
+  let failed = 0;
+  await fixedCount({
+    targets: [targetOf(server)],
+    connections: 4,
+    clients: 96,
+    path: paths.txn,
+    count,
+    request: (n) => txnPut(podKey(pod(n)), podValue(pod(n)), podRevisions[pod(n)] ?? 0),
+    onReply: (n, reply) => {
+      if (countField(reply, SUCCEEDED_FIELD) === 0) failed++;
+      podRevisions[pod(n)] = fieldOf(fieldOf(reply, 1)!.bytes, 3)!.number;
+    },
+  });
+  assert.equal(failed, 0, "transactions did not succeed");
 }
 
 /** Records the duration of `work`, and the highest put latency that another client sees meanwhile. */
@@ -223,7 +230,7 @@ await runProgram(async () => {
     counts.every((count, i) => count >= (counts[i - 1] ?? 0) + UPDATE_STRIDE),
     "--sizes takes increasing sizes in GB, such as 1,8,20",
   );
-  const command = await subject(values.ours);
+  const command = values.ours === undefined ? cairnOnShippedNode([]) : await subject(values.ours);
   const extra = ["--quota-backend-bytes", `${Math.ceil(3 * sizes.at(-1)!) * GB}`];
   const cluster = await Cluster.start(makeRunDir("bench-size"), [command], { extra, logLevel: "error" });
   try {

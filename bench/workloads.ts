@@ -37,6 +37,8 @@ export const metrics: Readonly<Record<string, Metric>> = {
   listP99: { unit: "ms", lessIsBetter: true },
   load: { unit: "keys/s", lessIsBetter: false },
   restart: { unit: "s", lessIsBetter: true },
+  restartKilled: { unit: "s", lessIsBetter: true },
+  restartUnreclaimable: { unit: "MiB", lessIsBetter: true },
   restartRss: { unit: "MiB", lessIsBetter: true },
   snapshot: { unit: "s", lessIsBetter: true },
   compactionP99: { unit: "× of p99 outside", lessIsBetter: true },
@@ -141,7 +143,7 @@ function listWorkload(name: string, valueBytes: number, driver: "etcd" | "own"):
   return {
     name,
     run: async (session) => {
-      await fill(session, tenThousand, valueBytes, valueBytes > 512 ? 50 : 100);
+      await fill(session, tenThousand, valueBytes);
       if (driver === "own") {
         const request = range(keyPrefix, { end: keyPrefixEnd });
         return ownLoad(
@@ -246,7 +248,7 @@ export const workloads: readonly Workload[] = [
   rangeWorkload("range-1000-tls", many, "l", 60_000, { tls: true }),
   { name: "put-1000-tls-own", tls: true, run: ownPut },
   { name: "range-1000-tls-own", tls: true, run: (session) => ownRange(session, false) },
-  { name: "million", main: "rss", run: million },
+  { name: "million", main: "unreclaimable", run: million },
   {
     name: "cluster-put-1",
     members: 3,

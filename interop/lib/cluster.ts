@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly logLevel?: string;
   /** TLS for clients. */
   readonly tls?: Certificates;
+  /** Gives each member a port for HTTP, so that its client port serves only gRPC. */
+  readonly hasHttpPort?: boolean;
   /** TLS between members; none by default. */
   readonly peerTls?: (name: string) => Certificates | "auto";
   /** Starts a proxy on a member's advertised peer port, and returns the port to which it forwards. */
@@ -93,6 +95,7 @@ export class Cluster {
       ...(extra === undefined ? {} : { extra }),
       ...(logLevel === undefined ? {} : { logLevel }),
       ...(tls === undefined ? {} : { tls }),
+      ...(this.#options.hasHttpPort === true ? { httpPort: await freePort() } : {}),
       ...(peerTls === undefined ? {} : { peerTls: peerTls(name) }),
       ...(peerProxy === undefined ? {} : { peerListenPort: await peerProxy(peerPort) }),
       ...(network === undefined ? {} : { place: { ...(await network.add()), clients: network.exec } }),

@@ -45,6 +45,8 @@ export interface ServerOptions {
    * cluster ids.
    */
   readonly advertise?: { readonly client: string; readonly peer: string };
+  /** The port of `--listen-client-http-urls`. By default the client port serves HTTP too. */
+  readonly httpPort?: number;
   /** The port to listen on for peers, if a proxy listens on the advertised one. */
   readonly peerListenPort?: number;
   /** Omits the flags for peer URLs. The server then needs a `place`, because it uses port 2380. */
@@ -116,6 +118,11 @@ export class Server {
     return `${this.options.tls === undefined ? "http" : "https"}://${this.endpoint}`;
   }
 
+  get #httpUrl(): string {
+    const { httpPort } = this.options;
+    return httpPort === undefined ? this.clientUrl : this.clientUrl.replace(/:\d+$/, `:${httpPort}`);
+  }
+
   get peerUrl(): string {
     return this.#peerUrlWith(this.peerPort);
   }
@@ -148,6 +155,7 @@ export class Server {
     const advertisedPeer = advertise?.peer ?? this.peerUrl;
     const flags = ["--name", name, "--data-dir", dataDir, "--log-level", logLevel ?? "warn"];
     flags.push("--listen-client-urls", this.clientUrl);
+    if (this.options.httpPort !== undefined) flags.push("--listen-client-http-urls", this.#httpUrl);
     flags.push("--advertise-client-urls", advertise?.client ?? this.clientUrl);
     if (this.options.hasDefaultPeerUrls !== true)
       flags.push("--listen-peer-urls", listenPeer, "--initial-advertise-peer-urls", advertisedPeer);
@@ -259,17 +267,17 @@ export class Server {
   }
 
   /** The body of a page on the client port or on another URL of the server; empty if there is no response. */
-  async httpText(path: string, url = this.clientUrl): Promise<string> {
+  async httpText(path: string, url = this.#httpUrl): Promise<string> {
     return (await this.#http(`${url}${path}`)).text;
   }
 
   /** The value of each series of /metrics, by its name with labels. Empty if the server does not respond. */
-  async metrics(url = this.clientUrl): Promise<Record<string, number>> {
+  async metrics(url = this.#httpUrl): Promise<Record<string, number>> {
     return parseMetrics(await this.httpText("/metrics", url));
   }
 
   async httpStatus(path: string): Promise<number> {
-    return (await this.#http(`${this.clientUrl}${path}`)).status;
+    return (await this.#http(`${this.#httpUrl}${path}`)).status;
   }
 
   #http(url: string): Promise<HttpResponse> {

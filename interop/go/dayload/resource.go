@@ -2,6 +2,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
@@ -18,9 +19,10 @@ const (
 	watcherCount = 3
 	pageSize     = 500
 	// Enough for a short fill, but few enough that the fill does not determine peak memory.
-	fillCallers  = 8
-	fillBatch    = 20
+	fillCallers  = 32
 	eventWaitMax = 30 * time.Second
+	// kube-apiserver's default --request-timeout. The deadline travels with each call, and the server must watch it.
+	requestTimeout = time.Minute
 )
 
 // resource is one kind of object, with a client of its own as in kube-apiserver.
@@ -39,7 +41,8 @@ type object struct {
 	revision atomic.Int64
 }
 
-// newResource connects and writes the objects.
+// newResource connects and creates the objects as kube-apiserver does, one per transaction. Larger transactions
+// would inflate etcd's memory, because it keeps its last 5,000 entries there (decision 180).
 func newResource(config clientv3.Config, name string, count, valueBytes int) *resource {
 	r := &resource{
 		client:     must(kubernetes.New(config)),
@@ -50,24 +53,13 @@ func newResource(config clientv3.Config, name string, count, valueBytes int) *re
 	var group sync.WaitGroup
 	for caller := range fillCallers {
 		group.Go(func() {
-			for first := caller * fillBatch; first < count; first += fillCallers * fillBatch {
-				r.fill(first, min(fillBatch, count-first))
+			for i := caller; i < count; i += fillCallers {
+				r.objects[i].revision.Store(r.put(i, 0, clientv3.NoLease, 0))
 			}
 		})
 	}
 	group.Wait()
 	return r
-}
-
-func (r *resource) fill(first, count int) {
-	puts := make([]clientv3.Op, count)
-	for i := range puts {
-		puts[i] = clientv3.OpPut(r.key(first+i), string(r.value(0)))
-	}
-	revision := must(r.client.Txn(ctx).Then(puts...).Commit()).Header.Revision
-	for i := range puts {
-		r.objects[first+i].revision.Store(revision)
-	}
 }
 
 func (r *resource) key(i int) string {
@@ -83,6 +75,8 @@ func (r *resource) value(due time.Duration) []byte {
 }
 
 func (r *resource) put(i int, expected int64, lease clientv3.LeaseID, due time.Duration) int64 {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	options := kubernetes.PutOptions{GetOnFailure: expected != 0, LeaseID: lease}
 	response := must(r.client.OptimisticPut(ctx, r.key(i), r.value(due), expected, options))
 	if !response.Succeeded {
@@ -102,6 +96,8 @@ func (r *resource) update(n int, due time.Duration) {
 
 // get returns the revision of the store.
 func (r *resource) get(n int) int64 {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	i := n % len(r.objects)
 	acknowledged := r.objects[i].revision.Load()
 	response := must(r.client.Kubernetes.Get(ctx, r.key(i), kubernetes.GetOptions{}))
@@ -112,6 +108,8 @@ func (r *resource) get(n int) int64 {
 }
 
 func (r *resource) list() {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	options := kubernetes.ListOptions{Limit: pageSize}
 	for seen := 0; seen < len(r.objects); {
 		page := must(r.client.List(ctx, r.prefix, options))

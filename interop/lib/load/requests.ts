@@ -58,7 +58,7 @@ function ifUnchanged(key: Buffer, revision: number, operation: Buffer): Buffer {
   return message(bytesField(1, compare), bytesField(2, operation), ...failure);
 }
 
-/** A transaction of plain puts, to fill a store quickly. */
+/** A transaction of plain puts. */
 export function txnOfPuts(puts: readonly Buffer[]): Buffer {
   return message(...puts.map((one) => bytesField(2, bytesField(2, one))));
 }
