@@ -1,10 +1,12 @@
 // Locks a bbolt file in the same way as etcd, which holds an exclusive flock while it runs. Node has no
 // flock, so flock(1) is run with the open file as descriptor 3; the lock belongs to the open file and
-// outlives that command. macOS takes the same lock as it opens the file. On Windows, or if flock(1) is missing, the
-// state is "unknown", and the user must make sure that no etcd is running. The file is never written to.
+// outlives that command. macOS takes the same lock as it opens the file. On Windows, or if flock(1) is missing, a
+// holder is seen only where the system shows it. Otherwise the state is "unknown", and the user must make sure that no
+// etcd is running. The file is never written to.
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { type LockMode, openLocking, openUnlessHeld } from "./locking-open.ts";
+import { readText } from "./read-text.ts";
 
 export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Promise<void> };
 
@@ -24,12 +26,22 @@ export function tryLockDatabase(path: string, mode: LockMode): DatabaseLock | un
   if (isLocked) return { state: "locked", unlock: async () => fs.closeSync(fd) };
   const flags = mode === "shared" ? "-sn" : "-xn";
   const result = spawnSync("flock", [flags, "3"], { stdio: ["ignore", "ignore", "ignore", fd] });
-  if (result.error === undefined && result.status === FLOCK_HELD) {
+  if (result.error === undefined ? result.status === FLOCK_HELD : isFlocked(fd)) {
     fs.closeSync(fd);
     return undefined;
   }
   const state = result.error === undefined && result.status === 0 ? "locked" : "unknown";
   return { state, unlock: async () => fs.closeSync(fd) };
+}
+
+/** Whether Linux lists an exclusive flock on the open file. It lists only the locks of this PID namespace. */
+export function isFlocked(fd: number): boolean {
+  const { dev, ino } = fs.fstatSync(fd, { bigint: true });
+  const [major, minor] = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
+  const file = ` ${[major, minor].map((part) => part.toString(16).padStart(2, "0")).join(":")}:${ino} `;
+  return readText("/proc/locks")
+    .split("\n")
+    .some((line) => /^\d+: FLOCK +ADVISORY +WRITE /.test(line) && line.includes(file));
 }
 
 /** Node can neither take nor see bbolt's lock on Windows, but it sees the lock of a Cairn member. */

@@ -110,3 +110,28 @@ test(
     await (await lock).unlock();
   },
 );
+
+test("on Linux, a process without flock(1) and one with it exclude each other", IMITATION, async () => {
+  const { PATH } = process.env;
+  const withoutFlock = async <T>(use: () => T): Promise<Awaited<T>> => {
+    process.env["PATH"] = "/nonexistent";
+    try {
+      return await use();
+    } finally {
+      process.env["PATH"] = PATH;
+    }
+  };
+  const path = join(temporaryDirectory(), "LOCK");
+  // etcd holds the same kind of lock on its database.
+  const flocked = await lockFile(path);
+  assert.equal(await withoutFlock(() => tryLockDatabase(path, "shared")), undefined);
+  await assert.rejects(
+    withoutFlock(() => lockFile(path)),
+    HELD,
+  );
+  await flocked.unlock();
+  const socket = await withoutFlock(() => lockFile(path));
+  await assert.rejects(lockFile(path), HELD);
+  await socket.unlock();
+  await (await lockFile(path)).unlock();
+});

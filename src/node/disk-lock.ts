@@ -9,11 +9,13 @@ import * as fs from "node:fs";
 import { createServer } from "node:net";
 import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
-import { tryLockDatabase } from "./database-lock.ts";
+import { isFlocked, tryLockDatabase } from "./database-lock.ts";
 import { openLocking, openUnlessHeld } from "./locking-open.ts";
 
 type Lock = { unlock(): Promise<void> };
 
+/** A lock file has this size once it was locked with a socket. Unlike content, a size needs no space on a full disk. */
+const SOCKET_MARK_BYTES = 1;
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
 /**
@@ -67,10 +69,30 @@ async function tryLock(path: string): Promise<Lock | undefined> {
   if (opened === undefined) return undefined;
   const { fd, isLocked } = opened;
   const outcome = isLocked ? "locked" : tryFlock(fd);
-  if (outcome === "locked") return { unlock: async () => fs.closeSync(fd) };
-  if (outcome === "missing") return await lockAbstractSocket(path, fd);
+  if (outcome === "missing") return await lockWithoutFlock(path, fd);
+  if (outcome === "locked") {
+    // Any user can reserve a socket's name, so a member depends on it only in a directory where one was used before.
+    const wasSocket = !isLocked && fs.fstatSync(fd).size === SOCKET_MARK_BYTES;
+    return wasSocket ? await lockAbstractSocket(path, fd) : { unlock: async () => fs.closeSync(fd) };
+  }
   fs.closeSync(fd);
   return undefined;
+}
+
+/**
+ * Marks the file before it looks for a flock. A process with flock(1) looks for the mark after it has locked, so at least
+ * one of the two sees the other.
+ */
+async function lockWithoutFlock(path: string, fd: number): Promise<Lock> {
+  const lock = await lockAbstractSocket(path, fd);
+  try {
+    fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
+    if (isFlocked(fd)) throw held(path);
+    return lock;
+  } catch (error) {
+    await lock.unlock();
+    throw error;
+  }
 }
 
 /** Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member. */
