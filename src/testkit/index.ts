@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { Clients } from "./clients.ts";
 import { Cluster } from "./cluster.ts";
 import { faultsOf } from "./faults.ts";
-import { checkOptions, planHosts } from "./plan.ts";
+import { checkMemberCount, checkOptions, planHosts } from "./plan.ts";
 import type { Cairn, CairnOptions } from "./types.ts";
 
 export type { Cairn, CairnMember, CairnOptions, Faults, RefuseWritesOptions } from "./types.ts";
@@ -33,6 +33,7 @@ export type { Cairn, CairnMember, CairnOptions, Faults, RefuseWritesOptions } fr
 export async function startCairn(options: CairnOptions = {}): Promise<Cairn> {
   checkOptions(options);
   const { storage, dataDir, time } = options;
+  if (dataDir !== undefined) await checkMemberCount(dataDir, options.members);
   const temporary =
     storage === "disk" && dataDir === undefined ? await mkdtemp(join(tmpdir(), "cairn-test-")) : undefined;
   const cluster = new Cluster(planHosts(options, dataDir ?? temporary), time !== "manual");

@@ -66,6 +66,12 @@ test("dataDir is locked and kept, and a server on it advertises its chosen port"
   assert.deepEqual(await advertised(endpoint).finally(() => server.close()), [endpoint]);
 });
 
+test("a dataDir is refused for another number of members", async (t) => {
+  const dataDir = temporaryDirectory();
+  await (await started(t, { dataDir })).cairn.close();
+  await assert.rejects(startCairn({ dataDir, members: 3 }), /members: 1, not 3/);
+});
+
 test("of two clusters that start on a new dataDir at once, one is refused because of the lock", async (t) => {
   const dataDir = temporaryDirectory();
   const results = await Promise.allSettled([started(t, { dataDir }), started(t, { dataDir })]);

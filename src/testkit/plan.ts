@@ -1,4 +1,5 @@
 // Turns the options of startCairn into the configuration of each member, and rejects those that cannot work.
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { newCluster } from "../member/membership/initial-cluster.ts";
 import { nodeDigest } from "../node/digest.ts";
@@ -27,6 +28,18 @@ export function checkOptions({ members, storage, time, dataDir, flags }: CairnOp
   throw new TypeError(
     `${reserved}: startCairn chooses names, addresses and directories, and does not support TLS; use embed() of "cairnd" for those`,
   );
+}
+
+/** New members beside the stored ones would form a second cluster, and too few would wait for a quorum forever. */
+export async function checkMemberCount(dataDir: string, members = 1): Promise<void> {
+  // The members report a directory that cannot be read.
+  const names = await readdir(dataDir).catch(() => []);
+  const stored = names.filter((name) => /^member-\d$/.test(name)).length;
+  // An even number is a cluster whose first start is in progress, or one whose member a test has wiped.
+  if (stored % 2 === 1 && stored !== members)
+    throw new RangeError(
+      `${dataDir} has the data of a cluster with members: ${stored}, not ${members}. Use that number, or an empty directory`,
+    );
 }
 
 export function checkChoice<T>(name: string, value: T | undefined, choices: readonly T[]): void {
