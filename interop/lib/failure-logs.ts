@@ -1,8 +1,18 @@
 // Keeps the logs of a case that fails. Cases delete their directories before anybody knows the outcome, so each log is
 // linked elsewhere first, and the links are deleted if the case passes.
 import { AsyncLocalStorage } from "node:async_hooks";
-import { type Dirent, existsSync, linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import {
+  copyFileSync,
+  type Dirent,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
 
 /** Logs lie beside data directories. Deeper levels hold data, or whole installations. */
@@ -58,7 +68,9 @@ function linkLogs(directory: string, prefix: string, depth: number): void {
     if (entry.isDirectory() && depth > 1) linkLogs(path, name, depth - 1);
     if (!entry.isFile() || !entry.name.endsWith(".log")) continue;
     try {
-      linkSync(path, keptPath(name)!);
+      // A link costs no time, however long the log is, but cannot leave its file system.
+      const target = keptPath(name)!;
+      (statSync(path).dev === statSync(dirname(target)).dev ? linkSync : copyFileSync)(path, target);
     } catch (error) {
       keepLog(`${name}.missing`, errorText(error));
     }

@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { keepLogsOf } from "./failure-logs.ts";
 import { makeRunDir, removeRunDir } from "./paths.ts";
 import { mustRun } from "./process/command.ts";
 
@@ -23,6 +24,7 @@ export async function withVolume(
     await body(volume);
   } finally {
     process.off("exit", detach);
+    keepLogsOf(dir);
     detach();
     removeRunDir(dir);
   }

@@ -5,7 +5,7 @@ import { randomInt } from "node:crypto";
 import { statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { runStage, summary } from "./runner.mjs";
+import { runStage, stopSteps, summary } from "./runner.mjs";
 import { stages } from "./stages.mjs";
 
 const describe = ({ name, about, needs }) =>
@@ -58,6 +58,7 @@ if (unknown !== undefined) refuse(`There is no stage "${unknown}".`);
 process.chdir(fileURLToPath(new URL("../..", import.meta.url)));
 if (seed !== 1) console.log(`seed ${seed}`);
 install();
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => stopSteps(signal));
 const results = [];
 for (const stage of all)
   if (names.length === 0 || names.includes(stage.name)) results.push(await runStage(stage, console.log));

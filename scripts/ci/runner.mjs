@@ -8,12 +8,15 @@ const CASE = /^(?:ok|FAILED|slow) +(\S.*) \((\d+\.\d) s\)$/;
 const REPLAY = /^ +replay: (.*)$/;
 const SLOWEST = 10;
 
+const running = new Set();
+let isStopped = false;
+
 /**
  * @typedef {object} Result
  * @property {string} name
  * @property {"passed" | "FAILED" | "not run"} outcome
  * @property {number} seconds
- * @property {string} [why] Why the stage was not run.
+ * @property {string} [why] Why the stage did not run to its end.
  * @property {{ name: string, seconds: number }[]} cases
  * @property {string[]} replays For each failure, the command that repeats it.
  */
@@ -37,14 +40,28 @@ export async function runStage({ name, setup, steps, cannotRun }, print) {
   return { ...result, seconds: (performance.now() - started) / 1000 };
 }
 
+/** Passes a signal on to the running steps. They count as failed, and so does everything that has not begun. */
+export function stopSteps(signal) {
+  isStopped = true;
+  for (const { pid } of running) process.kill(-pid, signal);
+}
+
 async function runStep(command, result, print) {
+  if (isStopped) {
+    result.outcome = "FAILED";
+    result.why = "interrupted";
+    return;
+  }
   print(`\n== ${result.name}: ${command}`);
   // With CI set, a test that skips itself fails, and so does a case that cannot run.
   const child = spawn(command, {
     shell: true,
+    // A process group of its own lets `stopSteps` reach everything that the step has started.
+    detached: true,
     env: { ...process.env, CI: "true" },
     stdio: ["ignore", "pipe", "inherit"],
   });
+  running.add(child);
   const replays = new Set();
   createInterface({ input: child.stdout }).on("line", (line) => {
     print(line);
@@ -54,6 +71,7 @@ async function runStep(command, result, print) {
     if (replay !== undefined) replays.add(replay);
   });
   const code = await new Promise((resolve) => child.on("error", () => resolve(1)).on("close", resolve));
+  running.delete(child);
   if (code === 0) return;
   result.outcome = "FAILED";
   // A test that failed on another version of Node may pass on this one.
@@ -79,7 +97,7 @@ export function summary(results) {
     .sort((a, b) => b.seconds - a.seconds)
     .slice(0, SLOWEST)
     .map(({ stage, name, seconds }) => `${duration(seconds).padStart(11)}  ${stage}: ${name}`);
-  const replays = results.flatMap(({ replays }) => replays.map((command) => `  ${command}`));
+  const replays = results.flatMap(({ replays }) => replays.map((command) => `  CI=true ${command}`));
   const count = (wanted) => results.filter(({ outcome }) => outcome === wanted).length;
   const notRun = count("not run") > 0 ? `, ${count("not run")} not run` : "";
   return [
