@@ -96,7 +96,7 @@ export function summary(results) {
     .flatMap(({ name: stage, cases }) => cases.map((one) => ({ ...one, stage })))
     .sort((a, b) => b.seconds - a.seconds)
     .slice(0, SLOWEST)
-    .map(({ stage, name, seconds }) => `${duration(seconds).padStart(11)}  ${stage}: ${name}`);
+    .map(({ stage, name, seconds }) => `${duration(seconds).padStart(11)}  ${stage.padEnd(13)}${name}`);
   const replays = results.flatMap(({ replays }) => replays.map((command) => `  CI=true ${command}`));
   const count = (wanted) => results.filter(({ outcome }) => outcome === wanted).length;
   const notRun = count("not run") > 0 ? `, ${count("not run")} not run` : "";

@@ -61,14 +61,14 @@ export function stages(seed) {
     {
       name: "interop",
       about: "the short interop cases, with real clients, etcd and kube-apiserver",
-      needs: "root, Debian, Go, micromamba",
+      needs: "root, Debian 12, Go, micromamba",
       setup: [".ci/tools interop", "node dist/interop/peers.js"],
       steps: [`node dist/interop/run.js --quick --jobs 2 --seed ${seed} --except ${NODES}`],
     },
     {
       name: "nodes",
       about: "real kubeadm nodes: init, two joins and a restore",
-      needs: "root, Debian, Go, micromamba, cgroup v1",
+      needs: "root, Debian 12, Go, micromamba, cgroup v1",
       cannotRun: () =>
         existsSync("/sys/fs/cgroup/cgroup.controllers")
           ? "the nodes need cgroup v1, and this host has only cgroup v2"

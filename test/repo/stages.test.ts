@@ -32,7 +32,7 @@ test("the steps and stages after a failure run, and the summary repeats the fail
   );
   for (const line of ["third", "fourth"]) assert.ok(printed.includes(line));
   assert.match(closing, /^one +FAILED .*\ntwo +passed /m);
-  assert.match(closing, /1 min 15 s {2}one: second\n +2 s {2}one: first\n/);
+  assert.match(closing, /1 min 15 s {2}one +second\n +2 s {2}one +first\n/);
   assert.ok(closing.endsWith(`To repeat each failure:\n  CI=true ${failing}\n\nstages: 1 passed, 1 failed`));
 });
 
