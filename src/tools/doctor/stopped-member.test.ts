@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { findMembers } from "../host/settings/discovery.ts";
+import { startBlockersOf } from "../host/settings/hazards.ts";
 import { localMembers } from "./collect/local-members.ts";
-import { startBlockersOf } from "./collect/start-blockers.ts";
 import { exitsOf } from "./logs/exits.ts";
 
 const PODS = "/etc/kubernetes/manifests";

@@ -16,6 +16,7 @@ import {
 import { deviceOf, mountOf } from "../../../node/host/mounts.ts";
 import { descriptors, pathInside } from "../../../node/host/processes.ts";
 import { isAt } from "../../host/settings/client-access.ts";
+import { startBlockersOf } from "../../host/settings/hazards.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
 import type { Flags, LogSource } from "../../host/settings/member-settings.ts";
 import { apiServerFlags } from "../../host/settings/static-pods.ts";
@@ -30,7 +31,6 @@ import { supervisorOf } from "./local-target.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./member-log.ts";
 import type { Stored } from "./peers.ts";
 import { findSnapshots } from "./snapshots.ts";
-import { startBlockersOf } from "./start-blockers.ts";
 import { containerOf } from "./static-pods.ts";
 import { gapOf } from "./why.ts";
 

@@ -81,6 +81,7 @@ export function merged(members: readonly MemberSettings[]): MemberSettings[] {
       return {
         ...member,
         flags,
+        nextFlags: member.flags,
         pid,
         hostPath,
         isAssumed: false,

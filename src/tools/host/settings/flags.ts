@@ -43,11 +43,11 @@ export function flagsIn(args: readonly string[]): Record<string, string> {
   return flags;
 }
 
-/** `ETCD_DATA_DIR` → `data-dir`. */
+/** `ETCD_DATA_DIR` → `data-dir`. Like etcd, it ignores an empty variable. */
 export function flagsOfVariables(variables: Flags): Record<string, string> {
   return Object.fromEntries(
     Object.entries(variables)
-      .filter(([name]) => name.startsWith("ETCD_"))
+      .filter(([name, value]) => name.startsWith("ETCD_") && value !== "")
       .map(([name, value]) => [
         name
           .replace(/^ETCD_/, "")

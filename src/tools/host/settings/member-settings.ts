@@ -34,6 +34,8 @@ export type MemberSettings = {
   readonly source: string;
   /** The flags as the member receives them. Paths may be relative, or refer to its container. */
   readonly flags: Flags;
+  /** For a running member, the flags that its manifest or unit has now. */
+  readonly nextFlags?: Flags;
   /** Absolute paths as this process sees them. `walDirectory` is "" without a --wal-dir. */
   readonly dataDirectory: string;
   readonly walDirectory: string;

@@ -1,5 +1,6 @@
 // Findings about the integrity of the data: members that differ, a store that was emptied, a revision that went back,
 // and risky settings.
+import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { compareHashes } from "../../corrupt-member.ts";
 import { evidence } from "../../evidence.ts";
@@ -23,12 +24,6 @@ const RACE_REVISIONS = 20;
 const BUMPED_REVISION = 1_000_000_000;
 /** After this time, the old cluster's clients have been restarted or have exited. */
 const RECENT_SECONDS = 86_400;
-
-const UNSAFE_FLAGS: readonly (readonly [flag: string, isOn: boolean, severity: Severity, why: string])[] = [
-  ["unsafe-no-fsync", true, "critical", "a power failure loses writes that were acknowledged"],
-  ["force-new-cluster", true, "critical", "its next start removes all other members from the cluster"],
-  ["strict-reconfig-check", false, "warning", "a membership change may cost the quorum"],
-];
 
 export const dataFindings: readonly Finding[] = [
   {
@@ -84,16 +79,14 @@ export const dataFindings: readonly Finding[] = [
       if (node === undefined) return verdictOf(["no member's flags: run the doctor on a member's machine"]);
       const { flags, memberName: name } = node;
       return verdictOf(
-        UNSAFE_FLAGS.filter(([flag, isOn]) => flag in flags && (flags[flag] !== "false") === isOn).map(
-          ([flag, isOn, severity, why]) => ({
-            severity,
-            subject: name,
-            summary: `${name} runs with --${flag}${isOn ? "" : "=false"}: ${why}`,
-            evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
-            fix: [{ text: `remove --${flag} from its flags, before anything restarts it.`, on: name }],
-            verify: "cairn doctor   # without data.unsafe-flags",
-          }),
-        ),
+        unsafeFlagsOf(flags).map(({ flag, isOn, severity, why }) => ({
+          severity,
+          subject: name,
+          summary: `${name} runs with --${flag}${isOn ? "" : "=false"}: ${why}`,
+          evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
+          fix: [{ text: `remove --${flag} from its flags, before anything restarts it.`, on: name }],
+          verify: "cairn doctor   # without data.unsafe-flags",
+        })),
       );
     },
   },

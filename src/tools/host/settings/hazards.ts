@@ -1,15 +1,50 @@
-// Checks what a start needs against the machine as it is now. A file that this user may not read is not a start blocker.
-import { statSync } from "node:fs";
+// What is known to be wrong with a member's settings: dangerous flags, and what a start needs and the machine lacks. The
+// doctor reports these, and the commands refuse because of them. A file that this user may not read is not a blocker.
+import { realpathSync, statSync } from "node:fs";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { hostProcesses } from "../../../node/host/processes.ts";
-import { keyPairProblem } from "../../host/settings/client-access.ts";
-import { MachineFiles } from "../../host/settings/machine-files.ts";
-import type { StartFault } from "../observation.ts";
-import type { LocalMember } from "./local-members.ts";
+import { keyPairProblem } from "./client-access.ts";
+import { MachineFiles } from "./machine-files.ts";
+import type { Defect, Flags, MemberSettings } from "./member-settings.ts";
 
-export function startBlockersOf(member: LocalMember, dataDirectory: string, root: string): StartFault[] {
-  if (member.distribution === undefined) return [];
+type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
+
+export type Blocker = Omit<Defect, "reason"> & {
+  readonly reason: Defect["reason"] | "mount" | "kubelet" | "certificate" | "permission";
+};
+
+/** `isOn` is the dangerous value. A critical flag keeps the commands from starting the member. */
+const UNSAFE_FLAGS = [
+  {
+    flag: "unsafe-no-fsync",
+    isOn: true,
+    severity: "critical",
+    why: "a power failure loses writes that were acknowledged",
+  },
+  {
+    flag: "force-new-cluster",
+    isOn: true,
+    severity: "critical",
+    why: "its next start removes all other members from the cluster",
+  },
+  {
+    flag: "strict-reconfig-check",
+    isOn: false,
+    severity: "warning",
+    why: "a membership change may cost the quorum",
+  },
+] as const;
+
+export function unsafeFlagsOf(flags: Flags): (typeof UNSAFE_FLAGS)[number][] {
+  // Go and YAML accept several spellings of false.
+  return UNSAFE_FLAGS.filter(
+    ({ flag, isOn }) => flag in flags && /^(false|f|0|no|off)$/i.test(flags[flag]!) !== isOn,
+  );
+}
+
+export function startBlockersOf(member: LocalMember, dataDirectory: string, root: string): Blocker[] {
   const files = new MachineFiles(root);
+  if (member.distribution === undefined) return missingMounts(dataDirectory, files);
   const hasKubelet =
     member.unit === "kubelet.service" && root === "" && files.exists("/var/lib/kubelet/pods");
   const isAlone =
@@ -33,12 +68,16 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
   ];
 }
 
-function missingMounts(directory: string, files: MachineFiles): StartFault[] {
+function missingMounts(directory: string, files: MachineFiles): Blocker[] {
+  // The data directory is often a link to a volume.
+  const real = files.attempt(directory, () => realpathSync(files.root + directory).slice(files.root.length));
   return [...(files.text("/etc/fstab") ?? "").matchAll(/^[^#\s]+[ \t]+(\/\S+?)\/?[ \t]/gm)]
     .map(([, path]) => path!)
-    .filter((path) => `${directory}/`.startsWith(`${path}/`))
+    .filter((path) => [directory, real].some((each) => `${each}/`.startsWith(`${path}/`)))
     .filter(
-      (path) => mountOf(files.root + path)?.mountPoint === mountOf(`${files.root}${path}/..`)?.mountPoint,
+      (path) =>
+        !files.exists(path) ||
+        mountOf(files.root + path)?.mountPoint === mountOf(`${files.root}${path}/..`)?.mountPoint,
     )
     .map((path) => ({
       reason: "mount",
@@ -47,7 +86,7 @@ function missingMounts(directory: string, files: MachineFiles): StartFault[] {
     }));
 }
 
-function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFiles): StartFault[] {
+function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFiles): Blocker[] {
   return ["", "peer-"].flatMap((prefix) => {
     if (!flags[`listen-${prefix || "client-"}urls`]?.includes("https:")) return [];
     const paths = ["cert-file", "key-file", "trusted-ca-file"]
@@ -63,7 +102,7 @@ function tlsFaults({ flags, hostPath = String }: LocalMember, files: MachineFile
   });
 }
 
-function wrongOwner(user: string | undefined, directory: string, files: MachineFiles): StartFault[] {
+function wrongOwner(user: string | undefined, directory: string, files: MachineFiles): Blocker[] {
   const uid = Number(
     files
       .text("/etc/passwd")
