@@ -3,12 +3,12 @@
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { orProblem } from "../../../src/tools/host/procedure/survey.ts";
+import { orProblem } from "../../../src/tools/host/cluster/ask.ts";
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
 import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
 import { treeOf } from "../../lib/format-fixtures.ts";
-import { type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
+import { describing, type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
 import { needsRootAnd } from "../../lib/process/client-program.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
@@ -152,6 +152,46 @@ function restoresTwiceAtOnce(command: ServerCommand): Promise<void> {
       `one of the restores fails:\n${texts}`,
     );
     match(texts, /serves another cluster|must be stopped before a restore/, "the reason");
+  });
+}
+
+/** As etcd's own guide teaches. Without a supervisor, no command sees the others after their start. */
+function restoresEverywhereByHand(command: ServerCommand): Promise<void> {
+  return withThree(command, async ({ a, b, c }) => {
+    await Promise.all([a, b, c].map(({ server }) => server.stop()));
+    const restore = ({ server }: ClusterMember, ...more: string[]) =>
+      runCommand([
+        ownProgram("cairn"),
+        "restore",
+        "--from-member",
+        "--apply",
+        ...describing(server),
+        ...more,
+      ]);
+    const results = [await restore(a), await restore(b), await restore(c)];
+    equal(
+      results.map(({ code }) => code),
+      [0, 1, 1],
+      "the exit codes",
+    );
+    check(!results[0]!.stdout.includes("Nothing will be lost"), "the stopped members were not compared");
+    match(results[1]!.stdout, /^Next, on m2: cairn restore .*--only-here$/m, "the way on");
+    equal((await restore(b, "--only-here")).code, 0, "the confirmed restore");
+  });
+}
+
+/** The start command adds a flag that no file of settings shows, so only the result can reveal it. */
+function checksResult(command: ServerCommand): Promise<void> {
+  return withThree(command, async ({ a, b, c, run, apply }) => {
+    await Promise.all([a, b, c].map(({ server }) => server.stop()));
+    match(await apply(a, "member start"), /Kept \S+member\.before-start-/, "a start without a witness");
+    await apply(b, "member start");
+    const text = await apply(c, "member start");
+    check(!text.includes("Keep a copy"), `the cluster has the data of m3:\n${text}`);
+    a.server.more = ["--force-new-cluster"];
+    const restart = await run(a, "member restart --apply");
+    match(restart.text, /^Error: (the result is not as planned|m1 exits after its start)/m, "the restart");
+    equal(restart.code, 1, "its exit code");
   });
 }
 
@@ -452,6 +492,8 @@ export const membershipCases: readonly Case[] = [
   ...onBoth("a join that is killed in any step can be repeated", continuesJoin),
   ...onBoth("commands that would lose the quorum or split the cluster are refused", refusesMistakes),
   ...onBoth("restores on two nodes at once do not both succeed", restoresTwiceAtOnce),
+  ...onBoth("a restore on every node, started by hand, succeeds on one", restoresEverywhereByHand, "etcd"),
+  ...onBoth("a start keeps a copy of unseen data, and a wrong result is an error", checksResult),
   ...onBoth("members that were restored separately do not pass as one cluster", noticesTwins),
   ...onBoth("a join replaces a corrupt member and clears its alarm", clearsAlarm),
   ...onBoth("a member with a --wal-dir joins a cluster with authentication", joinsWithWalAndAuth),

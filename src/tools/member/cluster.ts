@@ -1,37 +1,31 @@
 // What the `cairn member` commands need to know about the cluster around the local member, and the calls that change
 // it. A command never chooses between two clusters that both serve.
+
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
-import { hexId } from "../../core/cluster/ids.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { readHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
+import { metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
+import {
+  describePeers,
+  type Listed,
+  nameOf,
+  numericId,
+  type Peer,
+  publicUrl,
+  sharesUrl,
+} from "../host/cluster/peer.ts";
+import { type Cluster, clusterOf, isLeader, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { membersBehind, probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { refuseReplica } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+import { storedIn } from "../host/procedure/local-data.ts";
 import { type Next, type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { isLocal, listedOf, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
-import {
-  describePeers,
-  endpointsBehind,
-  type Listed,
-  memberAt,
-  metricsAt,
-  nameOf,
-  orProblem,
-  type Peer,
-  probe,
-  sharesUrl,
-  votersOf,
-  withClient,
-} from "../host/procedure/survey.ts";
 
-/** A cluster that has a quorum, as one of its voters reports it. */
-export type Serving = {
-  readonly id: bigint;
-  readonly members: readonly Listed[];
-  /** The member through which it is reached. */
-  readonly via: Peer;
+export type Serving = Cluster & {
   readonly call: <T>(use: (client: ServiceClient) => Promise<T>) => Promise<T>;
 };
 
@@ -40,23 +34,21 @@ export type Surroundings = {
   readonly others: readonly Peer[];
 };
 
-const NEEDS_LOGIN = /user name is empty|permission denied|authentication failed/;
-
 /** Surveys the cluster and prints its members. The data directory is read only if the local member does not serve. */
 export async function lookAround(procedure: Procedure, facts?: DirectoryFacts): Promise<Surroundings> {
   const { local, access, print } = procedure;
   const isServing = facts === undefined && (await probe(listedOf(local), access)).members !== undefined;
-  const stored = isServing ? [] : ((facts ?? (await inspectDirectory(local))).members ?? []);
+  const stored = isServing ? [] : storedIn(facts ?? (await inspectDirectory(local))).members;
   // After an interrupted join, only the marker file still knows the other members.
   const marker = await readHealMarker(nodeDisk(), local.dataDirectory).catch(() => undefined);
-  const behind = await endpointsBehind(marker?.others ?? [], access);
-  const peers = await surveyCluster(procedure, [...stored, ...behind.map(memberAt)]);
+  const behind = await membersBehind(marker?.others ?? [], access);
+  const peers = await surveyCluster(procedure, [...stored, ...behind]);
   for (const line of describePeers(peers)) print(line);
   // Such a member would otherwise count as one without a quorum.
-  const denied = peers.find(({ problem }) => NEEDS_LOGIN.test(problem ?? ""));
+  const denied = peers.find(({ failure }) => failure?.kind === "login");
   if (denied !== undefined && !peers.some(({ state }) => state === "serving"))
     throw new Refusal(
-      `${nameOf(denied)} has authentication enabled (${denied.problem}): give a user with the root role in --user. Nothing was changed`,
+      `${nameOf(denied)} has authentication enabled (${denied.failure!.text}): give a user with the root role in --user`,
       procedure.again(...(procedure.invocation.flags.changed("user") ? [] : ["--user=root"])),
     );
   return {
@@ -70,43 +62,20 @@ export function servingCluster(
   { endpoints, access, again }: Procedure,
   peers: readonly Peer[],
 ): Serving | undefined {
-  const voters = peers.filter(({ state, members }) => state === "serving" && members !== undefined);
-  const named = voters.filter(({ clientUrls, endpoint }) => sharesUrl([endpoint!, ...clientUrls], endpoints));
-  const candidates = named.length > 0 ? named : voters;
-  const [via] = candidates.toSorted((a, b) => Number(isLeader(b)) - Number(isLeader(a)));
-  if (via === undefined) return undefined;
-  const id = via.status!.header!.clusterId;
-  const cluster = { id, members: via.members!, via };
-  const stranger = candidates.find(
-    (peer) => !belongsTo(peer, cluster) || (peer !== via && peer.id === via.id),
-  );
-  if (stranger !== undefined)
+  const named = peers.filter((peer) => sharesUrl(peer.endpoints ?? [], endpoints));
+  const cluster = clusterOf(named) ?? clusterOf(peers);
+  if (cluster === undefined) return undefined;
+  const { via, strangers } = cluster;
+  if (strangers.length > 0)
     throw new Refusal(
-      `${nameOf(via)} and ${nameOf(stranger)} serve different clusters. Find out which one has the right data, and name only its members in --endpoints. Nothing was changed`,
+      `${nameOf(via)} and ${nameOf(strangers[0]!)} serve different clusters. Find out which one has the right data, and name only its members in --endpoints`,
       { on: again().on, command: "cairn doctor" },
     );
   return { ...cluster, call: (use) => withClient(access, via.endpoint!, use) };
 }
 
-/** Equal ids are not enough: members that were bootstrapped again from the same flags get the same ids. */
-export function belongsTo(
-  { status, members }: Peer,
-  cluster: Pick<Serving, "id" | "members" | "via">,
-): boolean {
-  return (
-    status?.header?.clusterId === cluster.id &&
-    cluster.members.some(({ id }) => id === status.header!.memberId) &&
-    (members?.some(({ id }) => id === cluster.via.id) ?? true)
-  );
-}
-
-export function isLeader({ status }: Peer): boolean {
-  return status !== undefined && status.leader === status.header!.memberId;
-}
-
-/** The voters among `peers` that serve in this cluster. */
-export function servingVoters(peers: readonly Peer[], cluster: Serving): Peer[] {
-  return peers.filter((peer) => peer.state === "serving" && !peer.isLearner && belongsTo(peer, cluster));
+export function allPeers({ own, others }: Surroundings): Peer[] {
+  return own === undefined ? [...others] : [own, ...others];
 }
 
 export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Serving): boolean {
@@ -129,13 +98,13 @@ export function waysToQuorum({ there, local }: Procedure, others: readonly Peer[
  */
 export function needsOf({ there, local }: Procedure, others: readonly Peer[]): Next[] {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
-  const listed = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
-  const endpoint = local.clientUrls[0] === undefined ? "" : ` --endpoints=${local.clientUrls[0]}`;
-  const known = listed.flatMap((peer) => {
+  const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
+  const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
+  const known = current.flatMap((peer) => {
     if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
     return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
   });
-  const isUnexplained = listed.some(({ state }) => state === "waiting" || state === "unreachable");
+  const isUnexplained = current.some(({ state }) => state === "waiting" || state === "unreachable");
   return known.length === 0 && isUnexplained ? [{ on: local.name, command: "cairn doctor" }] : known;
 }
 
@@ -167,11 +136,11 @@ export async function change<T>(
 export function removeStep({ access }: Procedure, cluster: Serving, member: Listed): Step {
   const { timeoutMillis } = access;
   return {
-    text: `Remove member ${hexId(member.id)} (${member.name || "never started"}) from the cluster.`,
+    text: `Remove member ${member.id} (${member.name || "never started"}) from the cluster.`,
     run: async (report) =>
       void (await change(
         cluster,
-        (client) => client.cluster.memberRemove(member.id, { timeoutMillis }),
+        (client) => client.cluster.memberRemove(numericId(member.id), { timeoutMillis }),
         report,
       )),
   };
@@ -185,14 +154,14 @@ export function handOverSteps({ access, local }: Procedure, { own, others }: Sur
       state === "serving" &&
       !isLearner &&
       status!.leader === own.id &&
-      status!.header!.clusterId === own.status!.header!.clusterId,
+      status!.clusterId === own.status!.clusterId,
   );
   if (successor === undefined) return [];
   const run = (): Promise<void> =>
     withClient(access, own.endpoint!, async ({ maintenance }) => {
       const { timeoutMillis } = access;
-      if ((await maintenance.status({ timeoutMillis })).leader === own.id)
-        await maintenance.moveLeader(successor.id, { timeoutMillis });
+      if ((await maintenance.status({ timeoutMillis })).leader === numericId(own.id))
+        await maintenance.moveLeader(numericId(successor.id), { timeoutMillis });
     });
   return [{ text: `Transfer the leadership from ${local.name} to ${nameOf(successor)}.`, run }];
 }
@@ -210,7 +179,7 @@ export async function refuseJournal(
     peers.flatMap(({ endpoint }) => (endpoint === undefined ? [] : metricsAt(endpoint, access))),
   );
   if (pages.some((page) => /^cairn_journal_info/m.test(page)))
-    throw new Refusal(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}. Nothing was changed`, {
+    throw new Refusal(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}`, {
       on: local.name,
       command: "cairn journal status",
     });

@@ -1,6 +1,7 @@
 // `cairn member join`: makes this node a new member of the cluster that the other members serve. It is added as a
 // learner, which does not count towards the quorum, and is promoted once it has caught up. What an interrupted run has
 // done is read from the member list and the directory, so the command can always be repeated.
+
 import { existsSync, mkdirSync } from "node:fs";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { RpcError } from "../../client/errors.ts";
@@ -11,6 +12,10 @@ import { lastLogDirectory, namesIn } from "../../member/layout.ts";
 import { readHealMarker, removeHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
+import { orProblem } from "../host/cluster/ask.ts";
+import { type Listed, listed, nameOf, numericId, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { probe } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
@@ -24,22 +29,23 @@ import {
 } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
+import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { inspectLocal, isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
+import { inspectLocal, isUsable, storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Next, type Plan, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import {
   isLocal,
   listedOf,
   type Procedure,
+  requireAccounted,
   START_SECONDS,
   startByHand,
   startSteps,
   stopSteps,
 } from "../host/procedure/procedure.ts";
+import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { type Listed, nameOf, orProblem, type Peer, probe, votersOf } from "../host/procedure/survey.ts";
 import {
-  belongsTo,
   change,
   handOverSteps,
   IF_MOST_ARE_LOST,
@@ -50,7 +56,6 @@ import {
   type Serving,
   type Surroundings,
   servingCluster,
-  servingVoters,
   waysToQuorum,
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";
@@ -91,10 +96,10 @@ export async function readDirectory(procedure: Procedure): Promise<DirectoryFact
   const last = facts.isLogMissing ? await lastLogDirectory(nodeDisk(), local.dataDirectory) : undefined;
   if (last !== undefined && ((await namesIn(nodeDisk(), last)) ?? []).length > 0)
     throw new Refusal(
-      `this member's log is in ${last}: specify the same --wal-dir as the member uses, if any. Nothing was changed`,
+      `this member's log is in ${last}: specify the same --wal-dir as the member uses, if any`,
     );
   if (facts.isRestoring)
-    throw new Refusal(`${facts.problem}. Nothing was changed`, {
+    throw new Refusal(`${facts.problem}`, {
       on: local.name,
       command: "repeat the interrupted cairn restore",
     });
@@ -104,11 +109,11 @@ export async function readDirectory(procedure: Procedure): Promise<DirectoryFact
 function noCluster(procedure: Procedure, { others }: Surroundings): Refusal {
   if (others.length > 0)
     return new Refusal(
-      `there is no cluster to join, because no other member serves with a quorum. ${IF_MOST_ARE_LOST}. Nothing was changed`,
+      `there is no cluster to join, because no other member serves with a quorum. ${IF_MOST_ARE_LOST}`,
       ...waysToQuorum(procedure, others),
     );
   return new Refusal(
-    "no other member is known here: name one that serves in --endpoints. Nothing was changed",
+    "no other member is known here: name one that serves in --endpoints",
     procedure.again("--endpoints=URL"),
   );
 }
@@ -117,16 +122,16 @@ function noCluster(procedure: Procedure, { others }: Surroundings): Refusal {
 function withIdentity(procedure: Procedure, { members }: Serving): Procedure {
   const { local, invocation } = procedure;
   const typed = invocation.flags.string("member-id").replace(/^0x/, "").toLowerCase();
-  const entry = members.find(({ id, name }) => (typed === "" ? name === local.name : hexId(id) === typed));
+  const entry = members.find(({ id, name }) => (typed === "" ? name === local.name : id === typed));
   if (local.peerUrls.length > 0) {
     if (typed === "" || entry === undefined || isLocal(entry, local)) return procedure;
     throw new Refusal(
-      `${local.dataDirectory} belongs to ${local.name}, not to member ${typed} (${entry.name}): check --data-dir and --member-id. Nothing was changed`,
+      `${local.dataDirectory} belongs to ${local.name}, not to member ${typed} (${entry.name}): check --data-dir and --member-id`,
     );
   }
   if (entry === undefined)
     throw new Refusal(
-      `${local.dataDirectory} does not say which member this is: specify its --name and --initial-advertise-peer-urls. Nothing was changed`,
+      `${local.dataDirectory} does not say which member this is: specify its --name and --initial-advertise-peer-urls`,
       procedure.again("--name=NAME", "--initial-advertise-peer-urls=URL"),
     );
   return {
@@ -136,15 +141,17 @@ function withIdentity(procedure: Procedure, { members }: Serving): Procedure {
 }
 
 /** Returns the member's id if it needs no new one: it is a healthy member, or an earlier run has added it. */
-async function admittedId({ procedure, facts, cluster, own }: Joining): Promise<bigint | undefined> {
+async function admittedId({ procedure, facts, cluster, own }: Joining): Promise<string | undefined> {
   const { local, print } = procedure;
   const entry = cluster.members.find((member) => isLocal(member, local));
   if (entry === undefined) return undefined;
   const marker = await readHealMarker(nodeDisk(), local.dataDirectory).catch(() => undefined);
-  const isPrepared = marker?.step === "ready" && marker.clusterId === cluster.id && marker.newId === entry.id;
+  const isPrepared =
+    marker?.step === "ready" && hexId(marker.clusterId) === cluster.id && hexId(marker.newId) === entry.id;
   if (isPrepared && entry.name === "") return entry.id;
   const isHere = await isRunning(local);
-  const isStored = facts.clusterId === cluster.id && facts.memberId === entry.id && isUsable(facts);
+  const isStored =
+    storedIn(facts).clusterId === cluster.id && storedIn(facts).memberId === entry.id && isUsable(facts);
   if (entry.isLearner && (isStored || (isPrepared && isHere))) return entry.id;
   if (own?.state !== "serving" || !belongsTo(own, cluster) || !isHere || !isStored) return undefined;
   if (
@@ -157,12 +164,23 @@ async function admittedId({ procedure, facts, cluster, own }: Joining): Promise<
 }
 
 /** The rest of a join, once the cluster has added the member. */
-async function completion(joining: Joining, id: bigint): Promise<Plan> {
+async function completion(joining: Joining, id: string): Promise<Plan> {
   const { procedure, cluster, own } = joining;
   const isVoter = own?.state === "serving" && !own.isLearner;
   const isStarted = await isRunning(procedure.local);
   const { steps, next } = await startAndPromote(procedure, cluster, () => id, { isStarted, isVoter });
-  return { steps, next: async () => afterJoin(joining, await next()) };
+  const end = steps.length === 0 ? [] : await joinedSteps(joining, []);
+  return { steps: [...steps, ...end], next: async () => afterJoin(joining, await next()) };
+}
+
+/** `entries` are this node's old entries in the member list. Nodes that serve another cluster are left to `afterJoin`. */
+function joinedSteps({ procedure, cluster, others }: Joining, entries: readonly Listed[]): Promise<Step[]> {
+  const end = sameCluster(procedure, [
+    cluster.via,
+    ...servingVoters(others, cluster).filter((peer) => peer !== cluster.via),
+  ]);
+  const voters = end.voters.filter(({ id }) => !entries.some((entry) => entry.id === id));
+  return endSteps(procedure, () => ({ ...end, voters }));
 }
 
 /** A new id is a hash of the peer URLs and the current second, so it can be the one that was just removed. */
@@ -171,27 +189,35 @@ const REMOVED_ID = /member not found/;
 const MOVED = {
   relation: "behind",
   isContained: true,
+  isProven: true,
   text: "An interrupted join has begun to rename the old data.",
 };
 
 /** The run that was interrupted had compared the data, and what it has not renamed yet is only a part of it. */
 async function isHalfMoved({ procedure, facts, cluster }: Joining): Promise<boolean> {
   const marker = await readHealMarker(nodeDisk(), procedure.local.dataDirectory).catch(() => undefined);
-  return marker?.step === "begun" && marker.clusterId === cluster.id && facts.condition !== "whole";
+  return marker?.step === "begun" && hexId(marker.clusterId) === cluster.id && facts.condition !== "whole";
 }
 
 /**
  * The plan that replaces the local member with a new one. `whileStopped` runs after the last check, and before the
- * member is removed.
+ * member is removed. `server` is the one that will start.
  */
-export async function replacement(joining: Joining, whileStopped: readonly Step[] = []): Promise<Plan> {
+export async function replacement(
+  joining: Joining,
+  whileStopped: readonly Step[] = [],
+  server = joining.facts.format,
+): Promise<Plan> {
   const { procedure, facts, cluster } = joining;
   const { local, access, print } = procedure;
   // A member whose address has changed is listed at its old one.
   const entries = cluster.members.filter(
-    (member) => isLocal(member, local) || (member.id === facts.memberId && facts.clusterId === cluster.id),
+    (member) =>
+      isLocal(member, local) ||
+      (member.id === storedIn(facts).memberId && storedIn(facts).clusterId === cluster.id),
   );
   await refuseUnsafe(joining, entries);
+  requireRoom(local, roomForMember(cluster.via.status!.dbSize, server));
   const stop = await stopSteps(procedure);
   const wasRunning = await isRunning(local);
   const comparison = (await isHalfMoved(joining)) ? MOVED : await compare(procedure, cluster, facts);
@@ -206,7 +232,7 @@ export async function replacement(joining: Joining, whileStopped: readonly Step[
         throw new Refusal(`the data has changed meanwhile. ${text}`, procedure.again("--accept-loss"));
     },
   };
-  let newId = 0n;
+  let newId = "";
   const add: Step = {
     text: `Add ${local.name} as a learner at ${local.peerUrls.join(",")}.`,
     async run(report) {
@@ -221,8 +247,8 @@ export async function replacement(joining: Joining, whileStopped: readonly Step[
           ? new Refusal(error.message, ...removalOfAbsent(joining, entries), procedure.again())
           : error;
       });
-      newId = added.member!.id;
-      report(`Its new id is ${hexId(newId)}.`);
+      newId = hexId(added.member!.id);
+      report(`Its new id is ${newId}.`);
     },
   };
   const prepare: Step = {
@@ -234,8 +260,8 @@ export async function replacement(joining: Joining, whileStopped: readonly Step[
       const others = cluster.members
         .filter((member) => !entries.includes(member))
         .flatMap(({ peerUrls }) => peerUrls);
-      const oldId = memberId(entries[0]?.id ?? facts.memberId ?? 0n);
-      const ids = { clusterId: clusterId(cluster.id), oldId, newId: memberId(newId) };
+      const oldId = memberId(numericId(entries[0]?.id ?? storedIn(facts).memberId ?? "0"));
+      const ids = { clusterId: clusterId(numericId(cluster.id)), oldId, newId: memberId(numericId(newId)) };
       const marker = {
         ...ids,
         peerUrls: local.peerUrls,
@@ -262,8 +288,14 @@ export async function replacement(joining: Joining, whileStopped: readonly Step[
       add,
       prepare,
       ...rest.steps,
+      ...(rest.steps.length === 0 ? [] : await joinedSteps(joining, entries)),
     ],
     loss: comparison.isContained ? undefined : comparison.text,
+    unknownLoss:
+      comparison.isContained && !comparison.isProven
+        ? "Changes to keys that the cluster has overwritten or deleted since. It has compacted them, so they were not compared."
+        : undefined,
+    isLossless: comparison.isContained,
     next: async () => afterJoin(joining, await rest.next()),
   };
 }
@@ -283,9 +315,9 @@ function compare(procedure: Procedure, cluster: Serving, facts: DirectoryFacts):
   );
 }
 
-async function corruptMembers({ access: { timeoutMillis } }: Procedure, cluster: Serving): Promise<bigint[]> {
+async function corruptMembers({ access: { timeoutMillis } }: Procedure, cluster: Serving): Promise<string[]> {
   const { alarms } = await cluster.call((client) => client.maintenance.alarmList({ timeoutMillis }));
-  return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map((alarm) => alarm.memberId);
+  return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map((alarm) => hexId(alarm.memberId));
 }
 
 /** `entries` are this node's entries in the member list, which will be removed. */
@@ -297,19 +329,19 @@ async function refuseUnsafe(
   const isHere = await isRunning(local);
   // The directory may be a copy, or the flags may be those of another node.
   const elsewhere = [...others, ...(own === undefined || isHere ? [] : [own])].find(({ status }) =>
-    entries.some(({ id }) => id === status?.header?.memberId),
+    entries.some(({ id }) => id === status?.memberId),
   );
   if (elsewhere !== undefined && (elsewhere === own || !isHere))
     throw new Refusal(
-      `member ${hexId(elsewhere.id)} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check --data-dir, or stop that member first. Nothing was changed`,
+      `member ${elsewhere.id} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check --data-dir, or stop that member first`,
     );
   const namesake = cluster.members.find(
     (member) => member.name === local.name && member.name !== "default" && !entries.includes(member),
   );
   if (namesake !== undefined)
     throw new Refusal(
-      `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name. Nothing was changed`,
-      there(nameOf(cluster.via), `member remove ${hexId(namesake.id)}`),
+      `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name`,
+      there(nameOf(cluster.via), `member remove ${namesake.id}`),
       procedure.again(),
     );
   const corrupt = await corruptMembers(procedure, cluster);
@@ -319,17 +351,21 @@ async function refuseUnsafe(
   const needed = quorumOf(votersOf(cluster.members).length);
   if (healthy.length < needed)
     throw new Refusal(
-      `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}. Nothing was changed`,
+      `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
       ...waysToQuorum(procedure, others),
     );
+  const voters = others.filter(({ id }) =>
+    cluster.members.some((one) => one.id === id && !entries.includes(one)),
+  );
+  requireAccounted(procedure, voters, "and the cluster adds no member while a voter is missing");
   const learners = cluster.members.filter((member) => member.isLearner && !entries.includes(member));
   if (learners.length >= learnersMaxOf(local.settings)) {
     const learner = learners[0]!;
     throw new Refusal(
-      `the learner at ${learner.peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${hexId(learner.id)}" instead. Nothing was changed`,
+      `the learner at ${learner.peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${learner.id}" instead`,
       there(
         others.find((peer) => peer.id === learner.id)?.name || learner.peerUrls[0]!,
-        `member join --endpoints=${cluster.via.clientUrls[0]} --apply`,
+        `member join --endpoints=${publicUrl(cluster.via)} --apply`,
       ),
       procedure.again(),
     );
@@ -359,7 +395,7 @@ function createDirectories({ local }: Procedure, facts: DirectoryFacts): Owner |
 async function startAndPromote(
   procedure: Procedure,
   cluster: Serving,
-  idOf: () => bigint,
+  idOf: () => string,
   { isStarted, isVoter }: { isStarted: boolean; isVoter: boolean },
 ): Promise<Plan> {
   const { local, access, here } = procedure;
@@ -367,12 +403,12 @@ async function startAndPromote(
     const endpoints = procedure.endpoints.length > 0 ? "" : ` --endpoints=${cluster.via.endpoint}`;
     return { steps: [], next: () => [...startByHand(local), here(`member join${endpoints} --apply`)] };
   }
-  const hasData = async ({ name, status, problem }: Peer): Promise<string | undefined> => {
-    if (rejectsLogin(problem)) return undefined;
-    if (status === undefined) return `${name} has not received the cluster's data yet (${problem})`;
-    if (status.header!.memberId === idOf()) return undefined;
+  const hasData = async ({ name, status, failure }: Peer): Promise<string | undefined> => {
+    if (rejectsLogin(failure)) return undefined;
+    if (status === undefined) return `${name} has not received the cluster's data yet (${failure?.text})`;
+    if (status.memberId === idOf()) return undefined;
     throw new Refusal(
-      `${name} has started as member ${hexId(status.header!.memberId)} instead of ${hexId(idOf())}, so it does not use ${local.dataDirectory}`,
+      `${name} has started as member ${status.memberId} instead of ${idOf()}, so it does not use ${local.dataDirectory}`,
       { on: name, command: "cairn doctor" },
     );
   };
@@ -399,18 +435,19 @@ async function startAndPromote(
 }
 
 /** A learner rejects logins, so with --user this error is the only sign that it runs and knows its membership. */
-function rejectsLogin(problem: string | undefined): boolean {
-  return problem?.includes("rpc not supported for learner") ?? false;
+function rejectsLogin(failure: Peer["failure"]): boolean {
+  return failure?.kind === "learner";
 }
 
 /** Returns what is still missing. A Cairn member promotes itself, so either side may be first. */
-async function promote(procedure: Procedure, cluster: Serving, id: bigint): Promise<string | undefined> {
+async function promote(procedure: Procedure, cluster: Serving, id: string): Promise<string | undefined> {
   const { local, access } = procedure;
   const options = { timeoutMillis: access.timeoutMillis };
-  const listed = await orProblem(cluster.call((client) => client.cluster.memberList(options)));
-  if (listed instanceof RpcError) return `${nameOf(cluster.via)} does not serve: ${listed.message}`;
-  const entry = listed.members.find((member) => member.id === id);
-  if (entry === undefined) throw new Refusal(`member ${hexId(id)} was removed from the cluster meanwhile`);
+  const list = await orProblem(cluster.call((client) => client.cluster.memberList(options)));
+  if (list instanceof RpcError) return `${nameOf(cluster.via)} does not serve: ${list.message}`;
+  const members = list.members.map(listed);
+  const entry = members.find((member) => member.id === id);
+  if (entry === undefined) throw new Refusal(`member ${id} was removed from the cluster meanwhile`);
   const own = await probe(
     { ...listedOf(local), clientUrls: [...local.clientUrls, ...entry.clientUrls] },
     access,
@@ -423,20 +460,24 @@ async function promote(procedure: Procedure, cluster: Serving, id: bigint): Prom
     );
   if (entry.isLearner) {
     // A learner that has stopped may still count as caught up, and would be a voter that is down.
-    if (own.state !== "serving" && !rejectsLogin(own.problem))
-      return `${local.name} does not serve: ${own.problem}`;
-    const promoted = await orProblem(cluster.call((client) => client.cluster.memberPromote(id, options)));
+    if (own.state !== "serving" && !rejectsLogin(own.failure))
+      return `${local.name} does not serve: ${own.failure?.text}`;
+    const promoted = await orProblem(
+      cluster.call((client) => client.cluster.memberPromote(numericId(id), options)),
+    );
     if (!(promoted instanceof RpcError)) return `${local.name} has not applied its promotion`;
     if (promoted.temporary || /learner|not enough started/.test(promoted.message))
       return `${local.name} is catching up (${promoted.message})`;
     throw promoted;
   }
   if (own.state !== "serving" || own.isLearner)
-    return `${local.name} does not serve as a voter: ${own.problem ?? "it is catching up"}`;
+    return `${local.name} does not serve as a voter: ${own.failure?.text ?? "it is catching up"}`;
   // The alarm of a member that has left would reject all writes forever.
   for (const old of await corruptMembers(procedure, cluster))
-    if (old !== 0n && !listed.members.some((member) => member.id === old))
-      await cluster.call((client) => client.maintenance.alarmDisarm(old, AlarmType.CORRUPT, options));
+    if (old !== "0" && !members.some((member) => member.id === old))
+      await cluster.call((client) =>
+        client.maintenance.alarmDisarm(numericId(old), AlarmType.CORRUPT, options),
+      );
   await removeHealMarker(nodeDisk(), local.dataDirectory);
   return undefined;
 }
@@ -447,22 +488,27 @@ function afterJoin(joining: Joining, own: readonly Next[]): readonly Next[] {
   if (own.length > 0) return own;
   const known = [...needsOf(procedure, others), ...remaining(joining)];
   const voters = votersOf(cluster.members).filter(
-    (member) => !isLocal(member, procedure.local) && member.id !== facts.memberId,
+    (member) => !isLocal(member, procedure.local) && member.id !== storedIn(facts).memberId,
   );
+  const stranger = others.find((peer) => peer.state === "serving" && !belongsTo(peer, cluster));
+  if (known.length === 0 && stranger !== undefined) {
+    procedure.print(`\n${nameOf(stranger)} still serves another cluster.`);
+    return [{ on: nameOf(stranger), command: "cairn doctor" }];
+  }
   if (known.length > 0 || voters.length !== 1) return known;
   procedure.print("\nWith two voters the cluster tolerates no failure.");
-  return [procedure.there("a third node", `member join --endpoints=${cluster.via.clientUrls[0]} --apply`)];
+  return [procedure.there("a third node", `member join --endpoints=${publicUrl(cluster.via)} --apply`)];
 }
 
 /** The nodes that this member's old data lists and the cluster does not, as after a restore. */
 function remaining({ procedure, cluster, facts, others }: Joining): Next[] {
-  if (facts.clusterId === cluster.id) return [];
-  const command = `member join --endpoints=${cluster.via.clientUrls[0]}`;
+  if (storedIn(facts).clusterId === cluster.id) return [];
+  const command = `member join --endpoints=${publicUrl(cluster.via)}`;
   // If this node has lost writes, the others probably will too. Their dry run shows which, and names the flag.
   const confirmation = procedure.acceptsLoss ? "" : " --apply";
   const missing = others.filter(
     ({ id, name }) =>
-      id !== facts.memberId &&
+      id !== storedIn(facts).memberId &&
       facts.members?.some((member) => member.name === name) &&
       !cluster.members.some((member) => member.name === name),
   );

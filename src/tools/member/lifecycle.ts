@@ -1,32 +1,38 @@
 // `cairn member list`, `stop`, `start` and `restart`: the commands that change neither data nor membership.
 
+import { setTimeout as pause } from "node:timers/promises";
 import { errors } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
-import { httpGet } from "../../client/transport/http-get.ts";
-import { hexId } from "../../core/cluster/ids.ts";
+import { quorumOf } from "../../core/cluster/quorum.ts";
 import { findHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
+import { orProblem, withClient } from "../host/cluster/ask.ts";
+import { nameOf, numericId, type Peer } from "../host/cluster/peer.ts";
+import { ELECTION_MILLIS, isUp, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { probe } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import { directoryCopy } from "../host/copies/directory.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { inspectDirectory, isReplica } from "../host/data-directory/inspect.ts";
+import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
+import { storedIn } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
-import { isLocal, listedOf, type Procedure, startByHand, startSteps } from "../host/procedure/procedure.ts";
+import {
+  isLocal,
+  listedOf,
+  type Procedure,
+  requireAccounted,
+  startByHand,
+  startSteps,
+} from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
-import { isRunning, processesOf, waitForExit } from "../host/procedure/service.ts";
+import { safetyCopySteps } from "../host/procedure/safety-copy.ts";
+import { isRunning, processesOf, RESTART_MILLIS, waitForExit } from "../host/procedure/service.ts";
 import {
-  ELECTION_MILLIS,
-  nameOf,
-  orProblem,
-  type Peer,
-  probe,
-  votersOf,
-  withClient,
-} from "../host/procedure/survey.ts";
-import {
+  allPeers,
   handOverSteps,
   hasQuorumWithoutLocal,
   IF_MOST_ARE_LOST,
@@ -34,7 +40,6 @@ import {
   needsOf,
   type Surroundings,
   servingCluster,
-  servingVoters,
   waysToQuorum,
 } from "./cluster.ts";
 
@@ -70,7 +75,7 @@ async function differenceAmong(
 ): Promise<string | undefined> {
   const voters = peers.filter(({ isLearner }) => !isLearner);
   if (voters.length < 2) return undefined;
-  const revision = Math.min(...voters.map(({ status }) => status!.header!.revision));
+  const revision = Math.min(...voters.map(({ status }) => status!.revision));
   const options = { timeoutMillis: access.timeoutMillis };
   const answers = await Promise.all(
     voters.map(({ endpoint }) =>
@@ -97,8 +102,19 @@ export async function stop(procedure: Procedure): Promise<void> {
   const cluster =
     found.own?.state === "serving" ? servingCluster({ ...procedure, endpoints: [] }, [found.own]) : undefined;
   if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
-    print(`Without ${local.name}, cluster ${hexId(cluster.id)} has no quorum, and stops serving.`);
-  const steps = [...handOverSteps(procedure, found), stopStep(procedure)];
+    print(`Without ${local.name}, cluster ${cluster.id} has no quorum, and stops serving.`);
+  const staysStopped: Step = {
+    text: "Check that nothing starts it again.",
+    async run() {
+      await pause(local.service?.restartMillis ?? RESTART_MILLIS);
+      if (await isRunning(local))
+        throw new Refusal(
+          `${local.name} was started again by a supervisor that this command does not know`,
+          procedure.again("--stop-command=COMMAND", "--start-command=COMMAND"),
+        );
+    },
+  };
+  const steps = [...handOverSteps(procedure, found), stopStep(procedure), staysStopped];
   const command = `continue with the restore or join for which you stopped it, or run "${here("member start --apply").command}"`;
   await runPlan({ steps, next: () => [{ on: local.name, command }] }, procedure);
 }
@@ -119,17 +135,17 @@ function stopStep({ local }: Procedure): Step {
 export function startWithOrWithoutQuorum(procedure: Procedure, others: readonly Peer[]): Step[] {
   const hasCompany = others.length === 0 || others.some(({ state }) => state === "serving");
   let waitingSince: number | undefined;
-  return startSteps(procedure, hasCompany ? "it serves" : "it runs", async ({ name, state, problem }) => {
+  return startSteps(procedure, hasCompany ? "it serves" : "it runs", async ({ name, state, failure }) => {
     if (state === "serving") return undefined;
     waitingSince = state === "waiting" ? (waitingSince ?? performance.now()) : undefined;
     const patience = others.some((peer) => peer.state === "waiting") ? ELECTION_MILLIS : 0;
     if (!hasCompany && performance.now() - (waitingSince ?? Infinity) >= patience) return undefined;
     if (performance.now() - (waitingSince ?? Infinity) > 6 * ELECTION_MILLIS)
-      throw new Refusal(`${name} runs, but does not serve: ${problem}`, {
+      throw new Refusal(`${name} runs, but does not serve: ${failure?.text}`, {
         on: name,
         command: "cairn doctor",
       });
-    return `${name} does not serve: ${problem}`;
+    return `${name} does not serve: ${failure?.text}`;
   });
 }
 
@@ -139,11 +155,9 @@ export async function start(procedure: Procedure): Promise<void> {
   const found = await lookAround(procedure, facts);
   const isStarted = await isRunning(local);
   const isJoining = (await findHealMarker(nodeDisk(), local.dataDirectory)) !== undefined;
-  if (!isStarted && !isJoining && !isReplica(local)) {
-    refuseSplit(procedure, facts, found);
-    await refuseFork(procedure, found);
-    await refuseBesideUnknown(procedure, found);
-  }
+  const isChecked = !isStarted && !isJoining && !isReplica(local);
+  if (isChecked) refuseSplit(procedure, facts, found);
+  const copy = isChecked ? await beforeStartSteps(procedure, found) : [];
   const serves = async (): Promise<boolean> => (await probe(listedOf(local), access)).state === "serving";
   // The API server has crashed without etcd, and the kubelet would keep it waiting.
   const apiServer = (await apiServerSteps(local, access, { restarts: found.own?.state !== "serving" })).map(
@@ -160,11 +174,41 @@ export async function start(procedure: Procedure): Promise<void> {
     return needsOf(procedure, await probeWaiting(procedure, found.others));
   };
   const steps = [
+    ...copy,
     ...startWithOrWithoutQuorum(procedure, found.others),
     ...(isJoining ? [] : comparisonSteps(procedure, found.others, { wasRunning: isStarted })),
     ...apiServer,
+    ...(isJoining ? [] : await sameClusterSteps(procedure, found, { mayLackQuorum: true })),
   ];
   await runPlan({ steps, next }, procedure);
+}
+
+/** The check of a plan that restarts the member as it is. A learner's end is its promotion, and a replica has no voters. */
+export async function sameClusterSteps(
+  procedure: Procedure,
+  found: Surroundings,
+  { mayLackQuorum = false } = {},
+): Promise<Step[]> {
+  if (found.own?.isLearner) return [];
+  const end = sameCluster(procedure, allPeers(found));
+  const voters = isReplica(procedure.local) ? [] : end.voters;
+  const isOptional = mayLackQuorum && end.clusterId === undefined;
+  return await endSteps(procedure, () => ({ ...end, voters, mayLackQuorum: isOptional }));
+}
+
+/**
+ * Refuses to start a stopped member if that could overwrite its data or form a second cluster. Returns the step that
+ * keeps a copy, unless another member was seen to have the data.
+ */
+export async function beforeStartSteps(
+  procedure: Procedure,
+  { others }: Pick<Surroundings, "others">,
+): Promise<Step[]> {
+  const { local, invocation, again } = procedure;
+  if (others.length === 0 || (await isRunning(local))) return [];
+  const isElsewhere = await refuseFork(procedure, others);
+  refuseBesideUnknown(procedure, others);
+  return isElsewhere || invocation.flags.bool("no-copy") ? [] : safetyCopySteps(local, again("--no-copy"));
 }
 
 /** Looks again at the members that lacked a quorum, because they may have been waiting for the local one. */
@@ -223,7 +267,7 @@ function refuseSplit(procedure: Procedure, facts: DirectoryFacts, { others }: Su
   const join =
     serving && here(`member join${procedure.endpoints.length > 0 ? "" : ` --endpoints=${serving.endpoint}`}`);
   const refuse = (reason: string): never => {
-    throw new Refusal(`${reason}. Nothing was changed`, join ?? { on: local.name, command: "cairn doctor" });
+    throw new Refusal(`${reason}`, join ?? { on: local.name, command: "cairn doctor" });
   };
   if (facts.condition === "absent" || facts.condition === "empty") {
     const hasRun = others.some(({ members }) =>
@@ -239,9 +283,9 @@ function refuseSplit(procedure: Procedure, facts: DirectoryFacts, { others }: Su
   } else if (facts.condition === "damaged" && serving !== undefined) {
     refuse(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
   } else if (serving !== undefined && facts.clusterId !== undefined) {
+    const { clusterId, memberId } = storedIn(facts);
     const isListed =
-      serving.status!.header!.clusterId === facts.clusterId &&
-      serving.members!.some(({ id }) => id === facts.memberId);
+      serving.status!.clusterId === clusterId && serving.members!.some(({ id }) => id === memberId);
     if (!isListed)
       refuse(
         `${local.name} is not a member of the cluster that ${nameOf(serving)} serves, and could form a second one`,
@@ -249,46 +293,51 @@ function refuseSplit(procedure: Procedure, facts: DirectoryFacts, { others }: Su
   }
 }
 
-/** etcd lets the leader overwrite a member whose history differs, or serves both histories. Cairn would exit. */
-export async function refuseFork(
-  procedure: Procedure,
-  { others }: Pick<Surroundings, "others">,
-): Promise<void> {
+/**
+ * etcd lets the leader overwrite a member whose history differs, or serves both histories. Cairn would exit.
+ * Returns true if a running member has all of the local data.
+ */
+async function refuseFork(procedure: Procedure, others: readonly Peer[]): Promise<boolean> {
   const { local, access, here } = procedure;
-  if (await isRunning(local)) return;
+  let isElsewhere = false;
   const cluster = servingCluster(procedure, others);
   // Without a quorum, this member would complete one. It may be ahead then: it wins the election.
   const waiting = others.filter(({ state, endpoint }) => state === "waiting" && endpoint !== undefined);
   for (const peer of cluster === undefined ? waiting : [cluster.via]) {
     const options = cluster === undefined ? { name: `member ${nameOf(peer)}`, serializable: true } : {};
-    const { relation, text } = await withClient(access, peer.endpoint!, (client) =>
+    const { relation, text, isContained } = await withClient(access, peer.endpoint!, (client) =>
       readAndCompare(directoryCopy(local), clusterCopy(client, options)),
     );
     if (relation === "forked" || (relation === "ahead" && cluster !== undefined))
       throw new Refusal(
-        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here("member join").command}". Nothing was changed`,
+        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here("member join").command}"`,
         cluster === undefined ? { on: local.name, command: "cairn doctor" } : here("restore --from-member"),
       );
+    isElsewhere ||= isContained;
   }
+  return isElsewhere;
 }
 
 /** A member that runs without responding may be a restored one that is only slow, and this one would revive its past. */
-async function refuseBesideUnknown(
-  { access, local, again }: Procedure,
-  { others }: Surroundings,
-): Promise<void> {
+function refuseBesideUnknown(procedure: Procedure, others: readonly Peer[]): void {
+  const { local, again } = procedure;
   if (others.some(({ state }) => state === "serving")) return;
+  const voters = others.filter(({ isLearner }) => !isLearner);
+  if (voters.filter(isUp).length + 1 >= quorumOf(voters.length + 1))
+    requireAccounted(
+      procedure,
+      voters,
+      `and if it was restored, starting ${local.name} would form a second cluster`,
+    );
   for (const peer of others.filter(({ state, status }) => state === "waiting" && status === undefined)) {
     // etcd responds at its peer URL even without a quorum.
-    const page = await httpGet(`${peer.peerUrls[0]}/members`, access.timeoutMillis, access.peerTls);
-    const isSilent = !page.ok && page.error.startsWith("no response");
-    const isUnrelated =
-      page.ok &&
-      page.code === 200 &&
-      ![JSON.stringify(local.name), ...local.peerUrls].some((word) => page.body.includes(word));
+    const isSilent = peer.peerPort?.failure?.kind === "silent";
+    const isUnrelated = peer.peerPort?.members?.every(
+      (one) => one.name !== local.name && !isLocal(one, local),
+    );
     if (isSilent || isUnrelated)
       throw new Refusal(
-        `${nameOf(peer)} is running, but ${isSilent ? "does not respond" : `does not list ${local.name}`}. If it was restored, starting ${local.name} could form a second cluster. If it hangs, stop it first. Nothing was changed`,
+        `${nameOf(peer)} is running, but ${isSilent ? "does not respond" : `does not list ${local.name}`}. If it was restored, starting ${local.name} could form a second cluster. If it hangs, stop it first`,
         { on: nameOf(peer), command: "cairn doctor" },
         again(),
       );
@@ -324,6 +373,7 @@ export async function restart(procedure: Procedure): Promise<void> {
     stopStep(procedure),
     ...startSteps(procedure, "it has caught up"),
     ...(own?.state === "serving" ? await apiServerSteps(local, access, { restarts: false }) : []),
+    ...(await sameClusterSteps(procedure, found)),
   ];
   await runPlan({ steps, next: () => [] }, procedure);
 }
@@ -344,11 +394,13 @@ async function requireHealthyOthers(procedure: Procedure, { own, others }: Surro
       !isLocal(member, local) &&
       member.id !== own?.id &&
       (!healthy.some(({ id }) => id === member.id) ||
-        alarms.some(({ memberId, alarm }) => memberId === member.id && alarm === AlarmType.CORRUPT)),
+        alarms.some(
+          ({ memberId, alarm }) => memberId === numericId(member.id) && alarm === AlarmType.CORRUPT,
+        )),
   );
   if (unhealthy.length === 0) return;
   throw new Refusal(
-    `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. To restart anyway, use "cairn member stop" and "cairn member start". Nothing was changed`,
+    `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. To restart anyway, use "cairn member stop" and "cairn member start"`,
     ...waysToQuorum(procedure, others),
     again(),
   );

@@ -2,7 +2,7 @@
 // cluster. Method: the command lines against members that listen on loopback. The interop cases "membership" stop,
 // start and replace real processes.
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import type { TestContext } from "node:test";
 import { Code, errors } from "../../base/errors.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
@@ -70,6 +70,27 @@ test("a join prints its plan, and an unknown or empty node is refused", async (t
   await refuses(/could start a second, empty cluster/, `start ${NEW_NODE}`, one.endpoint);
   await refuses(/second, empty cluster.*--bootstrap/, `start ${NEW_NODE}`, "127.0.0.1:1");
   assert.match((await member("list", one.endpoint)).text, /^The only member serves/m);
+  assert.equal((await one.client().cluster.memberList()).members.length, 1);
+});
+
+test("no command starts a member whose settings would remove the others", async () => {
+  const file = `${temporaryDirectory()}/etcd.yaml`;
+  writeFileSync(file, `name: new\ndata-dir: ${temporaryDirectory()}\nforce-new-cluster: true\n`);
+  for (const words of ["start", "restart", "join", "switch etcd", "set-address 127.0.0.2"])
+    await refuses(
+      /have --force-new-cluster.*Remove it from .*etcd\.yaml\. Nothing was changed/,
+      `${words} --config-file=${file}`,
+      "127.0.0.1:1",
+    );
+});
+
+test("a join without room for the cluster's data is refused before the cluster is changed", async (t) => {
+  const one = await cluster(t, 1);
+  const { status } = Maintenance.prototype;
+  t.mock.method(Maintenance.prototype, "status", async function (this: Maintenance, options: object) {
+    return { ...(await status.call(this, options)), dbSize: 2 ** 51 };
+  });
+  await refuses(/of free space, but .* are needed.*Nothing was changed/, `join ${NEW_NODE}`, one.endpoint);
   assert.equal((await one.client().cluster.memberList()).members.length, 1);
 });
 

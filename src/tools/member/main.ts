@@ -5,7 +5,8 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string } from "../../cli/specs.ts";
 import { usageText } from "../../cli/usage.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
-import { ACCEPT_LOSS, APPLY, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
+import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
+import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { join } from "./join.ts";
 import { list, restart, start, stop } from "./lifecycle.ts";
 import { remove } from "./remove.ts";
@@ -38,7 +39,7 @@ and --apply needs --accept-loss. For a member that is healthy, the command does 
     example: `  cairn member join
   cairn member join --endpoints https://10.0.0.1:2379 --apply`,
     args: args.none,
-    flags: [APPLY, ACCEPT_LOSS, MEMBER_ID],
+    flags: [APPLY, ACCEPT_LOSS, GONE, MEMBER_ID],
     run: withLocalMember("join", join),
   },
   {
@@ -63,6 +64,8 @@ Old files are kept. If all addresses have changed, run it on every node; it then
     args: args.exactly(1),
     flags: [
       APPLY,
+      GONE,
+      NO_COPY,
       {
         name: "ca-key",
         kind: "stringSlice",
@@ -78,7 +81,7 @@ Old files are kept. If all addresses have changed, run it on every node; it then
 Transfers the leadership if this member has it, restarts the member, and waits until it has caught
 up. When the command has finished, the next member can be restarted.`,
     args: args.none,
-    flags: [APPLY],
+    flags: [APPLY, GONE, NO_COPY],
     run: withLocalMember("other", restart),
   },
   {
@@ -86,16 +89,22 @@ up. When the command has finished, the next member can be restarted.`,
     short: "Stops this node's member, and waits until it has exited",
     args: args.none,
     flags: [APPLY],
-    run: withLocalMember("other", stop),
+    run: withLocalMember("other", stop, { startsMember: false }),
   },
   {
     use: "start",
     short: "Starts this node's member, unless it would form a second cluster",
     long: `
 Starts this node's member. It refuses if the member has no data, if it is not in the cluster that
-the others serve, or if it has data that they lack.`,
+the others serve, or if it has data that they lack. If no other member is seen to have its data, it
+keeps a copy in the data directory first.`,
     args: args.none,
-    flags: [APPLY, bool("bootstrap", "start a member without data, for the first start of a new cluster")],
+    flags: [
+      APPLY,
+      GONE,
+      NO_COPY,
+      bool("bootstrap", "start a member without data, for the first start of a new cluster"),
+    ],
     run: withLocalMember("other", start),
   },
   {
@@ -113,6 +122,8 @@ the command names the restore that converts the data. Switch one node at a time.
     choices: SERVERS,
     flags: [
       APPLY,
+      GONE,
+      NO_COPY,
       ACCEPT_LOSS,
       MEMBER_ID,
       string("image", "the new image of a static pod"),
@@ -131,7 +142,8 @@ export const ROOT: CommandSpec = {
       long: `
 Each command finds the member of this node in its static pod, its systemd unit or its process. It
 prints its plan and what would be lost, acts only with --apply, and ends with the next command and
-its node. If it is interrupted, run it again. No command deletes data. The commands need Linux.`,
+its node. If it is interrupted, run it again. No command deletes data, or starts a member whose
+settings are dangerous. After a start it checks the result, and exits with 1 if that is wrong. The commands need Linux.`,
       args: args.none,
       persistentFlags: PROCEDURE_FLAGS,
       commands: COMMANDS,

@@ -1,15 +1,16 @@
 // `cairn member remove`: removes a member that is not running, such as one whose machine is gone. The cluster has a
 // quorum, so it has every committed write, and nothing is lost.
-import { hexId } from "../../core/cluster/ids.ts";
+import { metricsAt } from "../host/cluster/ask.ts";
+import { type Listed, nameOf, type Peer, sharesUrl } from "../host/cluster/peer.ts";
+import { belongsTo, votersOf } from "../host/cluster/rules.ts";
 import { type Next, Refusal, runPlan } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { nameOf, sharesUrl, votersOf } from "../host/procedure/survey.ts";
 import {
-  belongsTo,
   lookAround,
   needsOf,
   refuseJournal,
   removeStep,
+  type Serving,
   servingCluster,
   waysToQuorum,
 } from "./cluster.ts";
@@ -23,27 +24,26 @@ export async function remove(procedure: Procedure): Promise<void> {
   const cluster = servingCluster(procedure, peers);
   if (cluster === undefined)
     throw new Refusal(
-      `a member can be removed only while the cluster has a quorum. If most machines are gone for good, continue from a survivor with "cairn restore --from-member". Nothing was changed`,
+      `a member can be removed only while the cluster has a quorum. If most machines are gone for good, continue from a survivor with "cairn restore --from-member"`,
       ...waysToQuorum(
         procedure,
         others.filter((peer) => nameOf(peer) !== wanted),
       ),
     );
   const [member, namesake] = cluster.members.filter(
-    ({ id, name, peerUrls }) => name === wanted || hexId(id) === wanted || peerUrls.includes(wanted),
+    ({ id, name, peerUrls }) => name === wanted || id === wanted || peerUrls.includes(wanted),
   );
   if (member === undefined) {
     print(`The cluster has no member ${wanted}. Its members are ${cluster.members.map(nameOf).join(", ")}.`);
     return await runPlan({ steps: [], next: () => needsOf(procedure, others) }, procedure);
   }
   if (namesake !== undefined)
-    throw new Refusal(
-      `several members are named ${wanted}: give the id, ${hexId(member.id)} or ${hexId(namesake.id)}. Nothing was changed`,
-    );
+    throw new Refusal(`several members are named ${wanted}: give the id, ${member.id} or ${namesake.id}`);
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
-  if (peer?.state === "serving" && belongsTo(peer, cluster))
+  const sign = await signOfLife(procedure, cluster, member, peer);
+  if (sign !== undefined)
     throw new Refusal(
-      `${nameOf(member)} is serving: check the name, or stop that member first. Nothing was changed`,
+      `${nameOf(member)} ${sign}: check the name, or stop that member first`,
       there(nameOf(member), "member stop --apply"),
       again(),
     );
@@ -62,4 +62,25 @@ export async function remove(procedure: Procedure): Promise<void> {
         ]
       : [];
   await runPlan({ steps: [removeStep(procedure, cluster, member)], next: () => next }, procedure);
+}
+
+/** Only a member that was seen not to serve may be removed. This node may be the only one that cannot reach it. */
+async function signOfLife(
+  { access }: Procedure,
+  cluster: Serving,
+  { id }: Listed,
+  peer: Peer | undefined,
+): Promise<string | undefined> {
+  if (peer?.status !== undefined)
+    return peer.state === "serving" && belongsTo(peer, cluster) ? "is serving" : undefined;
+  if (peer?.state === "stopped") return undefined;
+  const lines = (await metricsAt(cluster.via.endpoint!, access)).split("\n");
+  const isConnected = lines.some(
+    (line) => line.startsWith("etcd_network_active_peers{") && line.endsWith(`Remote="${id}"} 1`),
+  );
+  if (isConnected) return `is connected to ${nameOf(cluster.via)}, and may be serving`;
+  const isListing = peer?.peerPort?.members?.some(
+    (member) => member.id === id && member.clientUrls.length > 0,
+  );
+  return isListing ? "runs, and may be serving at a port that this node cannot reach" : undefined;
 }

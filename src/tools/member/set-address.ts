@@ -1,5 +1,6 @@
 // `cairn member set-address`: moves the local member to the new address of its node. It changes the certificates, the
 // settings and the member list, in this order, and never the data. On a kubeadm node the control plane moves with it.
+
 import { existsSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -8,18 +9,24 @@ import { hostProcesses } from "../../node/host/processes.ts";
 import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
+import { type Listed, nameOf, type Peer } from "../host/cluster/peer.ts";
+import { probe, survey } from "../host/cluster/survey.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { inspectLocal } from "../host/procedure/local-data.ts";
+import { inspectLocal, storedIn } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { listedOf, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { nameOf, type Peer, probe, survey } from "../host/procedure/survey.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
 import { change, lookAround, refuseJournal, servingCluster, waysToQuorum } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
-import { comparisonSteps, refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
+import {
+  beforeStartSteps,
+  comparisonSteps,
+  sameClusterSteps,
+  startWithOrWithoutQuorum,
+} from "./lifecycle.ts";
 
 const KUBERNETES = "/etc/kubernetes";
 /** The files in which kubeadm writes the node's address. */
@@ -39,7 +46,7 @@ export async function setAddress(given: Procedure): Promise<void> {
   const old = hostOf(given.local.peerUrls[0] ?? "");
   if (facts.memberId === undefined || old === "")
     throw new Refusal(
-      `${given.local.dataDirectory} does not say which member this is: correct the address in its settings, and let it join. Nothing was changed`,
+      `${given.local.dataDirectory} does not say which member this is: correct the address in its settings, and let it join`,
       given.here("member join"),
     );
   refuseUnusable(given.local, old, address);
@@ -52,13 +59,18 @@ export async function setAddress(given: Procedure): Promise<void> {
   };
   const procedure = { ...given, local };
   // The member is listed at its old address, so it is told from the others by its id.
-  const others = (await lookAround(given, facts)).others.filter(({ id }) => id !== facts.memberId);
-  await refuseFork(given, { others });
+  const stored = storedIn(facts);
+  const others = (await lookAround(given, facts)).others.filter(({ id }) => id !== stored.memberId);
+  refuseOtherScheme(
+    local,
+    stored.members.find(({ id }) => id === stored.memberId),
+    others,
+  );
   const isMoving = old !== address;
   const files = settingsFiles(local.settings);
   if (isMoving && files.length > 0 && !files.some((path) => readText(path).includes(`//${inUrl(old)}:`)))
     throw new Refusal(
-      `${old} does not appear in ${files.join(" or ")}: change the member's URLs by hand, then repeat this command. Nothing was changed`,
+      `${old} does not appear in ${files.join(" or ")}: change the member's URLs by hand, then repeat this command`,
     );
   const changes = [
     ...(isMoving ? await stopSteps(given) : []),
@@ -89,7 +101,7 @@ export async function setAddress(given: Procedure): Promise<void> {
       const peers = await survey([listedOf(local), ...others], access);
       const cluster = servingCluster(
         { ...procedure, endpoints: [] },
-        peers.filter(({ status }) => status?.header?.clusterId === facts.clusterId),
+        peers.filter(({ status }) => status?.clusterId === stored.clusterId),
       );
       if (cluster === undefined) return report("Not yet possible, because there is no quorum.");
       const options = { timeoutMillis: access.timeoutMillis };
@@ -110,11 +122,14 @@ export async function setAddress(given: Procedure): Promise<void> {
       run: async (report) => (isListed ? run(report) : report("Skipped, because there is no quorum yet.")),
     }),
   );
+  const end = await sameClusterSteps(procedure, { own: undefined, others }, { mayLackQuorum: true });
   const steps = [
+    ...(await beforeStartSteps(given, { others })),
     ...changes,
     ...(hasQuorum ? [update, ...start] : [...start, update]),
     ...comparisonSteps(procedure, others),
     ...apiServer,
+    ...(local.service === undefined ? [] : end),
   ];
   await runPlan({ steps, next: () => nextOf(procedure, others, isListed) }, procedure);
 }
@@ -129,8 +144,24 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
   }
   if (isListed && (await probe(listedOf(local), access)).state === "serving") return [];
   const lost = others.filter(({ state }) => state === "unreachable");
-  if (lost.length === 0) return [...waysToQuorum(procedure, others), again()];
+  // Unless another member is started first, this command would only repeat itself.
+  const canHelp = others.some(({ state }) => state === "stopped");
+  if (lost.length === 0) return [...waysToQuorum(procedure, others), ...(canHelp ? [again()] : [])];
   return [...lost.map((peer) => there(nameOf(peer), "member set-address ITS-NEW-ADDRESS --apply")), again()];
+}
+
+/** Members dial the URLs of the member list. If none of those works, no quorum can form that would change the list. */
+function refuseOtherScheme(local: LocalMember, entry: Listed | undefined, others: readonly Peer[]): void {
+  const [wanted, known] = [local.peerUrls[0], entry?.peerUrls[0]].map((url) => url?.split(":")[0]);
+  if (known === undefined || known === wanted || others.length === 0) return;
+  if (others.some(({ state }) => state === "serving")) return;
+  throw new Refusal(
+    `the member list has ${entry!.peerUrls[0]}, but the settings use ${wanted}, so the members cannot reach each other`,
+    {
+      on: "each node",
+      command: `put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
+    },
+  );
 }
 
 /** The member could not listen at an address that the node does not have, or at a name. */
@@ -141,7 +172,7 @@ function refuseUnusable({ settings }: LocalMember, old: string, address: string)
   const own = Object.values(networkInterfaces()).flatMap((list) => list?.map((one) => one.address) ?? []);
   if (!listens || own.includes(address) || (isIP(address) === 4 && address.startsWith("127."))) return;
   throw new Refusal(
-    `the member listens at its address, and this node does not have ${address}. Its addresses are ${own.join(", ")}. Nothing was changed`,
+    `the member listens at its address, and this node does not have ${address}. Its addresses are ${own.join(", ")}`,
   );
 }
 
@@ -159,9 +190,7 @@ function certificateSteps({ settings }: LocalMember, address: string, caKeys: re
     const file = readCertificates(path);
     if (missingHosts(file.certificates[0]!, [address]).length === 0) return [];
     if (ca === "")
-      throw new Refusal(
-        `${path} is not valid for ${address}: have it issued again with that address. Nothing was changed`,
-      );
+      throw new Refusal(`${path} is not valid for ${address}: have it issued again with that address`);
     const { text } = renewed(file, signerOf(readCertificates(ca), caKeys), 0, [address]);
     return {
       text: `Renew ${path}, with ${address} among its names.`,

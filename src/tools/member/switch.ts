@@ -1,13 +1,18 @@
 // `cairn member switch`: changes the program that runs the local member. Cairn imports etcd's files in place. etcd cannot
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
+import { statSync } from "node:fs";
 import { httpGet } from "../../client/transport/http-get.ts";
+import { DATABASE } from "../../member/layout.ts";
+import { metricsAt } from "../host/cluster/ask.ts";
+import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { listedOf, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
-import { metricsAt, nameOf, type Peer, probe } from "../host/procedure/survey.ts";
+import { LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import { serverArgs } from "../host/settings/flags.ts";
 import {
   handOverSteps,
@@ -21,7 +26,12 @@ import {
 } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
-import { comparisonSteps, refuseFork, startWithOrWithoutQuorum } from "./lifecycle.ts";
+import {
+  beforeStartSteps,
+  comparisonSteps,
+  sameClusterSteps,
+  startWithOrWithoutQuorum,
+} from "./lifecycle.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
@@ -56,6 +66,12 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       : undefined;
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
   else await refuseOlder(procedure, program, found, facts);
+  // The import keeps etcd's files.
+  if (!isThere && server === "cairn" && facts.format === "etcd")
+    requireRoom(local, {
+      data: statSync(`${local.dataDirectory}/${DATABASE}`, { throwIfNoEntry: false })?.size ?? 0,
+      log: LOG_BYTES,
+    });
   const plan = isThere
     ? { steps: [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"
@@ -100,17 +116,21 @@ async function serverOf({ access }: Procedure, { endpoint }: Peer): Promise<Serv
 async function inPlace(procedure: Procedure, { installation }: Program, found: Surroundings): Promise<Plan> {
   const { local, access } = procedure;
   refuseOutage(procedure, found);
-  await refuseFork(procedure, found);
+  const copy = await beforeStartSteps(procedure, found);
   const start = startWithOrWithoutQuorum(procedure, found.others);
   const hasQuorum = found.others.length === 0 || found.others.some(({ state }) => state === "serving");
   return {
     steps: [
       ...handOverSteps(procedure, found),
       ...(await stopSteps(procedure)),
+      ...copy,
       ...installation,
       ...start,
       ...comparisonSteps(procedure, found.others),
       ...(hasQuorum ? await apiServerSteps(local, access, { restarts: false }) : []),
+      ...(local.service === undefined
+        ? []
+        : await sameClusterSteps(procedure, found, { mayLackQuorum: true })),
     ],
     next: () =>
       local.service === undefined
@@ -130,7 +150,7 @@ async function toEtcd(
   const { local, print, here, there } = procedure;
   const cluster = servingCluster(procedure, found.others);
   if (cluster !== undefined && hasQuorumWithoutLocal(found, cluster))
-    return await replacement({ procedure, facts, cluster, ...found }, installation);
+    return await replacement({ procedure, facts, cluster, ...found }, installation, "etcd");
   refuseOutage(procedure, found);
   print(
     `The other members cannot give ${local.name} the data, so a restore will convert it to etcd's format. The cluster does not serve until then.`,
@@ -154,7 +174,7 @@ function refuseOutage(procedure: Procedure, found: Surroundings): void {
   const cluster = servingCluster({ ...procedure, endpoints: [] }, [found.own]);
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return;
   throw new Refusal(
-    `without ${procedure.local.name} there would be no quorum. Nothing was changed`,
+    `without ${procedure.local.name} there would be no quorum`,
     ...waysToQuorum(procedure, found.others),
     procedure.again(),
   );
@@ -183,7 +203,7 @@ async function refuseOlder(
     return;
   const downgrade = { on: local.name, command: `etcdctl downgrade enable ${version}` };
   throw new Refusal(
-    `etcd ${version} cannot join a cluster of version ${current}. Use etcd ${current}, or lower the cluster's version first, as docs/migration.md describes. Nothing was changed`,
+    `etcd ${version} cannot join a cluster of version ${current}. Use etcd ${current}, or lower the cluster's version first, as docs/migration.md describes`,
     ...(endpoint === undefined ? [] : [downgrade, again()]),
   );
 }
@@ -198,7 +218,7 @@ function programOf(procedure: Procedure, server: Server): Promise<Program> {
   const unused = pod === undefined ? "image" : "program";
   if (flags.string(unused) !== "")
     throw new Refusal(
-      `--${unused} does not apply to this member: ${pod === undefined ? "it is not" : "it is"} a static pod. Nothing was changed`,
+      `--${unused} does not apply to this member: ${pod === undefined ? "it is not" : "it is"} a static pod`,
     );
   if (pod !== undefined) return imageOf(procedure, server, flags.string("image"));
   if (launcher !== undefined) return executableOf(procedure, server, flags.string("program"));
@@ -214,11 +234,10 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
   // An image cannot be asked, but the tags of Cairn's contain its name.
   if (given === "" && current.includes("cairn") !== (server === "cairn"))
     throw new Refusal(
-      `the manifest has the image ${current}: name the new one with --image. For etcd, "kubeadm config images list" shows the default. Nothing was changed`,
+      `the manifest has the image ${current}: name the new one with --image. For etcd, "kubeadm config images list" shows the default`,
       again("--image=IMAGE"),
     );
-  if (server === "etcd" && /:[\w.-]*cairn/.test(image))
-    throw new Refusal(`${image} is an image of Cairn. Nothing was changed`);
+  if (server === "etcd" && /:[\w.-]*cairn/.test(image)) throw new Refusal(`${image} is an image of Cairn`);
   const version = minorOf(image.replace(/@.*/, "").split(":").at(-1)!);
   if (image === current) return { version, preparation: [], installation: [] };
   const pull: Step = {
@@ -226,7 +245,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
     async run(report) {
       if ((await tryProgram(["crictl", "inspecti", image])).ok) return;
       const outcome = await tryProgram(["crictl", "pull", image], 600);
-      if (!outcome.ok && !outcome.isMissing) throw new Refusal(`${outcome.problem}. Nothing was changed`);
+      if (!outcome.ok && !outcome.isMissing) throw new Refusal(`${outcome.problem}`);
       if (!outcome.ok) report("crictl is not installed, so the kubelet will pull the image.");
     },
   };
@@ -243,13 +262,11 @@ async function executableOf({ local, again }: Procedure, server: Server, given: 
   const { program: current, line } = launcher!;
   const program = given || current;
   if (given !== "" && (!/^\/[\w./+-]+$/.test(given) || serverArgs([given]) === undefined))
-    throw new Refusal(
-      "--program must be the absolute path of a file named etcd or etcd-VERSION. Nothing was changed",
-    );
+    throw new Refusal("--program must be the absolute path of a file named etcd or etcd-VERSION");
   const about = await runProgram([program, "--version"]);
   if (about.includes("Cairn") !== (server === "cairn"))
     throw new Refusal(
-      `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program. Nothing was changed`,
+      `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
       ...(given === "" ? [again("--program=PATH")] : []),
     );
   const version = minorOf(/Version: (\S+)/.exec(about)?.[1] ?? "");

@@ -6,7 +6,6 @@ import * as fs from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { must } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
-import { humanBytes } from "../../base/go/human-bytes.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { NOTICE_NAME } from "../../member/layout.ts";
@@ -24,8 +23,9 @@ import { timeText } from "../backup/format/records.ts";
 import { openDatabase, syncDirectory, withDatabase } from "../datafile/database.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
 import { writeMember } from "../datafile/write-member.ts";
-import type { DataPlace, Owner } from "../host/data-directory/facts.ts";
+import type { DataPlace, DirectoryFacts, Owner } from "../host/data-directory/facts.ts";
 import { handOver } from "../host/data-directory/guards.ts";
+import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { raiseFence, readFence, removeFence } from "./fence.ts";
 import { type Receipt, writeReceipt } from "./receipt.ts";
 
@@ -77,20 +77,9 @@ function discardStaged(place: DataPlace): void {
     fileCall("remove", path, () => fs.rmSync(path, { recursive: true, force: true }));
 }
 
-/** The old data stays, and at its first start Cairn imports the database, which needs the same space again. */
-export function requireSpace(dataDirectory: string, databaseBytes: number): void {
-  let path = dataDirectory;
-  while (!fs.existsSync(path)) path = dirname(path);
-  const { bavail, bsize } = fileCall("statfs", path, () => fs.statfsSync(path));
-  if (bavail * bsize < 2 * databaseBytes)
-    throw new BackupError(
-      `${path} has ${humanBytes(bavail * bsize)} free, but the restored data needs ${humanBytes(2 * databaseBytes)} beside the old: free some space. The data is unchanged`,
-    );
-}
-
 /** Writes the new data beside the old, and reads it back. It ends by raising the fence. */
 export function stage(
-  place: OwnedPlace,
+  place: OwnedPlace & Pick<DirectoryFacts, "format">,
   { snapshot, cluster, receipt }: { snapshot: ByteSource; cluster: InitialCluster; receipt: Receipt },
 ): Promise<void> {
   const { dataDirectory, walDirectory, owner } = place;
@@ -100,7 +89,7 @@ export function stage(
       createDirectory(dataDirectory, owner);
       if (hasOwnLogDirectory(place)) createDirectory(walDirectory, owner);
       discardStaged(place);
-      requireSpace(dataDirectory, snapshot.size);
+      requireRoom(place, roomForMember(snapshot.size, place.format));
       const [file, snapDirectory] = [new BoltFile(snapshot), join(member, "snap")];
       writeMember(file, { snapDirectory, walDirectory: log, cluster, bump: 0 }, () => {});
       writeReceipt(member, receipt, owner);

@@ -43,7 +43,7 @@ export function withPeerUrls(procedure: Procedure, members: readonly ClusterMemb
     return { ...procedure, local: { ...local, peerUrls: [DEFAULT_PEER_URL] } };
   const listed = members.map(({ name, peerUrls }) => `${name}=${peerUrls[0]}`).join(", ");
   throw new Refusal(
-    `${local.dataDirectory} does not say which member this is: specify its name and peer URL${listed && `. The data is from ${listed}`}. Nothing was changed`,
+    `${local.dataDirectory} does not say which member this is: specify its name and peer URL${listed && `. The data is from ${listed}`}`,
     again(...(local.name === "default" ? ["--name=NAME"] : []), "--initial-advertise-peer-urls=URL"),
   );
 }

@@ -1,5 +1,6 @@
 // The steps of a restore after its data has been written and verified. They need only the fence and the receipt, so a
 // repeated command resumes here. It must never restore the same source again without being told to.
+
 import { join } from "node:path";
 import { must } from "../../base/assert.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
@@ -7,14 +8,17 @@ import { httpGet } from "../../client/transport/http-get.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { isSamePath } from "../../node/host/same-path.ts";
 import { timeText } from "../backup/format/records.ts";
+import { listed, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { isUp } from "../host/cluster/rules.ts";
+import { probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { ownerOf } from "../host/data-directory/inspect.ts";
+import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { isUsable } from "../host/procedure/local-data.ts";
 import { type Next, printNext, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, startByHand, startSteps, stopSteps } from "../host/procedure/procedure.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { type Peer, probe } from "../host/procedure/survey.ts";
 import { replaceData } from "./data-directory.ts";
 import { type Fence, readFence } from "./fence.ts";
 import { type Receipt, readReceipt, writeReceipt } from "./receipt.ts";
@@ -94,9 +98,9 @@ async function isRepeated(
   if (acceptsLoss && !receipt.hadAcceptLoss && receipt.isFinished && revision > receipt.revision)
     return false;
   const others = await Promise.all(
-    members.filter(({ id }) => id !== memberId).map((member) => probe(member, access)),
+    members.filter(({ id }) => id !== memberId).map((member) => probe(listed(member), access)),
   );
-  return others.length === 0 || others.some(({ state }) => state === "serving" || state === "waiting");
+  return others.length === 0 || others.some(isUp);
 }
 
 export function replaceStep({ local }: Procedure): Step {
@@ -113,25 +117,24 @@ export function replaceStep({ local }: Procedure): Step {
 export async function lastSteps(procedure: Procedure): Promise<Step[]> {
   const { local, access } = procedure;
   if (local.service === undefined) return [];
-  const obstacle = async ({ state, status, problem }: Peer): Promise<string | undefined> => {
-    if (
-      status !== undefined &&
-      hexId(status.header!.clusterId) !== readReceipt(local.dataDirectory)?.clusterId
-    )
-      throw new Refusal(
-        `${local.clientUrls[0]} does not serve the restored data: check the member's --data-dir`,
-      );
+  const obstacle = async ({ state, status, failure, endpoint }: Peer): Promise<string | undefined> => {
+    if (status !== undefined && status.clusterId !== readReceipt(local.dataDirectory)?.clusterId)
+      throw new Refusal(`${endpoint} does not serve the restored data: check the member's --data-dir`);
     if (state === "serving") return undefined;
     // The restored users may differ from those that this command has credentials for.
-    if (/user name|authentication|permission denied/.test(problem ?? "")) {
+    if (failure?.kind === "login") {
       const health = await httpGet(`${local.clientUrls[0]}/health`, access.timeoutMillis, access.options.tls);
       if (health.ok && health.code === 200) return undefined;
     }
-    return `${local.name} does not serve: ${problem}`;
+    return `${local.name} does not serve: ${failure?.text}`;
   };
   return [
     ...startSteps(procedure, "it serves", obstacle),
     ...(await apiServerSteps(local, access, { restarts: true })),
+    ...(await endSteps(procedure, () => {
+      const receipt = readReceipt(local.dataDirectory);
+      return { clusterId: receipt?.clusterId, revision: receipt?.revision, voters: [] };
+    })),
   ];
 }
 
@@ -144,7 +147,7 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
   const receipt = must(readReceipt(local.dataDirectory), "the restored data has its receipt");
   if (applies && !receipt.isFinished)
     writeReceipt(join(local.dataDirectory, "member"), { ...receipt, isFinished: true }, ownerOf(local));
-  const command = `member join${local.clientUrls.length === 0 ? "" : ` --endpoints=${local.clientUrls[0]}`}`;
+  const command = `member join${local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`}`;
   const gone = receipt.gone.filter((name) => !joined.includes(name));
   if (gone.length > 0)
     print(

@@ -20,7 +20,7 @@ import { createFile } from "../backup/store/directory.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
 import { LOCAL_MEMBER_FLAGS } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
-import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
+import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
 import { backupSource, pointOf, withCatalog } from "./backup-source.ts";
 import { describePoint } from "./describe-point.ts";
 import { PART_FLAGS, restorePart } from "./partial/part.ts";
@@ -31,7 +31,8 @@ import { fileSource, OWN_DATA } from "./source.ts";
 const CLUSTER_FLAGS: readonly FlagSpec[] = [
   bool("from-member", "restore from this member's own data, after a permanent loss of quorum"),
   bool("skip-hash-check", "accept a FILE without a valid checksum, such as a copy of member/snap/db"),
-  { name: "gone", kind: "stringSlice", usage: "unreachable members whose machines are off or destroyed" },
+  GONE,
+  bool("only-here", "confirm that no other node is restored, for a member that you start by hand"),
   ACCEPT_LOSS,
   bool("again", "restore once more from the same source as the last restore"),
   ...LOCAL_MEMBER_FLAGS,

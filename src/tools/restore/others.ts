@@ -1,30 +1,21 @@
 // Decides whether the other members allow a restore. None of them may run, because two clusters would then serve the
 // same clients. This file only reads: it never changes another member.
 
-import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { withClient } from "../host/cluster/ask.ts";
+import { describePeers, type Listed, listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { isUp } from "../host/cluster/rules.ts";
+import { survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
-import { withLocalCopy } from "../host/procedure/local-data.ts";
+import { storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, type Step } from "../host/procedure/plan.ts";
 import { isLocal, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
-import {
-  describePeers,
-  type Listed,
-  nameOf,
-  type Peer,
-  survey,
-  withClient,
-} from "../host/procedure/survey.ts";
 import { readReceipt } from "./receipt.ts";
 
 /** The names of the other members, none of which runs. */
 export type Others = { readonly stopped: readonly string[]; readonly gone: readonly string[] };
-
-function isRunning({ state }: Peer): boolean {
-  return state === "serving" || state === "waiting";
-}
 
 function names(peers: readonly Peer[]): string {
   return peers.map(nameOf).join(", ");
@@ -42,11 +33,11 @@ export async function requireOthersStopped(
   const { local, print, again, invocation } = procedure;
   const stored = [...(facts.members ?? []), ...relatedMembers(procedure, facts, snapshot?.members ?? [])];
   // The local member's former address is of interest only if something still runs there.
-  const others = (await surveyCluster(procedure, stored)).filter(
-    (peer) => !isLocal(peer, local) && (peer.name !== local.name || isRunning(peer)),
+  const others = (await surveyCluster(procedure, stored.map(listed))).filter(
+    (peer) => !isLocal(peer, local) && (peer.name !== local.name || isUp(peer)),
   );
   if (others.length > 0) for (const line of ["Other members:", ...describePeers(others)]) print(line);
-  const running = others.filter(isRunning);
+  const running = others.filter(isUp);
   if (running.length > 0) throw await refusalFor(procedure, running, facts, snapshot?.copy);
 
   const declared = invocation.flags.strings("gone");
@@ -57,10 +48,26 @@ export async function requireOthersStopped(
   if (unknown.length > 0)
     throw new Refusal(
       `${names(unknown)} cannot be reached, and may still be serving clients. Repair the network and stop the member there. ` +
-        "Use --gone only for a machine that is switched off or destroyed. Nothing was changed",
+        "Use --gone only for a machine that is switched off or destroyed",
       again(`--gone=${unknown.map(nameOf).join(",")}`),
     );
-  return { stopped: others.filter((peer) => !gone.includes(peer)).map(nameOf), gone: gone.map(nameOf) };
+  const stopped = others.filter((peer) => !gone.includes(peer));
+  requireOnlyRestore(procedure, stopped);
+  return { stopped: stopped.map(nameOf), gone: gone.map(nameOf) };
+}
+
+/**
+ * A member that the operator starts cannot be checked after its start, and the stopped nodes cannot be asked whether they
+ * were restored too, as etcd's own guide teaches. So every node names the same one, and any other needs a confirmation.
+ */
+function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): void {
+  const { local, invocation, there, again, print, applies } = procedure;
+  // A member without a name has never run.
+  const [first] = [local.name, ...stopped.map(({ name }) => name).filter(Boolean)].sort();
+  if (local.service !== undefined || first === local.name || invocation.flags.bool("only-here")) return;
+  const reason = `a restore runs on one node only, and this command cannot see whether ${first} was restored. If it was, start it, and let ${local.name} join it. If no other node is restored, add --only-here`;
+  if (applies) throw new Refusal(reason, there(first!, "member list"), again("--only-here"));
+  print(`Warning: ${reason}.`);
 }
 
 /**
@@ -73,15 +80,13 @@ export function rivalSteps(procedure: Procedure, stopped: readonly Listed[]): St
   const run = async (): Promise<void> => {
     const peers = await survey(stopped, access);
     const own = readReceipt(local.dataDirectory)?.clusterId;
-    const rival = peers.find(
-      (peer) => peer.state === "serving" && hexId(peer.status!.header!.clusterId) !== own,
-    );
+    const rival = peers.find((peer) => peer.state === "serving" && peer.status!.clusterId !== own);
     if (rival === undefined) return;
     const keepsOwn = local.name < nameOf(rival);
     throw new Refusal(
       `${local.name} is restored, but ${nameOf(rival)} now serves another cluster. A restore must run on one node only: keep the cluster of ${keepsOwn ? local.name : nameOf(rival)}, and ignore other advice`,
       keepsOwn
-        ? there(nameOf(rival), `member join --endpoints=${local.clientUrls[0]}`)
+        ? there(nameOf(rival), `member join --endpoints=${publicUrl(local)}`)
         : here(`member join --endpoints=${rival.endpoint}`),
     );
   };
@@ -98,11 +103,11 @@ function relatedMembers(
   { removed = [] }: DirectoryFacts,
   members: readonly ClusterMember[],
 ): readonly ClusterMember[] {
-  if (members.some((member) => isLocal(member, local)))
+  if (members.some((member) => isLocal(listed(member), local)))
     return members.filter(({ id }) => !removed.includes(id));
   if (members.length > 0)
     print(
-      `The data is from a cluster that had no member at ${local.peerUrls[0]} (it had ${members.map(nameOf).join(", ")}). ` +
+      `The data is from a cluster that had no member at ${local.peerUrls[0]} (it had ${members.map(listed).map(nameOf).join(", ")}). ` +
         "The result is a separate cluster, which never contacts that one.",
     );
   return [];
@@ -115,17 +120,15 @@ async function refusalFor(
   facts: DirectoryFacts,
   snapshot: CopySource | undefined,
 ): Promise<Refusal> {
-  const { clusterId } = facts;
+  const { clusterId } = storedIn(facts);
   const { local, access, print, here, there, again } = procedure;
   const serving = running.filter(({ state }) => state === "serving");
   const join = `member join --endpoints=${serving[0]?.endpoint}`;
-  const foreign = serving.find(
-    ({ status }) => clusterId !== undefined && status!.header!.clusterId !== clusterId,
-  );
+  const foreign = serving.find(({ status }) => clusterId !== undefined && status!.clusterId !== clusterId);
   if (foreign !== undefined)
     return new Refusal(
-      `${nameOf(foreign)} serves another cluster, ${hexId(foreign.status!.header!.clusterId)}. If it was restored, this member only has to join it: ` +
-        `a restore runs on one node. To restore here instead, first run cairn member stop --apply on ${names(running)}. Nothing was changed`,
+      `${nameOf(foreign)} serves another cluster, ${foreign.status!.clusterId}. If it was restored, this member only has to join it: ` +
+        `a restore runs on one node. To restore here instead, first run cairn member stop --apply on ${names(running)}`,
       here(`member join --endpoints=${foreign.endpoint}`),
     );
 
@@ -144,7 +147,7 @@ async function refusalFor(
   }
   const stop = (peers: readonly Peer[]): Next[] =>
     peers.map((peer) => there(nameOf(peer), "member stop --apply"));
-  const revisionOf = ({ status }: Peer): number => status!.header!.revision;
+  const revisionOf = ({ status }: Peer): number => status!.revision;
   const [best] = ahead.toSorted((a, b) => revisionOf(b) - revisionOf(a));
   const quorum =
     serving.length === 0
@@ -156,13 +159,13 @@ async function refusalFor(
         ? ""
         : ` To keep the newer writes, run cairn restore --from-member on ${nameOf(best)} instead.`;
     return new Refusal(
-      `all other members must be stopped before a restore. Still running: ${names(running)}.${quorum}${keep} Nothing was changed`,
+      `all other members must be stopped before a restore. Still running: ${names(running)}.${quorum}${keep}`,
       ...stop(running),
       again(),
     );
   }
   return new Refusal(
-    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn member stop --apply on ${names(running)}. Nothing was changed`,
+    `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn member stop --apply on ${names(running)}`,
     here("member stop --apply"),
     ...stop(running.filter((peer) => peer !== best)),
     there(nameOf(best), "restore --from-member"),

@@ -1,5 +1,6 @@
 // The restore of a whole cluster: the local member becomes a cluster of one with a new id, which the others then join
 // (decision 155). It must report what is lost before it changes anything, and never lowers the revision.
+
 import { join } from "node:path";
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
@@ -9,6 +10,7 @@ import { nodeDigest } from "../../node/digest.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
+import { listed } from "../host/cluster/peer.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { restoredIdentity } from "../host/copies/origin.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
@@ -17,8 +19,9 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
+import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { requireSpace, stage } from "./data-directory.ts";
+import { stage } from "./data-directory.ts";
 import { inspectDestination, withPeerUrls } from "./destination.ts";
 import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "./finish.ts";
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
@@ -98,11 +101,15 @@ class Restore {
       build,
       replaceStep(procedure),
       ...(await lastSteps(procedure)),
-      ...rivalSteps(procedure, stored),
+      ...rivalSteps(procedure, stored.map(listed)),
     ];
     const loss = losses.length === 0 ? undefined : losses.join(" ");
     const unknownLoss = this.#unknownLoss(others);
-    await runPlan({ steps, loss, unknownLoss, next: () => nextAfterRestore(procedure, []) }, procedure);
+    const isLossless = stopped === "";
+    await runPlan(
+      { steps, loss, unknownLoss, isLossless, next: () => nextAfterRestore(procedure, []) },
+      procedure,
+    );
   }
 
   /** A comparison shows only what the copies that are left contain. */
@@ -128,6 +135,8 @@ class Restore {
 
   #describeOwnData(): void {
     if (!isUsable(this.#facts)) this.#requireOwnData();
+    // The size of the new database is known only once it is built, and is checked again then.
+    requireRoom(this.#procedure.local, roomForMember(0, this.#facts.format));
     const { condition, keys, revision, lastIndex = 0, commitIndex = 0 } = this.#facts;
     if (condition === "busy") {
       const at = revision === undefined ? "" : `at revision ${revision}, `;
@@ -147,7 +156,7 @@ class Restore {
         ? `. If only the log is damaged, cairn restore ${join(dataDirectory, "member/snap/db")} --skip-hash-check restores the database`
         : "";
     throw new Refusal(
-      `${dataDirectory} is ${condition}${problem === undefined ? "" : ` (${problem})`}: restore on another member, or from a snapshot file or a backup${salvage}. Nothing was changed`,
+      `${dataDirectory} is ${condition}${problem === undefined ? "" : ` (${problem})`}: restore on another member, or from a snapshot file or a backup${salvage}`,
       { on: this.#procedure.local.name, command: "cairn doctor" },
     );
   }
@@ -158,7 +167,7 @@ class Restore {
     requireRaisable(revision);
     print(`Data      ${keys} keys at revision ${revision}, ${humanBytes(bytes)}`);
     for (const line of userChanges(readTables(file), this.#facts.users ?? [])) print(line);
-    requireSpace(local.dataDirectory, bytes);
+    requireRoom(local, roomForMember(bytes, this.#facts.format));
   }
 
   async #build(others: Others, report: Print): Promise<void> {
@@ -226,10 +235,10 @@ function requireRaisable(revision = 0): void {
     restoredIdentity({ clusterId: undefined, revision }, 0, Date.now());
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw new Refusal(
-      `${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead. Nothing was changed`,
-      { on: "any node", command: "etcdctl make-mirror --help" },
-    );
+    throw new Refusal(`${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`, {
+      on: "any node",
+      command: "etcdctl make-mirror --help",
+    });
   }
 }
 

@@ -1,10 +1,12 @@
 // The steps that a procedure adds on a Kubernetes control-plane node. An API server keeps serving its cache after etcd's
 // data was replaced, so it is restarted, and the procedure ends only when its lists match what etcd has.
+
 import { existsSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { utf8FromBytes } from "../../../base/bytes.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { type Access, orProblem, withClient } from "../cluster/ask.ts";
 import { isAt } from "../settings/client-access.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
 import { apiServerFlags } from "../settings/static-pods.ts";
@@ -12,7 +14,6 @@ import type { LocalMember } from "./local-member.ts";
 import { type Print, type Step, waitUntil } from "./plan.ts";
 import { tryProgram } from "./programs.ts";
 import { killApiServer, restartKubelet } from "./static-pod.ts";
-import { type Access, orProblem, withClient } from "./survey.ts";
 
 /** Since Kubernetes 1.29 the rights of admin.conf are stored in etcd, so they may be missing after a restore. */
 const KUBECONFIGS = ["/etc/kubernetes/super-admin.conf", "/etc/kubernetes/admin.conf"];

@@ -1,31 +1,40 @@
 // Reads the local member's data for a command. A running etcd rewrites its database in place, so the member is asked
 // where its files cannot be trusted. A command must read the directory again once it has stopped the member.
+
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
+import { hexId } from "../../../core/cluster/ids.ts";
+import { listed, numericId } from "../cluster/peer.ts";
+import { probe } from "../cluster/survey.ts";
 import { clusterCopy } from "../copies/cluster.ts";
 import { directoryCopy } from "../copies/directory.ts";
 import type { CopySource } from "../copies/sources.ts";
 import type { DirectoryFacts } from "../data-directory/facts.ts";
 import { inspectDirectory, KEEPS_CHANGING } from "../data-directory/inspect.ts";
 import { listedOf, type Procedure } from "./procedure.ts";
-import { probe } from "./survey.ts";
 
 /** If the directory is busy, its ids, members and revision are those that the running member reports. */
 export async function inspectLocal({ local, access }: Procedure): Promise<DirectoryFacts> {
   const facts = await inspectDirectory(local);
   if (facts.condition !== "busy") return facts;
   const { status, members } = await probe(listedOf(local), access);
-  const header = status?.header;
   // Another member may listen at this one's address.
-  if (header === undefined || header.memberId !== (facts.memberId ?? header.memberId)) return facts;
+  if (status === undefined || numericId(status.memberId) !== (facts.memberId ?? numericId(status.memberId)))
+    return facts;
   return {
     ...facts,
-    clusterId: clusterId(header.clusterId),
-    memberId: memberId(header.memberId),
-    members: members?.map((member) => ({ ...member, id: memberId(member.id) })) ?? facts.members,
-    revision: header.revision,
+    clusterId: clusterId(numericId(status.clusterId)),
+    memberId: memberId(numericId(status.memberId)),
+    members: members?.map((member) => ({ ...member, id: memberId(numericId(member.id)) })) ?? facts.members,
+    revision: status.revision,
     keys: undefined,
   };
+}
+
+/** The directory's ids and members, in the form that a survey has. */
+export function storedIn({ clusterId, memberId, members = [] }: DirectoryFacts) {
+  const hex = (id: bigint | undefined): string | undefined => (id === undefined ? undefined : hexId(id));
+  return { clusterId: hex(clusterId), memberId: hex(memberId), members: members.map(listed) };
 }
 
 /** True unless a problem was found. A busy directory has a member that runs on it. */

@@ -159,7 +159,7 @@ function refuseContradiction(
       name === "wal-dir" ? isSamePath(described.walDirectory, found.walDirectory) : typed === own;
     if (typed !== "" && own !== "" && !isSame)
       throw new Refusal(
-        `--${name} is ${typed}, but ${found.source} sets it to ${own}: omit the flag, or correct the member's settings first. Nothing was changed`,
+        `--${name} is ${typed}, but ${found.source} sets it to ${own}: omit the flag, or correct the member's settings first`,
       );
   }
   return found;
@@ -176,6 +176,8 @@ async function identityOf(
     ...new Set([
       ...urlsOf(flags, "advertise-client-urls"),
       ...urlsOf(flags, "listen-client-urls").map(dialable),
+      // A restart applies what was edited meanwhile, such as a change to TLS.
+      ...urlsOf(settings.nextFlags ?? {}, "listen-client-urls").map(dialable),
     ]),
   ];
   // The command line of a bare member may be incomplete. Otherwise a missing flag means etcd's default.

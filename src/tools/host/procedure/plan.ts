@@ -21,6 +21,8 @@ export type Plan = {
   readonly loss?: string | undefined;
   /** What may be lost with copies that cannot be read, in whole sentences. It needs no --accept-loss. */
   readonly unknownLoss?: string | undefined;
+  /** True if a comparison has shown that the data which the steps give up exists elsewhere. */
+  readonly isLossless?: boolean;
   /** Called after the last step. */
   readonly next: () => readonly Next[] | Promise<readonly Next[]>;
 };
@@ -30,6 +32,8 @@ export type Run = {
   readonly print: Print;
   readonly applies: boolean;
   readonly acceptsLoss: boolean;
+  /** Called before each step. Until then a refusal says that nothing was changed. */
+  readonly onStep: () => void;
   /** This command as it was typed, on this node, with the given flags added if it lacks them. */
   readonly again: (...flags: readonly string[]) => Next;
 };
@@ -47,26 +51,27 @@ export class Refusal extends Error {
 
 /** Prints the plan, and with --apply carries it out. */
 export async function runPlan(
-  { steps, loss, unknownLoss, next }: Plan,
-  { print, applies, acceptsLoss, again }: Run,
+  { steps, loss, unknownLoss, isLossless, next }: Plan,
+  { print, applies, acceptsLoss, again, onStep }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
     print("\nPlan:");
     for (const [at, { text }] of steps.entries()) print(`  ${at + 1}. ${text}`);
     if (loss !== undefined) print(`Lost: ${loss}`);
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
-    if ((loss ?? unknownLoss) === undefined) print("Nothing will be lost.");
+    if ((loss ?? unknownLoss) === undefined && isLossless) print("Nothing will be lost.");
     const confirmed = again(...(loss === undefined ? [] : ["--accept-loss"]), "--apply");
     if (!applies) {
       print("\nThis was a dry run. Nothing was changed.");
       return printNext([confirmed], print);
     }
     if (loss !== undefined && !acceptsLoss)
-      throw new Refusal("this plan gives up data, and needs --accept-loss. Nothing was changed", confirmed);
+      throw new Refusal("this plan gives up data, and needs --accept-loss", confirmed);
     print("");
   }
   for (const [at, { text, run }] of steps.entries()) {
     print(`[${at + 1}/${steps.length}] ${text}`);
+    onStep();
     await run((line) => print(`      ${line}`));
   }
   const left = await next();

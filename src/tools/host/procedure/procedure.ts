@@ -1,5 +1,6 @@
 // The frame of a recovery or membership command: its flags, the local member, the way to the other members, and the
 // steps that stop and start the member. Each command adds its own checks, and passes its plan to `runPlan`.
+
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
@@ -13,26 +14,19 @@ import { bool } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { DiskError } from "../../../ports/disk.ts";
+import type { Access } from "../cluster/ask.ts";
+import { type Listed, memberAt, nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
+import { ELECTION_MILLIS, mayBeElecting, unaccounted } from "../cluster/rules.ts";
+import { membersBehind, probe, survey } from "../cluster/survey.ts";
 import { DirectoryRefusal } from "../data-directory/guards.ts";
 import { clientFilesOf, type TlsFiles } from "../settings/client-access.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
 import { type Need, ownProcedure } from "./distributions.ts";
 import { kubeadmEndpoints } from "./kubernetes.ts";
+import { requireSafeSettings, requireSameDirectory } from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
 import { isRunning } from "./service.ts";
-import {
-  type Access,
-  ELECTION_MILLIS,
-  endpointsBehind,
-  type Listed,
-  mayBeElecting,
-  memberAt,
-  type Peer,
-  probe,
-  sharesUrl,
-  survey,
-} from "./survey.ts";
 
 const CONNECTION = [
   "endpoints",
@@ -57,6 +51,11 @@ export const CONNECTION_FLAGS: readonly FlagSpec[] = GLOBAL_FLAGS.map((flag) =>
 );
 export const APPLY = bool("apply", "carry out the plan; without this flag, nothing is changed");
 export const ACCEPT_LOSS = bool("accept-loss", "with --apply: give up the data that the plan names as lost");
+export const GONE: FlagSpec = {
+  name: "gone",
+  kind: "stringSlice",
+  usage: "unreachable members whose machines are off or destroyed",
+};
 /** The flags that `withLocalMember` needs. */
 export const PROCEDURE_FLAGS: readonly FlagSpec[] = [...LOCAL_MEMBER_FLAGS, ...CONNECTION_FLAGS];
 
@@ -72,29 +71,41 @@ export type Procedure = Run & {
   readonly there: (node: string, command: string) => Next;
 };
 
+const UNCHANGED = "Nothing was changed";
+
 /** Wraps the body of a command. If that fails, the output still ends with the next command. */
 export function withLocalMember(
   need: Need,
   body: (procedure: Procedure) => Promise<void>,
+  { startsMember = need !== "list" && need !== "remove" } = {},
 ): (invocation: Invocation) => Promise<void> {
   return async (invocation) => {
     const { flags, output } = invocation;
     const print = (line: string): void => output.out(`${line}\n`);
     let procedure: Procedure | undefined;
+    let hasBegun = false;
     try {
-      procedure = await openProcedure(invocation, need);
+      procedure = await openProcedure(invocation, need, () => {
+        hasBegun = true;
+      });
       const { name, dataDirectory, service, settings, peerUrls } = procedure.local;
       if (peerUrls.length > 0)
         print(
           `Member ${name}: data in ${dataDirectory}, ${service === undefined ? `settings from ${settings.source}` : `run by ${service.description}`}.`,
         );
+      if (startsMember) {
+        requireSafeSettings(procedure.local);
+        await requireSameDirectory(procedure.local);
+      }
       await body(procedure);
     } catch (error) {
       const isExpected =
         [Refusal, DirectoryRefusal, RpcError, DiskError].some((kind) => error instanceof kind) ||
         (error instanceof ExitError && error.code === Exit.Error);
       if (!isExpected) throw error;
-      output.err(`Error: ${(error as Error).message}\n`);
+      const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
+      const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
+      output.err(`Error: ${(error as Error).message}${suffix}\n`);
       const named = error instanceof Refusal ? error.next : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
@@ -104,7 +115,7 @@ export function withLocalMember(
   };
 }
 
-async function openProcedure(invocation: Invocation, need: Need): Promise<Procedure> {
+async function openProcedure(invocation: Invocation, need: Need, onStep: () => void): Promise<Procedure> {
   const { flags, command, args, output } = invocation;
   // Remember what was typed, before the ETCDCTL_ variables are applied. A password is never printed.
   const typed = flags
@@ -125,10 +136,7 @@ async function openProcedure(invocation: Invocation, need: Need): Promise<Proced
     const own = ownProcedure(distribution, need);
     if (own === undefined) return;
     const next = { on: hostname(), command: `follow the procedure of ${distribution}. ${own}` };
-    throw new Refusal(
-      `${distribution} manages etcd itself, and would undo this command. Nothing was changed`,
-      next,
-    );
+    throw new Refusal(`${distribution} manages etcd itself, and would undo this command`, next);
   };
   const hasEndpoints = flags.changed("endpoints") || Boolean(process.env[variableName("endpoints")]);
   const local = await findLocalMember(
@@ -157,6 +165,7 @@ async function openProcedure(invocation: Invocation, need: Need): Promise<Proced
     access: { options: { ...options, ...(tls && { tls }) }, peerTls: peerTls ?? tls, timeoutMillis },
     endpoints: options.endpoints.filter(Boolean),
     print: (text) => output.out(`${text}\n`),
+    onStep,
     applies: isSet("apply"),
     acceptsLoss: isSet("accept-loss"),
     again: (...more) =>
@@ -183,7 +192,7 @@ async function readTls(files: TlsFiles): Promise<TlsOptions | undefined> {
 
 /** The local member, as far as its settings describe it. */
 export function listedOf({ name, peerUrls, clientUrls }: LocalMember): Listed {
-  return { id: 0n, name, peerUrls, clientUrls, isLearner: false };
+  return { id: "", name, peerUrls, clientUrls, isLearner: false };
 }
 
 export function isLocal(member: Listed, local: LocalMember): boolean {
@@ -225,12 +234,26 @@ async function surveyOnce(
     urls.filter(
       (url) => url !== "" && !peers.some((peer) => sharesUrl([url], [...peer.peerUrls, ...peer.clientUrls])),
     );
-  const hints = untried([
-    ...(await endpointsBehind(untried(initial), access)),
-    ...(local.settings.distribution === "kubeadm" && peers.length <= 1 ? await kubeadmEndpoints() : []),
-  ]);
-  const responding = (await survey(hints.map(memberAt), access)).filter(({ status }) => status !== undefined);
-  return responding.length === 0 ? peers : await survey([...known, ...responding], access);
+  const pods = local.settings.distribution === "kubeadm" && peers.length <= 1 ? await kubeadmEndpoints() : [];
+  const atPods = (await survey(untried(pods).map(memberAt), access)).filter(
+    ({ status }) => status !== undefined,
+  );
+  const found = [...(await membersBehind(untried(initial), access)), ...atPods];
+  return found.length === 0 ? peers : await survey([...known, ...found], access);
+}
+
+/** Throws a Refusal unless each of these voters has responded, refuses connections, or is named in --gone. */
+export function requireAccounted(
+  { invocation, again }: Procedure,
+  peers: readonly Peer[],
+  risk: string,
+): void {
+  const unknown = unaccounted(peers, invocation.flags.strings("gone")).map(nameOf);
+  if (unknown.length === 0) return;
+  throw new Refusal(
+    `${unknown.join(", ")} cannot be reached, ${risk}. Repair the network, or use --gone for a machine that is switched off or destroyed`,
+    again(`--gone=${unknown.join(",")}`),
+  );
 }
 
 /** Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. */
@@ -239,7 +262,7 @@ export async function stopSteps({ local, here, again }: Procedure): Promise<Step
   if (service !== undefined) return [{ text: `Stop ${name}.`, run: (report) => service.stop(report) }];
   if (!(await isRunning(local))) return [];
   throw new Refusal(
-    `${dataDirectory} is in use, and neither the kubelet nor systemd runs ${name}: stop this member first, or specify --stop-command and --start-command. Nothing was changed`,
+    `${dataDirectory} is in use, and neither the kubelet nor systemd runs ${name}: stop this member first, or specify --stop-command and --start-command`,
     here("member stop --apply"),
     again(),
   );
@@ -258,7 +281,7 @@ export function startSteps(
   procedure: Procedure,
   until = "it serves",
   obstacle = async (peer: Peer): Promise<string | undefined> =>
-    peer.state === "serving" ? undefined : `${peer.name} does not serve: ${peer.problem}`,
+    peer.state === "serving" ? undefined : `${peer.name} does not serve: ${peer.failure?.text}`,
 ): Step[] {
   const { local, access, again } = procedure;
   const { service, name } = local;

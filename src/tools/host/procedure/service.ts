@@ -14,11 +14,18 @@ import { type Pod, startPod, stopPod } from "./static-pod.ts";
 export interface Service {
   /** For messages: "the static pod /etc/kubernetes/manifests/etcd.yaml". */
   readonly description: string;
+  /** The time within which a member that has exited would be started again. */
+  readonly restartMillis: number;
   /** Resolves when the member has exited, and will not be started again. */
   stop(report: Print): Promise<void>;
   /** Resolves when the start was requested. It does not wait for a quorum, which may need a command on another node. */
   start(report: Print): Promise<void>;
 }
+
+/** systemd waits 100 ms by default, and Docker and runit at most a second. */
+export const RESTART_MILLIS = 2000;
+/** The kubelet looks at its containers every second, and restarts one at once after its first exit. */
+const POD_RESTART_MILLIS = 5000;
 
 /** systemd gives a unit 90 s to exit. */
 const STOP_SECONDS = 120;
@@ -35,6 +42,7 @@ export function serviceOf(settings: MemberSettings, place: DataPlace): Service |
 export function commandService(stop: string, start: string, place: DataPlace): Service {
   return {
     description: `the commands "${stop}" and "${start}"`,
+    restartMillis: RESTART_MILLIS,
     async stop(report) {
       const outcome = await tryProgram(["/bin/sh", "-c", stop], STOP_SECONDS);
       // Many commands fail if the member is stopped already.
@@ -50,6 +58,7 @@ export function commandService(stop: string, start: string, place: DataPlace): S
 function systemdUnit(unit: string, place: DataPlace): Service {
   return {
     description: `the unit ${unit}`,
+    restartMillis: RESTART_MILLIS,
     async stop(report) {
       await runProgram(["systemctl", "stop", unit], STOP_SECONDS);
       await waitForExit(place, report);
@@ -67,6 +76,7 @@ function systemdUnit(unit: string, place: DataPlace): Service {
 function staticPod(pod: Pod, { flags }: MemberSettings, place: DataPlace): Service {
   return {
     description: `the static pod ${pod.manifest}`,
+    restartMillis: POD_RESTART_MILLIS,
     async stop(report) {
       await stopPod(pod, () => isRunning(place), report);
       await waitForExit(place, report);

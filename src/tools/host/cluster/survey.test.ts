@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { startCairn } from "../../../testkit/index.ts";
-import { type Access, memberAt, survey } from "./survey.ts";
+import type { Access } from "./ask.ts";
+import { memberAt } from "./peer.ts";
+import { survey } from "./survey.ts";
 
 test("a member that is stored without client URLs is asked at those that the others list", async (t) => {
   const cairn = await startCairn({ members: 3 });

@@ -1,0 +1,122 @@
+// Asks one port of a member who it is and which members it knows. It only reads, and never rejects because of a member.
+import { connect } from "node:net";
+import { parseBigJson } from "../../../base/go/json.ts";
+import { RpcError } from "../../../client/errors.ts";
+import { ServiceClient } from "../../../client/services/service-client.ts";
+import { httpGet } from "../../../client/transport/http-get.ts";
+import type { ClientOptions } from "../../../client/transport/rpc.ts";
+import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { hexId } from "../../../core/cluster/ids.ts";
+import { memberFromJson } from "../../../storage/etcdfile/member-json.ts";
+import { bare } from "../settings/client-access.ts";
+import { type Failure, failureOf } from "./failure.ts";
+import { type ClientAnswer, listed, type PeerAnswer } from "./peer.ts";
+
+/** How this node's commands reach the members. */
+export type Access = {
+  readonly options: Omit<ClientOptions, "endpoints">;
+  /** The member's own peer certificate. */
+  readonly peerTls: TlsOptions | undefined;
+  readonly timeoutMillis: number;
+};
+
+const NO_LEADER: Failure = { kind: "error", text: "it has no leader" };
+
+/** Runs `use` with a client for one endpoint. */
+export async function withClient<T>(
+  { options }: Access,
+  endpoint: string,
+  use: (client: ServiceClient) => Promise<T>,
+): Promise<T> {
+  const client = new ServiceClient({ ...options, endpoints: [endpoint] });
+  try {
+    return await use(client);
+  } finally {
+    client.close();
+  }
+}
+
+/** Converts a failed call to a value, so that it can be reported. */
+export function orProblem<T>(call: Promise<T>): Promise<T | RpcError> {
+  return call.catch((error: unknown) => {
+    if (error instanceof RpcError) return error;
+    throw error;
+  });
+}
+
+export async function askClientPort(url: string, access: Access): Promise<ClientAnswer> {
+  const failure = await dial(url, access);
+  if (failure !== undefined) return { isOpen: false, failure };
+  const once = async (): Promise<ClientAnswer> => {
+    const answer = await orProblem(withClient(access, url, (client) => ask(client, access)));
+    return { isOpen: true, ...(answer instanceof RpcError ? { failure: failureOf(answer) } : answer) };
+  };
+  const first = await once();
+  // An election has just ended, as it does after the leader's node has failed. That is not a lost quorum.
+  return first.failure?.kind === "election" ? await once() : first;
+}
+
+async function ask(client: ServiceClient, { timeoutMillis }: Access): Promise<Omit<ClientAnswer, "isOpen">> {
+  const { header, leader, dbSize, isLearner } = await client.maintenance.status({ timeoutMillis });
+  const status = {
+    memberId: hexId(header!.memberId),
+    clusterId: hexId(header!.clusterId),
+    leader: hexId(leader),
+    revision: header!.revision,
+    dbSize,
+    isLearner,
+  };
+  let failure = leader === 0n ? NO_LEADER : undefined;
+  if (isLearner) return { status, failure };
+  if (failure === undefined) {
+    // A linearizable member list proves a quorum and a current member. Unlike a read, it also works under an alarm.
+    const current = await orProblem(client.cluster.memberList({ timeoutMillis }));
+    if (!(current instanceof RpcError)) return { status, members: current.members.map(listed) };
+    failure = { ...failureOf(current), text: current.message };
+  }
+  const { members } = await client.cluster.memberList({ timeoutMillis, serializable: true });
+  return { status, failure, members: members.map(listed) };
+}
+
+/** Asks as a joining member does. Every version responds with the list that it really uses. */
+export async function askPeerPort(url: string, access: Access): Promise<PeerAnswer> {
+  const failure = await dial(url, access);
+  if (failure !== undefined) return { isOpen: false, failure };
+  const page = await httpGet(`${url.replace(/\/$/, "")}/members`, access.timeoutMillis, access.peerTls);
+  try {
+    if (!page.ok || page.code !== 200) throw new Error(page.ok ? `HTTP status ${page.code}` : page.error);
+    const members = parseBigJson(page.body);
+    if (!Array.isArray(members)) throw new Error("the response is not a member list");
+    return { isOpen: true, members: members.map((member) => listed(memberFromJson(member))) };
+  } catch (error) {
+    return { isOpen: true, failure: failureOf(error) };
+  }
+}
+
+/** Resolves to undefined if the port accepts a connection. */
+function dial(url: string, { options, timeoutMillis }: Access): Promise<Failure | undefined> {
+  const [, host = "", port = "2379"] = /^\[?([^/\]]*?)\]?(?::(\d+))?$/.exec(bare(url)) ?? [];
+  const path = /^unixs?:(?:\/\/)?(.*)/.exec(url)?.[1];
+  const timeout = options.dialTimeoutMillis ?? timeoutMillis;
+  return new Promise((resolve) => {
+    const socket =
+      path === undefined ? connect({ host, port: Number(port) % 65536, timeout }) : connect({ path });
+    const end = (code?: string): void => {
+      socket.destroy();
+      resolve(code === undefined ? code : failureOf(code === "ECONNREFUSED" ? "connection refused" : code));
+    };
+    socket.on("connect", () => end());
+    socket.on("timeout", () => end("ETIMEDOUT"));
+    socket.on("error", (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+  });
+}
+
+/** Reads a member's metrics; "" if it serves none. */
+export async function metricsAt(
+  endpoint: string,
+  { options: { tls }, timeoutMillis }: Access,
+): Promise<string> {
+  const url = endpoint.includes("://") ? endpoint : `${tls === undefined ? "http" : "https"}://${endpoint}`;
+  const page = await httpGet(`${url}/metrics`, timeoutMillis, tls);
+  return page.ok && page.code === 200 ? page.body : "";
+}

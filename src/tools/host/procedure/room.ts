@@ -1,0 +1,48 @@
+// Checks, before anything is changed, that the member's volumes have room for what a plan writes beside the old data.
+import { existsSync, statfsSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import { humanBytes } from "../../../base/go/human-bytes.ts";
+import { fileCall } from "../../../cli/exit.ts";
+import type { DataPlace, DirectoryFacts } from "../data-directory/facts.ts";
+import { Refusal } from "./plan.ts";
+
+/** etcd allocates two WAL files of 64 MB, however small its data is. Cairn's first segment and its reserve need less. */
+export const LOG_BYTES = 128_000_000;
+
+/** The bytes that will be written below the --data-dir, and those that go to the --wal-dir if there is one. */
+export type Room = { readonly data: number; readonly log: number };
+
+/** Cairn imports a database that it is given, which needs the same space again. An unknown server may be Cairn. */
+export function roomForMember(databaseBytes: number, server: DirectoryFacts["format"]): Room {
+  return { data: server === "etcd" ? databaseBytes : 2 * databaseBytes, log: LOG_BYTES };
+}
+
+/** Returns the start of a sentence that names the volume with too little free space, if there is one. */
+export function lackOfRoom({ dataDirectory, walDirectory }: DataPlace, room: Room): string | undefined {
+  const [data, log] = [existing(dataDirectory), existing(walDirectory || dataDirectory)];
+  const needs: [string, number][] =
+    statSync(data).dev === statSync(log).dev
+      ? [[data, room.data + room.log]]
+      : [
+          [data, room.data],
+          [log, room.log],
+        ];
+  for (const [path, bytes] of needs) {
+    const { bavail, bsize } = fileCall("statfs", path, () => statfsSync(path));
+    if (bavail * bsize < bytes)
+      return `${path} has ${humanBytes(bavail * bsize)} of free space, but ${humanBytes(bytes)} are needed`;
+  }
+  return undefined;
+}
+
+export function requireRoom(place: DataPlace, room: Room): void {
+  const lack = lackOfRoom(place, room);
+  if (lack !== undefined)
+    throw new Refusal(
+      `${lack} for the new data, because the old data is kept. Free some space or enlarge the volume`,
+    );
+}
+
+function existing(path: string): string {
+  return existsSync(path) ? path : existing(dirname(path));
+}
