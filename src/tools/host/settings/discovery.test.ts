@@ -1,11 +1,15 @@
 // Goal: a member's settings are those that its supervisor would give it. Method: the files of a machine in a
 // temporary root.
 import assert from "node:assert/strict";
+import { symlinkSync } from "node:fs";
 import { test } from "node:test";
+import { posixOnly } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { locate } from "../data-directory/guards.ts";
 import { findMembers, settingsOf } from "./discovery.ts";
+import { MachineFiles } from "./machine-files.ts";
 import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "./static-pods.ts";
+import { unitLaunches } from "./units.ts";
 
 test("a unit with drop-ins and an environment file", async () => {
   const root = temporaryDirectory({
@@ -21,6 +25,19 @@ test("a unit with drop-ins and an environment file", async () => {
   assert.deepEqual([settings.user, walDirectory], ["etcd", `${root}/wal`]);
   await assert.rejects(locate({ dataDirectory, walDirectory: "/other" }, root), /kv.service sets it to/);
   assert.equal(await settingsOf(`${root}/another`, root), undefined);
+});
+
+test("Debian's alias etcd2.service is not taken for the unit", posixOnly("symbolic links"), async () => {
+  const root = temporaryDirectory({
+    "/lib/systemd/system/etcd.service":
+      "[Service]\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\nEnvironmentFile=-/etc/default/%p\nExecStart=/usr/bin/etcd",
+    "/etc/systemd/system/other.service": "",
+    "/etc/default/etcd": "ETCD_NAME=a",
+  });
+  symlinkSync(`${root}/lib/systemd/system/etcd.service`, `${root}/etc/systemd/system/etcd2.service`);
+  const settings = await settingsOf(`${root}/var/lib/etcd/default`, root);
+  assert.deepEqual([settings?.unit, settings?.flags["name"]], ["etcd.service", "a"]);
+  assert.equal(unitLaunches(new MachineFiles(root)).length, 1);
 });
 
 test("a configuration file replaces the flags, and a broken manifest is reported in one line", async () => {

@@ -1,8 +1,8 @@
 // Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5) and
 // systemd.exec(5) describe them. It reads files and never queries systemd, which may not be running.
-import { existsSync, statSync } from "node:fs";
+import { existsSync, lstatSync, readlinkSync, statSync } from "node:fs";
 import { hostname } from "node:os";
-import { resolve } from "node:path";
+import { basename, resolve } from "node:path";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
@@ -17,7 +17,26 @@ export function unitLaunches(files: MachineFiles): Launch[] {
   const names = new Set([...DIRECTORIES.flatMap((folder) => files.names(folder)), ...enabled]);
   return [...names]
     .filter((name) => /[^@]\.service$/.test(name))
+    .filter((name) => !names.has(aliasTarget(name, files) ?? ""))
     .flatMap((name) => launchOf(name, files) ?? []);
+}
+
+/**
+ * Returns the unit for which `name` is an alias, as Debian's etcd2.service is for etcd.service. systemd loads that unit
+ * once, and expands specifiers such as %p from its real name.
+ */
+function aliasTarget(name: string, files: MachineFiles): string | undefined {
+  try {
+    const paths = DIRECTORIES.map((folder) => `${files.root}${folder}/${name}`);
+    const path = paths.find((each) => lstatSync(each, { throwIfNoEntry: false }) !== undefined);
+    if (path === undefined) return undefined;
+    const target = basename(readlinkSync(path));
+    // A link from an instance to its template is no alias.
+    return target === name || target.endsWith("@.service") ? undefined : target;
+  } catch {
+    // The file is not a link.
+    return undefined;
+  }
 }
 
 /** The --data-dir in the unit of a distribution. */
