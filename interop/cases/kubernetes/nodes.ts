@@ -68,7 +68,7 @@ export async function startBackup(nodes: Nodes, node: NodeName): Promise<void> {
   // The last line shows the status, which fails until the first snapshot is stored.
   await nodes.on(node, `cd /shared/release\n${lines.slice(0, -1).join("\n")}`);
   await backupFollows(nodes, node);
-  await nodes.until(node, "curl -fsS http://127.0.0.1:2382/health");
+  await nodes.until(node, "curl -fsS http://127.0.0.1:2384/health");
 }
 
 async function renewCertificates(nodes: Nodes, node: NodeName): Promise<void> {

@@ -57,9 +57,9 @@ spec:
         - name: backup
           {{- include "cairn.container" . | nindent 10 }}
           command: [cairn, backup, run]
-          args: {{- concat $store (list "--listen-metrics=:2382") $backup.extraArgs | toYaml | nindent 12 }}
+          args: {{- concat $store (list "--listen-metrics=:2384") $backup.extraArgs | toYaml | nindent 12 }}
           ports:
-            - { name: metrics, containerPort: 2382 }
+            - { name: metrics, containerPort: 2384 }
           # Not /health, which fails for reasons that a restart does not fix.
           livenessProbe:
             httpGet: { path: /metrics, port: metrics }

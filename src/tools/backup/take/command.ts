@@ -30,7 +30,7 @@ Stores periodic full snapshots, and every change as deltas, until it is stopped.
 follower among the endpoints, and resumes after the last stored revision. It periodically restores
 the backup into a temporary file (in TMPDIR) and compares its HashKV with the cluster's; only then
 does it delete expired data. The connection flags and ETCDCTL_ variables are etcdctl's.`,
-  example: "  cairn backup run --store /backup --endpoints 127.0.0.1:2379 --listen-metrics 127.0.0.1:2382",
+  example: "  cairn backup run --store /backup --endpoints 127.0.0.1:2379 --listen-metrics 127.0.0.1:2384",
   args: args.none,
   flags: [
     ...GLOBAL_FLAGS.map((flag) => ({ ...flag, hidden: ["write-out", "hex", "debug"].includes(flag.name) })),
