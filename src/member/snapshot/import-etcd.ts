@@ -3,7 +3,12 @@
 // over.
 import { type ClusterId, type Index, index, type MemberId, type Term } from "../../base/brand.ts";
 import { FormatError } from "../../base/format-error.ts";
-import { corruptRow, type EtcdData, readEtcdDataDir } from "../../storage/etcdfile/import.ts";
+import {
+  corruptRow,
+  type EtcdData,
+  readEtcdDataDir,
+  refuseUnsupported,
+} from "../../storage/etcdfile/import.ts";
 import type { EntryType } from "../../storage/log/contract.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { type Log, openLog } from "../../storage/log/log.ts";
@@ -36,9 +41,11 @@ export async function importEtcdDirectory(
   });
   const data = await readEtcdDataDir(disk, dataDirectory, {
     ...(options.walDirectory === "" ? {} : { walDirectory: options.walDirectory }),
+    learnersMax: options.learnersMax,
     lock: world.lockDatabase,
   });
   try {
+    refuseUnsupported(data, dataDirectory);
     await build(`${target}${IMPORT_SUFFIX}`, data, options, world);
     await recordImport(target, data, options, world);
   } catch (error) {

@@ -3,6 +3,7 @@
 // immediately.
 
 import type { Index, MemberId } from "../../base/brand.ts";
+import { copyBytes } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -74,12 +75,10 @@ export class PeerSnapshots implements SnapshotHandler {
     };
     logger.info("receiving database snapshot", fields);
     try {
-      const staged = await stageSnapshot(
-        metadata,
-        body,
-        receiving,
-        stageOptions(this.#replica, this.#options),
-      );
+      const staged = await stageSnapshot(metadata, body, receiving, {
+        ...stageOptions(this.#replica, this.#options),
+        v2Store: copyBytes(message.snapshot!.data),
+      });
       if (this.#replica.stopped) await staged.rows.discard();
       else await this.#step(message, staged);
     } catch (error) {

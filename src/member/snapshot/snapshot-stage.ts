@@ -11,10 +11,11 @@ import type { Digest } from "../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
-import { readTables } from "../../storage/etcdfile/backend.ts";
+import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { BLOCK_BYTES, FileSource } from "../../storage/etcdfile/file-source.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
 import { snapDatabaseName } from "../../storage/etcdfile/snap-file.ts";
+import { describeV2Keys, needsV2Store, V2State } from "../../storage/etcdfile/v2-state.ts";
 import type { LogSource, WrittenImage } from "../../storage/log/contract.ts";
 import { TEMPORARY_SUFFIX } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
@@ -47,6 +48,8 @@ export type StageOptions = {
   readonly localId: MemberId;
   readonly learnersMax: number;
   readonly leaseSecondsMin: number;
+  /** The data of the raft snapshot. A leader of etcd 3.5 has its true member list only there. */
+  readonly v2Store?: Uint8Array;
   /** Returns true once the member is stopping, after which nothing more is written. */
   readonly stopped: () => boolean;
 };
@@ -204,7 +207,7 @@ async function importBody(
 ): Promise<Staged> {
   try {
     const database = new BoltFile(source);
-    const tables = readTables(database);
+    const tables = withTrueMembers(readTables(database), options);
     if (tables.consistentIndex !== index)
       throw new Error(`the database ends at entry ${tables.consistentIndex}, its snapshot at entry ${index}`);
     const small = await smallTables(tables, options);
@@ -216,6 +219,17 @@ async function importBody(
     if (!(error instanceof FormatError)) throw error;
     throw new Error(`the database is corrupt at offset ${error.offset}: ${error.message}`);
   }
+}
+
+/** Like etcd 3.6, this rejects a snapshot with keys of the v2 API, because this member would silently lack them. */
+function withTrueMembers(tables: BackendTables, { v2Store, learnersMax }: StageOptions): BackendTables {
+  if (v2Store === undefined || !needsV2Store(tables)) return tables;
+  const state = new V2State(v2Store, learnersMax);
+  if (state.keys.length > 0)
+    throw new Error(
+      `the snapshot holds ${describeV2Keys(state.keys)}, which Cairn cannot store: delete them on the etcd members`,
+    );
+  return state.correct(tables);
 }
 
 /** The staged state as the source of the next checkpoint. */

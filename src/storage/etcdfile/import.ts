@@ -1,7 +1,9 @@
-// Reads a data directory of etcd 3.5–3.7 the way etcd would recover it: the database, then the later WAL entries. The
+// Reads a data directory of etcd 3.4–3.7 the way etcd would recover it: the database, then the later WAL entries. The
 // database may be a leader's snapshot that was received but not yet moved into place. Nothing in the directory is
 // changed. Any inconsistency is an error that names the file, offset, cause and next step.
+import { EMPTY } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { parseVersion, shortVersion } from "../../core/cluster/versions.ts";
 import { type Disk, DiskError, type DiskFile } from "../../ports/disk.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { type ConfState, type Entry, EntryType, type HardState } from "../../wire/generated/raftpb.ts";
@@ -10,8 +12,9 @@ import { type BackendTables, readTables } from "./backend.ts";
 import { FileSource } from "./file-source.ts";
 import { KeyCursor } from "./key-cursor.ts";
 import { LoggedWrites, type RowCheck } from "./logged-writes.ts";
-import { snapDatabaseName } from "./snap-file.ts";
+import { decodeSnapFile, snapDatabaseName, snapName } from "./snap-file.ts";
 import { convertV2Request } from "./v2-request.ts";
+import { describeV2Keys, needsV2Store, V2State } from "./v2-state.ts";
 import {
   parseWalName,
   readWal,
@@ -31,6 +34,7 @@ export type EtcdDataKind =
   | "unreadable"
   | "corrupt"
   | "newer-version"
+  | "unsupported"
   | "incomplete"
   | "written-by-etcd";
 
@@ -63,6 +67,8 @@ export function corruptRow(path: string, offset: number, reason: string): EtcdDa
 export type EtcdDataOptions = {
   /** Directory of the log, if etcd was started with --wal-dir. */
   readonly walDirectory?: string;
+  /** The value of --max-learners, which decides whether a logged addition of a learner was valid. The default is 1. */
+  readonly learnersMax?: number;
   /**
    * Takes a shared flock() on the database file, as bbolt does. Returns undefined when another process holds the lock,
    * as a running etcd does. This is an option because the Disk port has no flock. If it is omitted, the caller must
@@ -79,12 +85,15 @@ export type EtcdData = {
   readonly clusterId: bigint;
   readonly hardState: HardState;
   /**
-   * The configuration at consistentIndex, built from the members in the file, as etcd 3.7 does at every
+   * The configuration at consistentIndex, built from tables.members, as etcd 3.7 does at every
    * start. The ConfState in the meta bucket may belong to another cluster if the file was restored from a
    * snapshot.
    */
   readonly confState: ConfState;
+  /** For etcd 3.5 and older, the members and the cluster version come from the v2 store, as of consistentIndex. */
   readonly tables: BackendTables;
+  /** The keys of the v2 API, which are in neither `keys()` nor `entries`. */
+  readonly v2Keys: readonly string[];
   /**
    * Returns a new cursor over all key rows, in revision order. It throws a FormatError for a malformed row;
    * databasePath names the file.
@@ -132,7 +141,15 @@ export async function readEtcdDataDir(
     const { consistentIndex, alarms } = found.tables;
     // Skip the row check if an alarm is active: it may predate the WAL, and may have caused logged puts to be rejected.
     const rowCheck = alarms.length === 0 ? writes.checkUpTo(consistentIndex) : undefined;
-    return { ...assemble(found, content, snapshot.index, walDirectory), rowCheck, close };
+    const data = assemble(found, content, snapshot, walDirectory);
+    if (!needsV2Store(found.tables)) return { ...data, v2Keys: [], rowCheck, close };
+    const base = await readNewestSnapFile(disk, snapDirectory, validSnapshots(log), open);
+    const { entries } = base.index === snapshot.index ? content : readLog(wal, walDirectory, base);
+    const { tables, v2Keys } = replayV2Store(base, entries, found.tables, {
+      walDirectory,
+      learnersMax: options.learnersMax ?? 1,
+    });
+    return { ...data, tables, confState: confStateOf(tables), v2Keys, rowCheck, close };
   } catch (error) {
     await close();
     if (error instanceof DiskError) {
@@ -235,6 +252,83 @@ async function readDatabase(disk: Disk, path: string, open: DiskFile[]): Promise
   }
 }
 
+type SnapFile = WalStart & { readonly path: string; readonly store: Uint8Array };
+
+/**
+ * Like etcd's LoadNewestAvailable, reads the newest intact .snap file that the WAL has a record of. Without such a file,
+ * the v2 store starts empty, before the first entry.
+ */
+async function readNewestSnapFile(
+  disk: Disk,
+  directory: string,
+  records: readonly WalStart[],
+  open: DiskFile[],
+): Promise<SnapFile> {
+  for (const { index, term } of records.toReversed()) {
+    const path = `${directory}/${snapName(term, index)}`;
+    if (!(await disk.exists(path))) continue;
+    const source = await openSource(disk, path, open);
+    try {
+      return { index, term, path, store: decodeSnapFile(source.read(0, source.size)).data };
+    } catch (error) {
+      if (!(error instanceof FormatError)) throw error;
+    }
+  }
+  return { index: 0, term: 0, path: directory, store: EMPTY };
+}
+
+/** Returns the members as of the database's last entry, and the keys of the v2 API as of the log's last entry. */
+function replayV2Store(
+  base: SnapFile,
+  entries: readonly Entry[],
+  stored: BackendTables,
+  { walDirectory, learnersMax }: { walDirectory: string; learnersMax: number },
+): Pick<EtcdData, "tables" | "v2Keys"> {
+  if (base.index + entries.length < stored.consistentIndex)
+    throw new EtcdDataError(
+      "incomplete",
+      base.path,
+      `${base.path}: the newest .snap file, which has the member list, is missing or damaged. ${RESTORE_STEP}`,
+    );
+  let current: Entry | undefined;
+  try {
+    const state = new V2State(base.store, learnersMax);
+    const applied = stored.consistentIndex - base.index;
+    for (current of entries.slice(0, applied)) state.apply(current);
+    const tables = state.correct(stored);
+    for (current of entries.slice(applied)) state.apply(current);
+    return { tables, v2Keys: state.keys };
+  } catch (error) {
+    if (!(error instanceof FormatError) && !(error instanceof DecodeError)) throw error;
+    throw current === undefined
+      ? corrupt(base.path, 0, error.message)
+      : corrupt(walDirectory, 0, `entry ${current.index}: ${error.message}`);
+  }
+}
+
+/** Throws an EtcdDataError for a directory that is intact and can be read, but must not be imported. */
+export function refuseUnsupported({ tables, v2Keys }: EtcdData, directory: string): void {
+  const version = tables.clusterVersion ?? "";
+  // Every etcd since 3.5.0 stores a term. Older ones do not store the consistent index with every change, so a replay
+  // may apply an entry twice. A cluster of any version reports 3.0 until all of its members have started.
+  const minor = parseVersion(version)?.minor ?? 0;
+  if (tables.term === 0 && minor > 0 && minor < 5)
+    throw new EtcdDataError(
+      "unsupported",
+      directory,
+      `${directory} was last written by etcd ${shortVersion(version)}, but the oldest supported version is 3.5. Nothing was changed. ` +
+        "Upgrade etcd to 3.5 first, or save a snapshot with etcdctl snapshot save and restore it with cairn restore",
+    );
+  if (v2Keys.length > 0)
+    throw new EtcdDataError(
+      "unsupported",
+      directory,
+      `${directory} holds ${describeV2Keys(v2Keys)}, such as ${JSON.stringify(v2Keys[0])}, which would be lost. Nothing was changed. ` +
+        "Start etcd 3.5 with --enable-v2, copy what you need, and delete the keys with ETCDCTL_API=2 etcdctl rm --recursive. " +
+        "Or save a snapshot with etcdctl snapshot save, which leaves them out, and restore it",
+    );
+}
+
 export function refuseNewerVersion(database: Pick<Database, "path" | "tables">): void {
   const version = database.tables.storageVersion;
   if (version === undefined) return;
@@ -252,16 +346,16 @@ export function refuseNewerVersion(database: Pick<Database, "path" | "tables">):
 function assemble(
   database: Database,
   content: WalContent,
-  snapshotIndex: number,
+  snapshot: WalStart,
   walDirectory: string,
-): Omit<EtcdData, "close" | "rowCheck"> {
+): Omit<EtcdData, "close" | "rowCheck" | "v2Keys"> {
   const { tables } = database;
   const { metadata } = content;
   if (metadata === undefined)
     throw corrupt(walDirectory, 0, "the log has no metadata record with the member and cluster IDs");
   const entries = content.entries.filter((entry) => entry.index > tables.consistentIndex);
   const last = content.entries.find((entry) => entry.index === tables.consistentIndex);
-  const end = content.entries.at(-1)?.index ?? snapshotIndex;
+  const end = content.entries.at(-1)?.index ?? snapshot.index;
   if (end < tables.consistentIndex) {
     const { torn } = content;
     throw corrupt(
@@ -288,7 +382,8 @@ function assemble(
     tables,
     keys: () => new KeyCursor(database.file),
     entries: entries.map((entry) => convertV2Entry(entry, walDirectory)),
-    term: last?.term ?? tables.term,
+    // The database of etcd 3.4 has no term.
+    term: last?.term ?? (tables.term || snapshot.term),
     torn: content.torn !== undefined,
   };
 }

@@ -61,9 +61,9 @@ test("a v2 cluster version is converted", () => {
   assert.deepEqual(request.clusterVersionSet, { ver: "3.5.0" });
 });
 
-test("v2 reads and SYNC requests become empty entries, and v2 writes are refused", () => {
+test("requests for the keys of the v2 API become empty entries", () => {
   assert.equal(convertV2Request(v2Request("SYNC", "", "")).length, 0);
-  assert.throws(() => convertV2Request(v2Request("PUT", "/1/mine", "x")), /v2 API request \(PUT \/1\/mine\)/);
+  assert.equal(convertV2Request(v2Request("PUT", "/1/mine", "x")).length, 0);
 });
 
 test("a committed entry that cannot be converted stays unchanged", () => {

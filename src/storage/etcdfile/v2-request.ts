@@ -3,7 +3,7 @@
 // etcd 3.6 leader may also send them to a new member, if its log begins with entries from 3.5.
 
 import { latin1FromBytes, utf8FromBytes } from "../../base/bytes.ts";
-import { FormatError, malformed } from "../../base/format-error.ts";
+import { FormatError } from "../../base/format-error.ts";
 import { jsonObject, jsonStrings, jsonText, parseBigJson } from "../../base/go/json.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import {
@@ -14,20 +14,44 @@ import {
 import { Reader } from "../../wire/reader.ts";
 import { memberIdFromHex } from "./member-json.ts";
 
-const Tag = { Id: 0x08, Method: 0x12, Path: 0x1a, Value: 0x22 } as const;
+const Tag = {
+  Id: 0x08,
+  Method: 0x12,
+  Path: 0x1a,
+  Value: 0x22,
+  Dir: 0x28,
+  PrevValue: 0x32,
+  PrevIndex: 0x38,
+  Recursive: 0x60,
+} as const;
 const METHODS = new Set(["PUT", "POST", "DELETE", "GET", "QGET", "HEAD", "SYNC"]);
-/** Methods that change the v2 store. The others only read it or expire its keys. */
-const WRITES = new Set(["PUT", "POST", "DELETE"]);
 const ATTRIBUTES = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/;
 const CLUSTER_VERSION = "/0/version";
 const NO_OP = new Uint8Array(0);
 
-type V2Request = { id: bigint; method: string; path: string; value: string };
+export type V2Request = {
+  id: bigint;
+  method: string;
+  path: string;
+  value: string;
+  isDirectory: boolean;
+  /** True if the request has a prevValue or a prevIndex. */
+  isConditional: boolean;
+  isRecursive: boolean;
+};
 
 /** Decodes a v2 request. Returns undefined for a current request, which never has a field 2. */
-function readV2Request(data: Uint8Array): V2Request | undefined {
+export function readV2Request(data: Uint8Array): V2Request | undefined {
   const reader = new Reader(data, 0, data.length);
-  const request: V2Request = { id: 0n, method: "", path: "", value: "" };
+  const request: V2Request = {
+    id: 0n,
+    method: "",
+    path: "",
+    value: "",
+    isDirectory: false,
+    isConditional: false,
+    isRecursive: false,
+  };
   if (data.length === 0 || reader.tag() !== Tag.Id) return undefined;
   request.id = reader.uint64Bigint();
   if (reader.at === reader.end || reader.tag() !== Tag.Method) return undefined;
@@ -37,6 +61,12 @@ function readV2Request(data: Uint8Array): V2Request | undefined {
     const tag = reader.tag();
     if (tag === Tag.Path) request.path = utf8FromBytes(reader.bytesField());
     else if (tag === Tag.Value) request.value = utf8FromBytes(reader.bytesField());
+    else if (tag === Tag.Dir) request.isDirectory = reader.uint64Bigint() !== 0n;
+    else if (tag === Tag.Recursive) request.isRecursive = reader.uint64Bigint() !== 0n;
+    else if (tag === Tag.PrevValue)
+      request.isConditional = reader.bytesField().length > 0 || request.isConditional;
+    else if (tag === Tag.PrevIndex)
+      request.isConditional = reader.uint64Bigint() !== 0n || request.isConditional;
     else reader.skip(tag);
   }
   return request;
@@ -72,8 +102,9 @@ function withHeader(request: V2Request, change: Partial<InternalRaftRequest>): U
 }
 
 /**
- * Converts a v2 request to its current form; other data is returned unchanged. Throws a FormatError for a
- * write to the v2 store itself, which etcd no longer accepts since 3.6, and a DecodeError for malformed data.
+ * Converts a v2 request to its current form; other data is returned unchanged. A request for the keys of
+ * the v2 API becomes an empty entry; v2-state.ts finds out whether any such keys remain. Throws a FormatError or a
+ * DecodeError for malformed data.
  */
 export function convertV2Request(data: Uint8Array): Uint8Array {
   const request = readV2Request(data);
@@ -93,6 +124,5 @@ export function convertV2Request(data: Uint8Array): Uint8Array {
   if (method === "PUT" && path === CLUSTER_VERSION) {
     return withHeader(request, { clusterVersionSet: { ver: value } });
   }
-  if (WRITES.has(method)) malformed(0, `the log contains a v2 API request (${method} ${path})`);
   return NO_OP;
 }

@@ -19,6 +19,8 @@ import { memberFromJson, memberIdFromHex } from "./member-json.ts";
 /** Go's zero time: the node never expires. */
 const PERMANENT = "0001-01-01T00:00:00Z";
 const STORE_VERSION = 2n;
+/** The directory that holds the keys of the v2 API. */
+export const V2_KEYS_PREFIX = "/1";
 
 class Tree {
   index = 0n;
@@ -98,18 +100,25 @@ export function encodeV2Store(
   });
 }
 
-/** The membership in the data of a .snap file. Throws a FormatError. */
-export function decodeV2Members(data: Uint8Array): {
+/** The membership in the data of a raft snapshot, and the paths of the v2 API's keys. Throws a FormatError. */
+export function decodeV2Store(data: Uint8Array): {
   members: ClusterMember[];
   removed: MemberId[];
   version: string | undefined;
+  keys: string[];
 } {
   const children = (node: Json | undefined) =>
     jsonObject(jsonObject(node ?? {}, "a node")["Children"] ?? {}, "Children");
   const value = (node: Json | undefined) =>
     jsonText(jsonObject(node ?? {}, "a node")["Value"] ?? "", "Value");
   const fields = (node: Json | undefined) => jsonObject(parseBigJson(value(node) || "{}"), "attributes");
-  const cluster = children(children(jsonObject(parseBigJson(utf8FromBytes(data)), "the store")["Root"])["0"]);
+  // A key has null for its children, and a directory has an object.
+  const keysIn = (directory: Json | undefined, path: string): string[] =>
+    Object.entries(children(directory)).flatMap(([name, node]) =>
+      jsonObject(node, "a node")["Children"] === null ? `${path}/${name}` : keysIn(node, `${path}/${name}`),
+    );
+  const root = children(jsonObject(parseBigJson(utf8FromBytes(data)), "the store")["Root"]);
+  const cluster = children(root["0"]);
   return {
     members: Object.entries(children(cluster["members"])).map(([id, node]) => {
       const { raftAttributes, attributes } = children(node);
@@ -117,5 +126,6 @@ export function decodeV2Members(data: Uint8Array): {
     }),
     removed: Object.keys(children(cluster["removed_members"])).map(memberIdFromHex),
     version: value(cluster["version"]) || undefined,
+    keys: keysIn(root["1"], V2_KEYS_PREFIX),
   };
 }

@@ -1,4 +1,4 @@
-// Reads a data directory of etcd 3.5 to 3.7 as an import would, but without copying the values. On failure, records
+// Reads a data directory of etcd 3.4 to 3.7 as an import would, but without copying the values. On failure, records
 // what is still readable in the database and in the log, and throws the first error.
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { EMPTY } from "../../../base/bytes.ts";
@@ -20,7 +20,8 @@ import { FileSource } from "../../../storage/etcdfile/file-source.ts";
 import { corruptRow, type EtcdData, readEtcdDataDir } from "../../../storage/etcdfile/import.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import { decodeSnapFile } from "../../../storage/etcdfile/snap-file.ts";
-import { decodeV2Members } from "../../../storage/etcdfile/v2-store.ts";
+import { describeV2Keys, needsV2Store } from "../../../storage/etcdfile/v2-state.ts";
+import { decodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
 import {
   parseWalName,
   readWal,
@@ -50,7 +51,12 @@ const PART_BYTES = 2 ** 30;
 
 type Open = (path: string) => Promise<ByteSource>;
 /** The tables as they were after the entry `index`. */
-type Base = { readonly tables: Tables; readonly index: number };
+type Base = {
+  readonly tables: Tables;
+  readonly index: number;
+  /** True for a database of etcd 3.5 or older, whose members may be wrong. */
+  readonly isOld?: boolean;
+};
 
 /** If the directory is intact, `use` is called with its state while the values are still readable. */
 export async function readEtcd(
@@ -67,7 +73,10 @@ export async function readEtcd(
   };
   let path = reading.dataDirectory;
   try {
-    const data = await readEtcdDataDir(disk, reading.dataDirectory, { walDirectory });
+    const data = await readEtcdDataDir(disk, reading.dataDirectory, {
+      walDirectory,
+      learnersMax: reading.learnersMax,
+    });
     opened.push(data);
     path = data.databasePath;
     const state = await readWhole(data, await open(path), reading);
@@ -86,6 +95,7 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   const last = data.entries.at(-1) ?? { index: data.tables.consistentIndex, term: data.term };
   const { term, commit } = data.hardState;
   reading.note({ ...ids, term, commitIndex: commit, lastIndex: last.index, lastTerm: last.term });
+  if (data.v2Keys.length > 0) reading.note({ uncarried: describeV2Keys(data.v2Keys) });
   const tables = await smallTables(data.tables, tableOptions(reading, ids));
   const store = storeOf(data.keys(), data);
   await attachLeases(tables.lessor, store, nodeClock());
@@ -162,13 +172,22 @@ async function salvage(walDirectory: string, open: Open, reading: Reading): Prom
   reading.note({ clusterId: clusterId(metadata.clusterId), memberId: memberId(metadata.nodeId) });
   if (hardState.term > 0)
     reading.note({ term: hardState.term, commitIndex: Math.max(hardState.commit, base.index) });
-  // Replay only to find the members: without the database, the keys in this store are meaningless.
-  replay(
-    readUntilDamage(segments, base.index).entries,
-    base.tables,
-    new Store({ seed: nodeRandom().below(2 ** 31) }),
-  );
-  reading.note(membershipContents(base.tables.membership));
+  const [, snapFile] = found;
+  if (base.isOld === true && snapFile.status === "fulfilled") {
+    // The v2 store is the better source, provided that the readable log reaches as far as the database.
+    const { entries } = readUntilDamage(segments, snapFile.value.index);
+    const applied = base.index - snapFile.value.index;
+    if (entries.length >= applied && noteMembers(entries.slice(0, applied), snapFile.value, reading))
+      base = { tables: snapFile.value.tables, index: base.index };
+  }
+  noteMembers(readUntilDamage(segments, base.index).entries, base, reading);
+}
+
+/** Replays the entries only to find the members, and returns whether there are any. The resulting keys are meaningless. */
+function noteMembers(entries: readonly Entry[], { tables }: Base, reading: Reading): boolean {
+  replay(entries, tables, new Store({ seed: nodeRandom().below(2 ** 31) }));
+  reading.note(membershipContents(tables.membership));
+  return tables.membership.isKnown;
 }
 
 async function salvageDatabase(open: Open, reading: Reading): Promise<Base> {
@@ -185,7 +204,7 @@ async function salvageDatabase(open: Open, reading: Reading): Promise<Base> {
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
   }
-  return { tables, index: stored.consistentIndex };
+  return { tables, index: stored.consistentIndex, isOld: needsV2Store(stored) };
 }
 
 async function salvageSnapFile(open: Open, reading: Reading): Promise<Base> {
@@ -195,7 +214,8 @@ async function salvageSnapFile(open: Open, reading: Reading): Promise<Base> {
   if (name === undefined) return { tables, index: 0 };
   const source = await open(`${directory}/${name}`);
   const { data, metadata } = decodeSnapFile(source.read(0, source.size));
-  const { members, removed, version } = decodeV2Members(data);
+  const { members, removed, version, keys } = decodeV2Store(data);
+  if (keys.length > 0) reading.note({ uncarried: describeV2Keys(keys) });
   tables.membership.restore(members, removed, version);
   return { tables, index: members.length === 0 ? 0 : (metadata?.index ?? 0) };
 }

@@ -40,6 +40,8 @@ export type Contents = {
   readonly revision?: number | undefined;
   readonly keys?: number | undefined;
   readonly users?: readonly string[] | undefined;
+  /** Data that neither an import nor a snapshot carries over, as a noun phrase such as "3 keys of the v2 API". */
+  readonly uncarried?: string | undefined;
 };
 
 export type DirectoryFacts = DataPlace &

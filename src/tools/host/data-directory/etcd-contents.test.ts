@@ -1,0 +1,234 @@
+// Goal: a directory of etcd 3.5 has the members that etcd 3.5 itself would find, whatever its database says, and keys of
+// the v2 API are never dropped silently. Method: directories with the faults seen in etcd 3.5.16 and 3.4.23 are
+// inspected and imported.
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { memberId } from "../../../base/brand.ts";
+import { concatBytes, copyBytes, EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
+import type { ClusterMember, MemberChange } from "../../../core/cluster/membership.ts";
+import { DATABASE, MARKER } from "../../../member/layout.ts";
+import { memberChangeEntry } from "../../../member/membership/member-change.ts";
+import {
+  chunksOf,
+  install,
+  newDisk,
+  newSnapshots,
+  open,
+  Raft,
+  source,
+} from "../../../member/testing/snapshots.ts";
+import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
+import { bucketOfRows } from "../../../storage/bbolt/rows.ts";
+import { BoltWriter } from "../../../storage/bbolt/writer.ts";
+import type { BackendTables } from "../../../storage/etcdfile/backend.ts";
+import { backendBuckets } from "../../../storage/etcdfile/backend-writer.ts";
+import { encodeSnapFile, snapName } from "../../../storage/etcdfile/snap-file.ts";
+import { encodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
+import { WalEncoder } from "../../../storage/etcdfile/wal-encoder.ts";
+import { walName } from "../../../storage/etcdfile/wal-reader.ts";
+import { EntryType } from "../../../wire/generated/raftpb.ts";
+import { inspectDirectory } from "./inspect.ts";
+
+type Logged = { readonly type: EntryType; readonly data: Uint8Array };
+type Files = Record<string, Uint8Array>;
+
+const added = (n: number, isLearner = false): ClusterMember => ({
+  id: memberId(BigInt(n)),
+  peerUrls: [`http://m${n}:2380`],
+  isLearner,
+  name: "",
+  clientUrls: [],
+});
+const started = (n: number): ClusterMember => ({
+  ...added(n),
+  name: `m${n}`,
+  clientUrls: [`http://m${n}:2379`],
+});
+const change = (what: MemberChange): Logged => ({
+  type: EntryType.EntryConfChange,
+  data: memberChangeEntry(what),
+});
+const add = (n: number, isLearner = false) => change({ kind: "add", member: added(n, isLearner) });
+
+function v2(method: string, path: string, value = "", more: readonly number[] = []): Logged {
+  const text = (tag: number, each: string) => [Uint8Array.of(tag, each.length), utf8ToBytes(each)];
+  const fields = [Uint8Array.of(0x08, 7), ...text(0x12, method), ...text(0x1a, path), ...text(0x22, value)];
+  return { type: EntryType.EntryNormal, data: concatBytes([...fields, Uint8Array.from(more)]) };
+}
+const RECURSIVE = [0x60, 1];
+const IF_INDEX = [0x38, 9];
+const publish = (n: number) =>
+  v2(
+    "PUT",
+    `/0/members/${n}/attributes`,
+    JSON.stringify({ name: `m${n}`, clientURLs: [`http://m${n}:2379`] }),
+  );
+
+/** A cluster that has grown by a learner. The addition of a second learner was logged, but rejected. */
+const GROWN = [
+  add(1),
+  publish(1),
+  add(2, true),
+  add(3, true),
+  publish(2),
+  change({ kind: "promote", id: memberId(2n) }),
+];
+
+function database(tables: Partial<BackendTables>): Uint8Array {
+  const all: BackendTables = {
+    consistentIndex: 0,
+    term: 1,
+    confState: undefined,
+    scheduledCompactRevision: undefined,
+    finishedCompactRevision: undefined,
+    storageVersion: undefined,
+    // No client URLs, a learner that was promoted, and a member of the cluster before a restore.
+    members: [added(1), added(2, true), started(9)],
+    removed: [],
+    clusterVersion: "3.5.0",
+    downgrade: undefined,
+    leases: [],
+    alarms: [],
+    authEnabled: undefined,
+    authRevision: 1,
+    users: [],
+    roles: [],
+    ...tables,
+  };
+  const writer = new BoltWriter(backendBuckets(all, bucketOfRows(utf8ToBytes("key"), []).rows));
+  while (!writer.plan(1000));
+  const chunks: Uint8Array[] = [];
+  for (let chunk = writer.next(); chunk !== undefined; chunk = writer.next()) chunks.push(copyBytes(chunk));
+  return concatBytes(chunks);
+}
+
+function storeOf(members: readonly ClusterMember[], keys: readonly string[] = []): Uint8Array {
+  const store = JSON.parse(encodeV2Store(members, [], "3.5.0"));
+  const leaves = Object.fromEntries(keys.map((key) => [key, { Value: "x", Children: null }]));
+  store.Root.Children["1"].Children = { app: { Children: leaves } };
+  return utf8ToBytes(JSON.stringify(store));
+}
+
+/** `stores` has the content of the .snap files, by index. */
+function filesOf(
+  log: readonly Logged[],
+  tables: Partial<BackendTables> = {},
+  stores: Record<number, Uint8Array> = {},
+): Files {
+  const files: Files = { [DATABASE]: database({ consistentIndex: log.length, ...tables }) };
+  const wal = new WalEncoder({ nodeId: 1n, clusterId: 7n });
+  wal.snapshot({ index: 0, term: 0, confState: undefined });
+  for (const [at, entry] of log.entries()) wal.entry({ ...entry, index: at + 1, term: 1 });
+  wal.hardState({ term: 1, vote: 1n, commit: log.length });
+  for (const [index, data] of Object.entries(stores)) {
+    const metadata = { index: Number(index), term: 1, confState: undefined };
+    wal.snapshot(metadata);
+    files[`member/snap/${snapName(1, metadata.index)}`] = encodeSnapFile({ data, metadata });
+  }
+  return { ...files, [`member/wal/${walName(0, 0)}`]: wal.bytes() };
+}
+
+function inspect(files: Files) {
+  const dataDirectory = temporaryDirectory();
+  for (const [name, bytes] of Object.entries(files)) {
+    fs.mkdirSync(dirname(join(dataDirectory, name)), { recursive: true });
+    fs.writeFileSync(join(dataDirectory, name), bytes);
+  }
+  return inspectDirectory({ dataDirectory, walDirectory: "" });
+}
+
+function diskOf(files: Files) {
+  const disk = newDisk();
+  for (const [name, bytes] of Object.entries(files)) disk.place(`/data/${name}`, bytes);
+  return disk;
+}
+
+async function assertRefused(files: Files, message: RegExp): Promise<void> {
+  const disk = diskOf(files);
+  await assert.rejects(open(disk), { kind: "unsupported", message });
+  assert.deepEqual(
+    [await disk.exists(`/data/${DATABASE}`), await disk.exists(`/data/${MARKER}`)],
+    [true, false],
+  );
+}
+
+test("the members of etcd 3.5 come from its log, wherever its database ends", async () => {
+  for (let consistentIndex = 1; consistentIndex <= GROWN.length; consistentIndex++) {
+    const { condition, members, uncarried } = await inspect(filesOf(GROWN, { consistentIndex }));
+    assert.deepEqual([condition, members, uncarried], ["whole", [started(1), started(2)], undefined]);
+  }
+});
+
+test("an import of etcd 3.5 does not wait for members that only the database lists", async () => {
+  const member = await open(diskOf(filesOf([...GROWN, change({ kind: "remove", id: memberId(2n) })])));
+  const { membership } = member.replica;
+  assert.deepEqual([membership.members().map(({ id }) => id), membership.removed], [[1n], [2n]]);
+  await member.close();
+});
+
+test("the newest intact .snap file is the base of the members", async () => {
+  const nothing = { type: EntryType.EntryNormal, data: EMPTY };
+  const stores = { 1: storeOf([started(1)]), 2: storeOf([started(1), added(2)]) };
+  const files = filesOf([nothing, add(2), publish(2)], {}, stores);
+  assert.deepEqual((await inspect(files)).members, [started(1), started(2)]);
+  files[`member/snap/${snapName(1, 2)}`] = Uint8Array.of(1, 2, 3);
+  assert.deepEqual((await inspect(files)).members, [started(1), started(2)]);
+});
+
+test("a damaged directory of etcd 3.5 also has the members of its log", async () => {
+  const files = filesOf([...GROWN, v2("PUT", "/0/members/1/attributes", "{")], {
+    consistentIndex: GROWN.length,
+  });
+  const { condition, members } = await inspect(files);
+  assert.deepEqual([condition, members], ["damaged", [started(1), started(2)]]);
+});
+
+test("the members of etcd 3.6 come from its database", async () => {
+  const tables = { clusterVersion: "3.6.0", storageVersion: "3.6.0", members: [started(1)] };
+  assert.deepEqual((await inspect(filesOf(GROWN, tables))).members, [started(1)]);
+});
+
+test("keys of the v2 API leave a directory whole, and prevent its import until they are deleted", async () => {
+  const log = [add(1), v2("PUT", "/1/c", "x"), v2("DELETE", "/1/c", "", IF_INDEX)];
+  const stores = { 1: storeOf([started(1)], ["a", "b"]) };
+  for (const consistentIndex of [1, 3]) {
+    const files = filesOf(log, { consistentIndex }, stores);
+    const { condition, uncarried } = await inspect(files);
+    assert.deepEqual([condition, uncarried], ["whole", "3 keys of the v2 API"]);
+    await assertRefused(files, /holds 3 keys of the v2 API, such as "\/app\/a".*--enable-v2/);
+  }
+  const emptied = [...log, v2("DELETE", "/1/c"), v2("DELETE", "/1/app", "", RECURSIVE)];
+  const files = filesOf(emptied, { consistentIndex: 1 }, stores);
+  assert.equal((await inspect(files)).uncarried, undefined);
+  await (await open(diskOf(files))).close();
+});
+
+test("a directory that etcd 3.5 never ran on can be inspected, but not imported", async () => {
+  const files = filesOf(
+    [add(1), publish(1)],
+    { term: 0, clusterVersion: "3.4.0" },
+    { 2: utf8ToBytes(encodeV2Store([started(1)], [], "3.4.0")) },
+  );
+  const { condition, members, lastTerm } = await inspect(files);
+  assert.deepEqual([condition, members, lastTerm], ["whole", [started(1)], 1]);
+  await assertRefused(files, /last written by etcd 3\.4.*Upgrade etcd to 3\.5/);
+});
+
+test("a snapshot from a leader of etcd 3.5 has the members of its v2 store, and must have no v2 keys", async () => {
+  const { message } = await source("database", 5);
+  const { metadata } = message.snapshot!;
+  const body = database({ consistentIndex: metadata.index });
+  const disk = newDisk();
+  const member = await open(disk);
+  const snapshots = newSnapshots(member, disk, new Raft());
+  const members = [started(1), started(2)];
+  message.snapshot = { metadata, data: storeOf(members, ["a"]) };
+  await assert.rejects(snapshots.receive(message, chunksOf(body)), /holds 1 key of the v2 API/);
+  message.snapshot = { metadata, data: storeOf(members) };
+  await snapshots.receive(message, chunksOf(body));
+  await install(snapshots, message);
+  assert.deepEqual(member.replica.membership.members(), members);
+  member.stop();
+});
