@@ -1,6 +1,6 @@
 // Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.4 and its tools,
-// etcd 3.6.17 and 3.5.21, kube-apiserver with kubectl, kine, kwok, crictl, h2spec, and our own Go programs. A program
-// is rebuilt only when its stamp, a hash of its sources, has changed.
+// etcd 3.6.17, 3.5.21 and 3.5.16, kube-apiserver with kubectl, kine, kwok, crictl, h2spec, and our own Go programs. A
+// program is rebuilt only when its stamp, a hash of its sources, has changed.
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -39,6 +39,13 @@ const peers = {
   "etcd-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60 },
   "etcd-3.5": {
     module: "interop/pinned/etcd35",
+    package: "go.etcd.io/etcd/server/v3",
+    coldSeconds: 60,
+    rare: true,
+  },
+  // Kubernetes 1.32.0 and Debian 13 install this version. Unlike 3.5.21, it does not update the members in its database.
+  "etcd-3.5.16": {
+    module: "interop/pinned/etcd3516",
     package: "go.etcd.io/etcd/server/v3",
     coldSeconds: 60,
     rare: true,

@@ -73,7 +73,9 @@ export async function subject(text = process.env["CAIRN_SUBJECT"]): Promise<Serv
   return { label: "subject", argv: text.split(" ") };
 }
 
-export async function realEtcd(name: "etcd" | "etcd-3.6" | "etcd-3.5" = "etcd"): Promise<ServerCommand> {
+export async function realEtcd(
+  name: "etcd" | "etcd-3.6" | "etcd-3.5" | "etcd-3.5.16" = "etcd",
+): Promise<ServerCommand> {
   return { label: name, argv: [await peer(name)] };
 }
 

@@ -1,9 +1,10 @@
-// Starts the server under test on a data directory of a real etcd 3.6 or 3.7. It must serve the same contents
+// Starts the server under test on a data directory of a real etcd 3.5 to 3.7. It must serve the same contents
 // under the same ids and must not change etcd's files.
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, equal } from "../../lib/case.ts";
+import { times, withCluster } from "../../lib/cluster-case.ts";
 import { fillMixed, hashKv } from "../../lib/load/fill.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { mustRun } from "../../lib/process/command.ts";
@@ -80,6 +81,46 @@ async function importDirectory(
   }
 }
 
+/** The database of etcd 3.5.16 lacks the client URLs of the members, both on disk and in a leader's snapshot. */
+async function moveFromOldEtcd(subject: ServerCommand): Promise<void> {
+  await withCluster(
+    times(3, await realEtcd("etcd-3.5.16")),
+    async (cluster) => {
+      const listOf = async (name: string): Promise<string> =>
+        (await cluster.etcdctlAt(cluster.member(name), ["member", "list"])).stdout;
+      const moveOver = async (name: string, whileStopped?: () => Promise<unknown>): Promise<void> => {
+        const { server } = cluster.member(name);
+        await server.stop();
+        await whileStopped?.();
+        server.command = subject;
+        await server.restart();
+        await cluster.equalHashes();
+        equal(await listOf(name), before, `the members that ${name} lists`);
+      };
+      await cluster.etcdctl(["put", "before", "import"]);
+      await cluster.equalHashes();
+      const before = await listOf("m1");
+      // etcd 3.5 keeps 5,000 entries for a slow follower. After more than that, its leader must send a snapshot.
+      await moveOver("m1", async () => {
+        const { server } = await cluster.leader();
+        await mustRun([
+          await peer("benchmark"),
+          ...server.clientFlags,
+          "put",
+          "--total=6500",
+          "--clients=100",
+        ]);
+      });
+      const log = cluster.member("m1").server.log();
+      check(log.includes("received and saved database snapshot"), "m1 has received a snapshot");
+      await moveOver("m2");
+      await moveOver("m3");
+      await cluster.etcdctl(["put", "after", "import"]);
+    },
+    { extra: ["--snapshot-count=500", "--log-level=info"] },
+  );
+}
+
 export const importCases: readonly Case[] = [
   {
     name: "import: a data directory of etcd 3.7 is imported",
@@ -88,6 +129,12 @@ export const importCases: readonly Case[] = [
   {
     name: "import: a data directory of etcd 3.6 is imported",
     run: async ({ subject }) => importDirectory(await realEtcd("etcd-3.6"), subject, "stop"),
+  },
+  {
+    name: "import: a cluster of etcd 3.5.16 keeps its member list, one member at a time",
+    limitMs: 300_000,
+    repeats: true,
+    run: ({ subject }) => moveFromOldEtcd(subject),
   },
   {
     name: "import: a data directory of an etcd that was killed is imported",
