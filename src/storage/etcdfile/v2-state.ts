@@ -1,6 +1,6 @@
-// Rebuilds what etcd 3.5 and older keep in their v2 store: the members, and the keys of the v2 API. Those versions never
-// read the database's members bucket, so it can be wrong: 3.5.16 does not update a member's row, and a restore by 3.4
-// keeps the rows of the old cluster. The rules are those of etcdserver/server.go and apply_v2.go in etcd 3.5.16.
+// Rebuilds what etcd 3.5 and older keep in their v2 store: the members, and the keys of the v2 API. Their quorum does
+// not depend on the database's members bucket, which can be wrong: 3.5.16 does not update a member's row, and a restore
+// by 3.4 keeps the rows of the old cluster. The rules are those of etcdserver/server.go and apply_v2.go in etcd 3.5.16.
 import { clusterId, memberId } from "../../base/brand.ts";
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { type MemberChange, Membership } from "../../core/cluster/membership.ts";
