@@ -291,13 +291,24 @@ export async function replacement(
       ...(rest.steps.length === 0 ? [] : await joinedSteps(joining, entries)),
     ],
     loss: comparison.isContained ? undefined : comparison.text,
-    unknownLoss:
-      comparison.isContained && !comparison.isProven
-        ? "Changes to keys that the cluster has overwritten or deleted since. It has compacted them, so they were not compared."
-        : undefined,
+    unknownLoss: uncompared(comparison, facts),
     isLossless: comparison.isContained,
     next: async () => afterJoin(joining, await rest.next()),
   };
+}
+
+/** What the directory holds beyond the keys that were compared. */
+function uncompared(
+  { isContained, isProven }: Pick<Comparison, "isContained" | "isProven">,
+  { uncarried }: DirectoryFacts,
+): string | undefined {
+  const parts = [
+    isContained &&
+      !isProven &&
+      "Changes to keys that the cluster has overwritten or deleted since. It has compacted them, so they were not compared.",
+    uncarried !== undefined && `This node has ${uncarried}, which were not compared.`,
+  ];
+  return parts.filter(Boolean).join(" ") || undefined;
 }
 
 /** Either copy may be the right one. The numbers of keys reveal a cluster that was bootstrapped on a wiped disk. */

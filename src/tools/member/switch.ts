@@ -66,12 +66,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       : undefined;
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
   else await refuseOlder(procedure, program, found, facts);
-  // The import keeps etcd's files.
-  if (!isThere && server === "cairn" && facts.format === "etcd")
-    requireRoom(local, {
-      data: statSync(`${local.dataDirectory}/${DATABASE}`, { throwIfNoEntry: false })?.size ?? 0,
-      log: LOG_BYTES,
-    });
+  if (!isThere && server === "cairn" && facts.format === "etcd") requireImportable(facts);
   const plan = isThere
     ? { steps: [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"
@@ -105,6 +100,20 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     return needsOf(procedure, found.others);
   };
   await runPlan({ ...plan, steps: isThere ? [] : [...program.preparation, ...plan.steps], next }, procedure);
+}
+
+/** Cairn would refuse such a directory only after the member has been stopped and its settings changed. */
+function requireImportable(facts: DirectoryFacts): void {
+  const { dataDirectory, uncarried, clusterVersion = "" } = facts;
+  if (uncarried !== undefined)
+    throw new Refusal(
+      `${dataDirectory} has ${uncarried}, which Cairn does not serve: move or delete them first, as docs/migration.md describes`,
+    );
+  if (/^3\.[1-4]\./.test(clusterVersion))
+    throw new Refusal(`the cluster has version ${clusterVersion}: upgrade it to etcd 3.5 or later first`);
+  // The import keeps etcd's files.
+  const data = statSync(`${dataDirectory}/${DATABASE}`, { throwIfNoEntry: false })?.size ?? 0;
+  requireRoom(facts, { data, log: LOG_BYTES });
 }
 
 /** Both report an etcd version, so they are told apart by their metrics. */

@@ -85,6 +85,7 @@ class Restore {
         this.#givesUpNewerWrites &&
         `These writes are also given up on ${stopped}, with any later ones that only they have.`,
       snapshot?.loss,
+      this.#facts.uncarried && `This node has ${this.#facts.uncarried}, which a restore does not carry over.`,
     ].filter(Boolean);
     const build: Step = {
       text: `Write and verify the data of a new cluster with the one member ${local.name} at ${local.peerUrls.join(",")}, at a higher revision.`,
