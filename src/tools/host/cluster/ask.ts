@@ -57,12 +57,13 @@ export async function askClientPort(url: string, access: Access): Promise<Client
 }
 
 async function ask(client: ServiceClient, { timeoutMillis }: Access): Promise<Omit<ClientAnswer, "isOpen">> {
-  const { header, leader, dbSize, isLearner } = await client.maintenance.status({ timeoutMillis });
+  const { header, leader, version, dbSize, isLearner } = await client.maintenance.status({ timeoutMillis });
   const status = {
     memberId: hexId(header!.memberId),
     clusterId: hexId(header!.clusterId),
     leader: hexId(leader),
     revision: header!.revision,
+    version,
     dbSize,
     isLearner,
   };

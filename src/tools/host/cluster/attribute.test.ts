@@ -22,7 +22,7 @@ const lists = (members: readonly Listed[]): PeerAnswer => ({ isOpen: true, membe
 
 function serves(n: number, members = LIST, clusterId = "c"): ClientAnswer {
   const status = { memberId: `${n}`, clusterId, leader: "1", revision: 7, dbSize: 1, isLearner: false };
-  return { isOpen: true, status, members };
+  return { isOpen: true, status: { ...status, version: "3.7.4" }, members };
 }
 
 /** m1 and m2 serve unless `clients` says otherwise. */

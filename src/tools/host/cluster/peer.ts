@@ -20,6 +20,8 @@ export type Status = {
   /** "0" if the member knows no leader. */
   readonly leader: string;
   readonly revision: number;
+  /** Of the server: "3.5.16". Cairn reports the version of etcd that it is compatible with. */
+  readonly version: string;
   readonly dbSize: number;
   readonly isLearner: boolean;
 };

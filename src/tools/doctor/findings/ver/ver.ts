@@ -1,4 +1,5 @@
 // Findings about versions. Bugs of etcd do not apply to Cairn, which reports the version that it is compatible with.
+import { knownBug } from "../../../host/cluster/versions.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -17,9 +18,6 @@ const UPGRADE_SECONDS = 86_400;
 type Fixed = Readonly<Record<number, number>>;
 /** CVE-2026-84304, in grpc-go. */
 const EXHAUSTS_MEMORY: Fixed = { 5: 34, 6: 15, 7: 2 };
-const CORRUPTS_DATA: Fixed = { 5: 3 };
-/** Members can remain in the list that the next minor version rejects. */
-const BREAKS_UPGRADE: Fixed = { 5: 26, 6: 11 };
 
 export const versionFindings: readonly Finding[] = [
   {
@@ -43,15 +41,9 @@ export const versionFindings: readonly Finding[] = [
     cause: "The version was never brought to its newest patch release.",
     effect: "Data may be damaged when a member is killed, or the next minor version does not start.",
     isAdvisory: true,
-    check: outdated(({ minor, patch }) => {
-      if (patch < (CORRUPTS_DATA[minor] ?? 0))
-        return ["critical", "can damage its data when it is killed", "the newest 3.5"];
-      if (patch >= (BREAKS_UPGRADE[minor] ?? 0)) return undefined;
-      return [
-        "warning",
-        `must not be upgraded to 3.${minor + 1} directly`,
-        `3.${minor}.${BREAKS_UPGRADE[minor]} or later`,
-      ];
+    check: outdated(({ text }) => {
+      const bug = knownBug(text);
+      return bug && [bug.severity, bug.effect, bug.wanted];
     }),
   },
   {

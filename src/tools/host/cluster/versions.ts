@@ -1,0 +1,43 @@
+// The versions of etcd with a known bug that can damage data or membership. The doctor reports them, and the commands warn
+// of them. Cairn reports the newest version of etcd, so no row applies to it.
+
+export type KnownBug = {
+  readonly minor: number;
+  /** The first patch release without the bug. */
+  readonly fixed: number;
+  /** "critical" if a crash at any time is enough. */
+  readonly severity: "critical" | "warning";
+  /** Completes a sentence that begins with "etcd 3.5.0". */
+  readonly effect: string;
+};
+
+/** The worst come first. The numbers in the comments are issues and pull requests of github.com/etcd-io/etcd. */
+const BUGS: readonly KnownBug[] = [
+  // 13766: the consistent index was stored before the entry was applied.
+  { minor: 5, fixed: 3, severity: "critical", effect: "can damage its data when it is killed" },
+  // 14685 and 14730: entries were applied twice.
+  {
+    minor: 5,
+    fixed: 6,
+    severity: "warning",
+    effect: "can damage its data if it crashes during a defragmentation",
+  },
+  // 19557 and 20995: promoted learners and removed members remain in the list that the next minor version reads.
+  { minor: 5, fixed: 26, severity: "warning", effect: "must not be upgraded to 3.6 directly" },
+  { minor: 6, fixed: 11, severity: "warning", effect: "must not be upgraded to 3.7 directly" },
+];
+
+/** The worst bug of a version such as "3.5.16" or "3.5.21-k3s1", and the first version that has none of them. */
+export function knownBug(version: string): (KnownBug & { readonly wanted: string }) | undefined {
+  const [, minor, patch] = (/^3\.(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
+  const bugs = BUGS.filter((bug) => bug.minor === minor && patch! < bug.fixed);
+  return (
+    bugs[0] && { ...bugs[0], wanted: `3.${minor}.${Math.max(...bugs.map(({ fixed }) => fixed))} or later` }
+  );
+}
+
+/** The same as a warning, without a final period. */
+export function knownFault(version: string): string | undefined {
+  const bug = knownBug(version);
+  return bug && `etcd ${version} ${bug.effect}: upgrade it to ${bug.wanted}`;
+}
