@@ -1,7 +1,8 @@
-// Checks whether two paths refer to the same file, following links and bind mounts.
+// Compares paths.
 import { statSync } from "node:fs";
-import { resolve } from "node:path";
+import { relative, resolve, sep } from "node:path";
 
+/** True if both refer to the same file, also through links and bind mounts. */
 export function isSamePath(a: string, b: string): boolean {
   if (resolve(a) === resolve(b)) return true;
   try {
@@ -10,4 +11,9 @@ export function isSamePath(a: string, b: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** True if `path` is `directory` or lies below it. Links are not followed. */
+export function isWithin(directory: string, path: string): boolean {
+  return relative(directory, path).split(sep)[0] !== "..";
 }

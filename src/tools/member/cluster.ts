@@ -1,37 +1,29 @@
 // What the `cairn member` commands need to know about the cluster around the local member, and the calls that change
 // it. A command never chooses between two clusters that both serve.
 
+import { errors } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
-import { quorumOf } from "../../core/cluster/quorum.ts";
+import { hexId } from "../../core/cluster/ids.ts";
 import { readHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
-import { metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
-import {
-  describePeers,
-  type Listed,
-  nameOf,
-  numericId,
-  type Peer,
-  publicUrl,
-  sharesUrl,
-} from "../host/cluster/peer.ts";
-import { type Cluster, clusterOf, isLeader, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
+import { type Access, metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
+import { describePeers, type Listed, nameOf, numericId, type Peer, sharesUrl } from "../host/cluster/peer.ts";
+import { type Cluster, clusterOf, isLeader } from "../host/cluster/rules.ts";
 import { membersBehind, probe } from "../host/cluster/survey.ts";
+import { knownFault } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { refuseReplica } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
+import { doctorOn, isLocal, listedOf } from "../host/procedure/caller.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
-import { type Next, type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
-import { isLocal, listedOf, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
+import { type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
+import { type Procedure, type Reach, surveyCluster } from "../host/procedure/procedure.ts";
+import type { Surroundings } from "./surroundings.ts";
 
 export type Serving = Cluster & {
   readonly call: <T>(use: (client: ServiceClient) => Promise<T>) => Promise<T>;
-};
-
-export type Surroundings = {
-  readonly own: Peer | undefined;
-  readonly others: readonly Peer[];
 };
 
 /** Surveys the cluster and prints its members. The data directory is read only if the local member does not serve. */
@@ -44,6 +36,8 @@ export async function lookAround(procedure: Procedure, facts?: DirectoryFacts): 
   const behind = await membersBehind(marker?.others ?? [], access);
   const peers = await surveyCluster(procedure, [...stored, ...behind]);
   for (const line of describePeers(peers)) print(line);
+  for (const fault of new Set(peers.flatMap(({ status }) => knownFault(status?.version ?? "") ?? [])))
+    print(`Warning: ${fault}.`);
   // Such a member would otherwise count as one without a quorum.
   const denied = peers.find(({ failure }) => failure?.kind === "login");
   if (denied !== undefined && !peers.some(({ state }) => state === "serving"))
@@ -57,10 +51,11 @@ export async function lookAround(procedure: Procedure, facts?: DirectoryFacts): 
   };
 }
 
-/** The one cluster that `peers` serve, or undefined if none has a quorum. Members named in --endpoints come first. */
+/** The one cluster that `peers` serve, or undefined if none has a quorum. Members at `endpoints` come first. */
 export function servingCluster(
-  { endpoints, access, again }: Procedure,
+  { local, access }: Reach,
   peers: readonly Peer[],
+  endpoints: readonly string[] = [],
 ): Serving | undefined {
   const named = peers.filter((peer) => sharesUrl(peer.endpoints ?? [], endpoints));
   const cluster = clusterOf(named) ?? clusterOf(peers);
@@ -69,62 +64,35 @@ export function servingCluster(
   if (strangers.length > 0)
     throw new Refusal(
       `${nameOf(via)} and ${nameOf(strangers[0]!)} serve different clusters. Find out which one has the right data, and name only its members in --endpoints`,
-      { on: again().on, command: "cairn doctor" },
+      doctorOn(local.name),
     );
   return { ...cluster, call: (use) => withClient(access, via.endpoint!, use) };
 }
 
-export function allPeers({ own, others }: Surroundings): Peer[] {
-  return own === undefined ? [...others] : [own, ...others];
-}
-
-export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Serving): boolean {
-  return servingVoters(others, cluster).length >= quorumOf(votersOf(cluster.members).length);
-}
-
-export const IF_MOST_ARE_LOST =
-  'If most members have lost their data, run "cairn restore --from-member" on the node that still has it';
-
-/** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
-export function waysToQuorum({ there, local }: Procedure, others: readonly Peer[]): Next[] {
-  const stopped = others.filter(({ state }) => state === "stopped");
-  if (stopped.length > 0) return stopped.map((peer) => there(nameOf(peer), "member start --apply"));
-  return [{ on: local.name, command: "cairn doctor" }];
-}
-
-/**
- * What the other members of a serving cluster still need. A command that was run on the wrong node has little to do, and
- * must not report that nothing is left.
- */
-export function needsOf({ there, local }: Procedure, others: readonly Peer[]): Next[] {
-  const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
-  const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
-  const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
-  const known = current.flatMap((peer) => {
-    if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
-    return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
-  });
-  const isUnexplained = current.some(({ state }) => state === "waiting" || state === "unreachable");
-  return known.length === 0 && isUnexplained ? [{ on: local.name, command: "cairn doctor" }] : known;
+/** The ids of the members that have a CORRUPT alarm. */
+export async function corruptMembers({ timeoutMillis }: Access, cluster: Serving): Promise<string[]> {
+  const { alarms } = await cluster.call((client) => client.maintenance.alarmList({ timeoutMillis }));
+  return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map((alarm) => hexId(alarm.memberId));
 }
 
 /** etcd rejects a membership change until the members have been connected for five seconds. */
 const CHANGE_SECONDS = 30;
-const NOT_YET = /unhealthy cluster|not enough started members|leader changed|no leader/;
+const NOT_YET = [errors.unhealthy, errors.memberNotEnoughStarted, errors.leaderChanged, errors.noLeader];
 
 /** Repeats a membership change while the cluster rejects it for a reason that passes. */
 export async function change<T>(
   cluster: Serving,
   call: (client: ServiceClient) => Promise<T>,
   report: Print,
-  alsoPassing?: RegExp,
+  ...alsoPassing: typeof NOT_YET
 ): Promise<T> {
   let result: T | RpcError | undefined;
   await waitUntil(
     async () => {
       result = await orProblem(cluster.call(call));
       if (!(result instanceof RpcError)) return undefined;
-      if (!NOT_YET.test(result.message) && !alsoPassing?.test(result.message)) throw result;
+      const error = result;
+      if (![...NOT_YET, ...alsoPassing].some((known) => error.is(known))) throw error;
       return `the cluster rejects the change (${result.message})`;
     },
     CHANGE_SECONDS,
@@ -133,8 +101,7 @@ export async function change<T>(
   return result as T;
 }
 
-export function removeStep({ access }: Procedure, cluster: Serving, member: Listed): Step {
-  const { timeoutMillis } = access;
+export function removeStep({ timeoutMillis }: Access, cluster: Serving, member: Listed): Step {
   return {
     text: `Remove member ${member.id} (${member.name || "never started"}) from the cluster.`,
     run: async (report) =>
@@ -147,7 +114,7 @@ export function removeStep({ access }: Procedure, cluster: Serving, member: List
 }
 
 /** A leader that is simply stopped would cost the clients an election timeout. */
-export function handOverSteps({ access, local }: Procedure, { own, others }: Surroundings): Step[] {
+export function handOverSteps({ access, local }: Reach, { own, others }: Surroundings): Step[] {
   if (own?.state !== "serving" || !isLeader(own)) return [];
   const successor = others.find(
     ({ state, isLearner, status }) =>
@@ -170,10 +137,7 @@ const FOR_REPLICAS =
   "Replicas have no membership to change: each rebuilds a damaged or missing directory when it starts. If the database has lost rows, keep all directories and see cairn journal recover --help";
 
 /** An empty directory does not show whether the member is a replica, so the others are asked too. */
-export async function refuseJournal(
-  { local, access }: Procedure,
-  peers: readonly Peer[] = [],
-): Promise<void> {
+export async function refuseJournal({ local, access }: Reach, peers: readonly Peer[] = []): Promise<void> {
   refuseReplica(local, FOR_REPLICAS);
   const pages = await Promise.all(
     peers.flatMap(({ endpoint }) => (endpoint === undefined ? [] : metricsAt(endpoint, access))),

@@ -4,10 +4,10 @@
 
 import { existsSync, mkdirSync } from "node:fs";
 import { clusterId, memberId } from "../../base/brand.ts";
+import { errors } from "../../base/errors.ts";
 import { RpcError } from "../../client/errors.ts";
 import { ZERO_BYTE } from "../../client/keys.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { quorumOf } from "../../core/cluster/quorum.ts";
 import { lastLogDirectory, namesIn } from "../../member/layout.ts";
 import { readHealMarker, removeHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
@@ -29,15 +29,29 @@ import {
 } from "../host/data-directory/guards.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
+import { type Caller, doctorOn, isLocal, listedOf } from "../host/procedure/caller.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { inspectLocal, isUsable, storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
-import { type Next, type Plan, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import {
-  isLocal,
-  listedOf,
+  inspectLocal,
+  isUsable,
+  type Stored,
+  storedIn,
+  withLocalCopy,
+} from "../host/procedure/local-data.ts";
+import type { LocalMember } from "../host/procedure/local-member.ts";
+import {
+  enforce,
+  type Next,
+  type Plan,
+  Refusal,
+  runPlan,
+  type Step,
+  waitUntil,
+} from "../host/procedure/plan.ts";
+import {
   type Procedure,
-  requireAccounted,
+  type Reach,
   START_SECONDS,
   startByHand,
   startSteps,
@@ -45,25 +59,25 @@ import {
 } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
+import { checkReplacement } from "./checks.ts";
 import {
   change,
+  corruptMembers,
   handOverSteps,
-  IF_MOST_ARE_LOST,
   lookAround,
-  needsOf,
   refuseJournal,
   removeStep,
   type Serving,
-  type Surroundings,
   servingCluster,
-  waysToQuorum,
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";
+import { allPeers, IF_MOST_ARE_LOST, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
 /** Everything that is known before the plan is made. */
 export type Joining = Surroundings & {
   readonly procedure: Procedure;
   readonly facts: DirectoryFacts;
+  readonly stored: Stored;
   readonly cluster: Serving;
 };
 
@@ -76,19 +90,19 @@ export async function joinPlan(given: Procedure): Promise<Plan> {
   const facts = await readDirectory(given);
   const found = await lookAround(given, facts);
   await refuseJournal(given, found.others);
-  const cluster = servingCluster(given, found.others);
+  const cluster = servingCluster(given, found.others, given.endpoints);
   if (cluster === undefined) throw noCluster(given, found);
   const procedure = withIdentity(given, cluster);
-  const peers = [...found.others, ...(found.own === undefined ? [] : [found.own])];
+  const peers = allPeers(found);
   const own = peers.find((peer) => isLocal(peer, procedure.local));
-  const joining = { procedure, facts, cluster, own, others: peers.filter((peer) => peer !== own) };
+  const others = peers.filter((peer) => peer !== own);
+  const joining = { procedure, facts, stored: storedIn(facts), cluster, own, others };
   const id = await admittedId(joining);
   return id === undefined ? await replacement(joining) : await completion(joining, id);
 }
 
-export async function readDirectory(procedure: Procedure): Promise<DirectoryFacts> {
-  const { local } = procedure;
-  const facts = await inspectLocal(procedure);
+export async function readDirectory({ local, access }: Reach): Promise<DirectoryFacts> {
+  const facts = await inspectLocal({ local, access });
   requireKnownFormat(facts);
   requireOwner(facts);
   requireRightPlace(facts);
@@ -106,15 +120,15 @@ export async function readDirectory(procedure: Procedure): Promise<DirectoryFact
   return facts;
 }
 
-function noCluster(procedure: Procedure, { others }: Surroundings): Refusal {
+function noCluster(caller: Caller, { others }: Surroundings): Refusal {
   if (others.length > 0)
     return new Refusal(
       `there is no cluster to join, because no other member serves with a quorum. ${IF_MOST_ARE_LOST}`,
-      ...waysToQuorum(procedure, others),
+      ...waysToQuorum(caller, others),
     );
   return new Refusal(
     "no other member is known here: name one that serves in --endpoints",
-    procedure.again("--endpoints=URL"),
+    caller.again("--endpoints=URL"),
   );
 }
 
@@ -141,7 +155,7 @@ function withIdentity(procedure: Procedure, { members }: Serving): Procedure {
 }
 
 /** Returns the member's id if it needs no new one: it is a healthy member, or an earlier run has added it. */
-async function admittedId({ procedure, facts, cluster, own }: Joining): Promise<string | undefined> {
+async function admittedId({ procedure, facts, stored, cluster, own }: Joining): Promise<string | undefined> {
   const { local, print } = procedure;
   const entry = cluster.members.find((member) => isLocal(member, local));
   if (entry === undefined) return undefined;
@@ -150,12 +164,11 @@ async function admittedId({ procedure, facts, cluster, own }: Joining): Promise<
     marker?.step === "ready" && hexId(marker.clusterId) === cluster.id && hexId(marker.newId) === entry.id;
   if (isPrepared && entry.name === "") return entry.id;
   const isHere = await isRunning(local);
-  const isStored =
-    storedIn(facts).clusterId === cluster.id && storedIn(facts).memberId === entry.id && isUsable(facts);
+  const isStored = stored.clusterId === cluster.id && stored.memberId === entry.id && isUsable(facts);
   if (entry.isLearner && (isStored || (isPrepared && isHere))) return entry.id;
   if (own?.state !== "serving" || !belongsTo(own, cluster) || !isHere || !isStored) return undefined;
   if (
-    (await corruptMembers(procedure, cluster)).includes(entry.id) ||
+    (await corruptMembers(procedure.access, cluster)).includes(entry.id) ||
     !(await compare(procedure, cluster, facts)).isContained
   )
     return undefined;
@@ -175,7 +188,7 @@ async function completion(joining: Joining, id: string): Promise<Plan> {
 
 /** `entries` are this node's old entries in the member list. Nodes that serve another cluster are left to `afterJoin`. */
 function joinedSteps({ procedure, cluster, others }: Joining, entries: readonly Listed[]): Promise<Step[]> {
-  const end = sameCluster(procedure, [
+  const end = sameCluster(procedure.local, [
     cluster.via,
     ...servingVoters(others, cluster).filter((peer) => peer !== cluster.via),
   ]);
@@ -184,7 +197,7 @@ function joinedSteps({ procedure, cluster, others }: Joining, entries: readonly 
 }
 
 /** A new id is a hash of the peer URLs and the current second, so it can be the one that was just removed. */
-const REMOVED_ID = /member not found/;
+const REMOVED_ID = errors.memberNotFound;
 
 const MOVED = {
   relation: "behind",
@@ -208,18 +221,20 @@ export async function replacement(
   whileStopped: readonly Step[] = [],
   server = joining.facts.format,
 ): Promise<Plan> {
-  const { procedure, facts, cluster } = joining;
+  const { procedure, facts, stored, cluster } = joining;
   const { local, access, print } = procedure;
   // A member whose address has changed is listed at its old one.
   const entries = cluster.members.filter(
-    (member) =>
-      isLocal(member, local) ||
-      (member.id === storedIn(facts).memberId && storedIn(facts).clusterId === cluster.id),
+    (member) => isLocal(member, local) || (member.id === stored.memberId && stored.clusterId === cluster.id),
   );
-  await refuseUnsafe(joining, entries);
+  const wasRunning = await isRunning(local);
+  const corrupt = await corruptMembers(access, cluster);
+  const learnersMax = learnersMaxOf(local.settings);
+  enforce(
+    checkReplacement(procedure, joining, cluster, { entries, isRunning: wasRunning, corrupt, learnersMax }),
+  );
   requireRoom(local, roomForMember(cluster.via.status!.dbSize, server));
   const stop = await stopSteps(procedure);
-  const wasRunning = await isRunning(local);
   const comparison = (await isHalfMoved(joining)) ? MOVED : await compare(procedure, cluster, facts);
   if (comparison.isContained) print(comparison.text);
   else if (isUsable(facts) && comparison.relation !== "unknown" && !procedure.acceptsLoss)
@@ -260,7 +275,7 @@ export async function replacement(
       const others = cluster.members
         .filter((member) => !entries.includes(member))
         .flatMap(({ peerUrls }) => peerUrls);
-      const oldId = memberId(numericId(entries[0]?.id ?? storedIn(facts).memberId ?? "0"));
+      const oldId = memberId(numericId(entries[0]?.id ?? stored.memberId ?? "0"));
       const ids = { clusterId: clusterId(numericId(cluster.id)), oldId, newId: memberId(numericId(newId)) };
       const marker = {
         ...ids,
@@ -269,12 +284,7 @@ export async function replacement(
         walDirectory: local.walDirectory,
         wasLearner: false,
       };
-      await prepareDirectory(
-        ownedDisk(createDirectories(procedure, facts)),
-        local.dataDirectory,
-        marker,
-        report,
-      );
+      await prepareDirectory(ownedDisk(createDirectories(local, facts)), local.dataDirectory, marker, report);
     },
   };
   const rest = await startAndPromote(procedure, cluster, () => newId, { isStarted: false, isVoter: false });
@@ -284,7 +294,7 @@ export async function replacement(
       ...stop,
       ...(wasRunning && comparison.isContained ? [compareAgain] : []),
       ...whileStopped,
-      ...entries.map((entry) => removeStep(procedure, cluster, entry)),
+      ...entries.map((entry) => removeStep(access, cluster, entry)),
       add,
       prepare,
       ...rest.steps,
@@ -320,67 +330,10 @@ async function alternative({ procedure, cluster, facts }: Joining): Promise<stri
   return `${sizes}Only if this node has the right data, and the cluster's must be given up, run "${procedure.here("restore --from-member").command}" here instead.`;
 }
 
-function compare(procedure: Procedure, cluster: Serving, facts: DirectoryFacts): Promise<Comparison> {
-  return withLocalCopy(procedure, facts, (own) =>
+function compare(reach: Reach, cluster: Serving, facts: DirectoryFacts): Promise<Comparison> {
+  return withLocalCopy(reach, facts, (own) =>
     cluster.call((client) => readAndCompare(own, clusterCopy(client))),
   );
-}
-
-async function corruptMembers({ access: { timeoutMillis } }: Procedure, cluster: Serving): Promise<string[]> {
-  const { alarms } = await cluster.call((client) => client.maintenance.alarmList({ timeoutMillis }));
-  return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map((alarm) => hexId(alarm.memberId));
-}
-
-/** `entries` are this node's entries in the member list, which will be removed. */
-async function refuseUnsafe(
-  { procedure, cluster, own, others }: Joining,
-  entries: readonly Listed[],
-): Promise<void> {
-  const { local, there } = procedure;
-  const isHere = await isRunning(local);
-  // The directory may be a copy, or the flags may be those of another node.
-  const elsewhere = [...others, ...(own === undefined || isHere ? [] : [own])].find(({ status }) =>
-    entries.some(({ id }) => id === status?.memberId),
-  );
-  if (elsewhere !== undefined && (elsewhere === own || !isHere))
-    throw new Refusal(
-      `member ${elsewhere.id} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check --data-dir, or stop that member first`,
-    );
-  const namesake = cluster.members.find(
-    (member) => member.name === local.name && member.name !== "default" && !entries.includes(member),
-  );
-  if (namesake !== undefined)
-    throw new Refusal(
-      `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name`,
-      there(nameOf(cluster.via), `member remove ${namesake.id}`),
-      procedure.again(),
-    );
-  const corrupt = await corruptMembers(procedure, cluster);
-  const healthy = servingVoters(others, cluster).filter(
-    ({ id }) => !corrupt.includes(id) && !entries.some((entry) => entry.id === id),
-  );
-  const needed = quorumOf(votersOf(cluster.members).length);
-  if (healthy.length < needed)
-    throw new Refusal(
-      `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
-      ...waysToQuorum(procedure, others),
-    );
-  const voters = others.filter(({ id }) =>
-    cluster.members.some((one) => one.id === id && !entries.includes(one)),
-  );
-  requireAccounted(procedure, voters, "and the cluster adds no member while a voter is missing");
-  const learners = cluster.members.filter((member) => member.isLearner && !entries.includes(member));
-  if (learners.length >= learnersMaxOf(local.settings)) {
-    const learner = learners[0]!;
-    throw new Refusal(
-      `the learner at ${learner.peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${learner.id}" instead`,
-      there(
-        others.find((peer) => peer.id === learner.id)?.name || learner.peerUrls[0]!,
-        `member join --endpoints=${publicUrl(cluster.via)} --apply`,
-      ),
-      procedure.again(),
-    );
-  }
 }
 
 /** etcd adds no member while a voter is down. */
@@ -392,7 +345,7 @@ function removalOfAbsent({ procedure, cluster, others }: Joining, entries: reado
 }
 
 /** Creates the missing directories of a new member, and returns their owner. */
-function createDirectories({ local }: Procedure, facts: DirectoryFacts): Owner | undefined {
+function createDirectories(local: LocalMember, facts: DirectoryFacts): Owner | undefined {
   const owner = memberOwner(local.settings, facts);
   for (const path of [local.dataDirectory, local.walDirectory].filter(
     (path) => path !== "" && !existsSync(path),
@@ -420,7 +373,7 @@ async function startAndPromote(
     if (status.memberId === idOf()) return undefined;
     throw new Refusal(
       `${name} has started as member ${status.memberId} instead of ${idOf()}, so it does not use ${local.dataDirectory}`,
-      { on: name, command: "cairn doctor" },
+      doctorOn(name),
     );
   };
   const promotion: Step = {
@@ -430,7 +383,7 @@ async function startAndPromote(
   // A run that was interrupted after the promotion has left the marker file, or an alarm.
   const isTidy =
     isVoter &&
-    (await corruptMembers(procedure, cluster)).length === 0 &&
+    (await corruptMembers(procedure.access, cluster)).length === 0 &&
     !existsSync(`${local.dataDirectory}/member/cairn-heal.json`);
   return {
     steps: [
@@ -439,9 +392,7 @@ async function startAndPromote(
       ...(await apiServerSteps(local, access, { restarts: !isVoter })),
     ],
     next: async () =>
-      (await corruptMembers(procedure, cluster)).length > 0
-        ? [{ on: local.name, command: "cairn doctor" }]
-        : [],
+      (await corruptMembers(procedure.access, cluster)).length > 0 ? [doctorOn(local.name)] : [],
   };
 }
 
@@ -450,8 +401,15 @@ function rejectsLogin(failure: Peer["failure"]): boolean {
   return failure?.kind === "learner";
 }
 
+/** The learner is behind, or has just promoted itself. */
+const NOT_PROMOTABLE = [errors.learnerNotReady, errors.memberNotLearner, errors.memberNotEnoughStarted];
+
 /** Returns what is still missing. A Cairn member promotes itself, so either side may be first. */
-async function promote(procedure: Procedure, cluster: Serving, id: string): Promise<string | undefined> {
+async function promote(
+  procedure: Reach & Pick<Caller, "again">,
+  cluster: Serving,
+  id: string,
+): Promise<string | undefined> {
   const { local, access } = procedure;
   const options = { timeoutMillis: access.timeoutMillis };
   const list = await orProblem(cluster.call((client) => client.cluster.memberList(options)));
@@ -464,11 +422,7 @@ async function promote(procedure: Procedure, cluster: Serving, id: string): Prom
     access,
   );
   if (own.state === "stopped" && !(await isRunning(local)))
-    throw new Refusal(
-      `${local.name} has exited`,
-      { on: local.name, command: "cairn doctor" },
-      procedure.again(),
-    );
+    throw new Refusal(`${local.name} has exited`, doctorOn(local.name), procedure.again());
   if (entry.isLearner) {
     // A learner that has stopped may still count as caught up, and would be a voter that is down.
     if (own.state !== "serving" && !rejectsLogin(own.failure))
@@ -477,14 +431,14 @@ async function promote(procedure: Procedure, cluster: Serving, id: string): Prom
       cluster.call((client) => client.cluster.memberPromote(numericId(id), options)),
     );
     if (!(promoted instanceof RpcError)) return `${local.name} has not applied its promotion`;
-    if (promoted.temporary || /learner|not enough started/.test(promoted.message))
+    if (promoted.temporary || NOT_PROMOTABLE.some((known) => promoted.is(known)))
       return `${local.name} is catching up (${promoted.message})`;
     throw promoted;
   }
   if (own.state !== "serving" || own.isLearner)
     return `${local.name} does not serve as a voter: ${own.failure?.text ?? "it is catching up"}`;
   // The alarm of a member that has left would reject all writes forever.
-  for (const old of await corruptMembers(procedure, cluster))
+  for (const old of await corruptMembers(procedure.access, cluster))
     if (old !== "0" && !members.some((member) => member.id === old))
       await cluster.call((client) =>
         client.maintenance.alarmDisarm(numericId(old), AlarmType.CORRUPT, options),
@@ -495,16 +449,16 @@ async function promote(procedure: Procedure, cluster: Serving, id: string): Prom
 
 /** `own` is what this node still needs. After a restore, the nodes that have not joined may be unknown here. */
 function afterJoin(joining: Joining, own: readonly Next[]): readonly Next[] {
-  const { procedure, cluster, others, facts } = joining;
+  const { procedure, cluster, others, stored } = joining;
   if (own.length > 0) return own;
   const known = [...needsOf(procedure, others), ...remaining(joining)];
   const voters = votersOf(cluster.members).filter(
-    (member) => !isLocal(member, procedure.local) && member.id !== storedIn(facts).memberId,
+    (member) => !isLocal(member, procedure.local) && member.id !== stored.memberId,
   );
   const stranger = others.find((peer) => peer.state === "serving" && !belongsTo(peer, cluster));
   if (known.length === 0 && stranger !== undefined) {
     procedure.print(`\n${nameOf(stranger)} still serves another cluster.`);
-    return [{ on: nameOf(stranger), command: "cairn doctor" }];
+    return [doctorOn(nameOf(stranger))];
   }
   if (known.length > 0 || voters.length !== 1) return known;
   procedure.print("\nWith two voters the cluster tolerates no failure.");
@@ -512,15 +466,15 @@ function afterJoin(joining: Joining, own: readonly Next[]): readonly Next[] {
 }
 
 /** The nodes that this member's old data lists and the cluster does not, as after a restore. */
-function remaining({ procedure, cluster, facts, others }: Joining): Next[] {
-  if (storedIn(facts).clusterId === cluster.id) return [];
+function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
+  if (stored.clusterId === cluster.id) return [];
   const command = `member join --endpoints=${publicUrl(cluster.via)}`;
   // If this node has lost writes, the others probably will too. Their dry run shows which, and names the flag.
   const confirmation = procedure.acceptsLoss ? "" : " --apply";
   const missing = others.filter(
     ({ id, name }) =>
-      id !== storedIn(facts).memberId &&
-      facts.members?.some((member) => member.name === name) &&
+      id !== stored.memberId &&
+      stored.members.some((member) => member.name === name) &&
       !cluster.members.some((member) => member.name === name),
   );
   for (const peer of missing.filter(({ state }) => state === "unreachable"))

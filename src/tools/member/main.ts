@@ -8,9 +8,11 @@ import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { join } from "./join.ts";
-import { list, restart, start, stop } from "./lifecycle.ts";
+import { restart, stop } from "./lifecycle.ts";
+import { list } from "./list.ts";
 import { remove } from "./remove.ts";
 import { setAddress } from "./set-address.ts";
+import { start } from "./start.ts";
 import { switchServer } from "./switch.ts";
 
 const MEMBER_ID = {
@@ -47,10 +49,11 @@ and --apply needs --accept-loss. For a member that is healthy, the command does 
     short: "Removes a member whose machine is gone, or that was stopped",
     long: `
 Removes the member with this name, id or peer URL. Run it on any other node, or elsewhere with
---endpoints. The cluster must have a quorum, and the member must not be serving.`,
+--endpoints. The cluster must have a quorum, and the member must not be serving. If this node cannot
+reach it, and the other members' metrics cannot show that they do not either, name it in --gone.`,
     example: "  cairn member remove cp3 --apply",
     args: args.exactly(1),
-    flags: [APPLY],
+    flags: [APPLY, GONE],
     run: withLocalMember("remove", remove),
   },
   {

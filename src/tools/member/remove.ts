@@ -1,27 +1,26 @@
 // `cairn member remove`: removes a member that is not running, such as one whose machine is gone. The cluster has a
 // quorum, so it has every committed write, and nothing is lost.
-import { metricsAt } from "../host/cluster/ask.ts";
+import { type Access, metricsAt } from "../host/cluster/ask.ts";
 import { type Listed, nameOf, type Peer, sharesUrl } from "../host/cluster/peer.ts";
-import { belongsTo, votersOf } from "../host/cluster/rules.ts";
-import { type Next, Refusal, runPlan } from "../host/procedure/plan.ts";
+import { type Cluster, differenceFrom, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { probe } from "../host/cluster/survey.ts";
+import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import {
-  lookAround,
-  needsOf,
-  refuseJournal,
-  removeStep,
-  type Serving,
-  servingCluster,
-  waysToQuorum,
-} from "./cluster.ts";
+import { checkRemoval } from "./checks.ts";
+import { lookAround, refuseJournal, removeStep, servingCluster } from "./cluster.ts";
+import { allPeers, needsOf, waysToQuorum } from "./surroundings.ts";
+
+/** Longer than an election takes. */
+const CONFIRM_SECONDS = 30;
 
 export async function remove(procedure: Procedure): Promise<void> {
-  const { invocation, local, print, there, again } = procedure;
+  const { invocation, local, access, print } = procedure;
   const wanted = invocation.args[0]!;
-  const { own, others } = await lookAround(procedure);
-  const peers = own === undefined ? others : [own, ...others];
+  const found = await lookAround(procedure);
+  const { others } = found;
+  const peers = allPeers(found);
   await refuseJournal(procedure, peers);
-  const cluster = servingCluster(procedure, peers);
+  const cluster = servingCluster(procedure, peers, procedure.endpoints);
   if (cluster === undefined)
     throw new Refusal(
       `a member can be removed only while the cluster has a quorum. If most machines are gone for good, continue from a survivor with "cairn restore --from-member"`,
@@ -40,13 +39,8 @@ export async function remove(procedure: Procedure): Promise<void> {
   if (namesake !== undefined)
     throw new Refusal(`several members are named ${wanted}: give the id, ${member.id} or ${namesake.id}`);
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
-  const sign = await signOfLife(procedure, cluster, member, peer);
-  if (sign !== undefined)
-    throw new Refusal(
-      `${nameOf(member)} ${sign}: check the name, or stop that member first`,
-      there(nameOf(member), "member stop --apply"),
-      again(),
-    );
+  const contacts = await contactsOf(member, servingVoters(peers, cluster), access);
+  enforce(checkRemoval(procedure, member, peer, cluster, contacts));
   const left = votersOf(cluster.members).filter(({ id }) => id !== member.id).length;
   if (left < 3 && !member.isLearner)
     print(
@@ -61,26 +55,32 @@ export async function remove(procedure: Procedure): Promise<void> {
           },
         ]
       : [];
-  await runPlan({ steps: [removeStep(procedure, cluster, member)], next: () => next }, procedure);
+  const steps = [removeStep(access, cluster, member), confirmation(access, cluster, member)];
+  await runPlan({ steps, next: () => next }, procedure);
 }
 
-/** Only a member that was seen not to serve may be removed. This node may be the only one that cannot reach it. */
-async function signOfLife(
-  { access }: Procedure,
-  cluster: Serving,
+/** The names of the `serving` members that have a connection to `member`; undefined if none of them serves metrics. */
+async function contactsOf(
   { id }: Listed,
-  peer: Peer | undefined,
-): Promise<string | undefined> {
-  if (peer?.status !== undefined)
-    return peer.state === "serving" && belongsTo(peer, cluster) ? "is serving" : undefined;
-  if (peer?.state === "stopped") return undefined;
-  const lines = (await metricsAt(cluster.via.endpoint!, access)).split("\n");
-  const isConnected = lines.some(
-    (line) => line.startsWith("etcd_network_active_peers{") && line.endsWith(`Remote="${id}"} 1`),
-  );
-  if (isConnected) return `is connected to ${nameOf(cluster.via)}, and may be serving`;
-  const isListing = peer?.peerPort?.members?.some(
-    (member) => member.id === id && member.clientUrls.length > 0,
-  );
-  return isListing ? "runs, and may be serving at a port that this node cannot reach" : undefined;
+  serving: readonly Peer[],
+  access: Access,
+): Promise<string[] | undefined> {
+  const pages = await Promise.all(serving.map(({ endpoint }) => metricsAt(endpoint!, access)));
+  if (!pages.some((page) => /^etcd_server_has_leader /m.test(page))) return undefined;
+  const connection = new RegExp(`^etcd_network_active_peers\\{.*Remote="${id}"\\} 1$`, "m");
+  return serving.filter((_, at) => connection.test(pages[at]!)).map(nameOf);
+}
+
+function confirmation(access: Access, cluster: Cluster, removed: Listed): Step {
+  const voters = votersOf(cluster.members).filter(({ id }) => id !== removed.id);
+  const difference = async (): Promise<string | undefined> => {
+    const via = await probe({ ...cluster.via, clientUrls: [cluster.via.endpoint!] }, access);
+    if (via.members?.some(({ id }) => id === removed.id))
+      return `${nameOf(via)} still lists ${nameOf(removed)}`;
+    return differenceFrom({ clusterId: cluster.id, voters, revision: cluster.via.status!.revision }, via);
+  };
+  return {
+    text: "Check that the cluster serves without it, and has lost no other voter.",
+    run: (report) => waitUntil(difference, CONFIRM_SECONDS, report),
+  };
 }

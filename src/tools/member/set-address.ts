@@ -9,24 +9,22 @@ import { hostProcesses } from "../../node/host/processes.ts";
 import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
-import { type Listed, nameOf, type Peer } from "../host/cluster/peer.ts";
+import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
+import { listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { inspectLocal, storedIn } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
-import { type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { listedOf, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
+import { enforce, type Next, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
-import { change, lookAround, refuseJournal, servingCluster, waysToQuorum } from "./cluster.ts";
+import { checkScheme } from "./checks.ts";
+import { change, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
-import {
-  beforeStartSteps,
-  comparisonSteps,
-  sameClusterSteps,
-  startWithOrWithoutQuorum,
-} from "./lifecycle.ts";
+import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
+import { waysToQuorum } from "./surroundings.ts";
 
 const KUBERNETES = "/etc/kubernetes";
 /** The files in which kubeadm writes the node's address. */
@@ -61,11 +59,8 @@ export async function setAddress(given: Procedure): Promise<void> {
   // The member is listed at its old address, so it is told from the others by its id.
   const stored = storedIn(facts);
   const others = (await lookAround(given, facts)).others.filter(({ id }) => id !== stored.memberId);
-  refuseOtherScheme(
-    local,
-    stored.members.find(({ id }) => id === stored.memberId),
-    others,
-  );
+  const entry = stored.members.find(({ id }) => id === stored.memberId);
+  enforce(checkScheme(procedure, entry, others));
   const isMoving = old !== address;
   const files = settingsFiles(local.settings);
   if (isMoving && files.length > 0 && !files.some((path) => readText(path).includes(`//${inUrl(old)}:`)))
@@ -100,7 +95,7 @@ export async function setAddress(given: Procedure): Promise<void> {
     async run(report) {
       const peers = await survey([listedOf(local), ...others], access);
       const cluster = servingCluster(
-        { ...procedure, endpoints: [] },
+        procedure,
         peers.filter(({ status }) => status?.clusterId === stored.clusterId),
       );
       if (cluster === undefined) return report("Not yet possible, because there is no quorum.");
@@ -124,7 +119,7 @@ export async function setAddress(given: Procedure): Promise<void> {
   );
   const end = await sameClusterSteps(procedure, { own: undefined, others }, { mayLackQuorum: true });
   const steps = [
-    ...(await beforeStartSteps(given, { others })),
+    ...(await beforeStartSteps(given, others, facts)),
     ...changes,
     ...(hasQuorum ? [update, ...start] : [...start, update]),
     ...comparisonSteps(procedure, others),
@@ -148,20 +143,6 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
   const canHelp = others.some(({ state }) => state === "stopped");
   if (lost.length === 0) return [...waysToQuorum(procedure, others), ...(canHelp ? [again()] : [])];
   return [...lost.map((peer) => there(nameOf(peer), "member set-address ITS-NEW-ADDRESS --apply")), again()];
-}
-
-/** Members dial the URLs of the member list. If none of those works, no quorum can form that would change the list. */
-function refuseOtherScheme(local: LocalMember, entry: Listed | undefined, others: readonly Peer[]): void {
-  const [wanted, known] = [local.peerUrls[0], entry?.peerUrls[0]].map((url) => url?.split(":")[0]);
-  if (known === undefined || known === wanted || others.length === 0) return;
-  if (others.some(({ state }) => state === "serving")) return;
-  throw new Refusal(
-    `the member list has ${entry!.peerUrls[0]}, but the settings use ${wanted}, so the members cannot reach each other`,
-    {
-      on: "each node",
-      command: `put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
-    },
-  );
 }
 
 /** The member could not listen at an address that the node does not have, or at a name. */

@@ -4,34 +4,24 @@
 import { statSync } from "node:fs";
 import { httpGet } from "../../client/transport/http-get.ts";
 import { DATABASE } from "../../member/layout.ts";
-import { metricsAt } from "../host/cluster/ask.ts";
+import { type Access, metricsAt } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
-import { type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { listedOf, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
+import { storedIn } from "../host/procedure/local-data.ts";
+import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
+import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
 import { LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import { serverArgs } from "../host/settings/flags.ts";
-import {
-  handOverSteps,
-  hasQuorumWithoutLocal,
-  lookAround,
-  needsOf,
-  refuseJournal,
-  type Surroundings,
-  servingCluster,
-  waysToQuorum,
-} from "./cluster.ts";
+import { checkNoOutage } from "./checks.ts";
+import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
-import {
-  beforeStartSteps,
-  comparisonSteps,
-  sameClusterSteps,
-  startWithOrWithoutQuorum,
-} from "./lifecycle.ts";
+import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
+import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
@@ -56,7 +46,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   const isThere =
     found.own?.state === "serving" &&
     !found.own.isLearner &&
-    (await serverOf(procedure, found.own)) === server;
+    (await serverOf(procedure.access, found.own)) === server;
   // An interrupted run has prepared the directory, so only the join is left.
   const isJoining =
     facts.format !== "cairn" && server === "etcd" && program.installation.length === 0 && !isThere;
@@ -71,11 +61,11 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     ? { steps: [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"
       ? await toEtcd(procedure, program, found, facts)
-      : (resumed ?? (await inPlace(procedure, program, found)));
+      : (resumed ?? (await inPlace(procedure, program, found, facts)));
   const next = async (): Promise<readonly Next[]> => {
     const left = await plan.next();
     const own = await probe(listedOf(local), procedure.access);
-    const running = own.endpoint === undefined ? undefined : await serverOf(procedure, own);
+    const running = own.endpoint === undefined ? undefined : await serverOf(procedure.access, own);
     if (running !== undefined && running !== server)
       throw new Refusal(
         `${local.name} was started with ${NAMES[running]}, not with ${NAMES[server]}: change the program in its start command`,
@@ -91,7 +81,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       .filter((name) => invocation.flags.string(name) !== "")
       .map((name) => ` --${name}=${invocation.flags.string(name)}`);
     for (const peer of found.others)
-      if (peer.endpoint !== undefined && (await serverOf(procedure, peer)) !== server)
+      if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
         return [there(nameOf(peer), `member switch ${server}${given.join("")} --apply`)];
     if (local.settings.distribution === "kubeadm")
       print(
@@ -117,15 +107,20 @@ function requireImportable(facts: DirectoryFacts): void {
 }
 
 /** Both report an etcd version, so they are told apart by their metrics. */
-async function serverOf({ access }: Procedure, { endpoint }: Peer): Promise<Server | undefined> {
+async function serverOf(access: Access, { endpoint }: Peer): Promise<Server | undefined> {
   const page = await metricsAt(endpoint!, access);
   return page === "" ? undefined : /^cairn_/m.test(page) ? "cairn" : "etcd";
 }
 
-async function inPlace(procedure: Procedure, { installation }: Program, found: Surroundings): Promise<Plan> {
+async function inPlace(
+  procedure: Procedure,
+  { installation }: Program,
+  found: Surroundings,
+  facts: DirectoryFacts,
+): Promise<Plan> {
   const { local, access } = procedure;
-  refuseOutage(procedure, found);
-  const copy = await beforeStartSteps(procedure, found);
+  enforce(checkNoOutage(procedure, found));
+  const copy = await beforeStartSteps(procedure, found.others, facts);
   const start = startWithOrWithoutQuorum(procedure, found.others);
   const hasQuorum = found.others.length === 0 || found.others.some(({ state }) => state === "serving");
   return {
@@ -157,10 +152,14 @@ async function toEtcd(
   facts: DirectoryFacts,
 ): Promise<Plan> {
   const { local, print, here, there } = procedure;
-  const cluster = servingCluster(procedure, found.others);
+  const cluster = servingCluster(procedure, found.others, procedure.endpoints);
   if (cluster !== undefined && hasQuorumWithoutLocal(found, cluster))
-    return await replacement({ procedure, facts, cluster, ...found }, installation, "etcd");
-  refuseOutage(procedure, found);
+    return await replacement(
+      { procedure, facts, stored: storedIn(facts), cluster, ...found },
+      installation,
+      "etcd",
+    );
+  enforce(checkNoOutage(procedure, found));
   print(
     `The other members cannot give ${local.name} the data, so a restore will convert it to etcd's format. The cluster does not serve until then.`,
   );
@@ -175,18 +174,6 @@ async function toEtcd(
     steps: [...(await stopSteps(procedure)), ...installation],
     next: () => [...others, here("restore --from-member --apply")],
   };
-}
-
-/** A cluster that serves, and that could do without this member if all were healthy, is not brought down. */
-function refuseOutage(procedure: Procedure, found: Surroundings): void {
-  if (found.own?.state !== "serving" || found.others.length < 2) return;
-  const cluster = servingCluster({ ...procedure, endpoints: [] }, [found.own]);
-  if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return;
-  throw new Refusal(
-    `without ${procedure.local.name} there would be no quorum`,
-    ...waysToQuorum(procedure, found.others),
-    procedure.again(),
-  );
 }
 
 /** An older etcd exits when it meets the cluster's version, after the member has already been removed. */
@@ -254,7 +241,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
     async run(report) {
       if ((await tryProgram(["crictl", "inspecti", image])).ok) return;
       const outcome = await tryProgram(["crictl", "pull", image], 600);
-      if (!outcome.ok && !outcome.isMissing) throw new Refusal(`${outcome.problem}`);
+      if (!outcome.ok && !outcome.isMissing) throw new Refusal(outcome.problem);
       if (!outcome.ok) report("crictl is not installed, so the kubelet will pull the image.");
     },
   };

@@ -83,6 +83,7 @@ function textOf(facts: DirectoryFacts & { readonly settingsFrom: string | undefi
     committed: figure(facts.commitIndex),
     revision: figure(facts.revision),
     keys: figure(facts.keys),
+    "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,
   };
   const peers = members.map(
     (each, at) =>

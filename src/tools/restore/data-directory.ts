@@ -3,7 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { must } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
@@ -14,6 +14,7 @@ import { SKIP_FILE_NAME } from "../../member/skipped-entries.ts";
 import { healMarkerPath } from "../../member/upkeep/heal-marker.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
 import { lockFile } from "../../node/disk-lock.ts";
+import { isWithin } from "../../node/host/same-path.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
@@ -51,11 +52,6 @@ async function whileStopped<T>(
   } finally {
     for (const lock of locks) await lock?.unlock();
   }
-}
-
-/** Whether `path` is `directory` or lies below it. */
-export function isWithin(directory: string, path: string): boolean {
-  return relative(directory, path).split(sep)[0] !== "..";
 }
 
 /** A log inside the member's directory is replaced with it. */

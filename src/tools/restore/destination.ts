@@ -1,6 +1,7 @@
 // Checks that the local member's directory may be replaced by a restore. Never changes it.
 import { join } from "node:path";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { isWithin } from "../../node/host/same-path.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import {
   refuseReplica,
@@ -13,7 +14,6 @@ import { memberOwner } from "../host/data-directory/owner.ts";
 import { inspectLocal } from "../host/procedure/local-data.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { isWithin } from "./data-directory.ts";
 
 const INTO_JOURNAL =
   "Restore with --snapshot-out FILE instead of --data-dir, stop the replicas, and run: cairn journal import FILE --replace --raise-revision --journal-url URL";

@@ -11,7 +11,7 @@ import { timeText } from "../backup/format/records.ts";
 import { listed, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
-import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import type { DataPlace, DirectoryFacts } from "../host/data-directory/facts.ts";
 import { ownerOf } from "../host/data-directory/inspect.ts";
 import { endSteps } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -72,7 +72,7 @@ async function finishReplacement(procedure: Procedure, source: Source, fence: Fe
   );
   const steps = [
     ...(await stopSteps(procedure)),
-    replaceStep(procedure),
+    replaceStep(local),
     ...(isSame ? await lastSteps(procedure) : []),
   ];
   await runPlan(
@@ -103,7 +103,7 @@ async function isRepeated(
   return others.length === 0 || others.some(isUp);
 }
 
-export function replaceStep({ local }: Procedure): Step {
+export function replaceStep(local: DataPlace): Step {
   return {
     text: "Rename the old data, and put the new data in its place.",
     async run(report) {

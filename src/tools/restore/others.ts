@@ -9,9 +9,10 @@ import { survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { isLocal } from "../host/procedure/caller.ts";
 import { storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, type Step } from "../host/procedure/plan.ts";
-import { isLocal, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
+import { initialMembers, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
 import { readReceipt } from "./receipt.ts";
 
 /** The names of the other members, none of which runs. */
@@ -30,17 +31,18 @@ export async function requireOthersStopped(
   facts: DirectoryFacts,
   snapshot: { readonly members: readonly ClusterMember[]; readonly copy: CopySource } | undefined,
 ): Promise<Others> {
-  const { local, print, again, invocation } = procedure;
+  const { local, print, again, gone: declared } = procedure;
   const stored = [...(facts.members ?? []), ...relatedMembers(procedure, facts, snapshot?.members ?? [])];
+  // Where the data names no member, as on a wiped node with another cluster's snapshot, only the settings do.
+  const known = stored.length > 0 ? stored.map(listed) : initialMembers(local);
   // The local member's former address is of interest only if something still runs there.
-  const others = (await surveyCluster(procedure, stored.map(listed))).filter(
+  const others = (await surveyCluster(procedure, known)).filter(
     (peer) => !isLocal(peer, local) && (peer.name !== local.name || isUp(peer)),
   );
   if (others.length > 0) for (const line of ["Other members:", ...describePeers(others)]) print(line);
   const running = others.filter(isUp);
   if (running.length > 0) throw await refusalFor(procedure, running, facts, snapshot?.copy);
 
-  const declared = invocation.flags.strings("gone");
   for (const name of declared.filter((each) => !others.some((peer) => nameOf(peer) === each)))
     print(`Warning: --gone names ${name}, which is not among the other members.`);
   const gone = others.filter((peer) => declared.includes(nameOf(peer)));

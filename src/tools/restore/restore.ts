@@ -100,7 +100,7 @@ class Restore {
     const steps = [
       ...stop,
       build,
-      replaceStep(procedure),
+      replaceStep(local),
       ...(await lastSteps(procedure)),
       ...rivalSteps(procedure, stored.map(listed)),
     ];
@@ -136,8 +136,8 @@ class Restore {
 
   #describeOwnData(): void {
     if (!isUsable(this.#facts)) this.#requireOwnData();
-    // The size of the new database is known only once it is built, and is checked again then.
-    requireRoom(this.#procedure.local, roomForMember(0, this.#facts.format));
+    // The exact size of the new database is known only once it is built, and is checked again then.
+    requireRoom(this.#procedure.local, roomForMember(this.#facts.liveBytes ?? 0, this.#facts.format));
     const { condition, keys, revision, lastIndex = 0, commitIndex = 0 } = this.#facts;
     if (condition === "busy") {
       const at = revision === undefined ? "" : `at revision ${revision}, `;

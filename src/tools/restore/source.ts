@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
 import type { StoppedState } from "../../member/snapshot/backup.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
+import { isWithin } from "../../node/host/same-path.ts";
 import { checkFile } from "../../storage/bbolt/check.ts";
 import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import { paced, type Work } from "../backup/progress.ts";
@@ -18,7 +19,6 @@ import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { learnersMaxOf } from "../host/data-directory/inspect.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { Refusal } from "../host/procedure/plan.ts";
-import { isWithin } from "./data-directory.ts";
 
 /** A snapshot file, or a point in a backup. */
 export type Snapshot = {

@@ -39,6 +39,8 @@ export type Contents = {
   /** The revision after the last log entry. `keys`, `members` and `users` are also as of that entry. */
   readonly revision?: number | undefined;
   readonly keys?: number | undefined;
+  /** The size of the keys and values of all revisions that are kept. A database with them needs at least that. */
+  readonly liveBytes?: number | undefined;
   readonly users?: readonly string[] | undefined;
   /** Data that neither an import nor a snapshot carries over, as a noun phrase such as "3 keys of the v2 API". */
   readonly uncarried?: string | undefined;

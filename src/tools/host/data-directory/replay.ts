@@ -93,6 +93,7 @@ export function stateContents({ membership, access }: Tables, store: Store): Con
     ...membershipContents(membership),
     revision: store.currentRevision,
     keys: store.keysAlive - markers,
+    liveBytes: store.liveBytes,
     users: access.store.state.users.map(({ name }) => utf8FromBytes(name)),
   };
 }

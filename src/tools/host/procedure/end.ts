@@ -4,9 +4,10 @@ import { nameOf, type Peer } from "../cluster/peer.ts";
 import { belongsTo, clusterOf, differenceFrom, type End, votersOf } from "../cluster/rules.ts";
 import { probe, survey } from "../cluster/survey.ts";
 import { useOf } from "../data-directory/use.ts";
+import { doctorOn, type Identity, isLocal, listedOf } from "./caller.ts";
 import { Refusal, type Step, waitUntil } from "./plan.ts";
-import { isLocal, listedOf, type Procedure } from "./procedure.ts";
-import { isRunning, processesOf, RESTART_MILLIS } from "./service.ts";
+import type { Reach } from "./procedure.ts";
+import { isRunning, processesOf, restartMillisOf } from "./service.ts";
 
 /** A member that has just started may still be catching up, or lose an election. */
 const CONFIRM_SECONDS = 30;
@@ -19,7 +20,7 @@ export type Ending = End & {
 };
 
 /** The end of a plan that changes neither the cluster nor its other voters. `peers` are from before the plan. */
-export function sameCluster({ local }: Pick<Procedure, "local">, peers: readonly Peer[]): Ending {
+export function sameCluster(local: Identity, peers: readonly Peer[]): Ending {
   const cluster = clusterOf(peers);
   const others = peers.filter((peer) => !isLocal(peer, local) && !cluster?.strangers.includes(peer));
   return {
@@ -32,10 +33,7 @@ export function sameCluster({ local }: Pick<Procedure, "local">, peers: readonly
 }
 
 /** `end` is called when the step runs. There is no step for a member that the operator has yet to start. */
-export async function endSteps(
-  { local, access }: Pick<Procedure, "local" | "access">,
-  end: () => Ending,
-): Promise<Step[]> {
+export async function endSteps({ local, access }: Reach, end: () => Ending): Promise<Step[]> {
   const { name, dataDirectory, service } = local;
   if (service === undefined && !(await isRunning(local))) return [];
   const difference = async (ending: Ending): Promise<string | undefined> => {
@@ -54,9 +52,9 @@ export async function endSteps(
   const run: Step["run"] = async (report) => {
     const ending = end();
     const before = await processesOf(local);
-    await pause(service?.restartMillis ?? RESTART_MILLIS);
+    await pause(restartMillisOf(local));
     const after = await processesOf(local);
-    const doctor = { on: name, command: "cairn doctor" };
+    const doctor = doctorOn(name);
     if (!after.isRunning || (before.pids.length > 0 && !after.pids.some((pid) => before.pids.includes(pid))))
       throw new Refusal(`${name} has exited since its start`, doctor);
     if (ending.mayLackQuorum && (await probe(listedOf(local), access)).state !== "serving")

@@ -4,17 +4,18 @@
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
-import { listed, numericId } from "../cluster/peer.ts";
+import { type Listed, listed, numericId } from "../cluster/peer.ts";
 import { probe } from "../cluster/survey.ts";
 import { clusterCopy } from "../copies/cluster.ts";
 import { directoryCopy } from "../copies/directory.ts";
 import type { CopySource } from "../copies/sources.ts";
-import type { DirectoryFacts } from "../data-directory/facts.ts";
+import type { Contents, DirectoryFacts } from "../data-directory/facts.ts";
 import { inspectDirectory, KEEPS_CHANGING } from "../data-directory/inspect.ts";
-import { listedOf, type Procedure } from "./procedure.ts";
+import { listedOf } from "./caller.ts";
+import type { Reach } from "./procedure.ts";
 
 /** If the directory is busy, its ids, members and revision are those that the running member reports. */
-export async function inspectLocal({ local, access }: Procedure): Promise<DirectoryFacts> {
+export async function inspectLocal({ local, access }: Reach): Promise<DirectoryFacts> {
   const facts = await inspectDirectory(local);
   if (facts.condition !== "busy") return facts;
   const { status, members } = await probe(listedOf(local), access);
@@ -28,11 +29,18 @@ export async function inspectLocal({ local, access }: Procedure): Promise<Direct
     members: members?.map((member) => ({ ...member, id: memberId(numericId(member.id)) })) ?? facts.members,
     revision: status.revision,
     keys: undefined,
+    liveBytes: undefined,
   };
 }
 
-/** The directory's ids and members, in the form that a survey has. */
-export function storedIn({ clusterId, memberId, members = [] }: DirectoryFacts) {
+/** A directory's ids and members, in the form that a survey has. */
+export type Stored = {
+  readonly clusterId: string | undefined;
+  readonly memberId: string | undefined;
+  readonly members: readonly Listed[];
+};
+
+export function storedIn({ clusterId, memberId, members = [] }: Contents): Stored {
   const hex = (id: bigint | undefined): string | undefined => (id === undefined ? undefined : hexId(id));
   return { clusterId: hex(clusterId), memberId: hex(memberId), members: members.map(listed) };
 }
@@ -44,7 +52,7 @@ export function isUsable({ condition }: DirectoryFacts): boolean {
 
 /** Calls `use` with the local data as a copy. `facts` are from an earlier read of the directory. */
 export async function withLocalCopy<T>(
-  { local, access }: Procedure,
+  { local, access }: Reach,
   { condition, format, use: { state } }: DirectoryFacts,
   use: (copy: CopySource) => Promise<T>,
 ): Promise<T> {

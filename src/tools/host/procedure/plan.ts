@@ -49,6 +49,11 @@ export class Refusal extends Error {
   }
 }
 
+/** Throws the result of a check, if it has refused. */
+export function enforce(refusal: Refusal | undefined): void {
+  if (refusal !== undefined) throw refusal;
+}
+
 /** Prints the plan, and with --apply carries it out. */
 export async function runPlan(
   { steps, loss, unknownLoss, isLossless, next }: Plan,

@@ -15,12 +15,13 @@ import { RpcError } from "../../../client/errors.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import type { Access } from "../cluster/ask.ts";
-import { type Listed, memberAt, nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
-import { ELECTION_MILLIS, mayBeElecting, unaccounted } from "../cluster/rules.ts";
+import { type Listed, memberAt, type Peer, sharesUrl } from "../cluster/peer.ts";
+import { ELECTION_MILLIS, mayBeElecting } from "../cluster/rules.ts";
 import { membersBehind, probe, survey } from "../cluster/survey.ts";
 import { DirectoryRefusal } from "../data-directory/guards.ts";
 import { clientFilesOf, type TlsFiles } from "../settings/client-access.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
+import { type Caller, doctorOn, isLocal, listedOf } from "./caller.ts";
 import { type Need, ownProcedure } from "./distributions.ts";
 import { kubeadmEndpoints } from "./kubernetes.ts";
 import { requireSafeSettings, requireSameDirectory } from "./local-checks.ts";
@@ -59,17 +60,11 @@ export const GONE: FlagSpec = {
 /** The flags that `withLocalMember` needs. */
 export const PROCEDURE_FLAGS: readonly FlagSpec[] = [...LOCAL_MEMBER_FLAGS, ...CONNECTION_FLAGS];
 
-export type Procedure = Run & {
-  readonly invocation: Invocation;
-  readonly local: LocalMember;
-  readonly access: Access;
-  /** From --endpoints or ETCDCTL_ENDPOINTS. */
-  readonly endpoints: readonly string[];
-  /** Another `cairn` command for this member, with the flags that were needed to find it: `here("member start --apply")`. */
-  readonly here: (command: string) => Next;
-  /** A `cairn` command for another node, with --user if this one needed it. */
-  readonly there: (node: string, command: string) => Next;
-};
+/** The local member, and the way to call it and the others. */
+export type Reach = { readonly local: LocalMember; readonly access: Access };
+
+/** Only the function that makes a command's plan takes all of this. Checks take a `Caller`, and steps a `Reach`. */
+export type Procedure = Run & Omit<Caller, "local"> & Reach & { readonly invocation: Invocation };
 
 const UNCHANGED = "Nothing was changed";
 
@@ -164,6 +159,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     local,
     access: { options: { ...options, ...(tls && { tls }) }, peerTls: peerTls ?? tls, timeoutMillis },
     endpoints: options.endpoints.filter(Boolean),
+    gone: flags.lookup("gone") === undefined ? [] : flags.strings("gone"),
     print: (text) => output.out(`${text}\n`),
     onStep,
     applies: isSet("apply"),
@@ -190,23 +186,15 @@ async function readTls(files: TlsFiles): Promise<TlsOptions | undefined> {
   });
 }
 
-/** The local member, as far as its settings describe it. */
-export function listedOf({ name, peerUrls, clientUrls }: LocalMember): Listed {
-  return { id: "", name, peerUrls, clientUrls, isLearner: false };
-}
-
-export function isLocal(member: Listed, local: LocalMember): boolean {
-  return member.peerUrls.length > 0 && local.peerUrls.length > 0
-    ? sharesUrl(member.peerUrls, local.peerUrls)
-    : sharesUrl(member.clientUrls, local.clientUrls);
-}
-
 /**
  * Surveys the local member, the `stored` members (from a data directory or a snapshot), those at --endpoints, and all
  * that they list. If no other member serves, it also asks at the addresses in --initial-cluster, and Kubernetes.
  * It waits for an election to end, because a cluster that has just lost its leader looks like one without a quorum.
  */
-export async function surveyCluster(procedure: Procedure, stored: readonly Listed[] = []): Promise<Peer[]> {
+export async function surveyCluster(
+  procedure: Reach & Pick<Procedure, "endpoints" | "print">,
+  stored: readonly Listed[] = [],
+): Promise<Peer[]> {
   let peers: Peer[] = [];
   const election = async (waitedMillis: number): Promise<string | undefined> => {
     peers = await surveyOnce(procedure, stored);
@@ -217,7 +205,7 @@ export async function surveyCluster(procedure: Procedure, stored: readonly Liste
 }
 
 async function surveyOnce(
-  { local, access, endpoints }: Procedure,
+  { local, access, endpoints }: Reach & Pick<Caller, "endpoints">,
   stored: readonly Listed[],
 ): Promise<Peer[]> {
   const known = [
@@ -227,13 +215,9 @@ async function surveyOnce(
   ];
   const peers = await survey(known, access);
   if (peers.some((peer) => peer.state === "serving" && !isLocal(peer, local))) return peers;
-  const initial = (local.settings.flags["initial-cluster"] ?? "")
-    .split(",")
-    .map((pair) => pair.slice(pair.indexOf("=") + 1));
+  const initial = initialMembers(local).flatMap(({ peerUrls }) => peerUrls);
   const untried = (urls: readonly string[]): string[] =>
-    urls.filter(
-      (url) => url !== "" && !peers.some((peer) => sharesUrl([url], [...peer.peerUrls, ...peer.clientUrls])),
-    );
+    urls.filter((url) => !peers.some((peer) => sharesUrl([url], [...peer.peerUrls, ...peer.clientUrls])));
   const pods = local.settings.distribution === "kubeadm" && peers.length <= 1 ? await kubeadmEndpoints() : [];
   const atPods = (await survey(untried(pods).map(memberAt), access)).filter(
     ({ status }) => status !== undefined,
@@ -242,22 +226,24 @@ async function surveyOnce(
   return found.length === 0 ? peers : await survey([...known, ...found], access);
 }
 
-/** Throws a Refusal unless each of these voters has responded, refuses connections, or is named in --gone. */
-export function requireAccounted(
-  { invocation, again }: Procedure,
-  peers: readonly Peer[],
-  risk: string,
-): void {
-  const unknown = unaccounted(peers, invocation.flags.strings("gone")).map(nameOf);
-  if (unknown.length === 0) return;
-  throw new Refusal(
-    `${unknown.join(", ")} cannot be reached, ${risk}. Repair the network, or use --gone for a machine that is switched off or destroyed`,
-    again(`--gone=${unknown.join(",")}`),
+/** The members in --initial-cluster. That flag is often out of date, so it counts only where nothing else is known. */
+export function initialMembers({ settings }: LocalMember): Listed[] {
+  const pairs = [...(settings.flags["initial-cluster"] ?? "").matchAll(/([^,=\s]+)=([^,\s]+)/g)];
+  return [...new Set(pairs.map(([, name]) => name!))].map((name) =>
+    listedOf({
+      name,
+      peerUrls: pairs.filter((pair) => pair[1] === name).map((pair) => pair[2]!),
+      clientUrls: [],
+    }),
   );
 }
 
 /** Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. */
-export async function stopSteps({ local, here, again }: Procedure): Promise<Step[]> {
+export async function stopSteps({
+  local,
+  here,
+  again,
+}: Pick<Procedure, "local" | "here" | "again">): Promise<Step[]> {
   const { service, name, dataDirectory } = local;
   if (service !== undefined) return [{ text: `Stop ${name}.`, run: (report) => service.stop(report) }];
   if (!(await isRunning(local))) return [];
@@ -278,12 +264,11 @@ const EXITED_MILLIS = 20_000;
  * serves. Returns no step for a bare member: its plan ends with `startByHand`.
  */
 export function startSteps(
-  procedure: Procedure,
+  { local, access, again }: Reach & Pick<Run, "again">,
   until = "it serves",
   obstacle = async (peer: Peer): Promise<string | undefined> =>
     peer.state === "serving" ? undefined : `${peer.name} does not serve: ${peer.failure?.text}`,
 ): Step[] {
-  const { local, access, again } = procedure;
   const { service, name } = local;
   if (service === undefined) return [];
   const run: Step["run"] = async (report) => {
@@ -296,7 +281,7 @@ export function startSteps(
         if (peer.status === undefined && !(await isRunning(local))) stoppedMillis += waited - last;
         last = waited;
         if (stoppedMillis > EXITED_MILLIS)
-          throw new Refusal(`${name} exits after its start`, { on: name, command: "cairn doctor" }, again());
+          throw new Refusal(`${name} exits after its start`, doctorOn(name), again());
         return await obstacle(peer);
       },
       START_SECONDS,

@@ -2,9 +2,11 @@
 // overwrite a member's log, so this copy is what is left if a command has judged the cluster wrongly. It deletes only
 // its own unfinished copies.
 import * as fs from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { dirname, join } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";
 import { bool } from "../../../cli/specs.ts";
+import { isWithin } from "../../../node/host/same-path.ts";
+import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import type { DataPlace } from "../data-directory/facts.ts";
 import { handOver } from "../data-directory/guards.ts";
 import { ownerOf } from "../data-directory/inspect.ts";
@@ -49,7 +51,7 @@ export function safetyCopySteps(place: DataPlace, without: Next): Step[] {
 function partsOf({ dataDirectory, walDirectory }: DataPlace): Part[] {
   const member = join(dataDirectory, "member");
   const data = { from: member, prefix: `${member}.${LABEL}`, files: filesIn(member) };
-  if (walDirectory === "" || relative(member, walDirectory).split(sep)[0] !== "..") return [data];
+  if (walDirectory === "" || isWithin(member, walDirectory)) return [data];
   const files = filesIn(walDirectory).filter((name) => LOG_FILE.test(name));
   return [data, { from: walDirectory, prefix: join(walDirectory, LABEL), files }];
 }
@@ -94,16 +96,16 @@ function copy({ from, prefix, files }: Part, to: string, place: DataPlace): void
     fs.copyFileSync(source, target, fs.constants.COPYFILE_FICLONE);
     const { atimeMs, mtimeMs } = fs.statSync(source);
     fs.utimesSync(target, atimeMs / 1000, mtimeMs / 1000);
-    fsync(target);
+    fsyncFile(target);
   }
   handOver(ownerOf(place), [part]);
   for (const directory of new Set([part, ...files.map((name) => dirname(join(part, name)))]))
-    fsync(directory);
+    fsyncDirectoryBlocking(directory);
   fs.renameSync(part, to);
-  fsync(dirname(to));
+  fsyncDirectoryBlocking(dirname(to));
 }
 
-function fsync(path: string): void {
+function fsyncFile(path: string): void {
   const fd = fs.openSync(path, "r");
   try {
     fs.fsyncSync(fd);

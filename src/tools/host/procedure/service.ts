@@ -5,7 +5,9 @@ import { isSamePath } from "../../../node/host/same-path.ts";
 import type { DataPlace } from "../data-directory/facts.ts";
 import { useOf } from "../data-directory/use.ts";
 import { runningMembers } from "../settings/discovery.ts";
+import { MachineFiles } from "../settings/machine-files.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
+import { restartDelayOf } from "../settings/units.ts";
 import { type Print, Refusal, waitUntil } from "./plan.ts";
 import { runProgram, tryProgram } from "./programs.ts";
 import { type Pod, startPod, stopPod } from "./static-pod.ts";
@@ -14,8 +16,6 @@ import { type Pod, startPod, stopPod } from "./static-pod.ts";
 export interface Service {
   /** For messages: "the static pod /etc/kubernetes/manifests/etcd.yaml". */
   readonly description: string;
-  /** The time within which a member that has exited would be started again. */
-  readonly restartMillis: number;
   /** Resolves when the member has exited, and will not be started again. */
   stop(report: Print): Promise<void>;
   /** Resolves when the start was requested. It does not wait for a quorum, which may need a command on another node. */
@@ -23,9 +23,25 @@ export interface Service {
 }
 
 /** systemd waits 100 ms by default, and Docker and runit at most a second. */
-export const RESTART_MILLIS = 2000;
+const RESTART_MILLIS = 2000;
 /** The kubelet looks at its containers every second, and restarts one at once after its first exit. */
 const POD_RESTART_MILLIS = 5000;
+
+/** Waiting longer for a slow supervisor would mostly prolong an outage. */
+const RESTART_MILLIS_MAX = 60_000;
+
+/** The time within which the node's supervisor would start the member again if it exited. */
+export function restartMillisOf({
+  settings: { pod, unit, log },
+}: {
+  readonly settings: MemberSettings;
+}): number {
+  if (pod !== undefined) return POD_RESTART_MILLIS;
+  // A unit that starts the member through a script is known only as the one that the process runs in.
+  const name = unit ?? (log?.kind === "unit" ? log.name : undefined);
+  const delay = name === undefined ? 0 : restartDelayOf(name, new MachineFiles(""));
+  return Math.min(delay + RESTART_MILLIS, RESTART_MILLIS_MAX);
+}
 
 /** systemd gives a unit 90 s to exit. */
 const STOP_SECONDS = 120;
@@ -42,7 +58,6 @@ export function serviceOf(settings: MemberSettings, place: DataPlace): Service |
 export function commandService(stop: string, start: string, place: DataPlace): Service {
   return {
     description: `the commands "${stop}" and "${start}"`,
-    restartMillis: RESTART_MILLIS,
     async stop(report) {
       const outcome = await tryProgram(["/bin/sh", "-c", stop], STOP_SECONDS);
       // Many commands fail if the member is stopped already.
@@ -58,7 +73,6 @@ export function commandService(stop: string, start: string, place: DataPlace): S
 function systemdUnit(unit: string, place: DataPlace): Service {
   return {
     description: `the unit ${unit}`,
-    restartMillis: RESTART_MILLIS,
     async stop(report) {
       await runProgram(["systemctl", "stop", unit], STOP_SECONDS);
       await waitForExit(place, report);
@@ -76,7 +90,6 @@ function systemdUnit(unit: string, place: DataPlace): Service {
 function staticPod(pod: Pod, { flags }: MemberSettings, place: DataPlace): Service {
   return {
     description: `the static pod ${pod.manifest}`,
-    restartMillis: POD_RESTART_MILLIS,
     async stop(report) {
       await stopPod(pod, () => isRunning(place), report);
       await waitForExit(place, report);

@@ -9,7 +9,7 @@ import { locate } from "../data-directory/guards.ts";
 import { findMembers, settingsOf } from "./discovery.ts";
 import { MachineFiles } from "./machine-files.ts";
 import { KUBEADM_ASIDE, KUBEADM_MANIFEST } from "./static-pods.ts";
-import { unitLaunches } from "./units.ts";
+import { restartDelayOf, unitLaunches } from "./units.ts";
 
 test("a unit with drop-ins and an environment file", async () => {
   const root = temporaryDirectory({
@@ -32,12 +32,27 @@ test("Debian's alias etcd2.service is not taken for the unit", posixOnly("symbol
     "/lib/systemd/system/etcd.service":
       "[Service]\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd/default\nEnvironmentFile=-/etc/default/%p\nExecStart=/usr/bin/etcd",
     "/etc/systemd/system/other.service": "",
+    "/etc/systemd/system/etcd2.service.d/user.conf": "[Service]\nUser=kv",
     "/etc/default/etcd": "ETCD_NAME=a",
   });
   symlinkSync(`${root}/lib/systemd/system/etcd.service`, `${root}/etc/systemd/system/etcd2.service`);
   const settings = await settingsOf(`${root}/var/lib/etcd/default`, root);
-  assert.deepEqual([settings?.unit, settings?.flags["name"]], ["etcd.service", "a"]);
+  assert.deepEqual([settings?.unit, settings?.flags["name"], settings?.user], ["etcd.service", "a", "kv"]);
   assert.equal(unitLaunches(new MachineFiles(root)).length, 1);
+});
+
+test("a unit's delay before a restart is read as systemd reads it", () => {
+  const delays = {
+    "Restart=always\nRestartSec=10s": 10_000,
+    "Restart=on-failure\nRestartSec=5": 5000,
+    "Restart=always\nRestartSec=1min 500ms": 60_500,
+    "Restart=always": 0,
+    "RestartSec=10": 0,
+  };
+  for (const [lines, millis] of Object.entries(delays)) {
+    const root = temporaryDirectory({ "/etc/systemd/system/kv.service": `[Service]\n${lines}` });
+    assert.equal(restartDelayOf("kv.service", new MachineFiles(root)), millis, lines);
+  }
 });
 
 test("a configuration file replaces the flags, and a broken manifest is reported in one line", async () => {

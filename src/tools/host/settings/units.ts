@@ -41,13 +41,32 @@ function aliasTarget(name: string, files: MachineFiles): string | undefined {
 
 /** The --data-dir in the unit of a distribution. */
 export function unitDataDirectory(name: string, files: MachineFiles): string | undefined {
-  const lines = assignments(
-    unitFiles(name, files)
-      .map((path) => files.text(path) ?? "")
-      .join("\n"),
-  );
-  const args = splitArgs(lines.findLast(([key]) => key === "ExecStart")?.[1] ?? "");
+  const args = splitArgs(lastSettings(name, files)["ExecStart"] ?? "");
   return serverArgs(args) === undefined ? flagsIn(args)["data-dir"] : undefined;
+}
+
+/** The milliseconds that systemd waits before it restarts the unit; 0 if it does not, or uses its short default. */
+export function restartDelayOf(name: string, files: MachineFiles): number {
+  const { Restart: policy = "no", RestartSec: span = "" } = lastSettings(name, files);
+  if (policy === "no") return 0;
+  const millisOf = (unit: string): number => TIME_UNITS.find(([pattern]) => pattern.test(unit))?.[1] ?? 1000;
+  return [...span.matchAll(/([\d.]+) ?([a-z]*)/g)].reduce(
+    (sum, [, count, unit]) => sum + (Number(count) || 0) * millisOf(unit!),
+    0,
+  );
+}
+
+/** From systemd.time(7). A number without a unit is in seconds. */
+const TIME_UNITS: readonly (readonly [RegExp, number])[] = [
+  [/^us/, 0.001],
+  [/^ms/, 1],
+  [/^m/, 60_000],
+  [/^h/, 3_600_000],
+];
+
+function lastSettings(name: string, files: MachineFiles): Flags {
+  const texts = unitFiles(name, files).map((path) => files.text(path) ?? "");
+  return Object.fromEntries(assignments(texts.join("\n")));
 }
 
 function launchOf(name: string, files: MachineFiles): Launch | undefined {
@@ -134,8 +153,13 @@ function unitFiles(name: string, files: MachineFiles): string[] {
     DIRECTORIES.map((folder) => `${folder}/${each}`),
   );
   const exists = (path: string): boolean => existsSync(files.root + path);
+  // The drop-ins of an alias apply to the unit too.
+  const aliases = files
+    .names(DIRECTORIES[0]!)
+    .filter((each) => each.endsWith(".service") && aliasTarget(each, files) === name)
+    .flatMap((each) => DIRECTORIES.map((folder) => `${folder}/${each}`));
   const dropIns = new Map<string, string>();
-  for (const folder of paths
+  for (const folder of [...paths, ...aliases]
     .map((path) => `${path}.d`)
     .filter(exists)
     .reverse())

@@ -1,0 +1,48 @@
+// What a check knows about the command that asks it. A check is a pure function of this, the survey and the facts of the
+// directory, and returns a Refusal or nothing, so that it can be tested without processes.
+import { type Listed, nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
+import { unaccounted } from "../cluster/rules.ts";
+import { type Next, Refusal, type Run } from "./plan.ts";
+
+export type Identity = Pick<Listed, "name" | "peerUrls" | "clientUrls">;
+
+export type Caller = Pick<Run, "again"> & {
+  readonly local: Identity & { readonly dataDirectory: string };
+  /** From --endpoints or ETCDCTL_ENDPOINTS. */
+  readonly endpoints: readonly string[];
+  /** From --gone. */
+  readonly gone: readonly string[];
+  /** Another `cairn` command for this member, with the flags that were needed to find it: `here("member start --apply")`. */
+  readonly here: (command: string) => Next;
+  /** A `cairn` command for another node, with --user if this one needed it. */
+  readonly there: (node: string, command: string) => Next;
+};
+
+/** The local member, as far as its settings describe it. */
+export function listedOf({ name, peerUrls, clientUrls }: Identity): Listed {
+  return { id: "", name, peerUrls, clientUrls, isLearner: false };
+}
+
+export function isLocal(member: Listed, local: Identity): boolean {
+  return member.peerUrls.length > 0 && local.peerUrls.length > 0
+    ? sharesUrl(member.peerUrls, local.peerUrls)
+    : sharesUrl(member.clientUrls, local.clientUrls);
+}
+
+export function doctorOn(node: string): Next {
+  return { on: node, command: "cairn doctor" };
+}
+
+/** Refuses unless each of these voters has responded, refuses connections, or is named in --gone. */
+export function checkAccounted(
+  { gone, again }: Caller,
+  peers: readonly Peer[],
+  risk: string,
+): Refusal | undefined {
+  const unknown = unaccounted(peers, gone).map(nameOf);
+  if (unknown.length === 0) return undefined;
+  return new Refusal(
+    `${unknown.join(", ")} cannot be reached, ${risk}. Repair the network, or use --gone for a machine that is switched off or destroyed`,
+    again(`--gone=${unknown.join(",")}`),
+  );
+}

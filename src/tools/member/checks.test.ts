@@ -1,0 +1,160 @@
+// Goal: each check refuses exactly where data or the quorum is at risk, and never because it saw nothing. Method: tables of
+// surveys, for the member a of the cluster a, b, c.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { clusterId, memberId } from "../../base/brand.ts";
+import type { Listed, Peer, PeerState } from "../host/cluster/peer.ts";
+import { clusterOf } from "../host/cluster/rules.ts";
+import type { Caller } from "../host/procedure/caller.ts";
+import type { Refusal } from "../host/procedure/plan.ts";
+import * as checks from "./checks.ts";
+
+const entry = (id: string): Listed => ({
+  ...{ id, name: id, isLearner: false },
+  peerUrls: [`http://${id}:2380`],
+  clientUrls: [`http://${id}:2379`],
+});
+const MEMBERS = ["a", "b", "c"].map(entry);
+const [A, , C] = MEMBERS as [Listed, Listed, Listed];
+
+function peer(id: string, state: PeerState, more: Partial<Peer> = {}): Peer {
+  const status = {
+    memberId: id,
+    clusterId: "1",
+    leader: "b",
+    revision: 9,
+    dbSize: 1,
+    isLearner: false,
+    version: "3.7.4",
+  };
+  const response = state === "serving" && { status, members: MEMBERS, endpoint: `http://${id}:2379` };
+  return { ...entry(id), state, ...response, ...more };
+}
+
+function caller(...gone: string[]): Caller {
+  return {
+    local: { ...A, dataDirectory: "/data" },
+    endpoints: [],
+    gone,
+    again: (...flags) => ({ on: "a", command: ["again", ...flags].join(" ") }),
+    here: (command) => ({ on: "a", command }),
+    there: (on, command) => ({ on, command }),
+  };
+}
+
+/** `expected` matches the message and the next commands, or is undefined if the check must pass. */
+function judge(
+  rows: readonly (readonly [what: string, result: Refusal | undefined, expected?: RegExp])[],
+): void {
+  for (const [what, result, expected] of rows) {
+    const text =
+      result && [result.message, ...result.next.map(({ on, command }) => `${on}: ${command}`)].join(" | ");
+    if (expected === undefined) assert.equal(text, undefined, what);
+    else assert.match(text ?? "no refusal", expected, what);
+  }
+}
+
+const [a, b, c] = ["a", "b", "c"].map((id) => peer(id, "serving")) as [Peer, Peer, Peer];
+const CLUSTER = clusterOf([b])!;
+
+test("a start never forms a second cluster", () => {
+  const whole = { condition: "whole", clusterId: clusterId(1n), memberId: memberId(0xan) } as const;
+  const empty = { condition: "empty" } as const;
+  const stopped = [peer("b", "stopped"), peer("c", "stopped")];
+  const added = peer("b", "serving", { members: [{ ...A, name: "" }, entry("b")] });
+  const check = checks.checkNoSplit.bind(undefined, caller());
+  judge([
+    ["its own cluster serves", check([b, c], whole)],
+    [
+      "the others were restored",
+      check([b], { ...whole, clusterId: clusterId(2n) }),
+      /not a member.*a: member join/,
+    ],
+    ["it was removed", check([b], { ...whole, memberId: memberId(0xfn) }), /not a member/],
+    ["it is damaged", check([b], { ...whole, condition: "damaged" }), /is damaged.*a: member join/],
+    ["it was wiped", check([b], empty, { isBootstrap: true }), /second, empty cluster.*a: member join/],
+    ["it was wiped, and nothing runs", check(stopped, empty), /--bootstrap/],
+    ["a new cluster", check(stopped, empty, { isBootstrap: true })],
+    ["it was added by hand", check([added], empty)],
+  ]);
+});
+
+test("a start that completes a quorum needs every voter accounted for", () => {
+  const [waiting, lost] = [peer("b", "waiting"), peer("c", "unreachable")];
+  const frozen = peer("b", "waiting", { peerPort: { isOpen: true, failure: { kind: "silent", text: "" } } });
+  const restored = peer("b", "waiting", { peerPort: { isOpen: true, members: [entry("b")] } });
+  const check = checks.checkOthersAreKnown;
+  judge([
+    ["one is unreachable", check(caller(), [waiting, lost]), /c cannot be reached.*a: again --gone=c/],
+    ["it is named as gone", check(caller("c"), [waiting, lost])],
+    ["no quorum would form", check(caller(), [peer("b", "stopped"), lost])],
+    ["a quorum speaks for it", check(caller(), [b, lost])],
+    ["one is frozen", check(caller(), [frozen, peer("c", "stopped")]), /b is running, but does not respond/],
+    ["one was restored", check(caller(), [restored, peer("c", "stopped")]), /does not list a/],
+  ]);
+});
+
+test("a restart or a switch never costs the quorum", () => {
+  const all = { own: a, others: [b, c] };
+  const oneDown = { own: a, others: [b, peer("c", "stopped")] };
+  judge([
+    ["all are healthy", checks.checkRestart(caller(), all, CLUSTER, [])],
+    ["one is down", checks.checkRestart(caller(), oneDown, CLUSTER, []), /not healthy: c.*c: member start/],
+    ["one is corrupt", checks.checkRestart(caller(), all, CLUSTER, ["b"]), /not healthy: b/],
+    [
+      "a listed one was not surveyed",
+      checks.checkRestart(caller(), { own: a, others: [b] }, CLUSTER, []),
+      /: c/,
+    ],
+    ["a switch among healthy ones", checks.checkNoOutage(caller(), all)],
+    ["a switch while one is down", checks.checkNoOutage(caller(), oneDown), /no quorum.*c: member start/],
+  ]);
+});
+
+test("a member is replaced only if the others can do without it", () => {
+  const plan = { entries: [A], isRunning: false, corrupt: [], learnersMax: 1 };
+  const check = (others: Peer[], more: Partial<checks.Replacement> = {}, members = MEMBERS, own?: Peer) =>
+    checks.checkReplacement(caller(), { own, others }, { ...CLUSTER, members }, { ...plan, ...more });
+  const learner = { ...entry("d"), isLearner: true };
+  const five = [...MEMBERS, entry("d"), entry("e")];
+  judge([
+    ["two others serve", check([b, c])],
+    ["it serves from another directory", check([b, c], {}, MEMBERS, a), /is running at .* but not on \/data/],
+    ["it serves from this one", check([b, c], { isRunning: true }, MEMBERS, a)],
+    ["its name is taken", check([b, c], { entries: [] }), /another member named a.*b: member remove a/],
+    ["one is down", check([b, peer("c", "stopped")]), /no quorum/],
+    ["one is corrupt", check([b, c], { corrupt: ["c"] }), /no quorum/],
+    [
+      "one of five is unreachable",
+      check([b, c, peer("d", "serving"), peer("e", "unreachable")], {}, five),
+      /--gone=e/,
+    ],
+    ["a learner waits", check([b, c], {}, [...MEMBERS, learner]), /learner at http:..d:2380/],
+  ]);
+});
+
+test("a member is removed only if it was seen not to serve, or is named as gone", () => {
+  const lost = peer("c", "unreachable");
+  const hidden = peer("c", "waiting", { peerPort: { isOpen: true, members: MEMBERS } });
+  const check = (seen: Peer, contacts: string[] | undefined, ...gone: string[]) =>
+    checks.checkRemoval(caller(...gone), C, seen, CLUSTER, contacts);
+  judge([
+    ["it serves", check(c, [], "c"), /c is serving/],
+    ["it is stopped", check(peer("c", "stopped"), undefined)],
+    ["no member reaches it", check(lost, [])],
+    ["another member reaches it", check(lost, ["b"], "c"), /connected to b/],
+    ["only its client port is closed", check(hidden, []), /may be serving/],
+    ["the others cannot be asked", check(lost, undefined), /no metrics.*a: again --gone=c/],
+    ["they cannot be asked, and it is gone", check(lost, undefined, "c")],
+  ]);
+});
+
+test("a change to TLS that left the member list behind is not answered with the same command", () => {
+  const secured = { ...caller(), local: { ...caller().local, peerUrls: ["https://a:2380"] } };
+  const waiting = [peer("b", "waiting"), peer("c", "waiting")];
+  judge([
+    ["no quorum can form", checks.checkScheme(secured, A, waiting), /\| each node: put http back[^|]*$/],
+    ["the others can update the list", checks.checkScheme(secured, A, [b, c])],
+    ["the scheme is the same", checks.checkScheme(caller(), A, waiting)],
+  ]);
+});

@@ -1,0 +1,219 @@
+// The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
+// the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import { type Listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { belongsTo, type Cluster, clusterOf, isUp, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import type { Contents, DirectoryFacts } from "../host/data-directory/facts.ts";
+import { type Caller, checkAccounted, doctorOn, isLocal } from "../host/procedure/caller.ts";
+import { storedIn } from "../host/procedure/local-data.ts";
+import { Refusal } from "../host/procedure/plan.ts";
+import {
+  hasQuorumWithoutLocal,
+  IF_MOST_ARE_LOST,
+  NO_OTHER_IS_KNOWN,
+  type Surroundings,
+  waysToQuorum,
+} from "./surroundings.ts";
+
+/** A member without data would bootstrap a cluster of its own, and members of a replaced cluster would revive it. */
+export function checkNoSplit(
+  { local, here, endpoints }: Caller,
+  others: readonly Peer[],
+  facts: Contents & Pick<DirectoryFacts, "condition" | "problem">,
+  { isBootstrap = false } = {},
+): Refusal | undefined {
+  const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
+  const join =
+    serving && here(`member join${endpoints.length > 0 ? "" : ` --endpoints=${serving.endpoint}`}`);
+  const refusal = (reason: string): Refusal => new Refusal(reason, join ?? doctorOn(local.name));
+  if (facts.condition === "absent" || facts.condition === "empty") {
+    const hasRun = others.some(({ members }) =>
+      members?.some((member) => member.name !== "" && isLocal(member, local)),
+    );
+    const isAdded = serving?.members?.some((member) => isLocal(member, local));
+    const reason = `${local.dataDirectory} has no data, so ${local.name} could start a second, empty cluster`;
+    if (hasRun || isAdded === false)
+      return refusal(serving === undefined ? `${reason}. ${IF_MOST_ARE_LOST}` : reason);
+    if (isAdded || isBootstrap) return undefined;
+    const hint = others.length === 0 ? `, and ${NO_OTHER_IS_KNOWN}` : "";
+    return refusal(
+      `${reason}${hint}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`,
+    );
+  }
+  if (serving === undefined) return undefined;
+  if (facts.condition === "damaged")
+    return refusal(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
+  const { clusterId, memberId } = storedIn(facts);
+  if (clusterId === undefined) return undefined;
+  if (serving.status!.clusterId === clusterId && serving.members!.some(({ id }) => id === memberId))
+    return undefined;
+  return refusal(
+    `${local.name} is not a member of the cluster that ${nameOf(serving)} serves, and could form a second one`,
+  );
+}
+
+/** A member that runs without responding may be a restored one that is only slow, and a start here would revive its past. */
+export function checkOthersAreKnown(caller: Caller, others: readonly Peer[]): Refusal | undefined {
+  const { local, again } = caller;
+  if (others.some(({ state }) => state === "serving")) return undefined;
+  const voters = others.filter(({ isLearner }) => !isLearner);
+  const completesQuorum = voters.filter(isUp).length + 1 >= quorumOf(voters.length + 1);
+  const risk = `and if it was restored, starting ${local.name} would form a second cluster`;
+  const unknown = completesQuorum ? checkAccounted(caller, voters, risk) : undefined;
+  if (unknown !== undefined) return unknown;
+  for (const peer of others.filter(({ state, status }) => state === "waiting" && status === undefined)) {
+    // etcd responds at its peer URL even without a quorum.
+    const isSilent = peer.peerPort?.failure?.kind === "silent";
+    const isUnrelated = peer.peerPort?.members?.every(
+      (one) => one.name !== local.name && !isLocal(one, local),
+    );
+    if (isSilent || isUnrelated)
+      return new Refusal(
+        `${nameOf(peer)} is running, but ${isSilent ? "does not respond" : `does not list ${local.name}`}. If it was restored, starting ${local.name} could form a second cluster. If it hangs, stop it first`,
+        doctorOn(nameOf(peer)),
+        again(),
+      );
+  }
+  return undefined;
+}
+
+/** `corrupt` has the ids of the members with a CORRUPT alarm. */
+export function checkRestart(
+  caller: Caller,
+  { own, others }: Surroundings,
+  cluster: Cluster | undefined,
+  corrupt: readonly string[],
+): Refusal | undefined {
+  const healthy = cluster === undefined ? [] : servingVoters(others, cluster);
+  const unhealthy = votersOf(cluster?.members ?? others).filter(
+    (member) =>
+      !isLocal(member, caller.local) &&
+      member.id !== own?.id &&
+      (!healthy.some(({ id }) => id === member.id) || corrupt.includes(member.id)),
+  );
+  if (unhealthy.length === 0) return undefined;
+  return new Refusal(
+    `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. To restart anyway, use "cairn member stop" and "cairn member start"`,
+    ...waysToQuorum(caller, others),
+    caller.again(),
+  );
+}
+
+/** A cluster that serves, and that could do without this member if all were healthy, is not brought down. */
+export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | undefined {
+  const cluster = found.own && found.others.length >= 2 ? clusterOf([found.own]) : undefined;
+  if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
+  return new Refusal(
+    `without ${caller.local.name} there would be no quorum`,
+    ...waysToQuorum(caller, found.others),
+    caller.again(),
+  );
+}
+
+/** What a replacement of the local member is about to do, and what was read for it beyond the survey. */
+export type Replacement = {
+  /** This node's entries in the member list, which will be removed. */
+  readonly entries: readonly Listed[];
+  /** True if a process has the local directory open. */
+  readonly isRunning: boolean;
+  readonly corrupt: readonly string[];
+  readonly learnersMax: number;
+};
+
+export function checkReplacement(
+  caller: Caller,
+  { own, others }: Surroundings,
+  cluster: Cluster,
+  { entries, isRunning, corrupt, learnersMax }: Replacement,
+): Refusal | undefined {
+  const { local, there, again } = caller;
+  const isReplaced = ({ id }: Listed): boolean => entries.some((entry) => entry.id === id);
+  const staying = cluster.members.filter((member) => !isReplaced(member));
+  // The directory may be a copy, or the flags may be those of another node.
+  const elsewhere = [...others, ...(own ? [own] : [])].find((peer) => peer.status && isReplaced(peer));
+  if (elsewhere !== undefined && !isRunning)
+    return new Refusal(
+      `member ${elsewhere.id} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check --data-dir, or stop that member first`,
+    );
+  const namesake = staying.find(({ name }) => name === local.name && name !== "default");
+  if (namesake !== undefined)
+    return new Refusal(
+      `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name`,
+      there(nameOf(cluster.via), `member remove ${namesake.id}`),
+      again(),
+    );
+  const healthy = servingVoters(others, cluster).filter(
+    (peer) => !corrupt.includes(peer.id) && !isReplaced(peer),
+  );
+  const needed = quorumOf(votersOf(cluster.members).length);
+  if (healthy.length < needed)
+    return new Refusal(
+      `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
+      ...waysToQuorum(caller, others),
+    );
+  const voters = others.filter(({ id }) => staying.some((member) => member.id === id));
+  const unknown = checkAccounted(caller, voters, "and the cluster adds no member while a voter is missing");
+  const learners = staying.filter(({ isLearner }) => isLearner);
+  if (unknown !== undefined || learners.length < learnersMax) return unknown;
+  const { id, peerUrls } = learners[0]!;
+  return new Refusal(
+    `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${id}" instead`,
+    there(
+      others.find((peer) => peer.id === id)?.name || peerUrls[0]!,
+      `member join --endpoints=${publicUrl(cluster.via)} --apply`,
+    ),
+    again(),
+  );
+}
+
+/**
+ * Only a member that was seen not to serve may be removed, and this node may be the only one that cannot reach it.
+ * `contacts` names the serving members that have a connection to it, and is undefined if none of them could be asked.
+ */
+export function checkRemoval(
+  { gone, there, again }: Caller,
+  member: Listed,
+  peer: Peer | undefined,
+  cluster: Cluster,
+  contacts: readonly string[] | undefined,
+): Refusal | undefined {
+  const name = nameOf(member);
+  const refusal = (sign: string): Refusal =>
+    new Refusal(
+      `${name} ${sign}: check the name, or stop that member first`,
+      there(name, "member stop --apply"),
+      again(),
+    );
+  if (peer?.status !== undefined)
+    return peer.state === "serving" && belongsTo(peer, cluster) ? refusal("is serving") : undefined;
+  if (peer?.state === "stopped") return undefined;
+  if (contacts?.length) return refusal(`is connected to ${contacts.join(", ")}, and may be serving`);
+  if (peer?.peerPort?.members?.some(({ id, clientUrls }) => id === member.id && clientUrls.length > 0))
+    return refusal("runs, and may be serving at a port that this node cannot reach");
+  if (contacts !== undefined || gone.includes(name) || gone.includes(member.id)) return undefined;
+  return new Refusal(
+    `${name} cannot be reached from this node, and the other members serve no metrics that would show whether they reach it. Use --gone if its machine is switched off or destroyed`,
+    again(`--gone=${name}`),
+  );
+}
+
+/**
+ * Members dial the URLs of the member list. If none of those works, no quorum can form that would change the list.
+ * `entry` is the local member in its stored list.
+ */
+export function checkScheme(
+  { local }: Caller,
+  entry: Listed | undefined,
+  others: readonly Peer[],
+): Refusal | undefined {
+  const [wanted, known] = [local.peerUrls[0], entry?.peerUrls[0]].map((url) => url?.split(":")[0]);
+  if (known === undefined || known === wanted || others.length === 0) return undefined;
+  if (others.some(({ state }) => state === "serving")) return undefined;
+  return new Refusal(
+    `the member list has ${entry!.peerUrls[0]}, but the settings use ${wanted}, so the members cannot reach each other`,
+    {
+      on: "each node",
+      command: `put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
+    },
+  );
+}

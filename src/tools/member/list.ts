@@ -1,0 +1,62 @@
+// `cairn member list`: shows the survey, and compares the data of the members that serve.
+import { errors } from "../../base/errors.ts";
+import { RpcError } from "../../client/errors.ts";
+import { type Access, orProblem, withClient } from "../host/cluster/ask.ts";
+import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { doctorOn } from "../host/procedure/caller.ts";
+import { type Print, Refusal } from "../host/procedure/plan.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
+import { lookAround, servingCluster } from "./cluster.ts";
+import { allPeers, NO_OTHER_IS_KNOWN } from "./surroundings.ts";
+
+/** Fails unless all members serve in one cluster, so that a script can use it as a check. */
+export async function list(procedure: Procedure): Promise<void> {
+  const found = await lookAround(procedure);
+  const peers = allPeers(found);
+  const cluster = servingCluster(procedure, peers);
+  const missing = peers.filter(({ state }) => state !== "serving").map(nameOf);
+  const doctor = doctorOn(procedure.local.name);
+  if (cluster === undefined && found.others.length === 0)
+    throw new Refusal(`${procedure.local.name} does not serve, and ${NO_OTHER_IS_KNOWN}`, doctor);
+  if (cluster === undefined) throw new Refusal("the cluster has no quorum", doctor);
+  if (missing.length > 0)
+    throw new Refusal(
+      `the cluster has a quorum, but these members do not serve: ${missing.join(", ")}`,
+      doctor,
+    );
+  const difference = await differenceAmong(procedure.access, peers, procedure.print);
+  if (difference !== undefined) throw new Refusal(difference, doctor);
+  procedure.print(peers.length === 1 ? "The only member serves." : `All ${peers.length} members serve.`);
+}
+
+/**
+ * Members of etcd serve whatever history they have, so their hashes are compared at a revision that all have reached.
+ * Returns a sentence that names two members whose data differs, if there are any.
+ */
+export async function differenceAmong(
+  access: Access,
+  peers: readonly Peer[],
+  print: Print,
+): Promise<string | undefined> {
+  const voters = peers.filter(({ isLearner }) => !isLearner);
+  if (voters.length < 2) return undefined;
+  const revision = Math.min(...voters.map(({ status }) => status!.revision));
+  const options = { timeoutMillis: access.timeoutMillis };
+  const answers = await Promise.all(
+    voters.map(({ endpoint }) =>
+      orProblem(withClient(access, endpoint!, ({ maintenance }) => maintenance.hashKv(revision, options))),
+    ),
+  );
+  const hashes = answers.flatMap((answer, at) =>
+    answer instanceof RpcError ? [] : { ...answer, name: nameOf(voters[at]!) },
+  );
+  for (const { name, hash, compactRevision } of hashes) {
+    const other = hashes.find((one) => one.compactRevision === compactRevision && one.hash !== hash);
+    if (other !== undefined) return `${name} and ${other.name} have different data at revision ${revision}`;
+  }
+  const failed = answers.find((answer) => answer instanceof RpcError);
+  // A revision that a restore has marked as compacted cannot be hashed, and nothing was written since.
+  if (failed !== undefined && !failed.is(errors.compacted))
+    print(`Not all members' data was compared: ${failed.message}.`);
+  return undefined;
+}

@@ -1,0 +1,48 @@
+// The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import { nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { type Cluster, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { type Caller, doctorOn } from "../host/procedure/caller.ts";
+import type { Next } from "../host/procedure/plan.ts";
+
+export type Surroundings = {
+  readonly own: Peer | undefined;
+  readonly others: readonly Peer[];
+};
+
+export const NO_OTHER_IS_KNOWN =
+  "no other member is known. If there is one, give its client URL in --endpoints";
+
+export function allPeers({ own, others }: Surroundings): Peer[] {
+  return own === undefined ? [...others] : [own, ...others];
+}
+
+export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Cluster): boolean {
+  return servingVoters(others, cluster).length >= quorumOf(votersOf(cluster.members).length);
+}
+
+export const IF_MOST_ARE_LOST =
+  'If most members have lost their data, run "cairn restore --from-member" on the node that still has it';
+
+/** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
+export function waysToQuorum({ there, local }: Caller, others: readonly Peer[]): Next[] {
+  const stopped = others.filter(({ state }) => state === "stopped");
+  if (stopped.length > 0) return stopped.map((peer) => there(nameOf(peer), "member start --apply"));
+  return [doctorOn(local.name)];
+}
+
+/**
+ * What the other members of a serving cluster still need. A command that was run on the wrong node has little to do, and
+ * must not report that nothing is left.
+ */
+export function needsOf({ there, local }: Caller, others: readonly Peer[]): Next[] {
+  const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
+  const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
+  const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
+  const known = current.flatMap((peer) => {
+    if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
+    return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
+  });
+  const isUnexplained = current.some(({ state }) => state === "waiting" || state === "unreachable");
+  return known.length === 0 && isUnexplained ? [doctorOn(local.name)] : known;
+}
