@@ -12,6 +12,7 @@ import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { KUBEADM_MANIFEST } from "../host/settings/static-pods.ts";
 import { issue, makeCa, writeCertificates, writePair } from "../lab-state/certificates.ts";
 import { ROOT } from "./main.ts";
+import { membersOf } from "./members.ts";
 
 const test = testWith(linuxOnly("finding the member of a host"));
 
@@ -130,7 +131,7 @@ test("renew replaces none of a member's certificates unless it can sign all, wit
   assert.deepEqual(host.contents(), before);
   assert.match(
     await host.run(line),
-    /Replaced @\/client.crt.\nReplaced @\/peer.crt.*Next, on each other member/s,
+    /\[1\/2\] Replace @\/client.crt.*\[2\/2\] Replace @\/peer.crt.*Next, on each other member/s,
   );
 });
 
@@ -141,7 +142,7 @@ test("the phases of a rotation run only in order, and a half-done phase is compl
   for (const phase of ["reissue", "drop"])
     assert.match(await host.run(rotate(phase), 1), /Next, on m1: .* trust /);
   assert.deepEqual(host.contents(), before);
-  for (const expected of [/Replaced/, /have completed/])
+  for (const expected of [/\[1\/1\] Replace/, /have completed/])
     assert.match(await host.run(rotate("trust")), expected);
   assert.equal(host.read("ca.crt"), before["ca.crt"]! + before["next.crt"]);
   assert.match(await host.run(rotate("reissue", ""), 1), /m1 did not list the members/);
@@ -149,13 +150,15 @@ test("the phases of a rotation run only in order, and a half-done phase is compl
   await host.run(rotate("reissue"));
   fs.writeFileSync(host.path("peer.crt"), before["peer.crt"]!);
   assert.match(await host.run(rotate("drop"), 1), /Next, on m1: .* reissue /);
-  assert.deepEqual((await host.run(rotate("reissue"))).match(/^Replaced.*/gm), ["Replaced @/peer.crt."]);
+  assert.deepEqual((await host.run(rotate("reissue"))).match(/^\[\S+ Replace \S+/gm), [
+    "[1/1] Replace @/peer.crt:",
+  ]);
 
   const [, next] = /Next, on m1: cairn cert (renew @\/operator.crt .*)/.exec(
     await host.run(rotate("drop"), 1),
   )!;
   await host.run(next!);
-  for (const expected of [/Replaced/, /have completed/])
+  for (const expected of [/\[1\/1\] Replace/, /have completed/])
     assert.match(await host.run(rotate("drop")), expected);
   assert.equal(host.read("ca.crt"), before["next.crt"]);
   const kept = Object.values(host.contents());
@@ -191,4 +194,15 @@ test("on a node of kubeadm or k3s, the commands print that distribution's proced
   assert.match(await kubeadm.run(`renew --apply ${here}`, 1), /kubeadm certs renew/);
   assert.match(await kubeadm.run(`renew --add-hosts a ${here}`, 1), /adds no address/);
   assert.match(await k3s.run(`rotate-ca trust --apply ${here}`, 1), /k3s certificate rotate-ca/);
+});
+
+test("a member's certificate is never checked at a URL that leads to another member", () => {
+  for (const advertised of ["127.0.0.1", "0.0.0.0", "localhost", "balancer.example"]) {
+    const peers = [1, 2].map((n) => ({
+      ...{ id: `${n}`, name: `m${n}`, isLearner: false, state: "serving" as const },
+      peerUrls: [`https://10.0.0.${n}:2380`],
+      clientUrls: [`https://${advertised}:2379`],
+    }));
+    assert.deepEqual(membersOf(peers, peers[0])[1]!.client, ["https://10.0.0.2:2379"], advertised);
+  }
 });

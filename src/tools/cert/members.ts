@@ -1,55 +1,73 @@
-// Asks the running members who they are and which certificate they serve. The membership comes from the local member's
-// peer port, which needs no user and no client certificate other than the member's own.
+// Finds the members with the survey that all commands use, and asks which certificate each of them serves.
 import { readFileSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
 import { fileCall } from "../../cli/exit.ts";
-import { httpGet } from "../../client/transport/http-get.ts";
 import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
 import { type Certificate, parseCertificate } from "../../node/x509/certificate.ts";
+import { atPeerHost, isLoopback, type Peer, sharesUrl } from "../host/cluster/peer.ts";
+import { survey } from "../host/cluster/survey.ts";
+import { listedOf } from "../host/procedure/caller.ts";
 import { dialable, urlsOf } from "../host/settings/client-access.ts";
-import type { LocalMember, Port } from "./local-member.ts";
+import type { LocalMember, Port, PortFiles } from "./local-member.ts";
 
 export const TIMEOUT_MILLIS = 10_000;
 
 /** Has only the https URLs of each port. */
 export type ClusterMember = Readonly<Record<Port, readonly string[]>> & { readonly name: string };
 
-type Listed = { name?: string; peerURLs: string[]; clientURLs?: string[] | null };
-
 export function readFile(path: string): Buffer {
   return fileCall("open", path, () => readFileSync(path));
 }
 
 /** Returns the members in the order of their names, or the reason why the local member did not list them. */
-export async function clusterMembers({ settings, peer }: LocalMember): Promise<ClusterMember[] | string> {
-  const [pair] = peer.pairs;
-  const tls: TlsOptions = {
-    ...(pair && { cert: readFile(pair.cert), key: readFile(pair.key) }),
-    ...(peer.trusted === undefined ? { insecureSkipVerify: true } : { ca: readFile(peer.trusted) }),
-  };
+export async function clusterMembers({
+  name,
+  settings,
+  client,
+  peer,
+}: LocalMember): Promise<ClusterMember[] | string> {
   const urls = ["initial-advertise-peer-urls", "listen-peer-urls"].flatMap((flag) =>
     urlsOf(settings.flags, flag),
   );
-  const errors: string[] = [];
-  for (const url of new Set(urls.length > 0 ? urls.map(dialable) : ["http://localhost:2380"])) {
-    const response = await httpGet(new URL("/members", url).href, TIMEOUT_MILLIS, tls);
-    try {
-      if (!response.ok || response.code !== 200)
-        throw new Error(response.ok ? `HTTP status ${response.code}` : response.error);
-      return (JSON.parse(response.body) as Listed[])
-        .map(memberOf)
-        .sort((a, b) => a.name.localeCompare(b.name));
-    } catch (error) {
-      errors.push(`${url}: ${errorText(error)}`);
-    }
-  }
-  return errors.join("; ");
+  const peerUrls = urls.length > 0 ? [...new Set(urls.map(dialable))] : ["http://localhost:2380"];
+  const access = { options: { tls: tlsOf(client) }, peerTls: tlsOf(peer), timeoutMillis: TIMEOUT_MILLIS };
+  const peers = await survey([listedOf({ name, peerUrls, clientUrls: [] })], access);
+  const own = peers.find((one) => sharesUrl(one.peerUrls, peerUrls));
+  if (peers.some(({ id }) => id !== ""))
+    return membersOf(
+      peers.filter(({ id }) => id !== ""),
+      own,
+    );
+  return `${peerUrls[0]}: ${(own?.peerPort ?? own)?.failure?.text}`;
 }
 
-function memberOf({ name, peerURLs, clientURLs }: Listed): ClusterMember {
-  const secure = (urls: readonly string[]): string[] => urls.filter((url) => url.startsWith("https:"));
-  // A member that was added but has not started yet has no name.
-  return { name: name || peerURLs.join(","), peer: secure(peerURLs), client: secure(clientURLs ?? []) };
+function tlsOf({ pairs: [pair], trusted }: PortFiles): TlsOptions {
+  return {
+    ...(pair && { cert: readFile(pair.cert), key: readFile(pair.key) }),
+    ...(trusted === undefined ? { insecureSkipVerify: true } : { ca: readFile(trusted) }),
+  };
+}
+
+/** A client URL that leads to this node, or to any member, would show another member's certificate. */
+export function membersOf(peers: readonly Peer[], own: Peer | undefined): ClusterMember[] {
+  const secure = (urls: readonly string[]): string[] => [
+    ...new Set(urls.filter((url) => url.startsWith("https:"))),
+  ];
+  return peers.map((peer) => {
+    const isNear = peer === own || peer.peerUrls.every(isLoopback);
+    const isShared = (url: string): boolean =>
+      peers.some((other) => other !== peer && sharesUrl(other.clientUrls, [url]));
+    const client = peer.clientUrls.flatMap((url) => {
+      const leadsThere = isLoopback(dialable(url)) ? isNear : !isShared(url);
+      return leadsThere ? dialable(url) : atPeerHost({ peerUrls: peer.peerUrls, clientUrls: [url] });
+    });
+    // A member that was added but has not started yet has no name.
+    return {
+      name: peer.name || peer.peerUrls.join(","),
+      peer: secure(peer.peerUrls),
+      client: secure(client),
+    };
+  });
 }
 
 /** Returns the server's certificate without verifying it, or an error message. */

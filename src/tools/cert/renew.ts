@@ -3,10 +3,11 @@
 import { dirname } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail } from "../../cli/exit.ts";
+import type { Next } from "../host/procedure/plan.ts";
 import { type CertificateFile, certificatesIn, readCertificates, realPath } from "./files.ts";
 import { type LocalMember, leafPaths, localMember, nodeOf, PORTS, trustedPaths } from "./local-member.ts";
 import { clusterMembers, servedCertificate } from "./members.ts";
-import { type Change, carryOut, dateOf, givenFlags, nameOf, nextLine } from "./report.ts";
+import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import {
   checkHosts,
   DAY_MILLIS,
@@ -19,7 +20,7 @@ import {
 } from "./signing.ts";
 
 export async function renew(invocation: Invocation): Promise<void> {
-  const { args, flags, output } = invocation;
+  const { args, flags } = invocation;
   const directory = flags.string("dir");
   const member = args.length === 0 && directory === "" ? await localMember(invocation, "renew") : undefined;
   const inDirectory = (directory ? certificatesIn(directory) : []).filter((file) => !isCaFile(file));
@@ -28,8 +29,9 @@ export async function renew(invocation: Invocation): Promise<void> {
   const changes = [...new Set(paths.map(realPath))].flatMap(
     (path) => changeOf(invocation, readCertificates(path), member) ?? [],
   );
-  if (!carryOut(invocation, changes, nodeOf(member))) return;
-  output.out(member === undefined ? "Nothing is left to do.\n" : await nextMember(invocation, member));
+  await runChanges(invocation, changes, nodeOf(member), () =>
+    member === undefined ? [] : nextMember(invocation, member),
+  );
 }
 
 function isCaFile({ certificates }: CertificateFile): boolean {
@@ -88,22 +90,34 @@ function requireTrusted(member: LocalMember, { path }: CertificateFile, { certif
 }
 
 /** The next member is one whose certificate expires before this member's does. */
-async function nextMember(invocation: Invocation, local: LocalMember): Promise<string> {
-  const words = ["cairn", "cert", "renew", ...givenFlags(invocation, ["ca", "ca-key", "days"])];
+async function nextMember(invocation: Invocation, local: LocalMember): Promise<Next[]> {
+  const { flags, output } = invocation;
+  const renewalOn = (node: string, ...selection: string[]): Next =>
+    commandOn(node, [
+      "cairn",
+      "cert",
+      "renew",
+      ...givenFlags(invocation, ["ca", "ca-key", "days"]),
+      ...selection,
+      "--apply",
+    ]);
   const members = await clusterMembers(local);
-  if (typeof members === "string")
-    return `The other members are unknown (${members}).\n${nextLine("each other member", [...words, "--apply"])}`;
+  if (typeof members === "string") {
+    output.out(`The other members are unknown (${members}).\n`);
+    return [renewalOn("each other member")];
+  }
   const own = Math.min(...leafPaths(local).map((path) => readCertificates(path).certificates[0]!.notAfter));
-  let unknown = "";
-  for (const { name, client, peer } of members.filter((one) => one.name !== local.name))
+  const unknown: Next[] = [];
+  for (const { name, client, peer } of members.filter((one) => one.name !== local.name)) {
+    const next = renewalOn(name, ...(flags.changed("name") ? ["--name", name] : []));
     for (const url of [...client, ...peer]) {
       const served = await servedCertificate(url);
-      if (typeof served === "string")
-        unknown += `The certificate of ${name} at ${url} is unknown: ${served}\n`;
-      else if (served.notAfter < own - DAY_MILLIS) {
-        const selection = invocation.flags.changed("name") ? ["--name", name] : [];
-        return unknown + nextLine(name, [...words, ...selection, "--apply"]);
-      }
+      if (typeof served !== "string" && served.notAfter < own - DAY_MILLIS) return [next];
+      if (typeof served !== "string") continue;
+      output.out(`The certificate of ${name} at ${url} is unknown: ${served}\n`);
+      if (!unknown.includes(next)) unknown.push(next);
     }
-  return `${unknown}Nothing is left to do on the members that responded. Renew a client's certificate with cairn cert renew FILE.\n`;
+  }
+  output.out("Renew a client's certificate with cairn cert renew FILE.\n");
+  return unknown;
 }

@@ -2,6 +2,7 @@
 import { shellQuote } from "../../base/shell-quote.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
+import { type Next, type Plan, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type CertificateFile, keptPath, replaceFile } from "./files.ts";
 
 export type Change = { readonly file: CertificateFile; readonly text: string; readonly summary: string };
@@ -31,26 +32,40 @@ export function givenFlags({ flags }: Invocation, names: readonly string[]): str
     });
 }
 
-export function nextLine(node: string, words: readonly string[]): string {
-  return `Next, on ${node}: ${words.map(shellQuote).join(" ")}\n`;
+export function commandOn(node: string, words: readonly string[]): Next {
+  return { on: node, command: words.map(shellQuote).join(" ") };
 }
 
-/** Prints the plan, and carries it out with --apply. Returns false if the changes are still to be made. */
-export function carryOut(invocation: Invocation, changes: readonly Change[], node: string): boolean {
+/** Prints the changes, and makes them with --apply. `next` is called once the files are as they should be. */
+export function runChanges(
+  invocation: Invocation,
+  changes: readonly Change[],
+  node: string,
+  next: Plan["next"],
+): Promise<void> {
   const { command, args, flags, output } = invocation;
-  if (changes.length === 0) return true;
-  output.out("Plan:\n");
-  for (const { file, summary } of changes)
-    output.out(`  ${file.path}: ${summary}\n    The current file is kept as ${keptPath(file)}.\n`);
-  if (!flags.bool("apply")) {
-    const names = flags.all().map(({ spec }) => spec.name);
-    const words = [...command.path().split(" "), ...args, ...givenFlags(invocation, names), "--apply"];
-    output.out(`Nothing was changed.\n${nextLine(node, words)}`);
-    return false;
-  }
-  for (const { file, text } of changes) {
-    replaceFile(file, text);
-    output.out(`Replaced ${file.path}.\n`);
-  }
-  return true;
+  const steps = changes.map(
+    ({ file, text, summary }): Step => ({
+      text: `Replace ${file.path}: ${summary} The current file is kept as ${keptPath(file)}.`,
+      run: async () => replaceFile(file, text),
+    }),
+  );
+  const typed = [
+    ...command.path().split(" "),
+    ...args,
+    ...givenFlags(
+      invocation,
+      flags.all().map(({ spec }) => spec.name),
+    ),
+  ];
+  return runPlan(
+    { steps, next },
+    {
+      print: (line) => output.out(`${line}\n`),
+      applies: flags.bool("apply"),
+      acceptsLoss: false,
+      onStep: () => {},
+      again: (...more) => commandOn(node, [...typed, ...more]),
+    },
+  );
 }

@@ -4,6 +4,8 @@
 import { dirname } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
+import { doctorOn } from "../host/procedure/caller.ts";
+import { type Next, printNext } from "../host/procedure/plan.ts";
 import { certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
 import {
   type LocalMember,
@@ -16,11 +18,14 @@ import {
   trustedPaths,
 } from "./local-member.ts";
 import { type ClusterMember, clusterMembers } from "./members.ts";
-import { type Change, carryOut, dateOf, givenFlags, nameOf, nextLine } from "./report.ts";
+import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import { type Laggard, laggards, type Phase, type Rotation } from "./rotation-checks.ts";
 import { isSignedBy, renewed, signerOf } from "./signing.ts";
 
 type Run = Rotation & { readonly invocation: Invocation; readonly newCaPath: string };
+
+/** Why the rotation is not complete, in lines of text, and what to do about it. */
+type Left = { readonly text: string; readonly next: readonly Next[] };
 
 const PREVIOUS = { trust: undefined, reissue: "trust", drop: "reissue" } as const;
 const FOLLOWING = { trust: "reissue", reissue: "drop", drop: undefined } as const;
@@ -56,7 +61,11 @@ export async function rotateCa(invocation: Invocation): Promise<void> {
   const changes = CHANGES[phase](run);
   if (changes.length === 0) output.out(`The files of ${local.name} have completed the phase ${phase}.\n`);
   else if (phase !== "trust" && run.ports.includes("client")) output.out(CLIENTS_NEED[phase]);
-  if (carryOut(invocation, changes, nodeOf(local))) output.out(await whatIsLeft(run, phase));
+  await runChanges(invocation, changes, nodeOf(local), async () => {
+    const { text, next } = await whatIsLeft(run, phase);
+    output.out(text);
+    return next;
+  });
 }
 
 /** Separate CAs keep clients from acting as members, so one new CA must never replace both by default. */
@@ -156,20 +165,11 @@ function requireNoClientOf(run: Run, old: readonly Stored[]): void {
     .map(({ path }) => path);
   if (paths.length === 0) return;
   const key = givenFlags(run.invocation, ["ca-key"]);
-  stop(
-    run,
-    `The old CA signed ${paths.join(", ")}. Renew these certificates, or move away those that are not in use. Then repeat this command.\n` +
-      nextLine(nodeOf(run.local), [
-        "cairn",
-        "cert",
-        "renew",
-        ...paths,
-        "--ca",
-        run.newCaPath,
-        ...key,
-        "--apply",
-      ]),
-  );
+  const renewal = ["cairn", "cert", "renew", ...paths, "--ca", run.newCaPath, ...key, "--apply"];
+  stop(run, {
+    text: `The old CA signed ${paths.join(", ")}. Renew these certificates, or move away those that are not in use. Then repeat this command.\n`,
+    next: [commandOn(nodeOf(run.local), renewal)],
+  });
 }
 
 /** Exits unless this member's files, and all running members, have completed the phase. */
@@ -177,10 +177,10 @@ async function requireComplete(run: Run, phase: "trust" | "reissue"): Promise<vo
   const { local, invocation } = run;
   for (const earlier of new Set(["trust", phase] as const))
     if (CHANGES[earlier](run).length > 0)
-      stop(
-        run,
-        `${local.name} has not completed the phase ${earlier}.\n${phaseLine(run, earlier, local.name)}`,
-      );
+      stop(run, {
+        text: `${local.name} has not completed the phase ${earlier}.\n`,
+        next: [phaseOn(run, earlier, local.name)],
+      });
   if (invocation.flags.bool("offline")) return;
   const members = await clusterMembers(local);
   if (typeof members === "string") stop(run, notListed(run, members));
@@ -189,62 +189,72 @@ async function requireComplete(run: Run, phase: "trust" | "reissue"): Promise<vo
   invocation.output.out(`All members have completed the phase ${phase}: ${namesOf(members)}.\n`);
 }
 
-function stop({ invocation }: Run, text: string): never {
-  invocation.output.out(`Nothing was changed. ${text}`);
+function stop({ invocation: { output } }: Run, { text, next }: Left): never {
+  output.out(`Nothing was changed. ${text}`);
+  printNext(next, (line) => output.out(`${line}\n`));
   throw new SilentExit(Exit.Error);
 }
 
-/** Returns the end of the output, once this member's files have completed the phase. */
-async function whatIsLeft(run: Run, phase: Phase): Promise<string> {
+/** Called once this member's files have completed the phase. */
+async function whatIsLeft(run: Run, phase: Phase): Promise<Left> {
   const following = FOLLOWING[phase];
-  const unchecked = (): string => {
-    const rest =
-      following === undefined
-        ? "restart every member that runs etcd"
-        : `run the phase ${following} on every member`;
-    return `The other members were not checked. After this phase, ${rest}.\n${nextLine("each other member", phaseWords(run, phase, ""))}`;
+  const rest =
+    following === undefined
+      ? "restart every member that runs etcd"
+      : `run the phase ${following} on every member`;
+  const unchecked = {
+    text: `The other members were not checked. After this phase, ${rest}.\n`,
+    next: [commandOn("each other member", phaseWords(run, phase, ""))],
   };
-  if (run.invocation.flags.bool("offline")) return unchecked();
+  if (run.invocation.flags.bool("offline")) return unchecked;
   const members = await clusterMembers(run.local);
   if (typeof members === "string") return notListed(run, members);
   const behind = await laggards(run, phase, members);
-  if (behind === undefined) return unchecked();
+  if (behind === undefined) return unchecked;
   if (behind.length > 0) return catchUp(run, phase, behind);
   const done = `All members have completed the phase ${phase}: ${namesOf(members)}.\n`;
   if (following === undefined)
-    return `${done}Take the new CA's key off the members, and the old CA out of the clients' CA files.\nNothing is left to do on the members.\n`;
-  return (
-    done +
-    (run.ports.includes("client") ? CLIENTS_NEED[following] : "") +
-    phaseLine(run, following, run.local.name)
-  );
+    return {
+      text: `${done}Take the new CA's key off the members, and the old CA out of the clients' CA files.\n`,
+      next: [],
+    };
+  return {
+    text: done + (run.ports.includes("client") ? CLIENTS_NEED[following] : ""),
+    next: [phaseOn(run, following, run.local.name)],
+  };
 }
 
 function namesOf(members: readonly ClusterMember[]): string {
   return members.map(({ name }) => name).join(", ");
 }
 
-function notListed({ local }: Run, reason: string): string {
-  return (
-    `${local.name} did not list the members (${reason}). Repeat this command when it runs. If the whole cluster is down, or the old CA has expired, add --offline.\n` +
-    nextLine(nodeOf(local), ["cairn", "doctor"])
-  );
+function notListed({ local }: Run, reason: string): Left {
+  return {
+    text: `${local.name} did not list the members (${reason}). Repeat this command when it runs. If the whole cluster is down, or the old CA has expired, add --offline.\n`,
+    next: [doctorOn(nodeOf(local))],
+  };
 }
 
 /** This member comes first: its files are complete, so only a restart can be missing. */
-function catchUp(run: Run, phase: Phase, behind: readonly Laggard[]): string {
+function catchUp(run: Run, phase: Phase, behind: readonly Laggard[]): Left {
   const reasons = behind.map(({ reason }) => `${reason}.\n`).join("");
   const { name, isDown } = behind.find((one) => one.name === run.local.name) ?? behind[0]!;
   if (isDown)
-    return `${reasons}Start ${name}, or remove it from the cluster if it is gone. Then repeat this command.\n${nextLine(name, ["cairn", "member", "start", "--apply"])}`;
-  if (name !== run.local.name) return reasons + phaseLine(run, phase, name);
-  if (phase === "reissue") return reasons + nextLine(nodeOf(run.local), ["cairn", "doctor"]);
+    return {
+      text: `${reasons}Start ${name}, or remove it from the cluster if it is gone. Then repeat this command. If ${name} accepts clients only on its own node, add --offline.\n`,
+      next: [{ on: name, command: "cairn member start --apply" }],
+    };
+  if (name !== run.local.name) return { text: reasons, next: [phaseOn(run, phase, name)] };
+  if (phase === "reissue") return { text: reasons, next: [doctorOn(nodeOf(run.local))] };
   const restart = ["cairn", "member", "restart", ...givenFlags(run.invocation, SELECTING_FLAGS), "--apply"];
-  return `${reasons}etcd reads its CA files only at startup. Restart ${name}, and then continue the rotation.\n${nextLine(nodeOf(run.local), restart)}${phaseLine(run, phase, name)}`;
+  return {
+    text: `${reasons}etcd reads its CA files only at startup. Restart ${name}, and then continue the rotation.\n`,
+    next: [commandOn(nodeOf(run.local), restart), phaseOn(run, phase, name)],
+  };
 }
 
-function phaseLine(run: Run, phase: Phase, name: string): string {
-  return nextLine(name === run.local.name ? nodeOf(run.local) : name, phaseWords(run, phase, name));
+function phaseOn(run: Run, phase: Phase, name: string): Next {
+  return commandOn(name === run.local.name ? nodeOf(run.local) : name, phaseWords(run, phase, name));
 }
 
 /** `name` is the member on which the command will run, or "" for any. */
