@@ -50,7 +50,7 @@ async function certificates(program: Programs): Promise<void> {
   const cert = (line: string) => program("cairn", "cert", ...line.split(" "));
   await prints(cert(`create-ca --dir=${dir}`), /the CA ca/);
   await prints(cert(`issue m1 --hosts=10.0.0.1 --dir=${dir}`), /for a member/);
-  await prints(cert(`renew --days=500 --apply --dir=${dir}`), /Replaced/);
+  await prints(cert(`renew --days=500 --apply --dir=${dir}`), /Replace .*m1\.crt.*Done\./s);
   await prints(cert(`list --dir=${dir}`), /499 days/);
   await prints(cert(`rotate-ca trust --data-dir=${dir}`), /--new-ca is required/);
 }
