@@ -72,6 +72,7 @@ test("a start never forms a second cluster", () => {
     ],
     ["it was removed", check([b], { ...whole, memberId: memberId(0xfn) }), /not a member/],
     ["it is damaged", check([b], { ...whole, condition: "damaged" }), /is damaged.*a: member join/],
+    ["its log is missing", check(stopped, { ...whole, condition: "incomplete" }), /is incomplete/],
     ["it was wiped", check([b], empty, { isBootstrap: true }), /second, empty cluster.*a: member join/],
     ["it was wiped, and nothing runs", check(stopped, empty), /--bootstrap/],
     ["a new cluster", check(stopped, empty, { isBootstrap: true })],
@@ -141,6 +142,7 @@ test("a member is removed only if it was seen not to serve, or is named as gone"
   judge([
     ["it serves", check(c, [], "c"), /c is serving/],
     ["it is stopped", check(peer("c", "stopped"), undefined)],
+    ["a firewall rejects this node", check(peer("c", "stopped"), ["b"]), /connected to b/],
     ["no member reaches it", check(lost, [])],
     ["another member reaches it", check(lost, ["b"], "c"), /connected to b/],
     ["only its client port is closed", check(hidden, []), /may be serving/],

@@ -40,6 +40,9 @@ export function checkNoSplit(
       `${reason}${hint}. ${IF_MOST_ARE_LOST}. For the first start of a new cluster, add --bootstrap`,
     );
   }
+  // etcd would take a missing log for a first start, and then skip as many writes as its database has applied.
+  if (facts.condition === "incomplete")
+    return refusal(`${local.dataDirectory} is incomplete: ${facts.problem}`);
   if (serving === undefined) return undefined;
   if (facts.condition === "damaged")
     return refusal(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
@@ -186,8 +189,9 @@ export function checkRemoval(
     );
   if (peer?.status !== undefined)
     return peer.state === "serving" && belongsTo(peer, cluster) ? refusal("is serving") : undefined;
-  if (peer?.state === "stopped") return undefined;
+  // A firewall that rejects this node's connections makes a member look stopped.
   if (contacts?.length) return refusal(`is connected to ${contacts.join(", ")}, and may be serving`);
+  if (peer?.state === "stopped") return undefined;
   if (peer?.peerPort?.members?.some(({ id, clientUrls }) => id === member.id && clientUrls.length > 0))
     return refusal("runs, and may be serving at a port that this node cannot reach");
   if (contacts !== undefined || gone.includes(name) || gone.includes(member.id)) return undefined;

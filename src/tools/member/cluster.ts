@@ -10,16 +10,17 @@ import { nodeDisk } from "../../node/disk.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
 import { describePeers, type Listed, nameOf, numericId, type Peer, sharesUrl } from "../host/cluster/peer.ts";
-import { type Cluster, clusterOf, isLeader } from "../host/cluster/rules.ts";
+import { type Cluster, clusterOf, ELECTION_MILLIS, isLeader, servingVoters } from "../host/cluster/rules.ts";
 import { membersBehind, probe } from "../host/cluster/survey.ts";
 import { knownFault } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { refuseReplica } from "../host/data-directory/guards.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
-import { doctorOn, isLocal, listedOf } from "../host/procedure/caller.ts";
+import { type Caller, doctorOn, isLocal, listedOf } from "../host/procedure/caller.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
-import { type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
+import { enforce, type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type Procedure, type Reach, surveyCluster } from "../host/procedure/procedure.ts";
+import { checkRemoval } from "./checks.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export type Serving = Cluster & {
@@ -99,6 +100,38 @@ export async function change<T>(
     report,
   );
   return result as T;
+}
+
+/** Throws a Refusal if `member` may be serving. The others notice a machine that has just died only after a few seconds. */
+export async function requireRemovable(
+  caller: Caller & Pick<Procedure, "access" | "print">,
+  member: Listed,
+  peers: readonly Peer[],
+  cluster: Cluster,
+): Promise<void> {
+  const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
+  let contacts: string[] | undefined;
+  const connection = async (waitedMillis: number): Promise<string | undefined> => {
+    contacts = await contactsOf(member, servingVoters(peers, cluster), caller.access);
+    const mayEnd = peer?.status === undefined && waitedMillis < ELECTION_MILLIS;
+    return contacts?.length && mayEnd
+      ? `${nameOf(member)} is connected to ${contacts.join(", ")}`
+      : undefined;
+  };
+  await waitUntil(connection, Infinity, caller.print);
+  enforce(checkRemoval(caller, member, peer, cluster, contacts));
+}
+
+/** The names of the `serving` members that have a connection to `member`; undefined if none of them serves metrics. */
+async function contactsOf(
+  { id }: Listed,
+  serving: readonly Peer[],
+  access: Access,
+): Promise<string[] | undefined> {
+  const pages = await Promise.all(serving.map(({ endpoint }) => metricsAt(endpoint!, access)));
+  if (!pages.some((page) => /^etcd_server_has_leader /m.test(page))) return undefined;
+  const connection = new RegExp(`^etcd_network_active_peers\\{.*Remote="${id}"\\} 1$`, "m");
+  return serving.filter((_, at) => connection.test(pages[at]!)).map(nameOf);
 }
 
 export function removeStep({ timeoutMillis }: Access, cluster: Serving, member: Listed): Step {

@@ -67,6 +67,7 @@ import {
   lookAround,
   refuseJournal,
   removeStep,
+  requireRemovable,
   type Serving,
   servingCluster,
 } from "./cluster.ts";
@@ -233,6 +234,9 @@ export async function replacement(
   enforce(
     checkReplacement(procedure, joining, cluster, { entries, isRunning: wasRunning, corrupt, learnersMax }),
   );
+  // This directory may be a copy of a member that still runs at the listed address.
+  for (const entry of wasRunning ? [] : entries.filter((one) => !isLocal(one, local)))
+    await requireRemovable(procedure, entry, joining.others, cluster);
   requireRoom(local, roomForMember(cluster.via.status!.dbSize, server));
   const stop = await stopSteps(procedure);
   const comparison = (await isHalfMoved(joining)) ? MOVED : await compare(procedure, cluster, facts);

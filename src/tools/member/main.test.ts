@@ -2,7 +2,7 @@
 // cluster. Method: the command lines against members that listen on loopback. The interop cases "membership" stop,
 // start and replace real processes.
 import assert from "node:assert/strict";
-import { readdirSync, writeFileSync } from "node:fs";
+import { closeSync, openSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import type { TestContext } from "node:test";
 import { Code, errors } from "../../base/errors.ts";
 import { commandTree, execute } from "../../cli/execute.ts";
@@ -82,6 +82,22 @@ test("no command starts a member whose settings would remove the others", async 
       `${words} --config-file=${file}`,
       "127.0.0.1:1",
     );
+});
+
+test("a member whose files were deleted while it runs is not stopped before its data is saved", async (t) => {
+  const directory = temporaryDirectory({ "member/snap/db": "" });
+  const held = openSync(`${directory}/member/snap/db`, "r+");
+  t.after(() => closeSync(held));
+  rmSync(`${directory}/member`, { recursive: true });
+  const file = `${temporaryDirectory()}/etcd.yaml`;
+  writeFileSync(file, `name: new\ndata-dir: ${directory}\nadvertise-client-urls: http://127.0.0.1:1\n`);
+  // This process stands for the member, so no command may act.
+  for (const words of ["stop", "restart", "switch cairn --accept-loss", "set-address 127.0.0.2"]) {
+    const { code, text } = await member(`${words} --config-file=${file}`, "127.0.0.1:1");
+    assert.match(text, /were deleted while it ran.*Next, on new: etcdctl .* snapshot save.*--accept-loss/s);
+    assert.equal(code, 1);
+  }
+  assert.match((await member(`stop --accept-loss --config-file=${file}`, "127.0.0.1:1")).text, /dry run/);
 });
 
 test("a join without room for the cluster's data is refused before the cluster is changed", async (t) => {

@@ -91,7 +91,7 @@ up. When the command has finished, the next member can be restarted.`,
     use: "stop",
     short: "Stops this node's member, and waits until it has exited",
     args: args.none,
-    flags: [APPLY],
+    flags: [APPLY, { ...ACCEPT_LOSS, usage: "stop the member even if its files were deleted while it ran" }],
     run: withLocalMember("other", stop, { startsMember: false }),
   },
   {

@@ -1,13 +1,12 @@
 // `cairn member remove`: removes a member that is not running, such as one whose machine is gone. The cluster has a
 // quorum, so it has every committed write, and nothing is lost.
-import { type Access, metricsAt } from "../host/cluster/ask.ts";
-import { type Listed, nameOf, type Peer, sharesUrl } from "../host/cluster/peer.ts";
-import { type Cluster, differenceFrom, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import type { Access } from "../host/cluster/ask.ts";
+import { type Listed, nameOf, sharesUrl } from "../host/cluster/peer.ts";
+import { type Cluster, differenceFrom, votersOf } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
-import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
+import { type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { checkRemoval } from "./checks.ts";
-import { lookAround, refuseJournal, removeStep, servingCluster } from "./cluster.ts";
+import { lookAround, refuseJournal, removeStep, requireRemovable, servingCluster } from "./cluster.ts";
 import { allPeers, needsOf, waysToQuorum } from "./surroundings.ts";
 
 /** Longer than an election takes. */
@@ -39,8 +38,7 @@ export async function remove(procedure: Procedure): Promise<void> {
   if (namesake !== undefined)
     throw new Refusal(`several members are named ${wanted}: give the id, ${member.id} or ${namesake.id}`);
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
-  const contacts = await contactsOf(member, servingVoters(peers, cluster), access);
-  enforce(checkRemoval(procedure, member, peer, cluster, contacts));
+  await requireRemovable(procedure, member, peers, cluster);
   const left = votersOf(cluster.members).filter(({ id }) => id !== member.id).length;
   if (left < 3 && !member.isLearner)
     print(
@@ -57,18 +55,6 @@ export async function remove(procedure: Procedure): Promise<void> {
       : [];
   const steps = [removeStep(access, cluster, member), confirmation(access, cluster, member)];
   await runPlan({ steps, next: () => next }, procedure);
-}
-
-/** The names of the `serving` members that have a connection to `member`; undefined if none of them serves metrics. */
-async function contactsOf(
-  { id }: Listed,
-  serving: readonly Peer[],
-  access: Access,
-): Promise<string[] | undefined> {
-  const pages = await Promise.all(serving.map(({ endpoint }) => metricsAt(endpoint!, access)));
-  if (!pages.some((page) => /^etcd_server_has_leader /m.test(page))) return undefined;
-  const connection = new RegExp(`^etcd_network_active_peers\\{.*Remote="${id}"\\} 1$`, "m");
-  return serving.filter((_, at) => connection.test(pages[at]!)).map(nameOf);
 }
 
 function confirmation(access: Access, cluster: Cluster, removed: Listed): Step {

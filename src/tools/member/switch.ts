@@ -16,6 +16,7 @@ import { type Procedure, startByHand, stopSteps } from "../host/procedure/proced
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
 import { LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import { serverArgs } from "../host/settings/flags.ts";
+import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { checkNoOutage } from "./checks.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
@@ -57,6 +58,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
   else await refuseOlder(procedure, program, found, facts);
   if (!isThere && server === "cairn" && facts.format === "etcd") requireImportable(facts);
+  if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
   const plan = isThere
     ? { steps: [], next: () => [] }
     : server === "etcd" && facts.format === "cairn"

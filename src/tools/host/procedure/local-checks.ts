@@ -1,6 +1,7 @@
 // Refuses a command that would start the local member with settings that are dangerous, or that differ from what runs.
-import { basename } from "node:path";
+import { basename, join } from "node:path";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
+import { isSamePath } from "../../../node/host/same-path.ts";
 import { useOf } from "../data-directory/use.ts";
 import { type Blocker, startBlockersOf, unsafeFlagsOf } from "../settings/hazards.ts";
 import type { LocalMember } from "./local-member.ts";
@@ -8,6 +9,9 @@ import { Refusal } from "./plan.ts";
 
 /** A start would use the wrong data, or would fail after the old member is gone. The commands repair the other blockers. */
 const BLOCKING: readonly Blocker["reason"][] = ["mount", "volume", "manifest-twice", "masked", "certificate"];
+
+/** The file that etcd, and the one that Cairn, keeps open for as long as it runs. */
+const MAIN_FILES = ["db", "LOCK"];
 
 /** Checks the settings of the next start, which may have been edited since the member started. */
 export function requireSafeSettings({ name, settings, dataDirectory, walDirectory }: LocalMember): void {
@@ -30,11 +34,27 @@ export function requireSafeSettings({ name, settings, dataDirectory, walDirector
 
 /** A member whose files were moved or whose --data-dir was edited would come back with other data than it serves. */
 export async function requireSameDirectory(local: LocalMember): Promise<void> {
-  const { pid } = local.settings;
+  const { pid, flags, nextFlags = flags } = local.settings;
   if (pid === undefined) return;
-  const open = filesOpenForWriting(pid).find(({ path }) => ["db", "LOCK"].includes(basename(path)));
-  if (open === undefined || (await useOf(local)).pids.includes(pid)) return;
-  throw new Refusal(
-    `${local.name} (process ${pid}) has ${open.path} open, but its next start would use ${local.dataDirectory}. Correct its settings, or stop it with "cairn member stop" if that change is intended`,
-  );
+  const refusal = (now: string, next: string): Refusal =>
+    new Refusal(
+      `${local.name} (process ${pid}) has ${now}, but its next start would use ${next}. Correct its settings, or stop it with "cairn member stop" if that change is intended`,
+    );
+  const open = filesOpenForWriting(pid).find(({ path }) => MAIN_FILES.includes(basename(path)));
+  if (open !== undefined && !(await useOf(local)).pids.includes(pid))
+    throw refusal(`${open.path} open`, local.dataDirectory);
+  // etcd takes a missing log for a first start, and then skips as many writes as its database has applied.
+  const logOf = (wal = ""): string =>
+    wal === "" ? join(local.dataDirectory, "member/wal") : local.settings.hostPath(wal);
+  const [log, nextLog] = [logOf(flags["wal-dir"]), logOf(nextFlags["wal-dir"])];
+  if (!isSamePath(log, nextLog)) throw refusal(`its log in ${log}`, nextLog);
+}
+
+/** True if the member runs on files that were deleted. They exist only until it stops. */
+export async function runsOnDeletedFiles(local: LocalMember): Promise<boolean> {
+  const { pid } = local.settings;
+  const pids = pid === undefined ? (await useOf(local)).pids : [pid];
+  const names = pids.flatMap(filesOpenForWriting).map(({ path }) => basename(path));
+  // etcd closes a database that it has replaced only when its last reader is done.
+  return MAIN_FILES.some((name) => names.includes(`${name} (deleted)`) && !names.includes(name));
 }

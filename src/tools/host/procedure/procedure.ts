@@ -24,7 +24,7 @@ import type { MemberSettings } from "../settings/member-settings.ts";
 import { type Caller, doctorOn, isLocal, listedOf } from "./caller.ts";
 import { type Need, ownProcedure } from "./distributions.ts";
 import { kubeadmEndpoints } from "./kubernetes.ts";
-import { requireSafeSettings, requireSameDirectory } from "./local-checks.ts";
+import { requireSafeSettings, requireSameDirectory, runsOnDeletedFiles } from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
 import { isRunning } from "./service.ts";
@@ -92,6 +92,8 @@ export function withLocalMember(
         requireSafeSettings(procedure.local);
         await requireSameDirectory(procedure.local);
       }
+      if (need === "restore" || need === "other")
+        await keepDeletedFiles(procedure, need === "restore" || !startsMember);
       await body(procedure);
     } catch (error) {
       const isExpected =
@@ -108,6 +110,24 @@ export function withLocalMember(
       throw new SilentExit(Exit.Error);
     }
   };
+}
+
+/** A join needs no such check, because a quorum of other members has the data. */
+async function keepDeletedFiles(
+  { local, access, acceptsLoss, again, here }: Procedure,
+  mayGiveUp: boolean,
+): Promise<void> {
+  if ((mayGiveUp && acceptsLoss) || !(await runsOnDeletedFiles(local))) return;
+  const files = Object.entries(clientFilesOf(local.settings, "")).filter(([, path]) => path !== "");
+  const { endpoint = local.clientUrls[0] } = await probe(listedOf(local), access);
+  const flags = [["endpoints", endpoint], ...files].map(
+    ([name, value]) => `--${name}=${shellQuote(value ?? "")}`,
+  );
+  throw new Refusal(
+    `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here("member join").command}". Otherwise save a snapshot now`,
+    { on: local.name, command: `etcdctl ${flags.join(" ")} snapshot save rescued.db` },
+    mayGiveUp ? again("--accept-loss") : here("restore rescued.db --accept-loss"),
+  );
 }
 
 async function openProcedure(invocation: Invocation, need: Need, onStep: () => void): Promise<Procedure> {
@@ -228,7 +248,9 @@ async function surveyOnce(
 
 /** The members in --initial-cluster. That flag is often out of date, so it counts only where nothing else is known. */
 export function initialMembers({ settings }: LocalMember): Listed[] {
-  const pairs = [...(settings.flags["initial-cluster"] ?? "").matchAll(/([^,=\s]+)=([^,\s]+)/g)];
+  const pairs = (settings.flags["initial-cluster"] ?? "")
+    .split(",")
+    .flatMap((pair) => [...pair.trim().matchAll(/^([^=]+)=(.+)/g)]);
   return [...new Set(pairs.map(([, name]) => name!))].map((name) =>
     listedOf({
       name,

@@ -133,6 +133,7 @@ async function settingsFrom(
       : {}),
     hostPath,
     flags,
+    launch: () => ({ args, variables }),
     dataDirectory: files.root + hostPath(flags["data-dir"] || `${flags["name"] || "default"}.etcd`),
     walDirectory: flags["wal-dir"] ? files.root + hostPath(flags["wal-dir"]) : "",
   };

@@ -1,6 +1,8 @@
 // What is known to be wrong with a member's settings: dangerous flags, and what a start needs and the machine lacks. The
 // doctor reports these, and the commands refuse because of them. A file that this user may not read is not a blocker.
-import { realpathSync, statSync } from "node:fs";
+import { readlinkSync, statSync } from "node:fs";
+import { posix } from "node:path";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { hostProcesses } from "../../../node/host/processes.ts";
 import { keyPairProblem } from "./client-access.ts";
@@ -12,6 +14,8 @@ type LocalMember = Pick<MemberSettings, "flags"> & Partial<MemberSettings>;
 export type Blocker = Omit<Defect, "reason"> & {
   readonly reason: Defect["reason"] | "mount" | "kubelet" | "certificate" | "permission";
 };
+
+const UNITS = "/etc/systemd/system";
 
 /** `isOn` is the dangerous value. A critical flag keeps the commands from starting the member. */
 const UNSAFE_FLAGS = [
@@ -68,21 +72,53 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
   ];
 }
 
+/** The path after its links, also if they lead nowhere, as a link into a volume that is not mounted does. */
+function linkedPath(path: string, files: MachineFiles, linksLeft = 40): string {
+  if (path === "/" || linksLeft === 0) return path;
+  const within = posix.join(linkedPath(posix.dirname(path), files, linksLeft), posix.basename(path));
+  try {
+    const target = posix.resolve(posix.dirname(within), readlinkSync(files.root + within));
+    return linkedPath(
+      target.startsWith(`${files.root}/`) ? target.slice(files.root.length) : target,
+      files,
+      linksLeft - 1,
+    );
+  } catch {
+    // It is not a link, or does not exist.
+    return within;
+  }
+}
+
+/** The mount points of /etc/fstab and of systemd's mount units, each with the file that names it. */
+function configuredMounts(files: MachineFiles): { path: string; source: string; command: string }[] {
+  const inTable = [
+    ...(files.text("/etc/fstab") ?? "").matchAll(/^[ \t]*[^#\s]+[ \t]+(\/\S+?)\/?[ \t]/gm),
+  ].map(([, path]) => ({ path: path!, source: "/etc/fstab", command: `mount ${path}` }));
+  const inUnits = files
+    .names(UNITS)
+    .filter((name) => name.endsWith(".mount"))
+    .flatMap((name) => {
+      const path = /^Where *= *(\/\S+?)\/?\s*$/m.exec(files.text(`${UNITS}/${name}`) ?? "")?.[1];
+      return path === undefined
+        ? []
+        : { path, source: `${UNITS}/${name}`, command: `systemctl start ${shellQuote(name)}` };
+    });
+  return [...inTable, ...inUnits];
+}
+
 function missingMounts(directory: string, files: MachineFiles): Blocker[] {
-  // The data directory is often a link to a volume.
-  const real = files.attempt(directory, () => realpathSync(files.root + directory).slice(files.root.length));
-  return [...(files.text("/etc/fstab") ?? "").matchAll(/^[^#\s]+[ \t]+(\/\S+?)\/?[ \t]/gm)]
-    .map(([, path]) => path!)
-    .filter((path) => [directory, real].some((each) => `${each}/`.startsWith(`${path}/`)))
+  const real = posix.isAbsolute(directory) ? linkedPath(directory, files) : directory;
+  return configuredMounts(files)
+    .filter(({ path }) => [directory, real].some((each) => `${each}/`.startsWith(`${path}/`)))
     .filter(
-      (path) =>
+      ({ path }) =>
         !files.exists(path) ||
         mountOf(files.root + path)?.mountPoint === mountOf(`${files.root}${path}/..`)?.mountPoint,
     )
-    .map((path) => ({
+    .map(({ path, source, command }) => ({
       reason: "mount",
-      text: `${path} is in /etc/fstab, and is not mounted`,
-      command: `mount ${path}`,
+      text: `${path} is in ${source}, and is not mounted`,
+      command,
     }));
 }
 

@@ -36,6 +36,8 @@ export type MemberSettings = {
   readonly flags: Flags;
   /** For a running member, the flags that its manifest or unit has now. */
   readonly nextFlags?: Flags;
+  /** Returns the arguments and the environment from which the flags were read. They may contain passwords. */
+  readonly launch?: () => { readonly args: readonly string[]; readonly variables: Flags };
   /** Absolute paths as this process sees them. `walDirectory` is "" without a --wal-dir. */
   readonly dataDirectory: string;
   readonly walDirectory: string;

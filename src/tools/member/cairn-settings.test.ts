@@ -1,0 +1,23 @@
+// Goal: settings with which Cairn would exit are refused before a switch, and those of common installers are not.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { checkSettingsForCairn } from "./cairn-settings.ts";
+
+function problemOf(args: string, variables = {}): string {
+  const launch = () => ({ args: `--name=a ${args}`.trim().split(" "), variables });
+  return (
+    checkSettingsForCairn({ kind: "unit", source: "etcd.service", hostPath: String, launch })?.message ?? ""
+  );
+}
+
+test("a flag that Cairn does not have is named with its file", () => {
+  assert.match(problemOf("--enable-v2=false"), /not defined: -enable-v2\).*etcd\.service/);
+  assert.match(problemOf("", { ETCD_HEARTBEAT_INTERVAL: "fast" }), /ETCD_HEARTBEAT_INTERVAL/);
+});
+
+test("the settings of kubeadm and kubespray for etcd 3.5 are accepted", () => {
+  const kubeadm =
+    "--experimental-initial-corrupt-check=true --experimental-watch-progress-notify-interval=5s";
+  assert.equal(problemOf(kubeadm), "");
+  assert.equal(problemOf("", { ETCD_PROXY: "off", ETCD_ENABLE_V2: "true" }), "");
+});

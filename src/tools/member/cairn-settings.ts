@@ -1,0 +1,32 @@
+// Asks Cairn's own parser whether it would start with a member's settings. etcd 3.5 has flags that later versions have
+// removed, such as --enable-v2, and Cairn would reject them only after the member has been stopped.
+import { readFileSync } from "node:fs";
+import { parseConfig } from "../../server/config/parse.ts";
+import { Refusal } from "../host/procedure/plan.ts";
+import type { MemberSettings } from "../host/settings/member-settings.ts";
+
+export function checkSettingsForCairn({
+  launch,
+  hostPath,
+  kind,
+  file,
+  source,
+}: Pick<MemberSettings, "launch" | "hostPath" | "kind" | "file" | "source">): Refusal | undefined {
+  // The operator starts any other member, and may do so with other flags.
+  if (launch === undefined || (kind !== "unit" && kind !== "static-pod")) return undefined;
+  const { args, variables } = launch();
+  const outcome = parseConfig({
+    args: ["etcd", ...args],
+    environment: variables,
+    readFile: (path) => readFileSync(hostPath(path), "utf8"),
+    defaultHost: () => ({ problem: "it is not needed for this check" }),
+  });
+  if (outcome.kind === "config") return undefined;
+  const last = outcome.kind === "failed" ? outcome.logged.lines.at(-1) : undefined;
+  const problem =
+    outcome.kind === "printed" ? outcome.stderr.split("\n")[0] : (last?.fields?.["error"] ?? last?.message);
+  const files = [...new Set([file?.path ?? source, source])].join(" or ");
+  return new Refusal(
+    `Cairn would not start with this member's settings (${problem}). Correct ${files} first`,
+  );
+}
