@@ -68,6 +68,20 @@ test("a downgrade is checked, lowers the cluster's version, and is cancelled", a
   assert.equal(await status(serving), "3.7.0 stays");
 });
 
+test("a downgrade that has reached 3.6 can be continued to 3.5, but no further", async () => {
+  const serving = await Serving.start();
+  await serving.pass(10);
+  for (const minor of ["3.6", "3.5"]) {
+    await downgrade(serving, DowngradeAction.ENABLE, minor);
+    await serving.pass(4100);
+    assert.equal(await status(serving), `${minor}.0 to ${minor}.0`);
+  }
+  assert.match(await downgrade(serving, DowngradeAction.ENABLE, "3.4"), /downgrade job in progress/);
+  assert.equal(await downgrade(serving, DowngradeAction.CANCEL), "3.5");
+  await serving.pass(4100);
+  assert.equal(await status(serving), "3.7.0 stays");
+});
+
 test("a server of the target's version completes the downgrade", async () => {
   const serving = await Serving.start();
   await serving.pass(10);

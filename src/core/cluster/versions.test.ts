@@ -45,6 +45,17 @@ test("a downgrade target is exactly one minor version below both the server and 
   assert.equal(decide("3.7.0", "3.6.0", "3.8.1", "3.8.0"), "invalid 3.8.0");
 });
 
+test("only a cluster of Cairn members goes further down, and not below 3.5", () => {
+  const decideFor = (cluster: string, downgradeTarget: string, ...areCairn: boolean[]): string => {
+    const members = areCairn.map((isCairn, i) => ({ id: BigInt(i + 1), server: "3.7.4", isCairn }));
+    return decideClusterVersion({ cluster, downgradeTarget, members }).kind;
+  };
+  assert.equal(decideFor("3.6.0", "3.5.0", true, true), "set");
+  assert.equal(decideFor("3.6.0", "3.5.0", true, false), "invalid");
+  assert.equal(decideFor("3.7.0", "3.5.0", true, true), "invalid");
+  assert.equal(decideFor("3.5.0", "3.4.0", true, true), "invalid");
+});
+
 test("the minor version may rise by any number or fall by one, and the major version never changes", () => {
   assert.ok(isValidChange(at("3.4.0"), at("3.7.4")));
   assert.ok(isValidChange(at("3.7.2"), at("3.6.0")));

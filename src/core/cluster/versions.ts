@@ -1,10 +1,13 @@
 // Server and cluster versions: which cluster version the leader should set, and which changes are allowed.
-// The rules are those of etcd's serverversion package.
+// The rules are those of etcd's serverversion package, except that Cairn members can go down to 3.5 (decision 059).
 
 export type Version = { readonly major: number; readonly minor: number; readonly patch: number };
 
 /** The cluster version that is used until the versions of all members are known. */
 export const MIN_CLUSTER_VERSION = "3.0.0";
+
+/** The oldest etcd that can be in one cluster with Cairn. */
+export const OLDEST_PEER: Version = { major: 3, minor: 5, patch: 0 };
 
 /** Parses `X.Y.Z`. A pre-release or build suffix is allowed and ignored. Undefined for any other text. */
 export function parseVersion(text: string): Version | undefined {
@@ -61,7 +64,11 @@ export function isTooOld(server: string, cluster: string | undefined): boolean {
 }
 
 /** A member's server version, or undefined if the member did not respond. */
-export type MemberVersion = { readonly id: bigint; readonly server: string | undefined };
+export type MemberVersion = {
+  readonly id: bigint;
+  readonly server: string | undefined;
+  readonly isCairn?: boolean;
+};
 
 /** The lowest server version, or undefined while any member's version is unknown. */
 export function lowestVersion(members: readonly MemberVersion[]): Version | undefined {
@@ -104,7 +111,11 @@ export function decideClusterVersion({ cluster, downgradeTarget, members }: Vers
     return isLess(current, lowest) && isValidChange(current, lowest) ? set(lowest) : KEEP;
   if (isSame(target, current)) return KEEP;
   if (!isValidDowngrade(current, target)) return invalid("cluster-version", current);
-  return isValidDowngrade(lowest, target) ? set(target) : invalid("minimal-server-version", lowest);
+  // etcd converts its files by one minor version only. Cairn's are the same in all versions.
+  const isAllCairn = members.every(({ isCairn }) => isCairn === true);
+  return isValidDowngrade(lowest, target) || (isAllCairn && !isLess(target, OLDEST_PEER))
+    ? set(target)
+    : invalid("minimal-server-version", lowest);
 }
 
 /**

@@ -4,7 +4,9 @@
 import { type EtcdError, errors } from "../../base/errors.ts";
 import {
   formatVersion,
+  isLess,
   isValidDowngrade,
+  OLDEST_PEER,
   parseTargetVersion,
   parseVersion,
   shortVersion,
@@ -86,10 +88,19 @@ function validate(replica: Replica, text: string, then: (outcome: Version | Etcd
       const cluster = parseVersion(membership.version ?? "");
       if (cluster === undefined || !isValidDowngrade(cluster, target))
         then(errors.invalidDowngradeTargetVersion);
-      else then(membership.downgrade.enabled ? errors.downgradeInProcess : target);
+      else then(isInProcess(membership.downgrade, cluster, target) ? errors.downgradeInProcess : target);
     },
     failed: then,
   });
+}
+
+/** Unlike etcd, a downgrade that has reached its version can be continued with the next one (decision 059). */
+function isInProcess(
+  { enabled, targetVersion }: Replica["membership"]["downgrade"],
+  cluster: Version,
+  target: Version,
+): boolean {
+  return enabled && (targetVersion !== formatVersion(cluster) || isLess(target, OLDEST_PEER));
 }
 
 function clusterVersionOf({ membership }: Replica): string {

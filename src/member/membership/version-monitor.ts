@@ -207,7 +207,7 @@ export class VersionMonitor implements Job {
   /** Queries all other members for their server versions. Calls `then` immediately when there are none. */
   #ask(then: (members: readonly MemberVersion[]) => void): void {
     const { membership, localId, options, network, logger } = this.#replica;
-    const own: MemberVersion = { id: localId, server: options.serverVersion };
+    const own: MemberVersion = { id: localId, server: options.serverVersion, isCairn: true };
     const others = membership.members().filter(({ id }) => id !== localId);
     if (others.length === 0) {
       then([own]);
@@ -219,7 +219,7 @@ export class VersionMonitor implements Job {
       network.peers.versions(peerUrls, timeout).then(
         ({ server, cairn }): MemberVersion => {
           this.#logDevice(id, cairn?.deviceFull === true);
-          return { id, server };
+          return { id, server, isCairn: cairn !== undefined };
         },
         (error: unknown): MemberVersion => {
           logger.warn("failed to get version", {
