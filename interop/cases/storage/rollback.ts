@@ -3,9 +3,10 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster } from "../../lib/cluster.ts";
+import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
 import { fillMixed, hashKv } from "../../lib/load/fill.ts";
+import { withMemberCommands } from "../../lib/member-commands.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { mustRun } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
@@ -49,6 +50,46 @@ async function downgrade(command: ServerCommand): Promise<void> {
     });
     equal(await clusterVersions(cluster), times(3, "3.6.0"), "the final cluster version");
   });
+}
+
+/**
+ * Follows docs/migration.md for members that are started by hand: to Cairn, and back to etcd 3.5.16. A single member has no
+ * others that could send it the data, so it is restored.
+ */
+async function backToOldEtcd(subject: ServerCommand, count: number): Promise<void> {
+  const old = await realEtcd("etcd-3.5.16");
+  await withCluster(times(count, old), (cluster) =>
+    withMemberCommands(cluster, async ({ apply }) => {
+      const reaches = (minor: string): Promise<boolean> =>
+        until(
+          async () => (await clusterVersions(cluster)).every((version) => version === `${minor}.0`),
+          `the cluster has version ${minor}`,
+        );
+      const keys: string[] = [];
+      const switchTo = async (server: string, member: ClusterMember): Promise<void> => {
+        keys.push(`key${keys.length}`);
+        await cluster.etcdctl(["put", keys.at(-1)!, "value"]);
+        member.server.command = server === "etcd" ? old : subject;
+        await apply(member, `member switch ${server}`);
+        if (server === "etcd" && count === 1) await apply(member, "restore --from-member");
+        await cluster.equalHashes();
+      };
+      // While one member runs etcd 3.5, the cluster keeps that version.
+      for (const server of count === 1 ? [] : ["cairn", "etcd"]) await switchTo(server, cluster.members[0]!);
+      for (const member of cluster.members) await switchTo("cairn", member);
+      await reaches("3.7");
+      for (const minor of ["3.6", "3.5"]) {
+        await cluster.etcdctl(["downgrade", "enable", minor]);
+        await reaches(minor);
+      }
+      for (const member of cluster.members) await switchTo("etcd", member);
+      for (const member of cluster.members) await apply(member, "member restart");
+      for (const { server } of cluster.members)
+        match(await server.httpText("/version"), /"etcdserver":"3\.5\.16"/, "the server");
+      const found = await cluster.etcdctl(["get", "key", "--prefix", "--keys-only"]);
+      equal(found.split(/\s+/).filter(Boolean), keys, "the keys");
+    }),
+  );
 }
 
 /** Runs different servers one after the other on the same data directory and ports. */
@@ -173,4 +214,10 @@ export const rollbackCases: readonly Case[] = [
     limitMs: 400_000,
     run: ({ subject }) => downgrade(subject),
   },
+  ...[3, 1].map((count) => ({
+    name: `rollback: a cluster of ${count} moves from etcd 3.5.16 to Cairn and back`,
+    limitMs: 900_000,
+    repeats: true,
+    run: ({ subject }: Settings) => backToOldEtcd(subject, count),
+  })),
 ];

@@ -116,7 +116,8 @@ keeps a copy in the data directory first.`,
     long: `
 Changes the image of the static pod, or the program of the systemd unit. Cairn imports etcd's data
 in place. etcd joins as a new member and gets its data from the others; if they have no quorum,
-the command names the restore that converts the data. Switch one node at a time.`,
+the command names the restore that converts the data. For etcd 3.5 or 3.6, it first lowers the
+cluster's version. Switch one node at a time.`,
     example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.4-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>

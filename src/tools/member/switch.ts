@@ -2,10 +2,8 @@
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
 import { statSync } from "node:fs";
-import { httpGet } from "../../client/transport/http-get.ts";
 import { DATABASE } from "../../member/layout.ts";
-import { type Access, metricsAt } from "../host/cluster/ask.ts";
-import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { nameOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { listedOf } from "../host/procedure/caller.ts";
@@ -23,14 +21,15 @@ import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
+import { downgradeSteps, minorOf, refuseUnknownFlags, serverOf } from "./versions.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
 
 /** The program that the member will run. */
 type Program = {
-  /** Its minor version of etcd's API, such as "3.6", if it can be told. */
-  readonly version: string | undefined;
+  /** Its minor version of etcd's API, such as 6 for 3.6, if it can be told. */
+  readonly version: number | undefined;
   /** These run while the member still serves. */
   readonly preparation: readonly Step[];
   /** These run while it is stopped. */
@@ -56,7 +55,8 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       ? await joinPlan(procedure)
       : undefined;
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
-  else await refuseOlder(procedure, program, found, facts);
+  else if (server === "etcd") refuseUnknownFlags(procedure.local.settings, program.version);
+  const downgrade = isThere ? [] : await downgradeSteps(procedure, program.version, found, facts);
   if (!isThere && server === "cairn" && facts.format === "etcd") requireImportable(facts);
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
   const plan = isThere
@@ -91,7 +91,10 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       );
     return needsOf(procedure, found.others);
   };
-  await runPlan({ ...plan, steps: isThere ? [] : [...program.preparation, ...plan.steps], next }, procedure);
+  await runPlan(
+    { ...plan, steps: isThere ? [] : [...program.preparation, ...downgrade, ...plan.steps], next },
+    procedure,
+  );
 }
 
 /** Cairn would refuse such a directory only after the member has been stopped and its settings changed. */
@@ -106,12 +109,6 @@ function requireImportable(facts: DirectoryFacts): void {
   // The import keeps etcd's files.
   const data = statSync(`${dataDirectory}/${DATABASE}`, { throwIfNoEntry: false })?.size ?? 0;
   requireRoom(facts, { data, log: LOG_BYTES });
-}
-
-/** Both report an etcd version, so they are told apart by their metrics. */
-async function serverOf(access: Access, { endpoint }: Peer): Promise<Server | undefined> {
-  const page = await metricsAt(endpoint!, access);
-  return page === "" ? undefined : /^cairn_/m.test(page) ? "cairn" : "etcd";
 }
 
 async function inPlace(
@@ -176,38 +173,6 @@ async function toEtcd(
     steps: [...(await stopSteps(procedure)), ...installation],
     next: () => [...others, here("restore --from-member --apply")],
   };
-}
-
-/** An older etcd exits when it meets the cluster's version, after the member has already been removed. */
-async function refuseOlder(
-  { access, local, again }: Procedure,
-  { version }: Program,
-  { own, others }: Surroundings,
-  facts: DirectoryFacts,
-): Promise<void> {
-  const endpoint = [own, ...others].find((peer) => peer?.state === "serving")?.endpoint;
-  const page =
-    endpoint === undefined
-      ? undefined
-      : await httpGet(`${endpoint}/version`, access.timeoutMillis, access.options.tls);
-  const current = minorOf(
-    (page?.ok && /"etcdcluster":"([\d.]+)"/.exec(page.body)?.[1]) || (facts.clusterVersion ?? ""),
-  );
-  if (
-    version === undefined ||
-    current === undefined ||
-    version.localeCompare(current, "en", { numeric: true }) >= 0
-  )
-    return;
-  const downgrade = { on: local.name, command: `etcdctl downgrade enable ${version}` };
-  throw new Refusal(
-    `etcd ${version} cannot join a cluster of version ${current}. Use etcd ${current}, or lower the cluster's version first, as docs/migration.md describes`,
-    ...(endpoint === undefined ? [] : [downgrade, again()]),
-  );
-}
-
-function minorOf(text: string): string | undefined {
-  return /^v?(3\.\d+)\./.exec(text)?.[1];
 }
 
 function programOf(procedure: Procedure, server: Server): Promise<Program> {

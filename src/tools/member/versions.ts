@@ -1,0 +1,112 @@
+// What `cairn member switch` must know about versions. An etcd that is older than its cluster, or that is given a flag of
+// another version, exits at its start, after the member has already been removed. So both are settled before that.
+
+import { RpcError } from "../../client/errors.ts";
+import { httpGet } from "../../client/transport/http-get.ts";
+import { OLDEST_PEER } from "../../core/cluster/versions.ts";
+import { experimentalFlag } from "../../server/config/experimental-flags.ts";
+import { DowngradeAction } from "../../wire/generated/etcdserverpb.ts";
+import { type Access, metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
+import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
+import type { Procedure } from "../host/procedure/procedure.ts";
+import type { MemberSettings } from "../host/settings/member-settings.ts";
+import { allPeers, type Surroundings, waysToQuorum } from "./surroundings.ts";
+
+/** The leader decides on the cluster's version every four seconds. */
+const DOWNGRADE_SECONDS = 60;
+
+/** Returns 6 for "3.6.17" and "v3.6.17-0". */
+export function minorOf(text: string): number | undefined {
+  const minor = /^v?3\.(\d+)\./.exec(text)?.[1];
+  return minor === undefined ? undefined : Number(minor);
+}
+
+/** Both report an etcd version, so they are told apart by their metrics. */
+export async function serverOf(access: Access, { endpoint }: Peer): Promise<"etcd" | "cairn" | undefined> {
+  const page = await metricsAt(endpoint!, access);
+  return page === "" ? undefined : /^cairn_/m.test(page) ? "cairn" : "etcd";
+}
+
+async function clusterMinorAt(access: Access, { endpoint }: Peer): Promise<number | undefined> {
+  const page = await httpGet(`${endpoint}/version`, access.timeoutMillis, access.options.tls);
+  return minorOf((page.ok && /"etcdcluster":"([\d.]+)"/.exec(page.body)?.[1]) || "");
+}
+
+/** The step that lowers the cluster's version to that of the program, if it is higher. */
+export async function downgradeSteps(
+  procedure: Procedure,
+  minor: number | undefined,
+  found: Surroundings,
+  facts: DirectoryFacts,
+): Promise<Step[]> {
+  const { access } = procedure;
+  if (minor === undefined) return [];
+  if (minor < OLDEST_PEER.minor)
+    throw new Refusal(
+      `etcd 3.${minor} cannot take over from Cairn: use etcd 3.${OLDEST_PEER.minor} or later`,
+    );
+  const peers = allPeers(found);
+  const via = peers.find(({ state }) => state === "serving");
+  const current = (via && (await clusterMinorAt(access, via))) ?? minorOf(facts.clusterVersion ?? "");
+  if (current === undefined || minor >= current) return [];
+  const problem = `etcd 3.${minor} cannot join a cluster of version 3.${current}, and the version can be lowered only while all members`;
+  const down = peers.filter(({ state }) => state !== "serving");
+  if (via === undefined || down.length > 0)
+    throw new Refusal(
+      `${problem} serve. Use etcd 3.${current}, or start the members with Cairn first`,
+      ...waysToQuorum(procedure, down),
+    );
+  for (const peer of peers)
+    if ((await serverOf(access, peer)) !== "cairn")
+      throw new Refusal(
+        `${problem} run Cairn. Use etcd 3.${current}, or switch ${nameOf(peer)} to Cairn first`,
+      );
+  return [
+    {
+      text: `Lower the cluster's version from 3.${current} to 3.${minor}, so that etcd 3.${minor} can join.`,
+      run: (report) => waitUntil(() => lower(access, peers, minor), DOWNGRADE_SECONDS, report),
+    },
+  ];
+}
+
+/** Requests the next lower version, and returns what is still missing. */
+async function lower(access: Access, peers: readonly Peer[], minor: number): Promise<string | undefined> {
+  const minors = await Promise.all(peers.map((peer) => clusterMinorAt(access, peer)));
+  if (minors.includes(undefined)) return `${nameOf(peers[minors.indexOf(undefined)]!)} does not respond`;
+  const highest = Math.max(...(minors as number[]));
+  if (highest <= minor) return undefined;
+  const outcome = await orProblem(
+    withClient(access, peers[0]!.endpoint!, ({ maintenance }) =>
+      maintenance.downgrade(DowngradeAction.ENABLE, `3.${highest - 1}`, {
+        timeoutMillis: access.timeoutMillis,
+      }),
+    ),
+  );
+  return `the cluster has version 3.${highest}${outcome instanceof RpcError ? ` (${outcome.message})` : ""}`;
+}
+
+/** etcd 3.6 renamed the --experimental-* flags. Cairn and 3.6 accept both names, 3.5 only the old, and 3.7 only the new. */
+export function refuseUnknownFlags(
+  {
+    flags,
+    nextFlags = flags,
+    pod,
+    launcher,
+  }: Pick<MemberSettings, "flags" | "nextFlags" | "pod" | "launcher">,
+  minor: number | undefined,
+): void {
+  const isUnknown = (name: string): boolean =>
+    minor === 5
+      ? name === "feature-gates" || experimentalFlag(`experimental-${name}`)?.flag !== undefined
+      : minor !== undefined && minor >= 7 && experimentalFlag(name) !== undefined;
+  // etcd ignores an unknown variable, and an unknown key of its configuration file.
+  const unknown = Object.keys(nextFlags).filter(
+    (name) => isUnknown(name) && (pod !== undefined || launcher?.line.includes(`--${name}`)),
+  );
+  if (unknown.length > 0)
+    throw new Refusal(
+      `etcd 3.${minor} would exit, because it has no --${unknown.join(" and no --")}. Change ${pod?.manifest ?? "the unit"} first, as docs/migration.md describes`,
+    );
+}
