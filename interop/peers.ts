@@ -50,6 +50,18 @@ const peers = {
     coldSeconds: 60,
     rare: true,
   },
+  "etcdctl-3.5.16": {
+    module: "interop/pinned/etcd3516",
+    package: "go.etcd.io/etcd/etcdctl/v3",
+    coldSeconds: 10,
+    rare: true,
+  },
+  "etcdutl-3.5.16": {
+    module: "interop/pinned/etcd3516",
+    package: "go.etcd.io/etcd/etcdutl/v3",
+    coldSeconds: 10,
+    rare: true,
+  },
   "etcdutl-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: {
     module: "interop/pinned/h2spec",

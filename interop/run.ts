@@ -41,7 +41,7 @@ import { membershipCases } from "./cases/cluster/membership.ts";
 import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
-import { apiDownCase } from "./cases/kubernetes/api-down.ts";
+import { apiDownCases } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases } from "./cases/kubernetes/apiserver.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
 import { chartObjectCases } from "./cases/kubernetes/chart-objects.ts";
@@ -49,6 +49,7 @@ import { chartPodCases } from "./cases/kubernetes/chart-pods.ts";
 import { controlPlaneCases } from "./cases/kubernetes/control-plane.ts";
 import { nodeCases } from "./cases/kubernetes/nodes.ts";
 import { rigCases } from "./cases/kubernetes/nodes-rig.ts";
+import { roundTripCases } from "./cases/kubernetes/round-trip.ts";
 import { runbookCases } from "./cases/kubernetes/runbook.ts";
 import { systemdRunbookCases } from "./cases/kubernetes/runbook-systemd.ts";
 import { dashboardCases } from "./cases/operations/dashboard.ts";
@@ -177,7 +178,8 @@ const all: readonly Case[] = [
   ...rigCases,
   ...nodeCases,
   ...runbookCases,
-  apiDownCase,
+  ...apiDownCases,
+  ...roundTripCases,
   ...systemdRunbookCases,
   ...chartNodeCases,
 ];

@@ -143,11 +143,13 @@ async function repair(nodes: Nodes, operator: Operator, fault: Fault): Promise<v
   await nodes.on("cp1", `kubectl get configmap ${kept}`);
 }
 
-export const apiDownCase: Case = nodeCase({
-  name: "the page for a Kubernetes API that is down leads from seven faults to kubectl get nodes, on etcd",
-  run: async (nodes) => {
-    await getTool(nodes, await linuxReleaseDir());
-    await formCluster(nodes, "etcd-small-quota");
-    for (const fault of FAULTS) await withOperator(nodes, (operator) => repair(nodes, operator, fault));
-  },
-});
+export const apiDownCases: readonly Case[] = (["etcd", "etcd-3.5.16"] as const).map((server) =>
+  nodeCase({
+    name: `the page for a Kubernetes API that is down leads from seven faults to kubectl get nodes, on ${server}`,
+    run: async (nodes) => {
+      await getTool(nodes, await linuxReleaseDir());
+      await formCluster(nodes, `${server}-small-quota`);
+      for (const fault of FAULTS) await withOperator(nodes, (operator) => repair(nodes, operator, fault));
+    },
+  }),
+);

@@ -1,4 +1,4 @@
-# Usage: install.sh NODE_DIR FILES KUBERNETES CONTAINERD CRICTL
+# Usage: install.sh NODE_DIR FILES KUBERNETES CONTAINERD CRICTL DISK_GIB
 # Creates a node's file systems below NODE_DIR/root, in the hub's mount namespace. The root is an overlay on the host's,
 # which is never written to.
 set -eu
@@ -13,7 +13,7 @@ done
 mount -t overlay overlay -o lowerdir=/,upperdir=memory/upper,workdir=memory/work root
 
 # containerd cannot keep its overlays on an overlay. A real file system can also be filled.
-truncate -s 4G disk
+truncate -s "$6G" disk
 mkfs.ext4 -q -m 0 -E lazy_journal_init=1 disk
 mount -o loop,noinit_itable disk root/var
 

@@ -6,17 +6,25 @@ import { stringify } from "yaml";
 import { keepLog } from "../failure-logs.ts";
 import { API_ENDPOINT, API_PORT, type NodeName } from "./layout.ts";
 import type { Nodes } from "./nodes.ts";
-import { CAIRN_REPOSITORY, CAIRN_TAG, ETCD_TAG, KUBERNETES_VERSION } from "./software.ts";
+import {
+  addOldEtcdImage,
+  CAIRN_REPOSITORY,
+  CAIRN_TAG,
+  ETCD_TAG,
+  KUBERNETES_VERSION,
+  OLD_ETCD_TAG,
+} from "./software.ts";
+
+const quota = (bytes: number) => [{ name: "quota-backend-bytes", value: `${bytes}` }];
 
 /** The value of `etcd.local` in kubeadm's configuration for each server. */
 export const SERVERS = {
   cairn: { imageRepository: CAIRN_REPOSITORY, imageTag: CAIRN_TAG },
   etcd: { imageTag: ETCD_TAG },
-  "etcd-small-quota": {
-    imageTag: ETCD_TAG,
-    extraArgs: [{ name: "quota-backend-bytes", value: `${256 * 2 ** 20}` }],
-  },
+  "etcd-small-quota": { imageTag: ETCD_TAG, extraArgs: quota(256 * 2 ** 20) },
   "etcd-3.6": {},
+  "etcd-3.5.16": { imageTag: OLD_ETCD_TAG, extraArgs: quota(4 * 2 ** 30) },
+  "etcd-3.5.16-small-quota": { imageTag: OLD_ETCD_TAG, extraArgs: quota(256 * 2 ** 20) },
 } as const;
 export type ServerName = keyof typeof SERVERS;
 
@@ -48,6 +56,7 @@ export async function waitForNode(nodes: Nodes, node: NodeName): Promise<void> {
 
 /** Runs `kubeadm init`, without the add-ons, which only workloads need. */
 export async function initCluster(nodes: Nodes, node: NodeName, server: ServerName): Promise<void> {
+  if (server.startsWith("etcd-3.5.16")) await addOldEtcdImage(nodes.registry);
   await configure(
     nodes,
     node,

@@ -37,6 +37,15 @@ const FILLER = "/var/filler";
 const COMMAND_SECONDS = 900;
 /** While its API server is down, a kubelet can take minutes to start a static pod. */
 const WAIT_MS = 420_000;
+const DISK_GIB = 4;
+
+export interface RigOptions {
+  readonly dir: string;
+  readonly count: number;
+  readonly release: string;
+  /** The size of each node's /var. It takes space on the host only as it is written. */
+  readonly diskGib?: number | undefined;
+}
 
 export interface RunOptions {
   readonly input?: string;
@@ -58,7 +67,7 @@ export class Nodes {
    * empty.
    */
   static async run(
-    { dir, count, release }: { dir: string; count: number; release: string },
+    { dir, count, release, diskGib = DISK_GIB }: RigOptions,
     body: (nodes: Nodes) => Promise<void>,
   ): Promise<void> {
     const software = await fetchSoftware();
@@ -81,7 +90,7 @@ export class Nodes {
       const nodes = new Nodes(dir);
       await nodes.#started("", "hub.log");
       await addKubernetesImages(nodes.registry, software);
-      for (const node of NODE_NAMES.slice(0, count)) await nodes.#install(node, software);
+      for (const node of NODE_NAMES.slice(0, count)) await nodes.#install(node, software, diskGib);
       for (const node of nodes.names) lifeline.stdin.write(`${nodes.#read(node, "cgroups")}\n`);
       await Promise.all(nodes.names.map((node) => nodes.boot(node)));
       await nodes.installRelease(release);
@@ -250,14 +259,18 @@ export class Nodes {
     for (const node of this.running) await this.on(node, script);
   }
 
-  async #install(node: NodeName, { kubernetes, containerd, crictl }: Software): Promise<void> {
+  async #install(
+    node: NodeName,
+    { kubernetes, containerd, crictl }: Software,
+    diskGib: number,
+  ): Promise<void> {
     const dir = join(this.dir, node);
     fs.mkdirSync(dir);
     fs.writeFileSync(join(dir, "address"), firstAddressOf(node));
     const cgroups = cgroupPaths(`cairn-${node}-${randomBytes(4).toString("hex")}`);
     fs.writeFileSync(join(dir, "cgroups"), `${cgroups.join("\n")}\n`);
     const paths = [dir, join(SOURCES, "files"), kubernetes, containerd, crictl];
-    await this.#inHub(["bash", join(SOURCES, "install.sh"), ...paths]);
+    await this.#inHub(["bash", join(SOURCES, "install.sh"), ...paths, `${diskGib}`]);
     const ipam = {
       type: "host-local",
       dataDir: "/run/cni",

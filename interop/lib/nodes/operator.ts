@@ -14,6 +14,7 @@ export interface Outcome extends Typed {
   readonly ok: boolean;
   /** Standard output and standard error, as a terminal shows them. */
   readonly output: string;
+  readonly seconds: number;
 }
 
 /** A procedure that needs more commands than this goes round in circles. */
@@ -64,7 +65,7 @@ export class Operator {
     const { code, stdout: output } = await this.#nodes.try(on, `${command} 2>&1`);
     const seconds = Math.round((performance.now() - start) / 1000);
     this.#log(`${on}# ${command}\n${output}(exit code ${code} after ${seconds} s)\n`);
-    return { on, command, ok: code === 0, output };
+    return { on, command, ok: code === 0, output, seconds };
   }
 
   /** Runs the commands in order. Each must succeed. */

@@ -14,6 +14,8 @@ export const CAIRN_REPOSITORY = "registry.example/cairn";
 export const CAIRN_TAG = `${SERVER_VERSION}-cairn.${CAIRN_VERSION}`;
 /** The tag of real etcd 3.7. kubeadm's default tag has etcd 3.6. */
 export const ETCD_TAG = `${SERVER_VERSION}-0`;
+/** The tag that Kubernetes 1.32.0 installs. */
+export const OLD_ETCD_TAG = "3.5.16-0";
 
 const KUBERNETES: ClientProgram = {
   folder: "nodes",
@@ -98,4 +100,13 @@ export async function addKubernetesImages(registry: Registry, { kubernetes }: So
   }
   const etcd = { etcd: await realPeer("etcd"), etcdctl, etcdutl: await realPeer("etcdutl") };
   await registry.addPrograms(`etcd:${ETCD_TAG}`, etcd);
+}
+
+/** Only the clusters that use this image build its programs. */
+export async function addOldEtcdImage(registry: Registry): Promise<void> {
+  await registry.addPrograms(`etcd:${OLD_ETCD_TAG}`, {
+    etcd: await realPeer("etcd-3.5.16"),
+    etcdctl: await realPeer("etcdctl-3.5.16"),
+    etcdutl: await realPeer("etcdutl-3.5.16"),
+  });
 }

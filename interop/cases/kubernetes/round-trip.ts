@@ -1,0 +1,145 @@
+// Moves three kubeadm nodes from etcd 3.5.16 to Cairn and back, with the commands of docs/recovery.md, while a client
+// writes through every API server. The judge is the etcdctl of 3.5.16: after each step, the changed member must have the
+// same hash of all keys as the two others.
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Case, check, equal } from "../../lib/case.ts";
+import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL, voters } from "../../lib/nodes/kubeadm.ts";
+import { API_PORT } from "../../lib/nodes/layout.ts";
+import { nodeCase } from "../../lib/nodes/node-case.ts";
+import type { Nodes } from "../../lib/nodes/nodes.ts";
+import { type Operator, recoveryPage, withOperator } from "../../lib/nodes/operator.ts";
+import { CAIRN_REPOSITORY, CAIRN_TAG, OLD_ETCD_TAG } from "../../lib/nodes/software.ts";
+import { realPeer } from "../../peers.ts";
+import { runningImage } from "./nodes.ts";
+
+/** `version` is the cluster's at the end. */
+type Way = { readonly heading: string; readonly image: string; readonly version: string };
+
+const WAYS: readonly Way[] = [
+  { heading: "Finish the move to Cairn", image: `${CAIRN_REPOSITORY}/etcd:${CAIRN_TAG}`, version: "3.7" },
+  { heading: "Go back to etcd", image: `registry.k8s.io/etcd:${OLD_ETCD_TAG}`, version: "3.5" },
+];
+const JUDGE = `/shared/${ETCDCTL} --command-timeout=100s`;
+/** etcd keeps up to 15,000 log entries in memory, which larger values would exhaust. */
+const VALUE_BYTES = 32_000;
+
+/** Prints immediately. The runner buffers console.log until the case ends. */
+function say(line: string): void {
+  process.stdout.write(`        ${line}\n`);
+}
+
+async function fill(nodes: Nodes, bytes: number): Promise<void> {
+  copyFileSync(await realPeer("benchmark"), join(nodes.shared, "benchmark"));
+  const total = Math.ceil(bytes / VALUE_BYTES);
+  const put = `put --clients=16 --sequential-keys --key-space-size=${total} --total=${total} --val-size=${VALUE_BYTES}`;
+  await nodes.on("cp1", `${ETCDCTL.replace("etcdctl", "/shared/benchmark")} ${put} > /dev/null`);
+  const [{ Status }] = JSON.parse(await nodes.until("cp1", `${JUDGE} endpoint status -w json`));
+  check(Status.dbSizeInUse >= bytes, `the database has only ${Status.dbSizeInUse} bytes`);
+  say(`etcd's database has ${Math.round(Status.dbSize / 1e6)} MB`);
+}
+
+/** Each API server is asked to create an object every second. A line of /shared/written is a time and a name. */
+async function startWriters(nodes: Nodes): Promise<void> {
+  const script = `for part in certificate key; do grep client-$part-data /etc/kubernetes/admin.conf | awk '{print $2}' | base64 -d; done > /root/$1.pem
+    for ((n = 0; ; n++)); do
+      curl -fsk -m 5 -o /dev/null --cert /root/$1.pem -H content-type:application/json -d '{"metadata":{"name":"'$1-$n'"}}' \\
+        https://$2:${API_PORT}/api/v1/namespaces/default/configmaps && echo $EPOCHREALTIME $1-$n >> /shared/written
+      sleep 1
+    done`;
+  await nodes.write("cp1", "/root/writer.sh", script);
+  for (const node of nodes.names)
+    await nodes.on(
+      "cp1",
+      `setsid --fork bash /root/writer.sh ${node} ${nodes.address(node)} &> /dev/null < /dev/null`,
+    );
+}
+
+/** Waits for a new write through every API server, and returns all acknowledged writes. */
+async function written(nodes: Nodes): Promise<{ time: number; name: string }[]> {
+  const before = await nodes.until("cp1", "wc -l < /shared/written");
+  for (const node of nodes.names)
+    await nodes.until("cp1", `tail -n +${Number(before) + 1} /shared/written | grep -c ${node}`);
+  return (await nodes.on("cp1", "cat /shared/written"))
+    .split("\n")
+    .map((line) => ({ time: Number(line.split(" ")[0]), name: line.split(" ")[1]! }));
+}
+
+/** The longest time without a write, of those that ended after `since`. */
+function longestGap(writes: readonly { time: number }[], since: number): string {
+  const gaps = writes.slice(1).map(({ time }, at) => (time > since ? time - writes[at]!.time : 0));
+  return `${Math.max(...gaps).toFixed(1)} s`;
+}
+
+async function requireEqualHashes(nodes: Nodes): Promise<void> {
+  const endpoints = nodes.names.map((node) => `${nodes.address(node)}:2379`);
+  // The API servers compact every five minutes, and hashes of different compactions cannot be compared.
+  const script = `revision=$(${JUDGE} get none -w fields | awk '/"Revision"/ {print $3}')
+    ${JUDGE} --endpoints=${endpoints} endpoint hashkv --rev=$revision -w json | tee hashes
+    test $(grep -o '"compact_revision":[-0-9]*' hashes | sort -u | wc -l) = 1`;
+  const rows: { HashKV: { hash: number } }[] = JSON.parse(await nodes.until("cp1", script));
+  const hashes = rows.map(({ HashKV }) => HashKV.hash);
+  equal(
+    hashes,
+    nodes.names.map(() => hashes[0]!),
+    "the hashes of the members",
+  );
+}
+
+async function move(nodes: Nodes, operator: Operator, { heading, image, version }: Way): Promise<void> {
+  for (const { on, command } of recoveryPage(heading)) {
+    const since = (await written(nodes)).at(-1)!.time;
+    const [outcome] = await operator.run([
+      { on, command: command.replace(/--program \S+/, `--image ${image}`) },
+    ]);
+    equal(await runningImage(nodes, on), image, `the image on ${on}`);
+    const writes = await written(nodes);
+    const own = writes.filter(({ name }) => name.startsWith(on));
+    say(
+      `${on} to ${image}: ${outcome!.seconds} s; no write for ${longestGap(writes, since)}, and for ${longestGap(own, since)} through its own API server`,
+    );
+    await requireEqualHashes(nodes);
+  }
+  await checkCluster(nodes);
+  for (const node of nodes.names) {
+    equal(await voters(nodes, node), nodes.names, `the voters that ${node} knows`);
+    await nodes.until(
+      node,
+      `curl -fs http://127.0.0.1:2381/metrics | grep 'cluster_version="${version}"} 1'`,
+    );
+  }
+}
+
+async function roundTrip(nodes: Nodes, bytes: number): Promise<void> {
+  copyFileSync(await realPeer("etcdctl-3.5.16"), join(nodes.shared, "etcdctl"));
+  await formCluster(nodes, "etcd-3.5.16");
+  await fill(nodes, bytes);
+  await checkCluster(nodes);
+  await startWriters(nodes);
+  await withOperator(nodes, async (operator) => {
+    for (const way of WAYS) await move(nodes, operator, way);
+    // etcd must also start from the files that Cairn has sent it.
+    await operator.run(recoveryPage("Restart a member", { cp3: "cp1" }));
+    await requireEqualHashes(nodes);
+    const [members] = await operator.run(recoveryPage("Check the result"));
+    equal(members!.output.match(/ serving /g)?.length, nodes.names.length, "the members that serve");
+  });
+  const writes = await written(nodes);
+  for (const node of nodes.names) {
+    const names = new Set((await nodes.until(node, `${LOCAL_KUBECTL} get configmaps -o name`)).split("\n"));
+    equal(
+      writes.filter(({ name }) => !names.has(`configmap/${name}`)),
+      [],
+      `acknowledged writes that ${node} lacks`,
+    );
+  }
+  say(`all ${writes.length} acknowledged writes are there`);
+}
+
+export const roundTripCases: readonly Case[] = [
+  nodeCase({
+    name: "from etcd 3.5.16 to Cairn and back, with 2 GB",
+    diskGib: 12,
+    run: (nodes) => roundTrip(nodes, 2e9),
+  }),
+];
