@@ -57,6 +57,7 @@ import { doctorCases } from "./cases/operations/doctor.ts";
 import { doctorCommandCases } from "./cases/operations/doctor-commands.ts";
 import { doctorMembersCases } from "./cases/operations/doctor-members.ts";
 import { labCases } from "./cases/operations/lab.ts";
+import { memberStateCases } from "./cases/operations/member-states.ts";
 import { monitoringCases } from "./cases/operations/monitoring.ts";
 import { operatorErrorCases } from "./cases/operations/operator-errors.ts";
 import { planCases } from "./cases/operations/plans.ts";
@@ -168,6 +169,7 @@ const all: readonly Case[] = [
   ...doctorCases,
   ...doctorCommandCases,
   ...doctorMembersCases,
+  ...memberStateCases,
   ...acceptedCases,
   ...raftTraceCases,
   ...peerCases,

@@ -8,7 +8,7 @@ export interface Finding {
   readonly severity: string;
   readonly summary: string;
   readonly evidence: readonly unknown[];
-  readonly fix: readonly { readonly command?: string }[];
+  readonly fix: readonly { readonly command?: string; readonly on?: string }[];
   readonly follows: readonly Finding[];
 }
 

@@ -142,13 +142,14 @@ const KINDS: readonly (readonly [name: string, command: (settings: Settings) => 
   ["etcd 3.7", () => realEtcd()],
   ["etcd 3.6", () => realEtcd("etcd-3.6")],
   ["etcd 3.5", () => realEtcd("etcd-3.5")],
+  ["etcd 3.5.16", () => realEtcd("etcd-3.5.16")],
 ];
 
 export const doctorMembersCases: readonly Case[] = [
   ...KINDS.map(
     ([name, command]): Case => ({
       name: `doctor: nothing is wrong with healthy members of ${name}`,
-      repeats: name === "etcd 3.6" || name === "etcd 3.5",
+      repeats: name !== "Cairn" && name !== "etcd 3.7",
       limitMs: LIMIT_MILLIS,
       alone: true,
       run: async (settings) => {

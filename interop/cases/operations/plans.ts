@@ -108,7 +108,7 @@ async function nodeOf({ name, home, peerUrl, url }: Machine, site: Site): Promis
 async function observe(site: Site, machines: readonly Machine[]): Promise<Observation> {
   const endpoints = site.machines.map(({ url }) => url);
   const connection = { endpoints, tls: undefined, auth: {}, metricsUrls: [] };
-  const { members } = await collectMembers(connection, new Deadline(15_000));
+  const { members, survey } = await collectMembers(connection, new Deadline(15_000));
   const [node, ...otherNodes] = await Promise.all(machines.map((machine) => nodeOf(machine, site)));
   const supervisor = { kind: "systemd", logs: "" } as const;
   const target = { kind: "etcd", foundBy: "flags", endpoints, etcdctlFlags: [], supervisor } as const;
@@ -117,6 +117,7 @@ async function observe(site: Site, machines: readonly Machine[]): Promise<Observ
     takenAt: new Date().toISOString(),
     target,
     members,
+    survey,
     node: node!,
     otherNodes,
     gaps: [],

@@ -2,9 +2,10 @@
 // has several signs, as measured in the lab.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Listed } from "../host/cluster/peer.ts";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
-import type { ListedMember, Observation } from "./observation.ts";
+import type { Observation } from "./observation.ts";
 import { healthy, IDS, withMember, withMetrics, withNode, withStatus, withTimes } from "./testing/observe.ts";
 
 const WELL = healthy();
@@ -13,9 +14,8 @@ const young = (observation: Observation): Observation =>
   withMetrics(observation, "all", {
     process_start_time_seconds: Date.parse(observation.takenAt) / 1000 - 120,
   });
-const withList = (list: readonly ListedMember[]): Observation =>
-  withMember(WELL, "all", { memberList: list });
-const ADDED: ListedMember = {
+const withList = (list: readonly Listed[]): Observation => withMember(WELL, "all", { memberList: list });
+const ADDED: Listed = {
   id: "ddddddddddddddd4",
   name: "",
   peerUrls: ["https://10.0.0.4:2380"],

@@ -2,7 +2,7 @@
 // kubeconfig that was only found by chance must not mix another cluster into the diagnosis of the requested
 // etcd.
 import { existsSync } from "node:fs";
-import { dial } from "./collect/dial.ts";
+import { dial } from "../host/cluster/dial.ts";
 import type { EksAsked } from "./collect/eks/eks.ts";
 import { eksInKubeconfig } from "./collect/kubernetes/eks-cluster.ts";
 import {
@@ -54,8 +54,8 @@ export async function scopeOf(
   if (kubernetes === undefined) return { etcd: true };
   if (by === "named" || by === "machine") return { etcd: true, kubernetes };
   if (!isNamed) {
-    const local = await dial(target.endpoints[0]!, undefined, LOCAL_MILLIS);
-    if (local.error === undefined) return { etcd: true };
+    const local = await dial(target.endpoints[0]!, LOCAL_MILLIS);
+    if (local.isOpen) return { etcd: true };
   }
   const config = readKubeconfig(kubernetes);
   const eks = "access" in config ? eksInKubeconfig(config.access) : undefined;

@@ -3,9 +3,12 @@ import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { readCaFile, readKeyPair } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
+import { failureOf } from "../host/cluster/failure.ts";
+import { type Listed, sharesUrl } from "../host/cluster/peer.ts";
 import { certificateView } from "./collect/certificate.ts";
 import type { Connection } from "./collect/connection.ts";
 import { Deadline, type Extension } from "./collect/deadline.ts";
+import { hintsAfter, localEntry, type Stored } from "./collect/hints.ts";
 import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
 import { known } from "./collect/known.ts";
@@ -16,9 +19,8 @@ import type { CollectedKubernetes } from "./collect/kubernetes/kubernetes.ts";
 import { withLoad } from "./collect/load-sample.ts";
 import { type CollectedMembers, collectMembers } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
-import { withPaths } from "./collect/paths.ts";
+import { peerTlsOf, withPaths } from "./collect/paths.ts";
 import { peerConnectionsSince, readSockets } from "./collect/peer-connections.ts";
-import { withPeers } from "./collect/peers.ts";
 import { DoctorExit } from "./exit.ts";
 import { allFindings } from "./findings/all.ts";
 import { type KubernetesAsked, type Scope, scopeOf } from "./kubernetes-target.ts";
@@ -52,8 +54,17 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
   const sockets = scope.etcd ? readSockets() : Promise.resolve(undefined);
   const unusable: Gap[] = [];
   const connection = scope.etcd ? connectionOrGap(found, unusable) : undefined;
+  const ask = async (own: readonly Stored[], hints: readonly Listed[]): Promise<CollectedMembers> =>
+    connection === undefined
+      ? NO_MEMBERS
+      : await collectMembers(connection, deadline, {
+          locals: own.map((member) => localEntry(member, connection.endpoints)),
+          hints,
+          peerTls: own[0] && peerTlsOf(own[0].flags, options.node.root),
+        });
+  const here = await deadline.suspended(() => machine.at(scope.etcd ? found.target.endpoints : []));
   const [first, api, past] = await Promise.all([
-    connection === undefined ? NO_MEMBERS : collectMembers(connection, deadline),
+    ask(here, []),
     scope.kubernetes === undefined ? NO_KUBERNETES : lookAtKubernetes(scope.kubernetes, deadline),
     options.prometheus === "" ? { gaps: [] } : readHistory(options.prometheus, deadline),
   ]);
@@ -62,17 +73,17 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     machine.own(scope.etcd ? found.target.endpoints : [], first.members),
   );
   const { extendedFor } = deadline;
-  const ask = async (endpoints: readonly string[]): Promise<CollectedMembers> => {
+  const hasSecret = Boolean(found.auth.username ?? found.auth.token);
+  const hints = hintsAfter(first.survey, locals, hasSecret, api.kubernetes?.etcdUrls);
+  // A hint for a node that was surveyed may still give it an id.
+  const isNew = ({ id, clientUrls }: Listed): boolean =>
+    !first.survey.some(
+      (peer) => (id === "" || peer.id !== "") && clientUrls.every((url) => sharesUrl(peer.clientUrls, [url])),
+    );
+  const asksAgain = hints.some(isNew);
+  if (asksAgain)
     deadline = new Deadline(options.timeoutMillis, extendedFor === undefined ? options.extension : undefined);
-    return connection === undefined ? first : await collectMembers({ ...connection, endpoints }, deadline);
-  };
-  const { members, gaps } = await withPeers(
-    first,
-    locals,
-    ask,
-    Boolean(found.auth.username ?? found.auth.token),
-    api.kubernetes?.etcdUrls,
-  );
+  const { members, survey, gaps } = asksAgain ? await ask(locals, hints) : first;
   const own = historyOf("history" in past ? past.history : undefined, members);
   // The remaining steps have short limits of their own, and must run even if a remote member has used up the time.
   const rest = (): Deadline => new Deadline(options.timeoutMillis);
@@ -92,6 +103,7 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
         }
       : kubernetesTarget(found, scope.kubernetes),
     members,
+    survey,
     clientCertificate: connection === undefined ? undefined : clientCertificateOf(connection, found),
     node,
     otherNodes: otherNodes.length === 0 ? undefined : otherNodes,
@@ -130,7 +142,7 @@ function clientCertificateOf({ tls }: Connection, { files }: Found): Certificate
   }
 }
 
-const NO_MEMBERS: CollectedMembers = { members: [], gaps: [] };
+const NO_MEMBERS: CollectedMembers = { members: [], survey: [], gaps: [] };
 const NO_KUBERNETES: CollectedKubernetes = { gaps: [] };
 
 /** Loaded only where a kubeconfig is used. */
@@ -138,7 +150,9 @@ async function lookAtKubernetes(source: KubeSource, deadline: Deadline): Promise
   const { collectKubernetes } = await import("./collect/kubernetes/kubernetes.ts");
   const first = await collectKubernetes(source, deadline);
   const { server, replicas = [] } = first.kubernetes ?? {};
-  const isLate = replicas.every(({ failedAt, error = "" }) => failedAt !== "tcp" && / within \d/.test(error));
+  const isLate = replicas.every(
+    ({ failedAt, error = "" }) => failedAt !== "tcp" && failureOf(error).kind === "silent",
+  );
   const why = `${server} accepts connections, but responds late`;
   return replicas.length > 0 && isLate && deadline.extend(why) ? collectKubernetes(source, deadline) : first;
 }

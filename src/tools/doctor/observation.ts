@@ -1,6 +1,7 @@
 // The data that the doctor has collected about a cluster, as plain JSON: collectors write it, findings read
 // it, `collect` stores it and `--from` loads it. It must never contain a key's value, a token, a password or
 // a private key.
+import type { Listed, Peer } from "../host/cluster/peer.ts";
 import type { Condition, Owner, Use } from "../host/data-directory/facts.ts";
 import type { PathFailure } from "../host/path-probe.ts";
 import type { Distribution } from "../host/settings/member-settings.ts";
@@ -16,6 +17,8 @@ export type Observation = {
   readonly takenAt: string;
   readonly target: Target;
   readonly members: readonly MemberView[];
+  /** The nodes and their states, as `cairn member list` finds them. Absent if only logs or metrics were read. */
+  readonly survey?: readonly Peer[];
   /** The certificate that the doctor presents to members. */
   readonly clientCertificate?: CertificateView;
   /** The machine on which the doctor ran, if it runs a member. */
@@ -101,7 +104,7 @@ export type MemberView = {
   readonly network?: NetworkView;
   readonly status?: StatusView;
   /** The member list that this member returned. */
-  readonly memberList?: readonly ListedMember[];
+  readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
   readonly hash?: { readonly revision: number; readonly hash: number; readonly compactRevision: number };
   /** HTTP answers by path: /health, /livez, /readyz?verbose. */
@@ -215,14 +218,6 @@ export type StatusView = {
   readonly millis: number;
 };
 
-export type ListedMember = {
-  readonly id: string;
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-  readonly clientUrls: readonly string[];
-  readonly isLearner: boolean;
-};
-
 /**
  * Two readings of /metrics, for rates. Series are stored under their full name: `etcd_server_has_leader`,
  * `x_total{a="b"}`. If `seconds` is 0, there was only one reading.
@@ -257,6 +252,8 @@ export type NodeView = {
   readonly dataDirectory: string;
   /** The member's command line: flags by name, without secrets. */
   readonly flags: Readonly<Record<string, string>>;
+  /** For a running member, the flags that its manifest or unit has now. */
+  readonly nextFlags?: Readonly<Record<string, string>>;
   readonly distribution?: Distribution;
   /** The file in which the member's flags are changed. "arguments" has one flag in each line. */
   readonly settings?: {
@@ -350,7 +347,7 @@ export type DirectoryView = {
   readonly clusterId?: string;
   readonly memberId?: string;
   /** The stored membership, with this member. The doctor asks all of them: see `Observation.members`. */
-  readonly members?: readonly ListedMember[];
+  readonly members?: readonly Listed[];
   readonly removed?: readonly string[];
   readonly clusterVersion?: string;
   readonly term?: number;

@@ -5,7 +5,8 @@
 import type { Client } from "../../../client/client.ts";
 import { withoutScheme } from "../../doctor/addresses.ts";
 import { troubleOf } from "../../doctor/facts/journal-facts.ts";
-import type { ListedMember, MemberView } from "../../doctor/observation.ts";
+import type { MemberView } from "../../doctor/observation.ts";
+import type { Listed } from "../../host/cluster/peer.ts";
 import type { Overview, Point, Sample, Verdict } from "../page/api.ts";
 import { backupAt } from "./backup.ts";
 import { pointOf, sampleOf } from "./figures.ts";
@@ -125,7 +126,7 @@ export class Sampler {
     if (this.#clusterId !== "" && clusterId !== this.#clusterId) this.#reset();
     this.#clusterId = clusterId;
     const given = this.#source.target.endpoints;
-    const endpointOf = ({ id, clientUrls }: ListedMember): string =>
+    const endpointOf = ({ id, clientUrls }: Listed): string =>
       this.#endpoints.get(id) ??
       given.find((url) => clientUrls.map(withoutScheme).includes(withoutScheme(url))) ??
       clientUrls[0] ??

@@ -6,13 +6,14 @@ import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { MemberListResponse, StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
 import type { LoadReport } from "../../../wire/load.ts";
-import { listed } from "../../doctor/collect/member-calls.ts";
 import { baseOf } from "../../doctor/collect/member-pages.ts";
 import { connectionOf } from "../../doctor/look.ts";
-import type { ListedMember, Target } from "../../doctor/observation.ts";
+import type { Target } from "../../doctor/observation.ts";
 import type { Found } from "../../doctor/target.ts";
+import type { Listed } from "../../host/cluster/peer.ts";
+import { listed } from "../../host/cluster/peer.ts";
 
-export type Roster = { readonly clusterId: string; readonly members: readonly ListedMember[] };
+export type Roster = { readonly clusterId: string; readonly members: readonly Listed[] };
 
 export function rosterOf({ header, members }: MemberListResponse): Roster {
   return { clusterId: hexId(header?.clusterId ?? 0n), members: members.map(listed) };

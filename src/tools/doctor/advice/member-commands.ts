@@ -12,10 +12,16 @@ export function supervise(
   observation: Observation,
   verb: "start" | "stop" | "restart" | "logs",
   name: string,
+  gone: readonly string[] = [],
 ): string {
   const { logs, own } = nodeOf(observation, name)?.supervisor ?? observation.target.supervisor;
   if (verb === "logs") return logs.replaceAll("{name}", name);
-  return own?.[verb] ?? cairnCommand(observation, name, `member ${verb} --apply`);
+  return own?.[verb] ?? cairnCommand(observation, name, `member ${verb}${goneFlag(gone)} --apply`);
+}
+
+/** With a leading space, or "". */
+export function goneFlag(gone: readonly string[] = []): string {
+  return gone.length === 0 ? "" : ` --gone=${shellQuote(gone.join(","))}`;
 }
 
 /**
@@ -60,8 +66,14 @@ export function logStep(
   return { text, command: supervise(observation, "logs", name), on: name };
 }
 
-export function startStep(observation: Observation, name: string, text = `start ${name}.`): Step {
-  return { text, command: supervise(observation, "start", name), on: name };
+export function startStep(
+  observation: Observation,
+  name: string,
+  text = `start ${name}.`,
+  gone = observation.decided?.gone ?? [],
+): Step {
+  const others = gone.filter((one) => one !== name);
+  return { text, command: supervise(observation, "start", name, others), on: name };
 }
 
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {

@@ -1,21 +1,30 @@
 // Reads one member's state over gRPC. Only makes calls that neither change anything nor need consensus. So
 // the alarms are taken from the status, because an alarm request goes through etcd's log.
+import { clientError } from "../../../client/errors.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import type { CallOptions } from "../../../client/transport/rpc.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
-import type { Member, StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
-import type { Gap, ListedMember, MemberView, StatusView } from "../observation.ts";
+import type { StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
+import { askMember } from "../../host/cluster/ask.ts";
+import { type ClientAnswer, listed } from "../../host/cluster/peer.ts";
+import type { Gap, MemberView, StatusView } from "../observation.ts";
 import type { Connection } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
-import { gapOf, isRefusal, whyText } from "./why.ts";
+import { causeOf, gapOf } from "./why.ts";
 
 export const CALL_MILLIS = 3000;
 
 /** The member's identity, which is known before the slower calls are made. */
-export type Identity = Pick<
-  MemberView,
-  "id" | "name" | "reachable" | "error" | "status" | "memberList" | "alarms"
->;
+export type Identity = {
+  readonly seen: Pick<MemberView, "id" | "name" | "reachable" | "error" | "status" | "memberList" | "alarms">;
+  /** For the survey. It may take longer, because it needs the leader. */
+  readonly answer: Promise<ClientAnswer>;
+};
+
+export function unanswered(answer: ClientAnswer): Identity {
+  const seen = { id: "", name: "", reachable: false, error: answer.failure!.text };
+  return { seen, answer: Promise.resolve(answer) };
+}
 
 export class MemberCalls {
   readonly #endpoint: string;
@@ -48,16 +57,19 @@ export class MemberCalls {
 
   async identity(): Promise<Identity> {
     const started = performance.now();
-    const [status, list] = await Promise.allSettled([
+    const members = (serializable: boolean) =>
+      this.#ask((client, options) => client.cluster.memberList({ ...options, serializable }));
+    const calls = [
       this.#ask((client, options) => client.maintenance.status(options)),
-      this.#ask((client, options) => client.cluster.memberList({ ...options, serializable: true })),
-    ]);
+      members(true),
+    ] as const;
+    const [status, list] = await Promise.allSettled(calls);
     const millis = Math.round(performance.now() - started);
     const header = status.status === "fulfilled" ? status.value.header : undefined;
     const memberId = header?.memberId ?? (list.status === "fulfilled" ? list.value.header?.memberId : 0n);
     const id = hexId(memberId ?? 0n);
-    const isSilent = status.status === "rejected" && list.status === "rejected" && !isRefusal(status.reason);
-    if (isSilent) return { id: "", name: "", reachable: false, error: whyText(status.reason) };
+    if (status.status === "rejected" && list.status === "rejected" && causeOf(status.reason).kind !== "login")
+      return unanswered({ isOpen: true, failure: causeOf(status.reason) });
     if (status.status === "rejected") this.#gaps.push(gapOf(`status of ${this.#endpoint}`, status.reason));
     if (list.status === "rejected") this.#gaps.push(gapOf(`member list of ${this.#endpoint}`, list.reason));
     const memberList = list.status === "fulfilled" ? list.value.members.map(listed) : undefined;
@@ -65,9 +77,13 @@ export class MemberCalls {
     if (memberList?.some((member) => member.id === "0")) {
       const advice = "name the members themselves with --endpoints";
       this.#gaps.push({ what: `the members behind ${this.#endpoint}`, why: "it is a gRPC proxy", advice });
-      return { id: "", name: "", reachable: true };
+      const failure = { kind: "error", text: "it is a gRPC proxy" } as const;
+      return {
+        seen: { id: "", name: "", reachable: true },
+        answer: Promise.resolve({ isOpen: true, failure }),
+      };
     }
-    return {
+    const seen = {
       id: id === "0" ? "" : id,
       name: memberList?.find((member) => member.id === id)?.name ?? "",
       reachable: true,
@@ -76,6 +92,12 @@ export class MemberCalls {
         : {}),
       ...(memberList === undefined ? {} : { memberList }),
     };
+    const answer = askMember({
+      status: () => calls[0],
+      members: (serializable) => (serializable ? calls[1] : members(false)),
+    });
+    // A user who may not read the status may still get the member list.
+    return { seen, answer: answer.then((one) => ({ members: memberList, ...one })) };
   }
 
   /** The alarms again, because one may have been raised since the identity was read. */
@@ -102,11 +124,13 @@ export class MemberCalls {
     try {
       return await call(this.#open, this.#limit());
     } catch (error) {
-      if (this.#user === undefined || !isRefusal(error)) throw error;
+      if (this.#user === undefined || causeOf(error).kind !== "login") throw error;
       return await call(this.#user, this.#limit()).catch((second: unknown) => {
-        if (isRefusal(second)) throw second;
+        if (causeOf(second).kind === "login") throw second;
         // The refusal has shown that the member is alive. A login needs a leader.
-        throw new Error(`the login failed (${whyText(second)}), and without it: ${whyText(error)}`);
+        throw clientError(
+          `the login failed (${causeOf(second).text}), and without it: ${causeOf(error).text}`,
+        );
       });
     }
   }
@@ -144,9 +168,4 @@ export function alarmsIn(errors: readonly string[]): NonNullable<MemberView["ala
     if (match === null) return [];
     return [{ memberId: hexId(BigInt(match[1] ?? 0)), alarm: match[2] as "NOSPACE" | "CORRUPT" }];
   });
-}
-
-export function listed(member: Member): ListedMember {
-  const { id, name, peerUrls, clientUrls, isLearner } = member;
-  return { id: hexId(id), name, peerUrls, clientUrls, isLearner };
 }

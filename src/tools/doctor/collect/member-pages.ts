@@ -1,6 +1,7 @@
 // Reads one member's state over HTTP: health pages, two readings of /metrics, and its clock.
 import { setTimeout as pause } from "node:timers/promises";
 import { type HttpAnswer, httpGet } from "../../../client/transport/http-get.ts";
+import { failureOf } from "../../host/cluster/failure.ts";
 import { keptSeries } from "../facts/metrics-view.ts";
 import type { Gap, MemberView, MetricsView } from "../observation.ts";
 import { ClockBounds } from "./clock-bounds.ts";
@@ -44,7 +45,8 @@ export class MemberPages {
     const began = performance.now();
     const http = await this.#health(found.base);
     if (found.body === undefined) {
-      const advice = found.why.startsWith("no response") ? adviceFor(found.why) : METRICS_ADVICE;
+      const failure = failureOf(found.why);
+      const advice = failure.kind === "silent" ? adviceFor(failure) : METRICS_ADVICE;
       this.#gaps.push({ what: `metrics of ${this.#endpoint}`, why: found.why, advice });
       return { http, ...this.#clock.view() };
     }

@@ -1,28 +1,56 @@
-// Collects data from etcd members: those at the given endpoints, and all others in their member lists. Only
-// reads. All members are read in parallel, and a member that hangs or refuses is a result, not a failure.
+// Collects data from etcd members. The survey of host/cluster finds them, and decides who has responded and who runs. At
+// each URL that it asks, the doctor also reads the metrics and times requests. It only reads, and a member that hangs or
+// refuses is a result, not a failure.
 
+import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { askPeerPort } from "../../host/cluster/ask.ts";
+import { dial } from "../../host/cluster/dial.ts";
+import { type Failure, failureOf } from "../../host/cluster/failure.ts";
+import {
+  atPeerHost,
+  type ClientAnswer,
+  isLoopback,
+  type Listed,
+  memberAt,
+  type Peer,
+  type PeerAnswer,
+  sharesUrl,
+} from "../../host/cluster/peer.ts";
+import { isUp } from "../../host/cluster/rules.ts";
+import { surveyWith } from "../../host/cluster/survey.ts";
 import { probeAccess } from "../../host/path-probe.ts";
 import { withoutScheme } from "../addresses.ts";
-import type { Gap, MemberView } from "../observation.ts";
+import type { CertificateView, Gap, MemberView } from "../observation.ts";
+import { certificateView } from "./certificate.ts";
 import type { Connection } from "./connection.ts";
 import { Deadline } from "./deadline.ts";
-import { dial } from "./dial.ts";
-import { type Identity, MemberCalls } from "./member-calls.ts";
+import { CALL_MILLIS, type Identity, MemberCalls, unanswered } from "./member-calls.ts";
 import { baseOf, MemberPages, type Pages } from "./member-pages.ts";
 import { NetworkProbe } from "./network-probe.ts";
 import { timedRequests } from "./timed-requests.ts";
-import { adviceFor, NO_RESPONSE } from "./why.ts";
+import { adviceFor } from "./why.ts";
 
 const DIAL_MILLIS = 2000;
 /** A member that takes this long for one step would not be read completely within the usual timeout. */
 const LATE_MILLIS = 1000;
 const LAST_RESORT_MILLIS = 15_000;
-/**
- * How long to wait for the identity of a silent endpoint before the members found through others are read.
- */
-const IDENTITY_TIMEOUT_MILLIS = 500;
+/** How long a silent endpoint may delay the reading of the members that others have listed. */
+const HEAD_START_MILLIS = 500;
 
-export type CollectedMembers = { readonly members: readonly MemberView[]; readonly gaps: readonly Gap[] };
+export type CollectedMembers = {
+  readonly members: readonly MemberView[];
+  readonly survey: readonly Peer[];
+  readonly gaps: readonly Gap[];
+};
+
+/** What the doctor's machine adds to the endpoints. */
+export type Leads = {
+  /** The members that run here, or are set up here. */
+  readonly locals?: readonly Listed[];
+  /** Members that may no longer exist, or never have. */
+  readonly hints?: readonly Listed[];
+  readonly peerTls?: TlsOptions | undefined;
+};
 
 /** The observation of one endpoint. */
 type Visit = {
@@ -33,18 +61,95 @@ type Visit = {
   readonly view: Promise<MemberView>;
 };
 
-export async function collectMembers(connection: Connection, deadline: Deadline): Promise<CollectedMembers> {
-  const visit = (endpoint: string): Visit => begin(endpoint, connection, deadline);
-  const named = [...new Set(connection.endpoints)].map(visit);
-  const others = (await unnamedEndpoints(named)).map(visit);
-  const visits = [...named, ...others];
-  const views = await Promise.all(visits.map(({ view }) => view));
-  const members = distinct(views);
-  const gaps = visits
-    .filter((_, at) => members.some(({ endpoint }) => endpoint === views[at]!.endpoint))
-    .flatMap((one) => one.gaps);
+export async function collectMembers(
+  connection: Connection,
+  deadline: Deadline,
+  { locals = [], hints = [], peerTls }: Leads = {},
+): Promise<CollectedMembers> {
+  const { endpoints } = connection;
+  const visits = new Map<string, Visit>();
+  const visit = (url: string): Visit => {
+    if (!visits.has(withoutScheme(url))) visits.set(withoutScheme(url), begin(url, connection, deadline));
+    return visits.get(withoutScheme(url))!;
+  };
+  for (const endpoint of endpoints) visit(endpoint);
+  const responded = new Set<string>();
+  const timers: NodeJS.Timeout[] = [];
+  const client = async (url: string): Promise<ClientAnswer> => {
+    const { seen, answer } = await visit(url).identity;
+    responded.add(seen.id);
+    // The survey asks in rounds, but the metrics of all members should cover the same seconds.
+    const visitOthers = (): void => {
+      for (const { id, clientUrls } of seen.memberList ?? [])
+        if (!responded.has(id)) clientUrls.forEach(visit);
+    };
+    timers.push(setTimeout(visitOthers, HEAD_START_MILLIS));
+    return await answer;
+  };
+  const given = [...locals, ...endpoints.map(memberAt)];
+  const peers = await surveyWith([...given, ...hints], {
+    client,
+    peer: (url) => askPeer(url, peerTls, deadline),
+  });
+  for (const timer of timers) clearTimeout(timer);
+  const views = await Promise.all([...visits.values()].map(({ view }) => view));
+  const survey = withoutWrongHints(peers, given);
+  const members = viewsOf(survey, views);
+  const gaps = members.flatMap(({ endpoint }) => visit(endpoint).gaps);
   const hashed = await withHashes(members, connection, deadline, gaps);
-  return { members: hashed, gaps: [...gaps, ...unreachableGaps(hashed)] };
+  return { members: hashed, survey, gaps: [...gaps, ...unreachableGaps(hashed)] };
+}
+
+/** A handshake with another certificate than a peer's would only leave a rejection in the member's log. */
+async function askPeer(
+  url: string,
+  peerTls: TlsOptions | undefined,
+  deadline: Deadline,
+): Promise<PeerAnswer> {
+  // With less time, silence would prove nothing.
+  const dialTimeoutMillis = Math.max(LATE_MILLIS, deadline.left(DIAL_MILLIS));
+  if (peerTls === undefined && !url.startsWith("http:")) return await dial(url, dialTimeoutMillis);
+  const timeoutMillis = Math.max(LATE_MILLIS, deadline.left(CALL_MILLIS));
+  return await askPeerPort(url, { options: { dialTimeoutMillis }, peerTls, timeoutMillis });
+}
+
+/** A silent node that no running member lists was a wrong hint, or has been removed since. */
+function withoutWrongHints(peers: readonly Peer[], given: readonly Listed[]): Peer[] {
+  const live = peers.flatMap(({ members, peerPort }) => members ?? peerPort?.members ?? []);
+  return peers.flatMap((peer) => {
+    if (live.length === 0 || peer.status !== undefined || live.some(({ id }) => id === peer.id)) return peer;
+    const isGiven = given.some(({ clientUrls }) => sharesUrl(clientUrls, peer.clientUrls));
+    // A local member whose settings have another peer URL than its entry.
+    const isListedElsewhere =
+      peer.name !== "default" && peer.name !== "" && live.some(({ name }) => name === peer.name);
+    return (isGiven || isUp(peer)) && !isListedElsewhere ? { ...peer, id: "" } : [];
+  });
+}
+
+/** One view for each node that has a client URL of its own, in the order in which they were asked. */
+function viewsOf(peers: readonly Peer[], views: readonly MemberView[]): MemberView[] {
+  const owners = new Map<MemberView, Peer>();
+  const at = (urls: readonly string[]): MemberView[] =>
+    views.filter(({ endpoint }) => urls.some((url) => withoutScheme(url) === withoutScheme(endpoint)));
+  const taken = at(peers.flatMap(({ endpoints = [] }) => endpoints));
+  for (const peer of peers.toSorted((a, b) => Number(a.id === "") - Number(b.id === ""))) {
+    // Several members may advertise one loopback URL, which then says nothing about those on other machines.
+    const isShared = (url: string): boolean =>
+      isLoopback(url) &&
+      peers.some((other) => other !== peer && other.id !== "" && sharesUrl(other.clientUrls, [url]));
+    const own = at(
+      peer.endpoints ?? [...peer.clientUrls.filter((url) => !isShared(url)), ...atPeerHost(peer)],
+    );
+    const free = own.filter(
+      (view) => !owners.has(view) && (peer.status !== undefined || !taken.includes(view)),
+    );
+    const view = free.find(({ reachable }) => reachable) ?? free[0];
+    if (view !== undefined) owners.set(view, peer);
+  }
+  return views.flatMap((view) => {
+    const peer = owners.get(view);
+    return peer === undefined ? [] : { ...view, id: view.id || peer.id, name: view.name || peer.name };
+  });
 }
 
 /** If a member list is known, findings report unreachable members. Otherwise only these gaps do. */
@@ -52,7 +157,7 @@ function unreachableGaps(members: readonly MemberView[]): Gap[] {
   if (members.some(({ memberList }) => memberList !== undefined)) return [];
   return members
     .filter(({ reachable }) => !reachable)
-    .map(({ endpoint, error = "" }) => ({ what: endpoint, why: error, advice: adviceFor(error) }));
+    .map(({ endpoint, error = "" }) => ({ what: endpoint, why: error, advice: adviceFor(failureOf(error)) }));
 }
 
 function begin(endpoint: string, connection: Connection, deadline: Deadline): Visit {
@@ -63,34 +168,37 @@ function begin(endpoint: string, connection: Connection, deadline: Deadline): Vi
   const dialled = withRetry(
     endpoint,
     deadline,
-    () => dial(endpoint, connection.tls, deadline.left(DIAL_MILLIS)),
+    () => dial(endpoint, deadline.left(DIAL_MILLIS), connection),
+    ({ failure }) => failure,
     ({ stalledAt }) => stalledAt === "tls" || (stalledAt === "tcp" && probe.isAnswered),
   );
-  const identity = dialled.then(({ error }): Identity | Promise<Identity> =>
-    error === undefined
+  const identity = dialled.then(({ isOpen, failure }) =>
+    failure === undefined
       ? withRetry(
           endpoint,
           deadline,
           () => calls.identity(),
-          (one) => one.error === NO_RESPONSE,
+          ({ seen }) => (seen.reachable ? undefined : failureOf(seen.error)),
         )
-      : { id: "", name: "", reachable: false, error },
+      : unanswered({ isOpen, failure }),
   );
   const view = async (): Promise<MemberView> => {
-    const { error, certificate } = await dialled;
+    const { failure: error, certificate: raw } = await dialled;
+    const certificate = raw && viewIfReadable(raw, endpoint);
     const pageGaps: Gap[] = [];
     // After a failed dial the pages are only a last resort, which gets no extension.
     const limit =
       error === undefined ? deadline : new Deadline(Math.min(deadline.left(), LAST_RESORT_MILLIS));
     const pages: Promise<Pages> | undefined =
       error === undefined || connection.metricsUrls.length > 0
-        ? new MemberPages(endpoint, connection, limit, pageGaps).read(identity.then(({ id }) => id))
+        ? new MemberPages(endpoint, connection, limit, pageGaps).read(identity.then(({ seen }) => seen.id))
         : undefined;
     const access = certificate && probeAccess(withoutScheme(endpoint), deadline.left(DIAL_MILLIS));
-    const known = await identity;
+    const { seen: known, answer } = await identity;
     probe.noteVersion(known.status?.version);
     const read = known.reachable ? await timedRequests(endpoint, connection, deadline, pages) : {};
     const alarms = known.status && (await calls.alarms());
+    await answer;
     calls.close();
     const [page, measured] = await Promise.all([pages, network]);
     // An unreachable member has no metrics either, which needs no further gap.
@@ -113,69 +221,29 @@ function begin(endpoint: string, connection: Connection, deadline: Deadline): Vi
  * Extends the deadline if a member whose machine is up responds late or not at all, and then tries once more. A
  * machine that is off gets no extension.
  */
-async function withRetry<T extends { readonly error?: string }>(
+async function withRetry<T>(
   endpoint: string,
   deadline: Deadline,
   attempt: () => Promise<T>,
-  isTimedOut: (result: T) => boolean,
+  failureIn: (result: T) => Failure | undefined,
+  isLate = ({ kind }: Failure): boolean => kind === "silent",
 ): Promise<T> {
   const began = performance.now();
   const result = await attempt();
+  const failure = failureIn(result);
   const why = `${withoutScheme(endpoint)} accepts connections, but responds late`;
-  if (isTimedOut(result)) return deadline.extend(why) ? await attempt() : result;
-  if (performance.now() - began > LATE_MILLIS && result.error === undefined) deadline.extend(why);
+  if (failure !== undefined) return isLate(failure) && deadline.extend(why) ? await attempt() : result;
+  if (performance.now() - began > LATE_MILLIS) deadline.extend(why);
   return result;
 }
 
-/** Client URLs in the member lists that are not among the endpoints. */
-async function unnamedEndpoints(named: readonly Visit[]): Promise<string[]> {
-  const known = await identities(named);
-  const ids = new Set(known.map(({ id }) => id));
-  const missing = new Map<string, string>();
-  for (const { memberList = [] } of known)
-    for (const { id, clientUrls } of memberList) {
-      const isNamed = clientUrls.some((url) => named.some(({ endpoint }) => sameEndpoint(url, endpoint)));
-      if (!ids.has(id) && !isNamed && clientUrls[0] !== undefined) missing.set(id, clientUrls[0]);
-    }
-  return [...missing.values()];
-}
-
-/**
- * The identities of all endpoints, or of those that answer shortly after the first one with a member list.
- */
-function identities(named: readonly Visit[]): Promise<readonly Identity[]> {
-  const known: Identity[] = [];
-  return new Promise((resolve) => {
-    for (const { identity } of named)
-      void identity.then((one) => {
-        known.push(one);
-        if (known.length === named.length) resolve(known);
-        else if (one.memberList !== undefined) setTimeout(() => resolve([...known]), IDENTITY_TIMEOUT_MILLIS);
-      });
-  });
-}
-
-/** Merges endpoints of the same member. An unreachable endpoint gets its name from the member list. */
-function distinct(views: readonly MemberView[]): MemberView[] {
-  const list = views.flatMap(({ memberList }) => memberList ?? []);
-  const seen = new Map<string, Set<string>>();
-  return views.flatMap((view) => {
-    const listedAs = list.find(({ id, clientUrls }) =>
-      view.id === "" ? clientUrls.some((url) => sameEndpoint(url, view.endpoint)) : id === view.id,
-    );
-    const id = view.id === "" ? (listedAs?.id ?? "") : view.id;
-    // Servers that were restored separately have one id, but each has published its own client URLs.
-    const published = view.memberList?.find((member) => member.id === id)?.clientUrls.join();
-    const known = seen.get(id) ?? new Set();
-    const isTwin = published !== undefined && known.size > 0 && !known.has(published);
-    if (id !== "" && seen.has(id) && !isTwin) return [];
-    seen.set(id, published === undefined ? known : known.add(published));
-    return [{ ...view, id, name: view.name === "" ? (listedAs?.name ?? "") : view.name }];
-  });
-}
-
-function sameEndpoint(a: string, b: string): boolean {
-  return withoutScheme(a) === withoutScheme(b);
+/** A malformed certificate is reported by the connection's error. */
+function viewIfReadable(raw: Buffer, endpoint: string): CertificateView | undefined {
+  try {
+    return certificateView(raw, endpoint);
+  } catch {
+    return undefined;
+  }
 }
 
 /**

@@ -9,10 +9,11 @@ import { networkInterfaces } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { httpGet, responseTo } from "../../../client/transport/http-get.ts";
 import { connectSecurely, type TlsOptions } from "../../../client/transport/secure-context.ts";
+import { dial } from "../../host/cluster/dial.ts";
+import { failureOf } from "../../host/cluster/failure.ts";
 import { afterPolling } from "../../host/path-probe.ts";
 import { hostOf, isLoopback, portOf } from "../addresses.ts";
 import type { NetworkView } from "../observation.ts";
-import { dial } from "./dial.ts";
 
 /** 150 connections reveal a loss of 2 %. A member that logs each one only gets that many after a first loss. */
 const QUICK = { connections: 30, apartMillis: 80 } as const;
@@ -155,7 +156,7 @@ export class NetworkProbe {
     const url = `${this.#url}/metrics`;
     const hangs = async (millis: number): Promise<boolean> => {
       const answer = await httpGet(url, millis, this.#tls);
-      return !answer.ok && answer.error.startsWith("no response");
+      return !answer.ok && failureOf(answer.error).kind === "silent";
     };
     if (!(await hangs(PROBE_MILLIS)) || !this.isAnswered) return false;
     const call = this.#isSecure
@@ -164,16 +165,16 @@ export class NetworkProbe {
           createConnection: () => connectSecurely(new URL(url), this.#tls),
         })
       : httpRequest(url, { method: "HEAD", agent: false });
-    const [again, head, { stalledAt }, isPrompt] = await Promise.all([
+    const [again, head, { failure }, isPrompt] = await Promise.all([
       hangs(2 * PROBE_MILLIS),
       responseTo(call, PROBE_MILLIS, LARGE_BYTES).catch(() => undefined),
-      dial(this.#url, this.#tls, PROBE_MILLIS),
+      dial(this.#url, PROBE_MILLIS, { tls: this.#tls }),
       this.#isPrompt(),
     ]);
     // A large response takes several round trips.
     const isNear = this.#fastestMillis < PROBE_MILLIS / 12;
     const isSmallFast = head !== undefined && head.millis < PROBE_MILLIS / 2;
-    return again && isNear && (isSmallFast || (isPrompt && stalledAt === "tls"));
+    return again && isNear && (isSmallFast || (isPrompt && failure?.stalledAt === "tls"));
   }
 
   /** The member's process reacts at once to small probes, several times in a row. */

@@ -6,10 +6,10 @@ import { createServer } from "node:net";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { listenOnLoopback } from "../../../node/testing/listen.ts";
+import { dial } from "../../host/cluster/dial.ts";
 import { reachStep } from "../advice/network-steps.ts";
 import { healthy, withMember } from "../testing/observe.ts";
 import { Deadline } from "./deadline.ts";
-import { dial } from "./dial.ts";
 import { networkView } from "./network-probe.ts";
 import { peerConnections } from "./peer-connections.ts";
 import { adviceFor } from "./why.ts";
@@ -63,9 +63,9 @@ test("a stalled handshake is not a certificate problem, and the printed test see
   const server = createServer((socket) => socket.on("error", () => {}).resume());
   t.after(() => server.close());
   const url = `https://127.0.0.1:${await listenOnLoopback(server)}`;
-  const { stalledAt, error = "" } = await dial(url, {}, 20);
-  assert.equal(stalledAt, "tls");
-  assert.doesNotMatch(error + adviceFor(error), /cert/);
+  const { failure } = await dial(url, 20, { tls: {} });
+  assert.equal(failure?.stalledAt, "tls");
+  assert.doesNotMatch(failure.text + adviceFor(failure), /cert/);
 
   const printed = async (peerUrl: string): Promise<string> => {
     const memberList = healthy().members[0]!.memberList!.map((one) => ({ ...one, peerUrls: [peerUrl] }));

@@ -25,11 +25,11 @@ import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from 
 import { certificateView } from "./certificate.ts";
 import type { Deadline } from "./deadline.ts";
 import { directoryView } from "./directory.ts";
+import type { Stored } from "./hints.ts";
 import { known } from "./known.ts";
 import { type LocalMember, localMembers, viewOf } from "./local-members.ts";
 import { supervisorOf } from "./local-target.ts";
 import { apiServerLogLines, logLines, podKillLines } from "./member-log.ts";
-import type { Stored } from "./peers.ts";
 import { findSnapshots } from "./snapshots.ts";
 import { containerOf } from "./static-pods.ts";
 import { gapOf } from "./why.ts";
@@ -90,6 +90,11 @@ export class Nodes {
       group: member.pid === undefined ? undefined : controlGroup(member.pid),
       run: member.pid === undefined ? undefined : runTime(member.pid),
     }));
+  }
+
+  /** The local members at these endpoints, as far as their settings describe them. */
+  async at(endpoints: readonly string[]): Promise<Stored[]> {
+    return (await this.#candidates).filter(({ flags }) => isAt(flags, endpoints));
   }
 
   /** The local members of the cluster, with the directories of those that do not answer. This can take long. */
@@ -189,11 +194,14 @@ export class Nodes {
       memberName: name,
       dataDirectory: shown.dataDirectory,
       flags,
+      nextFlags: member.nextFlags,
       distribution: member.distribution,
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
       supervisor: supervisorOf(member),
       directory: member.directory,
-      obstacles: attempt("settings", () => startBlockersOf(member, shown.dataDirectory, root)),
+      obstacles: attempt("settings", () =>
+        startBlockersOf({ ...member, flags: member.nextFlags ?? flags }, shown.dataDirectory, root),
+      ),
       isRunning: pid !== undefined,
       hasData: hasData(directory),
       filesystem: attempt("file system", () => filesystemView(directory, root)),

@@ -108,16 +108,31 @@ function peerPaths(
   const { voters, learners } = cluster(observation);
   const listed = voters.length > 0 ? [...voters, ...learners] : (directory?.members ?? []);
   if (listed.length < 2) return [];
-  const cert = flags["peer-client-cert-file"] || flags["peer-cert-file"];
-  const key = flags["peer-client-key-file"] || flags["peer-key-file"];
+  const files = peerFiles(flags);
   // With --peer-auto-tls, members do not verify each other.
-  const own = cert
-    ? read(from, { ca: flags["peer-trusted-ca-file"], cert, key })
-    : { tls: { insecureSkipVerify: true } };
+  const own = files.cert ? read(from, files) : { tls: { insecureSkipVerify: true } };
   if (own === undefined) return [];
   return listed.flatMap(({ id, name, peerUrls }) =>
     peerUrls.map((url): Path => ({ kind: "peer", from, to: name || id, url, ...own })),
   );
+}
+
+function peerFiles(flags: NodeView["flags"]): Files {
+  return {
+    ca: flags["peer-trusted-ca-file"],
+    cert: flags["peer-client-cert-file"] || flags["peer-cert-file"],
+    key: flags["peer-client-key-file"] || flags["peer-key-file"],
+  };
+}
+
+/** Undefined if the member has no peer certificate, or if it cannot be read, which `withPaths` reports. */
+export function peerTlsOf(flags: NodeView["flags"], root = ""): TlsOptions | undefined {
+  const files = peerFiles(flags);
+  try {
+    return files.cert ? credentials(files, root).tls : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function apiServerPaths(

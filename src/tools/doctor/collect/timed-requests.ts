@@ -1,6 +1,5 @@
 // Sends timed requests to one member while its metrics are read. They only read, and never a value.
 import { setTimeout as pause } from "node:timers/promises";
-import { RpcError } from "../../../client/errors.ts";
 import { ZERO_BYTE } from "../../../client/keys.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import type { CallOptions } from "../../../client/transport/rpc.ts";
@@ -10,7 +9,7 @@ import type { Connection } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
 import { known } from "./known.ts";
 import { CALL_MILLIS } from "./member-calls.ts";
-import { isRefusal, whyText } from "./why.ts";
+import { causeOf } from "./why.ts";
 
 /** No key has this name. A linearizable read of it still needs the leader. */
 const ABSENT_KEY = `\0${DOCTOR_KEY}`;
@@ -111,8 +110,13 @@ class RequestTimer {
       await request({ timeoutMillis: Math.max(timeoutMillis, TIMEOUT_MILLIS_MIN) }).catch(
         (error: unknown) => {
           // A member asks the leader before it refuses a read, so the time counts.
-          if (isRefusal(error)) this.wantsUser = true;
-          else failures.push(failureOf(error));
+          const { kind, text } = causeOf(error);
+          if (kind === "login") this.wantsUser = true;
+          else
+            failures.push({
+              kind: kind === "reset" ? "refused" : kind === "refused" || kind === "silent" ? kind : "error",
+              text,
+            });
         },
       );
       millis.push(tenths(performance.now() - started));
@@ -126,13 +130,6 @@ class RequestTimer {
     await pause(millis);
     this.#delays.push(Math.max(0, performance.now() - due));
   }
-}
-
-function failureOf(error: unknown): RequestFailure {
-  const text = whyText(error);
-  if (/ECONNREFUSED|ECONNRESET|connection re(fused|set)/.test(text)) return { kind: "refused", text };
-  const isSilent = error instanceof RpcError && /deadline exceeded|timed out/.test(error.message);
-  return { kind: isSilent ? "silent" : "error", text };
 }
 
 function tenths(millis: number): number {

@@ -1,10 +1,15 @@
 // Functions for many findings: voters, learners, reachable members and the leader, and etcdctl commands that
 // reach the cluster.
-import type { ListedMember, MemberView, Observation } from "../observation.ts";
+
+import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { type Failure, failureOf } from "../../host/cluster/failure.ts";
+import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
+import { votersOf } from "../../host/cluster/rules.ts";
+import type { MemberView, Observation } from "../observation.ts";
 
 export type ClusterFacts = {
-  readonly voters: readonly ListedMember[];
-  readonly learners: readonly ListedMember[];
+  readonly voters: readonly Listed[];
+  readonly learners: readonly Listed[];
   /** Voters that answer. */
   readonly up: readonly MemberView[];
   readonly quorum: number;
@@ -15,14 +20,14 @@ export type ClusterFacts = {
 
 export function cluster({ members }: Observation): ClusterFacts {
   const list = commonList(members.map(({ memberList }) => memberList ?? []));
-  const voters = list.filter(({ isLearner }) => !isLearner);
+  const voters = votersOf(list);
   const up = members.filter(({ id, reachable }) => reachable && voters.some((voter) => voter.id === id));
   const leaderId = up.map(({ status }) => status?.leader ?? "0").find((id) => id !== "0");
   return {
     voters,
     learners: list.filter(({ isLearner }) => isLearner),
     up,
-    quorum: Math.floor(voters.length / 2) + 1,
+    quorum: quorumOf(voters.length),
     leaderless: up.length > 0 && leaderId === undefined,
     leader: up.find(({ id }) => id === leaderId),
   };
@@ -32,26 +37,49 @@ export function cluster({ members }: Observation): ClusterFacts {
  * The list that most members have, and the longest of several. A removed member that still runs keeps the list of
  * its last day.
  */
-function commonList(lists: readonly (readonly ListedMember[])[]): readonly ListedMember[] {
-  const idsOf = (list: readonly ListedMember[]): string => list.map(({ id }) => id).join();
-  const votes = (list: readonly ListedMember[]): number =>
+function commonList(lists: readonly (readonly Listed[])[]): readonly Listed[] {
+  const idsOf = (list: readonly Listed[]): string => list.map(({ id }) => id).join();
+  const votes = (list: readonly Listed[]): number =>
     lists.filter((other) => idsOf(other) === idsOf(list)).length;
   return lists
     .filter(({ length }) => length > 0)
-    .reduce<readonly ListedMember[]>((best, list) => {
+    .reduce<readonly Listed[]>((best, list) => {
       const more = best.length === 0 ? 1 : votes(list) - votes(best);
       return more > 0 || (more === 0 && list.length > best.length) ? list : best;
     }, []);
 }
 
 /** The server that runs at a listed member's peer URL under another id, as after a wipe or a separate restore. */
-export function standInOf({ members }: Observation, { id, peerUrls }: ListedMember): MemberView | undefined {
+export function standInOf({ members }: Observation, { id, peerUrls }: Listed): MemberView | undefined {
   return members.find(
     (view) =>
       view.id !== id &&
-      view.memberList?.some(
-        (one) => one.id === view.id && one.peerUrls.some((url) => peerUrls.includes(url)),
-      ),
+      view.memberList?.some((one) => one.id === view.id && sharesUrl(one.peerUrls, peerUrls)),
+  );
+}
+
+/** Why the member did not respond at its endpoint. */
+export function failureAt(view: MemberView | undefined): Failure | undefined {
+  return view?.error === undefined ? undefined : failureOf(view.error);
+}
+
+/** Nothing listens at the member's endpoint. A proxy in front of such a port accepts the connection, and resets it. */
+export function isPortClosed(view: MemberView | undefined): boolean {
+  const kind = failureAt(view)?.kind;
+  return kind === "refused" || kind === "reset";
+}
+
+/** The survey's entry for the node with these peer URLs. */
+export function peerAt({ survey }: Observation, peerUrls: readonly string[]): Peer | undefined {
+  return survey?.find((peer) => sharesUrl(peer.peerUrls, peerUrls));
+}
+
+/** The node's process was seen at its peer port. A port that a proxy keeps open is no proof. */
+export function runsAtPeerPort(peer: Peer | undefined): boolean {
+  const { members, isOpen = false } = peer?.peerPort ?? {};
+  return (
+    members !== undefined ||
+    (isOpen && peer?.failure?.kind === "refused" && peer.peerPort?.failure?.kind !== "reset")
   );
 }
 

@@ -1,7 +1,7 @@
 // What the doctor's probes and the kernel say about the network to each member, and which machine is at fault.
 import { hostOf } from "../addresses.ts";
 import type { MemberView, Observation, PeerConnections } from "../observation.ts";
-import { cluster, nameOf } from "./cluster-facts.ts";
+import { cluster, failureAt, nameOf } from "./cluster-facts.ts";
 
 /** A few retransmissions happen on every network. */
 const LOSS = { connects: 3, segments: 8, share: 0.015 } as const;
@@ -109,7 +109,7 @@ export function isIsolated(observation: Observation): boolean {
 /** The member with this id is silent, but the path to it is bad, so that does not show that it is down or hangs. */
 export function isBehindBadPath(observation: Observation, id: string): boolean {
   const member = observation.members.find((one) => one.id === id);
-  if (member === undefined || member.reachable || /refused/i.test(member.error ?? "")) return false;
+  if (member === undefined || member.reachable || failureAt(member)?.kind === "refused") return false;
   return (
     member.network?.largeLost !== undefined || lossTo(observation, member) > 0 || isIsolated(observation)
   );

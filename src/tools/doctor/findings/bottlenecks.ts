@@ -1,4 +1,5 @@
 // Why a member that works is slow, apart from its disk and its network: too little CPU, or clients that ask too much.
+import { failureOf } from "../../host/cluster/failure.ts";
 import { logStep, showMetric } from "../advice/member-commands.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../evidence.ts";
 import { nameOf } from "../facts/cluster-facts.ts";
@@ -148,7 +149,7 @@ function stalledButAlive(observation: Observation, member: MemberView): Shortage
       sum + (increase(metrics, "etcd_network_peer_received_bytes_total", { From: id }) ?? 0),
     0,
   );
-  if (!isPathGood || !/handshake stalled/.test(error) || received === 0) return [];
+  if (!isPathGood || failureOf(error).stalledAt !== "tls" || received === 0) return [];
   return [
     {
       severity: "critical",

@@ -11,7 +11,7 @@ import { type Action, type Copy, plan } from "./plan.ts";
 import { recoverySteps } from "./recovery-steps.ts";
 
 type Disk = { cluster: string; revision: number; voters: string[]; isDamaged?: boolean };
-type Box = { name: string; runs: boolean; isHidden: boolean; disk: Disk | undefined };
+type Box = { name: string; runs: boolean; isHidden: boolean; isCutOff: boolean; disk: Disk | undefined };
 
 const [NEWEST, BEHIND, BACKUP] = [30, 20, 10];
 /** A machine that is not seen (?) can be in any state, also running behind a broken network. */
@@ -24,7 +24,7 @@ function multisets(size: number, from = 0): string[][] {
   );
 }
 
-function worldOf(states: readonly string[]): Box[] {
+function worldOf(states: readonly string[], areCutOff = false): Box[] {
   const voters = states.map((_, at) => `m${at}`);
   return states.map((text, at) => {
     const state = text.replace("?", "");
@@ -36,7 +36,14 @@ function worldOf(states: readonly string[]): Box[] {
     };
     const disk = state === "foreign" ? { cluster: "other", revision: 1, voters } : own;
     const runs = state === "well" || state === "foreign";
-    return { name: voters[at]!, runs, isHidden: text !== state, disk: state === "wiped" ? undefined : disk };
+    const isHidden = text !== state;
+    return {
+      name: voters[at]!,
+      runs,
+      isHidden,
+      isCutOff: isHidden && areCutOff,
+      disk: state === "wiped" ? undefined : disk,
+    };
   });
 }
 
@@ -56,7 +63,7 @@ function sight(world: readonly Box[], here: Box | undefined): Copy[] {
   return world.map((box): Copy => {
     const { name, runs, disk } = box;
     if (box.isHidden || (!runs && here !== undefined && box !== here))
-      return { name, state: "unseen", condition: "unreadable" };
+      return { name, state: "unseen", condition: "unreadable", reach: box.isCutOff ? "cut-off" : undefined };
     if (disk === undefined) return { name, state: "wiped", condition: "empty" };
     const { cluster, voters, isDamaged } = disk;
     const running = writes(reached, box) ? "serving" : "waiting";
@@ -80,6 +87,19 @@ function apply(world: Box[], action: Action): boolean {
     for (const one of world) if (one.disk?.cluster === via.disk!.cluster) one.disk!.voters = voters;
   };
   assert.ok(!("loss" in action && action.loss?.isAccepted), "a loss is accepted for the operator");
+  // The commands refuse as the table of decision 301 says.
+  assert.ok(!box.isCutOff, "a command for a machine that cannot be reached");
+  const gone = ("gone" in action && action.gone) || [];
+  const reached = world.filter(({ isCutOff }) => !isCutOff);
+  const voters = (action.do === "join" ? named(action.via) : box).disk?.voters ?? [];
+  const isAccounted = world.every(
+    (one) => !one.isCutOff || gone.includes(one.name) || !voters.includes(one.name),
+  );
+  const completesQuorum =
+    !reached.some((one) => writes(reached, one)) &&
+    (reached.filter((one) => one.runs && one !== box).length + 1) * 2 > world.length;
+  if (action.do === "join" || action.do === "restore" || (action.do === "start" && completesQuorum))
+    assert.ok(isAccounted, "the command refuses because a voter is cut off");
   // biome-ignore lint/nursery/useExhaustiveSwitchCases: the actions without a node have returned above
   switch (action.do) {
     case "start":
@@ -128,8 +148,8 @@ function follow(world: Box[], actions: readonly Action[]): void {
   }
 }
 
-function run(states: readonly string[], at: number, hasBackup: boolean): void {
-  const world = worldOf(states);
+function run(states: readonly string[], at: number, hasBackup: boolean, areCutOff: boolean): void {
+  const world = worldOf(states, areCutOff);
   const whole = world.flatMap(({ disk }) =>
     disk?.cluster === "ours" && !disk.isDamaged ? [disk.revision] : [],
   );
@@ -137,7 +157,7 @@ function run(states: readonly string[], at: number, hasBackup: boolean): void {
   const backup = hasBackup ? { on: `m${at}`, path: "b.db", modified: "", revision: BACKUP } : undefined;
   follow(world, plan({ copies: sight(world, world[at]), backup }));
   // The operator brings the files of all machines.
-  for (const box of world) box.isHidden = false;
+  for (const box of world) Object.assign(box, { isHidden: false, isCutOff: false });
   follow(world, plan({ copies: sight(world, undefined), backup }));
   if (wanted === 0) return;
   for (const box of world) assert.ok(writes(world, box) && box.disk!.revision === wanted, "not recovered");
@@ -150,7 +170,9 @@ for (const size of [1, 2, 3, 5])
         for (const here of new Set(states.filter((state) => !state.startsWith("?"))))
           for (const hasBackup of [false, true])
             try {
-              run(states, states.indexOf(here), hasBackup);
+              run(states, states.indexOf(here), hasBackup, false);
+              if (!hasBackup && states.some((state) => state.startsWith("?")))
+                run(states, states.indexOf(here), false, true);
             } catch (cause) {
               throw new Error(`${states}, seen from ${here}, backup ${hasBackup}: ${cause}`, { cause });
             }
@@ -179,6 +201,16 @@ test("a member that was not seen is given up only when it is known to be gone", 
     [restores("unseen", "unseen"), restores("gone", "unseen"), restores("gone", "gone")],
     [false, false, true],
   );
+});
+
+test("beside a machine that is cut off, a start waits until it is known to be gone, and then names it", () => {
+  const world = worldOf(["well", "stopped", "?stopped"], true);
+  const copies = sight(world, undefined);
+  assert.deepEqual(plan({ copies }), [{ do: "look", names: ["m2"] }]);
+  const actions = plan({ copies: copies.with(2, { name: "m2", state: "gone", condition: "unreadable" }) });
+  assert.deepEqual(actions, [{ do: "start", on: "m1", gone: ["m2"] }]);
+  follow(world, actions);
+  assert.ok(writes(world, world[0]!));
 });
 
 /** Members a and b serve at this revision under their old ids. Member c is stopped at revision 32. */

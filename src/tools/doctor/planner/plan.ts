@@ -9,6 +9,8 @@ import type { Copy as Contents } from "../../host/copies/copy.ts";
 export type Copy = Contents & {
   /** The first three are intact; "waiting" runs without a leader. "gone" is known never to run again. */
   readonly state: "serving" | "waiting" | "stopped" | "damaged" | "wiped" | "unseen" | "gone";
+  /** Of an unseen copy: its member responds at its peer port, or its machine does not respond at all. */
+  readonly reach?: "runs" | "cut-off" | undefined;
   /** Equal for copies of one history. Two histories can have the same cluster id. */
   readonly history?: string | undefined;
   /** By this copy's own member list. */
@@ -36,19 +38,28 @@ export type Loss = { readonly text: string; readonly isAccepted: boolean };
 
 /** Actions run in order. Each checks the node and the cluster again before it changes anything. */
 export type Action =
-  | { readonly do: "start" | "stop"; readonly on: string }
+  | { readonly do: "stop"; readonly on: string }
+  /** The commands refuse beside a voter that is cut off, unless it is named as `gone` (decision 301). */
+  | { readonly do: "start"; readonly on: string; readonly gone: readonly string[] }
   | { readonly do: "remove"; readonly on: string; readonly member: string }
   /** `via` is a member that serves. */
-  | { readonly do: "join"; readonly on: string; readonly via: string; readonly loss?: Loss | undefined }
+  | {
+      readonly do: "join";
+      readonly on: string;
+      readonly via: string;
+      readonly loss?: Loss | undefined;
+      readonly gone?: readonly string[];
+    }
   /** Without a backup, from the node's own data. */
   | {
       readonly do: "restore";
       readonly on: string;
+      readonly gone: readonly string[];
       readonly backup?: Backup | undefined;
       readonly loss?: Loss | undefined;
     }
   /** These end a plan that lacks a fact or a decision. */
-  | { readonly do: "collect" | "offer-rebuild" | "find-backup"; readonly names: readonly string[] }
+  | { readonly do: "look" | "collect" | "offer-rebuild" | "find-backup"; readonly names: readonly string[] }
   | { readonly do: "choose"; readonly names: readonly string[]; readonly reasons: readonly string[] };
 
 /** The copies, sorted by their use to the history that is kept. */
@@ -89,7 +100,9 @@ export function planChange(situation: Situation, change: "remove" | "promote", m
     (one) => isServing(one) && one.name !== member && one.voters?.includes(one.name),
   )?.name;
   if (via === undefined) return plan(situation);
-  return [change === "remove" ? { do: "remove", on: via, member } : { do: "join", on: member, via }];
+  if (change === "remove") return [{ do: "remove", on: via, member }];
+  const look = lookAt(situation.copies.filter(({ name }) => name !== member));
+  return look.length > 0 ? look : [{ do: "join", on: member, via, gone: goneIn(situation) }];
 }
 
 /** Gives the present data a higher revision. */
@@ -101,7 +114,7 @@ export function planBump(situation: Situation): Action[] {
   const others = copies.filter((one) => one !== best && one.state !== "gone");
   // The source is the leader, and stops last, so that the others commit nothing without it.
   const joins = others.map(({ name }): Action => ({ do: "join", on: name, via: best.name }));
-  return [...each("stop", others), { do: "restore", on: best.name }, ...joins];
+  return [...stop(others), { do: "restore", on: best.name, gone: goneIn(situation) }, ...joins];
 }
 
 /** Leaves the decision to the operator, with what the best copy of each history would lose to the first. */
@@ -161,16 +174,17 @@ function repair({ whole, foreign, bad, unseen, voters }: Parts, situation: Situa
   const voting = whole.filter(({ name }) => voters.includes(name));
   const via = voting.find(isServing) ?? voting[0]!;
   if (keep === undefined && !bad.every((one) => yields(one, whole[0]!))) return [choose(copies)];
-  const restart = [...each("stop", foreign), ...each("start", [...inState("stopped", whole), ...unseen])];
+  const look = lookAt(unseen.filter(({ name }) => voters.includes(name)));
+  // Beside a serving cluster, its quorum speaks for a voter that is cut off.
+  if (look.length > 0 && !whole.some(isServing)) return [...stop(foreign), ...look];
+  const restart = [...stop(foreign), ...start([...whole, ...unseen], situation)];
+  if (look.length > 0) return [...restart, ...look];
   if (bad.length === 0) return [...restart, ...collect(unseen)];
   // etcd adds no member while another is down. `join` removes its own old entry.
   const down = [...bad.slice(1), ...inState("gone", copies)].filter(({ name }) => voters.includes(name));
   return [
     ...restart,
-    ...each(
-      "stop",
-      down.filter((one) => bad.includes(one) && !foreign.includes(one)),
-    ),
+    ...stop(down.filter((one) => bad.includes(one) && !foreign.includes(one))),
     ...down.map(({ name }): Action => ({ do: "remove", on: via.name, member: name })),
     ...join(bad, via.name, whole[0]!, situation),
   ];
@@ -182,8 +196,9 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
   // A member that was not seen may have the newest data, or be serving behind a broken network.
   if (unseen.length > 0) {
     if (own.length === 0 || !isQuorum([...whole, ...unseen], voters)) return askFor(unseen);
-    const restart = each("start", [...inState("stopped", whole), ...unseen]);
-    return [...each("stop", foreign), ...restart, ...askFor(unseen)];
+    const look = lookAt(unseen);
+    const restart = look.length > 0 ? look : start([...whole, ...unseen], situation);
+    return [...stop(foreign), ...restart, ...askFor(unseen)];
   }
   const usable = own.filter((one) => isWhole(one) || one.hasDatabase);
   const best = usable.find(({ name }) => name === keep) ?? usable[0];
@@ -191,12 +206,12 @@ function regainQuorum(parts: Parts, situation: Situation): Action[] {
   if (backup !== undefined && revisionOf(backup) > revisionOf(best) && (best === undefined || !keep)) {
     const stays: Contents = { name: backup.path, condition: "whole", revision: backup.revision };
     const host = present.find(({ name }) => name === backup.on);
-    const restore = { do: "restore", on: backup.on, backup } as const;
+    const restore = { do: "restore", on: backup.on, backup, gone: goneIn(situation) } as const;
     return refound({ ...restore, loss: host && lossOf(host, stays, situation) }, present, stays, situation);
   }
   if (best === undefined) return [{ do: "find-backup", names: names(copies) }];
   if (keep === undefined && !bad.every((one) => one === best || yields(one, best))) return [choose(copies)];
-  return refound({ do: "restore", on: best.name }, present, best, situation);
+  return refound({ do: "restore", on: best.name, gone: goneIn(situation) }, present, best, situation);
 }
 
 function refound(
@@ -206,7 +221,7 @@ function refound(
   situation: Situation,
 ): Action[] {
   const others = present.filter(({ name }) => name !== restore.on);
-  return [...each("stop", others), restore, ...join(others, restore.on, stays, situation)];
+  return [...stop(others), restore, ...join(others, restore.on, stays, situation)];
 }
 
 function join(copies: readonly Copy[], via: string, stays: Contents, situation: Situation): Action[] {
@@ -239,8 +254,24 @@ function collect(unseen: readonly Copy[]): Action[] {
   return unseen.length === 0 ? [] : [{ do: "collect", names: names(unseen) }];
 }
 
-function each(verb: "start" | "stop", copies: readonly Copy[]): Action[] {
-  return copies.map(({ name }) => ({ do: verb, on: name }));
+function lookAt(copies: readonly Copy[]): Action[] {
+  const cutOff = copies.filter(({ reach }) => reach === "cut-off");
+  return cutOff.length === 0 ? [] : [{ do: "look", names: names(cutOff) }];
+}
+
+/** Starts those that may be stopped, and can be reached. */
+function start(copies: readonly Copy[], situation: Situation): Action[] {
+  return copies
+    .filter(({ state, reach }) => state === "stopped" || (state === "unseen" && reach === undefined))
+    .map(({ name }) => ({ do: "start", on: name, gone: goneIn(situation) }));
+}
+
+function stop(copies: readonly Copy[]): Action[] {
+  return copies.map(({ name }) => ({ do: "stop", on: name }));
+}
+
+function goneIn({ copies }: Situation): string[] {
+  return names(inState("gone", copies));
 }
 
 function inState(wanted: Copy["state"], copies: readonly Copy[]): Copy[] {

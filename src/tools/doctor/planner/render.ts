@@ -1,6 +1,7 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
 import { shellQuote } from "../../../base/shell-quote.ts";
-import { cairnCommand, startStep, stopStep } from "../advice/member-commands.ts";
+import { publicUrl } from "../../host/cluster/peer.ts";
+import { cairnCommand, goneFlag, startStep, stopStep } from "../advice/member-commands.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import type { Action, Copy, Loss, Situation } from "./plan.ts";
@@ -36,8 +37,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   switch (action.do) {
     case "start":
       return known.state === "unseen"
-        ? startStep(observation, on, `start ${on}, if its machine is up: that loses nothing.`)
-        : startStep(observation, on);
+        ? startStep(observation, on, `start ${on}, if its machine is up: that loses nothing.`, action.gone)
+        : startStep(observation, on, undefined, action.gone);
     case "stop":
       return stopStep(observation, on);
     case "remove": {
@@ -46,32 +47,29 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       return step(`remove ${member} from the cluster.`, `member remove ${shellQuote(entry?.name || member)}`);
     }
     case "join": {
+      const words = `member join${goneFlag(action.gone)}`;
       const via = urlOf(observation, machine(action.via));
       if (known.state === "serving" && machine(on).view?.status?.isLearner && action.loss === undefined)
         return {
-          ...step(`promote ${on} to a voting member.`, "member join", undefined, via),
+          ...step(`promote ${on} to a voting member.`, words, undefined, via),
           destructive: false,
         };
       const text = `join ${on} as a new member, with the data of ${action.via}. Its old data is renamed, not deleted.`;
-      return step(text, "member join", action.loss, via);
+      return step(text, words, action.loss, via);
     }
     case "restore": {
       const { backup, loss } = action;
-      const gone = situation.copies.filter(({ state }) => state === "gone").map(({ name }) => name);
       const source =
         backup === undefined
           ? `the data of ${described(known)}`
           : `${backup.path} of ${backup.modified}, unless the data is only on a volume that is not mounted`;
       const database = `${machine(on).node?.dataDirectory}/member/snap/db`;
       const own = known.condition === "whole" ? "--from-member" : `${shellQuote(database)} --skip-hash-check`;
-      const words = [
-        `restore ${backup === undefined ? own : shellQuote(backup.path)}`,
-        ...(gone.length === 0 ? [] : [`--gone=${shellQuote(gone.join(","))}`]),
-      ];
+      const words = `restore ${backup === undefined ? own : shellQuote(backup.path)}${goneFlag(action.gone)}`;
       const { revision } = backup ?? known;
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
       const lost = known.state === "serving" && backup === undefined ? "" : ` ${later} are lost.`;
-      return step(`start a new cluster from ${source}.${lost}`, words.join(" "), loss);
+      return step(`start a new cluster from ${source}.${lost}`, words, loss);
     }
   }
 }
@@ -84,7 +82,7 @@ function lossText({ text, isAccepted }: Loss): string {
 
 /** The advertised URL, because the doctor's own endpoint may be a loopback address. */
 function urlOf({ target }: Observation, { listed, node, view }: Machine): string {
-  const advertised = listed.flatMap(({ clientUrls }) => clientUrls)[0];
+  const advertised = listed.flatMap((entry) => publicUrl(entry) ?? [])[0];
   return advertised ?? node?.flags["advertise-client-urls"] ?? view?.endpoint ?? target.endpoints.join(",");
 }
 
@@ -92,6 +90,12 @@ function question(action: Extract<Action, { names: unknown }>, { machines, situa
   const { names } = action;
   const fileOf = (name: string): string => `${name.replace(/[^\w.-]/g, "-")}.json.gz`;
   switch (action.do) {
+    case "look":
+      return [
+        {
+          text: `look at ${names.length === 1 ? "the machine" : "the machines"} of ${names.join(", ")} first: a member that cannot be reached may still serve clients. Repair the network or switch the machine on, and run the doctor again. If it stays off, run the doctor with \`--gone ${names.join(",")}\`.`,
+        },
+      ];
     case "collect": {
       const all = [...new Set([...names, ...machines.filter(({ node }) => node).map(({ name }) => name)])];
       return [

@@ -1,17 +1,19 @@
 // Reads the planner's input from an observation. Machines are told apart by their peer URLs, because a member that
 // was replaced has another id, and sometimes another name.
+
+import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
 import { compareCopies } from "../../host/copies/compare.ts";
-import { nameOf } from "../facts/cluster-facts.ts";
+import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
-import type { ListedMember, MemberView, NodeView, Observation } from "../observation.ts";
+import type { MemberView, NodeView, Observation } from "../observation.ts";
 import { type Backup, bestFirst, type Copy, type Situation } from "./plan.ts";
 
 export type Machine = {
   readonly name: string;
   readonly peerUrls: readonly string[];
   /** Its entries in all member lists. */
-  readonly listed: ListedMember[];
+  readonly listed: Listed[];
   view?: MemberView;
   node?: NodeView;
 };
@@ -21,9 +23,7 @@ export function machinesOf(observation: Observation): Machine[] {
   const at = (name: string, peerUrls: readonly string[]): Machine => {
     const namesake = machines.find((one) => one.name === name);
     const found =
-      peerUrls.length === 0
-        ? namesake
-        : machines.find((one) => one.peerUrls.some((url) => peerUrls.includes(url)));
+      peerUrls.length === 0 ? namesake : machines.find((one) => sharesUrl(one.peerUrls, peerUrls));
     if (found !== undefined) return found;
     machines.push({ name: namesake ? `${name}@${peerUrls[0]}` : name, peerUrls, listed: [] });
     return machines.at(-1)!;
@@ -62,18 +62,25 @@ export function situationOf(
 ): Situation {
   const { gone = [], keep } = observation.decided ?? {};
   const copies = withHistories(machines.map((machine) => copyOf(machine, machines))).map((copy, at): Copy => {
-    const { name, listed } = machines[at]!;
+    const { name, listed, peerUrls, view } = machines[at]!;
+    const peer = peerAt(observation, peerUrls);
     const hasNeverRun =
       listed.length > 0 &&
       listed.every((one) => one.name === "") &&
       machines.some(({ view }) => view?.memberList?.includes(listed[0]!));
     // A member that responds is not gone, whatever the operator says.
-    if (copy.state === "unseen" && (gone.includes(name) || hasNeverRun)) return { ...copy, state: "gone" };
+    const runs = runsAtPeerPort(peer);
+    if (copy.state === "unseen" && !runs && (gone.includes(name) || hasNeverRun))
+      return { ...copy, state: "gone" };
     const isUnusable = unusable.includes(name) && copy.state !== "wiped";
     // Files that read as intact are still better than an older backup.
     const hasDatabase =
       copy.hasDatabase || copy.state === "stopped" || (name === keep && copy.condition === "whole");
-    return isUnusable ? { ...copy, state: "damaged", hasDatabase } : copy;
+    if (isUnusable) return { ...copy, state: "damaged", hasDatabase };
+    if (copy.state !== "unseen") return copy;
+    // A firewall may hide the peer port from the doctor, and not from the members.
+    const isCutOff = peer?.state === "unreachable" && !isPortClosed(view);
+    return { ...copy, reach: runs ? "runs" : isCutOff ? "cut-off" : undefined };
   });
   return { copies, backup: newestBackup(machines), keep };
 }
@@ -99,7 +106,7 @@ function withHistories(copies: readonly Copy[]): Copy[] {
 }
 
 function copyOf({ name, view, node }: Machine, machines: readonly Machine[]): Copy {
-  const votersIn = (list: readonly ListedMember[] = []): string[] | undefined =>
+  const votersIn = (list: readonly Listed[] = []): string[] | undefined =>
     list.length === 0
       ? undefined
       : machines

@@ -1,5 +1,6 @@
 // The diagnosis as JSON, for programs. docs/doctor.md documents the format. Within one `format`, fields are
 // only added.
+import { nameOf } from "../../host/cluster/peer.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";
 import type { Problem } from "../ranking.ts";
@@ -8,7 +9,7 @@ export const REPORT_FORMAT = 1;
 
 export function jsonReport(
   { verdict, status, symptoms, problems, advisories, gaps, undecided, healthy }: Diagnosis,
-  { takenAt, target, extendedFor }: Observation,
+  { takenAt, target, extendedFor, survey = [] }: Observation,
 ): string {
   const report = {
     format: REPORT_FORMAT,
@@ -16,6 +17,12 @@ export function jsonReport(
     target: { kind: target.kind, foundBy: target.foundBy, endpoints: target.endpoints },
     verdict,
     status,
+    members: survey.map((peer) => ({
+      name: nameOf(peer),
+      id: peer.id,
+      state: peer.state,
+      why: peer.failure?.text,
+    })),
     symptoms: symptoms.map(({ kind, subject, summary, portions }) => ({ kind, subject, summary, portions })),
     findings: problems.map(plain),
     advisories: advisories.map(plain),

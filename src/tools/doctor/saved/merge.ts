@@ -1,5 +1,7 @@
 // Combines the observations of several nodes into one. A member that somebody has reached must never count as
 // stopped, unless its own node has seen it later.
+import { type Peer, sharesUrl } from "../../host/cluster/peer.ts";
+import { isUp } from "../../host/cluster/rules.ts";
 import { nodesOf } from "../facts/node-facts.ts";
 import type { Gap, MemberView, NodeView, Observation } from "../observation.ts";
 
@@ -31,9 +33,22 @@ export function merge(all: readonly Observation[]): Observation {
     ...Object.assign({}, ...oldestFirst),
     target: first.target,
     members,
+    survey: mergedSurvey(oldestFirst),
     ...(node === undefined ? {} : { node, otherNodes }),
     gaps: [...gaps.values(), ...apart(oldestFirst)],
   };
+}
+
+function mergedSurvey(oldestFirst: readonly Observation[]): Peer[] {
+  const peers: Peer[] = [];
+  for (const observation of oldestFirst)
+    for (const peer of (observation.survey ?? []).filter(({ peerUrls }) => peerUrls.length > 0)) {
+      const at = peers.findIndex(({ peerUrls }) => sharesUrl(peerUrls, peer.peerUrls));
+      const isOwn = nodesOf(observation).some(({ memberName }) => memberName === peer.name);
+      if (at < 0) peers.push(peer);
+      else if (isUp(peer) || isOwn || peers[at]!.state === "unreachable") peers[at] = peer;
+    }
+  return peers;
 }
 
 /** Another node's loopback address would lead a command to the wrong member. */

@@ -1,7 +1,7 @@
 // The symptoms of etcd's members: requests that fail or are slow, and members that disagree.
 import { compareHashes } from "../corrupt-member.ts";
 import { secondsText } from "../evidence.ts";
-import { cluster, nameOf } from "../facts/cluster-facts.ts";
+import { cluster, failureAt, nameOf } from "../facts/cluster-facts.ts";
 import { gauge, gaugeBefore, increase } from "../facts/metrics-view.ts";
 import { networkTime } from "../facts/network-time.ts";
 import { type Aspect, ETCD_PARTS } from "../finding.ts";
@@ -34,7 +34,7 @@ export function memberSymptoms(observation: Observation): Symptom[] {
 }
 
 function outage(member: MemberView): Symptom {
-  const isRefused = /refused|reset|UNREACH|ENOTFOUND|certificate/i.test(member.error!);
+  const isRefused = ["refused", "reset", "route", "name", "tls"].includes(failureAt(member)!.kind);
   return failed(member, `${nameOf(member)} does not respond: ${member.error}`, isRefused ? [] : ETCD_PARTS);
 }
 

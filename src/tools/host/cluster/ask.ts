@@ -1,5 +1,4 @@
 // Asks one port of a member who it is and which members it knows. It only reads, and never rejects because of a member.
-import { connect } from "node:net";
 import { parseBigJson } from "../../../base/go/json.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
@@ -8,7 +7,8 @@ import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import { memberFromJson } from "../../../storage/etcdfile/member-json.ts";
-import { bare } from "../settings/client-access.ts";
+import type { Member, StatusResponse } from "../../../wire/generated/etcdserverpb.ts";
+import { dial } from "./dial.ts";
 import { type Failure, failureOf } from "./failure.ts";
 import { type ClientAnswer, listed, type PeerAnswer } from "./peer.ts";
 
@@ -18,6 +18,12 @@ export type Access = {
   /** The member's own peer certificate. */
   readonly peerTls: TlsOptions | undefined;
   readonly timeoutMillis: number;
+};
+
+/** The calls that decide whether a member serves. */
+export type Calls = {
+  readonly status: () => Promise<StatusResponse>;
+  readonly members: (serializable: boolean) => Promise<{ readonly members: readonly Member[] }>;
 };
 
 const NO_LEADER: Failure = { kind: "error", text: "it has no leader" };
@@ -45,10 +51,21 @@ export function orProblem<T>(call: Promise<T>): Promise<T | RpcError> {
 }
 
 export async function askClientPort(url: string, access: Access): Promise<ClientAnswer> {
-  const failure = await dial(url, access);
+  const failure = await whyClosed(url, access);
   if (failure !== undefined) return { isOpen: false, failure };
+  const { timeoutMillis } = access;
+  return await withClient(access, url, (client) =>
+    askMember({
+      status: () => client.maintenance.status({ timeoutMillis }),
+      members: (serializable) => client.cluster.memberList({ timeoutMillis, serializable }),
+    }),
+  );
+}
+
+/** For a client port that accepts connections. */
+export async function askMember(calls: Calls): Promise<ClientAnswer> {
   const once = async (): Promise<ClientAnswer> => {
-    const answer = await orProblem(withClient(access, url, (client) => ask(client, access)));
+    const answer = await orProblem(ask(calls));
     return { isOpen: true, ...(answer instanceof RpcError ? { failure: failureOf(answer) } : answer) };
   };
   const first = await once();
@@ -56,8 +73,8 @@ export async function askClientPort(url: string, access: Access): Promise<Client
   return first.failure?.kind === "election" ? await once() : first;
 }
 
-async function ask(client: ServiceClient, { timeoutMillis }: Access): Promise<Omit<ClientAnswer, "isOpen">> {
-  const { header, leader, version, dbSize, isLearner } = await client.maintenance.status({ timeoutMillis });
+async function ask(calls: Calls): Promise<Omit<ClientAnswer, "isOpen">> {
+  const { header, leader, version, dbSize, isLearner } = await calls.status();
   const status = {
     memberId: hexId(header!.memberId),
     clusterId: hexId(header!.clusterId),
@@ -71,17 +88,17 @@ async function ask(client: ServiceClient, { timeoutMillis }: Access): Promise<Om
   if (isLearner) return { status, failure };
   if (failure === undefined) {
     // A linearizable member list proves a quorum and a current member. Unlike a read, it also works under an alarm.
-    const current = await orProblem(client.cluster.memberList({ timeoutMillis }));
+    const current = await orProblem(calls.members(false));
     if (!(current instanceof RpcError)) return { status, members: current.members.map(listed) };
     failure = { ...failureOf(current), text: current.message };
   }
-  const { members } = await client.cluster.memberList({ timeoutMillis, serializable: true });
+  const { members } = await calls.members(true);
   return { status, failure, members: members.map(listed) };
 }
 
 /** Asks as a joining member does. Every version responds with the list that it really uses. */
 export async function askPeerPort(url: string, access: Access): Promise<PeerAnswer> {
-  const failure = await dial(url, access);
+  const failure = await whyClosed(url, access);
   if (failure !== undefined) return { isOpen: false, failure };
   const page = await httpGet(`${url.replace(/\/$/, "")}/members`, access.timeoutMillis, access.peerTls);
   try {
@@ -95,21 +112,10 @@ export async function askPeerPort(url: string, access: Access): Promise<PeerAnsw
 }
 
 /** Resolves to undefined if the port accepts a connection. */
-function dial(url: string, { options, timeoutMillis }: Access): Promise<Failure | undefined> {
-  const [, host = "", port = "2379"] = /^\[?([^/\]]*?)\]?(?::(\d+))?$/.exec(bare(url)) ?? [];
-  const path = /^unixs?:(?:\/\/)?(.*)/.exec(url)?.[1];
-  const timeout = options.dialTimeoutMillis ?? timeoutMillis;
-  return new Promise((resolve) => {
-    const socket =
-      path === undefined ? connect({ host, port: Number(port) % 65536, timeout }) : connect({ path });
-    const end = (code?: string): void => {
-      socket.destroy();
-      resolve(code === undefined ? code : failureOf(code === "ECONNREFUSED" ? "connection refused" : code));
-    };
-    socket.on("connect", () => end());
-    socket.on("timeout", () => end("ETIMEDOUT"));
-    socket.on("error", (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
-  });
+async function whyClosed(url: string, { options, timeoutMillis }: Access): Promise<Failure | undefined> {
+  const address = /^unix|:\d+\/?$/.test(url) ? url : `${url.replace(/\/$/, "")}:2379`;
+  const { failure } = await dial(address, options.dialTimeoutMillis ?? timeoutMillis);
+  return failure?.kind === "refused" ? { ...failure, text: "connection refused" } : failure;
 }
 
 /** Reads a member's metrics; "" if it serves none. */

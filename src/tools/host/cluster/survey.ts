@@ -7,19 +7,34 @@ import { atPeerHost, type ClientAnswer, type Listed, type Peer, type PeerAnswer,
 /** A round asks the URLs that the last one has found. Three reach a member that only a listed member knows. */
 const ROUNDS_MAX = 4;
 
+/** How a survey asks one URL. Neither function may reject because of a member. */
+export type Prober = {
+  readonly client: (url: string) => Promise<ClientAnswer>;
+  readonly peer: (url: string) => Promise<PeerAnswer>;
+};
+
+function proberOf(access: Access): Prober {
+  return { client: (url) => askClientPort(url, access), peer: (url) => askPeerPort(url, access) };
+}
+
 /** Asks the `known` members, and those that they list. Returns one entry for each node. Never rejects because of a member. */
 export function survey(known: readonly Listed[], access: Access): Promise<Peer[]> {
-  return askAround(known, access, true);
+  return surveyWith(known, proberOf(access));
+}
+
+/** The same, for a caller with deadlines and retries of its own. */
+export function surveyWith(known: readonly Listed[], prober: Prober): Promise<Peer[]> {
+  return askAround(known, prober, true);
 }
 
 /** Asks one member only. A response of another member at its client URL does not count. */
 export async function probe(member: Listed, access: Access): Promise<Peer> {
   const { id, name, peerUrls, clientUrls, isLearner } = member;
-  const peers = await askAround([{ id, name, peerUrls, clientUrls, isLearner }], access, false);
+  const peers = await askAround([{ id, name, peerUrls, clientUrls, isLearner }], proberOf(access), false);
   return peers.find((peer) => sharesUrl(peer.peerUrls, peerUrls)) ?? peers[0]!;
 }
 
-async function askAround(known: readonly Listed[], access: Access, followsLists: boolean): Promise<Peer[]> {
+async function askAround(known: readonly Listed[], prober: Prober, followsLists: boolean): Promise<Peer[]> {
   const answers = { client: new Map<string, ClientAnswer>(), peer: new Map<string, PeerAnswer>() };
   let [entries, peers]: [readonly Listed[], Peer[]] = [known, []];
   for (let round = 0; round < ROUNDS_MAX; round++) {
@@ -31,11 +46,11 @@ async function askAround(known: readonly Listed[], access: Access, followsLists:
     );
     const clientUrls = [...open.flatMap(({ clientUrls }) => clientUrls), ...elsewhere.flatMap(atPeerHost)];
     const counts = await Promise.all([
-      askNew(clientUrls, answers.client, (url) => askClientPort(url, access)),
+      askNew(clientUrls, answers.client, prober.client),
       askNew(
         entries.flatMap(({ peerUrls }) => peerUrls),
         answers.peer,
-        (url) => askPeerPort(url, access),
+        prober.peer,
       ),
     ]);
     if (round > 0 && counts.every((count) => count === 0)) break;

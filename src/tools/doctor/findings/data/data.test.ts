@@ -239,6 +239,13 @@ const OTHERS: readonly FindingCase[] = [
     observation: withNode(WELL, { flags: { ...FLAGS, "strict-reconfig-check": "false" } }),
     says: "warning",
   },
+  {
+    finding: "data.unsafe-flags",
+    when: "with a flag that only the next start has",
+    observation: withNode(WELL, { flags: FLAGS, nextFlags: { ...FLAGS, "force-new-cluster": "true" } }),
+    says: "critical",
+    text: "has in its settings --force-new-cluster",
+  },
   { finding: "data.unsafe-flags", when: "without flags", observation: WELL, says: "missing" },
 ];
 

@@ -77,14 +77,27 @@ export const dataFindings: readonly Finding[] = [
     effect: "Acknowledged writes, or the cluster itself, can be lost.",
     check: ({ node }) => {
       if (node === undefined) return verdictOf(["no member's flags: run the doctor on a member's machine"]);
-      const { flags, memberName: name } = node;
+      const { flags, nextFlags = flags, memberName: name, settings } = node;
+      const [now, next] = [unsafeFlagsOf(flags), unsafeFlagsOf(nextFlags)];
+      const unsafe = new Set([...next, ...now]);
+      const has = (all: typeof now, flag: string): boolean => all.some((one) => one.flag === flag);
       return verdictOf(
-        unsafeFlagsOf(flags).map(({ flag, isOn, severity, why }) => ({
+        [...unsafe].map(({ flag, isOn, severity, why }) => ({
           severity,
           subject: name,
-          summary: `${name} runs with --${flag}${isOn ? "" : "=false"}: ${why}`,
+          summary: `${name} ${has(now, flag) ? "runs with" : "has in its settings"} --${flag}${isOn ? "" : "=false"}: ${why}`,
           evidence: [evidence(`--${flag}`, `${isOn}`, `${!isOn}`)],
-          fix: [{ text: `remove --${flag} from its flags, before anything restarts it.`, on: name }],
+          fix: [
+            has(next, flag)
+              ? {
+                  text: `remove --${flag} from ${settings?.path ?? "its flags"}, before anything restarts it.`,
+                  on: name,
+                }
+              : {
+                  text: `its settings no longer have --${flag}: make sure that its supervisor has read them, and restart ${name}.`,
+                  on: name,
+                },
+          ],
           verify: "cairn doctor   # without data.unsafe-flags",
         })),
       );

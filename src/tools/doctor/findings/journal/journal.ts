@@ -2,7 +2,7 @@
 import { RECOVER_STEPS } from "../../advice/journal-steps.ts";
 import { logStep, showMetric, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { bytesText, evidence, secondsText } from "../../evidence.ts";
-import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, isPortClosed, nameOf } from "../../facts/cluster-facts.ts";
 import {
   answers,
   durabilityOf,
@@ -418,9 +418,10 @@ function absentReplicas(observation: Observation): Occurrence[] {
   return [...names]
     .filter((name) => !answers(observation, name))
     .map((name) => {
-      const error = observation.members.find((view) => view.name === name)?.error ?? "no response";
+      const view = observation.members.find((one) => one.name === name);
+      const error = view?.error ?? "no response";
       const hasExited =
-        /refused|reset/i.test(error) || local.some((node) => node.memberName === name && !node.isRunning);
+        isPortClosed(view) || local.some((node) => node.memberName === name && !node.isRunning);
       return {
         severity: isServed ? "warning" : "critical",
         subject: name,

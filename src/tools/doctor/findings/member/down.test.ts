@@ -16,6 +16,18 @@ test("a member that refuses connections is started; a silent one is stopped only
   assert.equal(stop!.command, "cairn member stop --apply");
 });
 
+test("a member that responds at its peer port is not started, even if its client port refuses connections", () => {
+  const members = healthy().members[0]!.memberList!;
+  const failure = { kind: "refused", text: "connection refused" } as const;
+  const survey = [
+    { ...members[2]!, state: "waiting", failure, peerPort: { isOpen: true, members } },
+  ] as const;
+  const { summary, fix } = findingOf("member.down").check({ ...withDown(healthy(), "c"), survey })
+    .occurrences[0]!;
+  assert.equal(summary, "c runs, but its client port is closed");
+  assert.ok(!fix.some(({ command }) => command?.includes("member start")));
+});
+
 test("after the quorum is lost, a member that is down is not called the last spare", () => {
   const summary = (observation: Observation) =>
     findingOf("member.down").check(observation).occurrences[0]!.summary;

@@ -1,15 +1,23 @@
 // Findings about members whose cluster, id or addresses are not those that the other members know.
 import { shellQuote } from "../../../../base/shell-quote.ts";
+import type { Listed } from "../../../host/cluster/peer.ts";
 import { ownProcedure } from "../../../host/procedure/distributions.ts";
 import { withoutScheme } from "../../addresses.ts";
 import { cairnCommand } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf, standInOf } from "../../facts/cluster-facts.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
-import { isBlocked, isCertificateFault, NO_PATHS, pathEvidence, pathsOf } from "../../facts/path-facts.ts";
+import {
+  answers,
+  isBlocked,
+  isCertificateFault,
+  NO_PATHS,
+  pathEvidence,
+  pathsOf,
+} from "../../facts/path-facts.ts";
 import type { Evidence, Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import { type Judgement, logHit, memberHere, NO_LOG, NO_MEMBER, verdictOf } from "../../judge.ts";
-import type { ListedMember, MemberView, Observation } from "../../observation.ts";
+import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps, SEPARATE_CLUSTERS } from "../../planner/recovery-steps.ts";
 import { withList } from "./quorum.ts";
 
@@ -235,7 +243,7 @@ function differentLists(observation: Observation): Judgement[] {
   ];
 }
 
-function wrongAdvertised(observation: Observation, member: ListedMember, isSpread: boolean): Judgement {
+function wrongAdvertised(observation: Observation, member: Listed, isSpread: boolean): Judgement {
   const { id, name, clientUrls, peerUrls } = member;
   const otherAt = (url: string): string | undefined => {
     const other = observation.members.find(
@@ -248,7 +256,13 @@ function wrongAdvertised(observation: Observation, member: ListedMember, isSprea
   const listensOutside = nodeOf(observation, name)
     ?.flags["listen-client-urls"]?.split(",")
     .some((url) => url.startsWith("http") && !LOOPBACK.test(url) && !WILDCARD.test(url));
+  // The member has responded, but only at another URL of its own settings.
+  const isClosed = (url: string): boolean =>
+    nodeOf(observation, name)?.isRunning === true &&
+    answers(observation, name) &&
+    pathsOf(observation, "client").some((path) => path.url === url && path.failure?.layer === "port");
   const isUnusable = (url: string) =>
+    isClosed(url) ||
     WILDCARD.test(url) ||
     peerUrls.includes(url) ||
     (LOOPBACK.test(url) && (isSpread || listensOutside)) ||
@@ -257,7 +271,7 @@ function wrongAdvertised(observation: Observation, member: ListedMember, isSprea
   return {
     severity: "warning",
     subject: name || id,
-    summary: `${name} advertises ${clientUrls.map((url) => (otherAt(url) ? `${url}, where ${otherAt(url)} answers` : url)).join(", ")}`,
+    summary: `${name} advertises ${clientUrls.map((url) => (otherAt(url) ? `${url}, where ${otherAt(url)} answers` : isClosed(url) ? `${url}, where nothing listens` : url)).join(", ")}`,
     evidence: [
       evidence("advertised client URLs", clientUrls.join(", "), "an address that other machines reach"),
     ],

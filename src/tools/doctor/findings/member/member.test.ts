@@ -1,6 +1,8 @@
 // Goal: findings about quorum and membership report their faults, and nothing else. Method: a table of small
 // observations.
-import type { ListedMember, Observation } from "../../observation.ts";
+
+import type { Listed } from "../../../host/cluster/peer.ts";
+import type { Observation } from "../../observation.ts";
 import { type FindingCase, testFindings } from "../../testing/finding-cases.ts";
 import {
   healthy,
@@ -19,11 +21,11 @@ const LIST = WELL.members[0]!.memberList!;
 const NOBODY = withDown(WELL, "all");
 const TIMED_OUT = withMember(NOBODY, "all", { error: "context deadline exceeded" });
 
-function withList(list: readonly ListedMember[], observation: Observation = WELL): Observation {
+function withList(list: readonly Listed[], observation: Observation = WELL): Observation {
   return withMember(observation, "all", { memberList: list });
 }
 
-const cAs = (changes: Partial<ListedMember>): readonly ListedMember[] =>
+const cAs = (changes: Partial<Listed>): readonly Listed[] =>
   LIST.map((member) => (member.name === "c" ? { ...member, ...changes } : member));
 const LEARNER = withList(cAs({ isLearner: true }));
 const young = (observation: Observation): Observation =>

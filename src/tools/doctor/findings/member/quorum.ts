@@ -1,13 +1,25 @@
 // Findings about the quorum and the fault tolerance: members that are down, have not started or have no vote.
+
+import type { Listed } from "../../../host/cluster/peer.ts";
 import { logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence, percentText } from "../../evidence.ts";
-import { type ClusterFacts, cluster, etcdctl, nameOf, standInOf } from "../../facts/cluster-facts.ts";
+import {
+  type ClusterFacts,
+  cluster,
+  etcdctl,
+  failureAt,
+  isPortClosed,
+  nameOf,
+  peerAt,
+  runsAtPeerPort,
+  standInOf,
+} from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
 import { hasLostData } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import { inLog, type Judgement, uptimeSeconds, verdictOf } from "../../judge.ts";
-import type { ListedMember, MemberView, Observation } from "../../observation.ts";
+import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const NO_LIST = "no member returned the member list";
@@ -265,8 +277,14 @@ function quorumLost(observation: Observation): Verdict {
   if (voters.length === 0) return verdictOf([withoutLeader(observation) ?? allRefuse(observation)]);
   // An election takes a second or two, and the metrics are read some seconds after the status.
   const hasLeader = !leaderless || up.some(({ metrics }) => gauge(metrics, "etcd_server_has_leader") === 1);
-  // Members that only the network hides from the doctor need no recovery.
-  const running = up.length + voters.filter(({ id }) => isBehindBadPath(observation, id)).length;
+  // Members that only the network or a closed client port hides from the doctor need no recovery.
+  const hasQuorum = up.some(
+    ({ readMillis, readError }) => readMillis !== undefined && readError === undefined,
+  );
+  const isHidden = ({ id, peerUrls }: Listed): boolean =>
+    isBehindBadPath(observation, id) ||
+    (hasQuorum && !up.some((view) => view.id === id) && runsAtPeerPort(peerAt(observation, peerUrls)));
+  const running = up.length + voters.filter(isHidden).length;
   if (running >= quorum && (hasLeader || up.length < quorum)) return verdictOf([]);
   const down = downVoters(facts);
   const lost = down.filter((name) => hasLostData(observation, name));
@@ -328,7 +346,8 @@ function allRefuse(observation: Observation): Judgement {
   const { members } = observation;
   if (
     members.length < 2 ||
-    !members.every(({ error = "" }) => /ECONNREFUSED|connection refused/i.test(error))
+    !members.every((view) => failureAt(view)?.kind === "refused") ||
+    observation.survey?.some(runsAtPeerPort)
   )
     return NO_LIST;
   return {
@@ -343,11 +362,32 @@ function allRefuse(observation: Observation): Judgement {
 
 function memberDown(
   observation: Observation,
-  { id, name, clientUrls, isLearner }: ListedMember,
+  { id, name, clientUrls, peerUrls, isLearner }: Listed,
   { up, quorum }: ClusterFacts,
 ): Occurrence {
   const view = observation.members.find((one) => one.id === id);
-  const error = view?.error ?? "no answer";
+  const peer = peerAt(observation, peerUrls);
+  const error = view?.error ?? peer?.failure?.text ?? "no answer";
+  const isClosed = view === undefined ? peer?.failure?.kind === "refused" : isPortClosed(view);
+  if (isClosed && runsAtPeerPort(peer))
+    return {
+      severity: "warning",
+      subject: name,
+      summary: `${name} runs, but its client port is closed`,
+      evidence: [
+        evidence(clientUrls.join(", "), error),
+        evidence(peerUrls.join(", "), "accepts connections"),
+      ],
+      against: ["a member that is starting opens its peer port first"],
+      fix: [
+        {
+          text: `check that --listen-client-urls of ${name} covers ${clientUrls.join(", ")}, and that no firewall rejects connections there.`,
+          on: name,
+        },
+        logStep(observation, name),
+      ],
+      verify: etcdctl(observation, STATUS),
+    };
   // A member that serves metrics but no requests runs, and is overloaded.
   const isBusy = view?.metrics !== undefined;
   const [cutOff, connected] = [0, 1].map((active) =>
@@ -358,7 +398,7 @@ function memberDown(
   );
   // After a refused connection no process listens. Without a response the process may hang, so that a start has no
   // effect. But behind a partition it may be healthy, and part of the quorum.
-  const restart = /refused|reset/i.test(error)
+  const restart = isClosed
     ? [startStep(observation, name)]
     : [
         {
