@@ -1,5 +1,5 @@
 // Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.4 and its tools,
-// etcd 3.6.17, 3.5.21 and 3.5.16, kube-apiserver with kubectl, kine, kwok, crictl, h2spec, and our own Go programs. A
+// etcd 3.6.17, five of 3.5, kube-apiserver with kubectl, kine, kwok, crictl, h2spec, and our own Go programs. A
 // program is rebuilt only when its stamp, a hash of its sources, has changed.
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -31,37 +31,29 @@ interface Peer {
   readonly buildTags?: string;
 }
 
+function oldEtcd(pinned: string): Peer {
+  return {
+    module: `interop/pinned/${pinned}`,
+    package: "go.etcd.io/etcd/server/v3",
+    coldSeconds: 60,
+    rare: true,
+  };
+}
+
 const peers = {
   etcd: { module: "interop/go", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60 },
   etcdctl: { module: "interop/go", package: "go.etcd.io/etcd/etcdctl/v3", coldSeconds: 10 },
   etcdutl: { module: "interop/go", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   benchmark: { module: "interop/go", package: "go.etcd.io/etcd/v3/tools/benchmark", coldSeconds: 10 },
   "etcd-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60 },
-  "etcd-3.5": {
-    module: "interop/pinned/etcd35",
-    package: "go.etcd.io/etcd/server/v3",
-    coldSeconds: 60,
-    rare: true,
-  },
+  "etcd-3.5": oldEtcd("etcd35"),
+  "etcd-3.5.0": oldEtcd("etcd350"),
+  "etcd-3.5.9": oldEtcd("etcd359"),
   // Kubernetes 1.32.0 and Debian 13 install this version. Unlike 3.5.21, it does not update the members in its database.
-  "etcd-3.5.16": {
-    module: "interop/pinned/etcd3516",
-    package: "go.etcd.io/etcd/server/v3",
-    coldSeconds: 60,
-    rare: true,
-  },
-  "etcdctl-3.5.16": {
-    module: "interop/pinned/etcd3516",
-    package: "go.etcd.io/etcd/etcdctl/v3",
-    coldSeconds: 10,
-    rare: true,
-  },
-  "etcdutl-3.5.16": {
-    module: "interop/pinned/etcd3516",
-    package: "go.etcd.io/etcd/etcdutl/v3",
-    coldSeconds: 10,
-    rare: true,
-  },
+  "etcd-3.5.16": oldEtcd("etcd3516"),
+  "etcdctl-3.5.16": { ...oldEtcd("etcd3516"), package: "go.etcd.io/etcd/etcdctl/v3", coldSeconds: 10 },
+  "etcdutl-3.5.16": { ...oldEtcd("etcd3516"), package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
+  "etcd-3.5.36": oldEtcd("etcd3536"),
   "etcdutl-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: {
     module: "interop/pinned/h2spec",

@@ -1,11 +1,11 @@
 // Defines the failures that precede the procedures of docs/recovery.md, and the keys that must exist afterwards. The
 // keys "a", "b" and "c" are written in this order, and "c" is not in any backup.
 import { execFileSync } from "node:child_process";
-import { renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { check } from "../lib/case.ts";
 import { until } from "../lib/until.ts";
 import { realPeer } from "../peers.ts";
-import { LIMIT_MS } from "./machine.ts";
+import { LIMIT_MS, type Machine } from "./machine.ts";
 import { caughtUp, dataFiles, dataOf, offsetOf, overwrite, type Site, succeed, wipe, write } from "./site.ts";
 
 export const NEWEST = "c";
@@ -52,16 +52,21 @@ async function damage({ machines }: Site): Promise<void> {
 }
 
 async function lose({ machines }: Site, ...nodes: readonly number[]): Promise<void> {
-  for (const at of nodes) {
-    await machines[at]!.stop("SIGKILL");
-    machines[at]!.isGone = true;
+  for (const at of nodes) await machines[at]!.switchOff();
+}
+
+/** Only the contents are copied, because a directory may be a mount point. */
+function copyVolume({ directory }: Site, machine: Machine, direction: "out" | "back"): void {
+  for (const [at, path] of dataOf(machine).entries()) {
+    const paths = [path, join(directory, `${machine.name}-volume-${at}`)];
+    execFileSync("cp", ["-aT", "--sparse=always", ...(direction === "out" ? paths : paths.reverse())]);
   }
 }
 
 async function copyVolumes(site: Site): Promise<void> {
   for (const machine of site.machines.slice(1)) {
     await machine.stop("SIGKILL");
-    for (const path of dataOf(machine)) execFileSync("cp", ["-a", "--sparse=always", path, `${path}.volume`]);
+    copyVolume(site, machine, "out");
   }
   await Promise.all(site.machines.map((machine) => machine.start()));
   await write(site, "b");
@@ -70,9 +75,9 @@ async function copyVolumes(site: Site): Promise<void> {
 /** The two members accept a write of their own, while the one with all data is down. */
 async function rollBack(site: Site): Promise<void> {
   await Promise.all(site.machines.map((machine) => machine.stop("SIGKILL")));
-  for (const path of site.machines.slice(1).flatMap(dataOf)) {
-    rmSync(path, { recursive: true });
-    renameSync(`${path}.volume`, path);
+  for (const machine of site.machines.slice(1)) {
+    await wipe(machine);
+    copyVolume(site, machine, "back");
   }
   await Promise.all(site.machines.slice(1).map((machine) => machine.start()));
   await write(site, "x");
@@ -133,8 +138,7 @@ export const ACCIDENTS: readonly Accident[] = [
     title: "Change an address",
     async strike({ machines, values }) {
       await machines[2]!.stop("SIGKILL");
-      machines[2]!.address = "127.0.1.3";
-      values.set("10.0.1.3", machines[2]!.address);
+      values.set("10.0.1.3", await machines[2]!.move());
     },
   },
   { ...LOSSLESS, name: "restart", title: "Restart a member" },

@@ -42,9 +42,11 @@ export function saysWhatIsLeft(output: string): boolean {
   return /^Next, on /.test(output.trimEnd().split("\n").at(-1)!);
 }
 
-/** The commands that can be typed as they stand. `cairn doctor` has its own tests. */
-export function nextSteps(output: string): Step[] {
-  return [...output.matchAll(/^Next, on cp(\d): (cairn (?:member|restore) .*)$/gm)]
-    .filter(([, , command]) => !/=[A-Z]+\b/.test(command!))
-    .map(([, node, command]) => ({ command: command!, on: Number(node) - 1 }));
+/** The commands that can be typed as they stand, on the members with these `names`. `cairn doctor` has its own tests. */
+export function nextSteps(output: string, names?: readonly string[]): Step[] {
+  const indexOf = (name: string): number =>
+    names?.indexOf(name) ?? Number(/^cp(\d)$/.exec(name)?.[1] ?? 0) - 1;
+  return [...output.matchAll(/^Next, on (\S+): (cairn (?:member|restore) .*)$/gm)]
+    .map(([, node, command]) => ({ command: command!, on: indexOf(node!) }))
+    .filter(({ command, on }) => on >= 0 && !/[= ][A-Z][A-Z-]+\b/.test(command));
 }

@@ -1,55 +1,101 @@
-// `npm run operator-errors`: runs the procedures of docs/recovery.md with one seeded mistake each. The last line is
-// `N passed, N failed`.
+// `npm run operator-errors`: runs the procedures of docs/recovery.md on seeded installations, half of them with one
+// mistake. The last line is `N passed, N failed`.
 
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { errorText } from "../../src/base/error-text.ts";
 import { readCommandLine } from "../lib/command-line.ts";
+import { killOnExit } from "../lib/process/children.ts";
 import { runProgram } from "../lib/process/run-program.ts";
-import { runTrial, trialOf } from "./trial.ts";
+import { PRIVATE_NETWORK } from "./installation/namespaces.ts";
+import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
 
 const USAGE = `npm run operator-errors -- [SEED...] [options]   runs these seeds, or a range
 
-  --seed N   the first seed (1)
-  --runs N   the number of seeds (500)
-  --jobs N   the number of concurrent runs (8); most of a run is spent waiting for elections
-  --verbose  prints the output of every command
-  --list     prints what each seed does
+  --seed N      the first seed (1)
+  --runs N      the number of seeds (300)
+  --match TEXT  runs only the seeds whose description matches this regular expression
+  --jobs N      the number of concurrent runs (12); most of a run is spent waiting
+  --loopback    uses one plain installation on loopback, and always a mistake
+  --verbose     prints the output of every command
+  --list        prints what each seed does
 
-It needs mount namespaces. Running a step without sudo needs root.`;
+It needs root, iproute2, openssl and the package lists of Debian 12. With --loopback, mount namespaces are enough.`;
 
 const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     seed: { type: "string", default: "1" },
-    runs: { type: "string", default: "500" },
-    jobs: { type: "string", default: "8" },
+    runs: { type: "string", default: "300" },
+    match: { type: "string", default: "" },
+    loopback: { type: "boolean", default: false },
+    jobs: { type: "string", default: "12" },
     verbose: { type: "boolean", default: false },
     list: { type: "boolean", default: false },
   },
 });
 
+/** The bridges of the installations must not appear among the host's interfaces. */
+async function runInPrivateNetwork(): Promise<void> {
+  const env = { ...process.env, [PRIVATE_NETWORK]: "1" };
+  const child = spawn("unshare", ["--net", process.execPath, ...process.argv.slice(1)], {
+    env,
+    stdio: "inherit",
+  });
+  killOnExit(child);
+  process.exitCode = (await once(child, "exit"))[0] ?? 1;
+}
+
+function printCounts(title: string, items: readonly string[]): void {
+  const counts = [...new Set(items)].map(
+    (item) => [items.filter((each) => each === item).length, item] as const,
+  );
+  console.log(`${title}:`);
+  for (const [count, item] of counts.sort(([a], [b]) => b - a))
+    console.log(`${String(count).padStart(5)} ${item}`);
+}
+
 await runProgram(async () => {
   const range = Array.from({ length: Number(values.runs) }, (_, n) => Number(values.seed) + n);
-  const seeds = positionals.length > 0 ? positionals.map(Number) : range;
-  if (values.list) return console.log(seeds.map((seed) => `${seed} ${trialOf(seed).name}`).join("\n"));
-  const endings = new Map<string, number>();
+  const trials = (positionals.length > 0 ? positionals.map(Number) : range)
+    .map((seed) => ({ seed, ...(values.loopback ? trialOf : generatedTrialOf)(seed) }))
+    .filter(({ name }) => new RegExp(values.match).test(name));
+  if (values.list) return console.log(trials.map(({ seed, name }) => `${seed} ${name}`).join("\n"));
+  if (!values.loopback && process.env[PRIVATE_NETWORK] === undefined) {
+    // Nothing can be downloaded from the private network.
+    for (const { fetch } of trials) await fetch?.();
+    return await runInPrivateNetwork();
+  }
+  const outcomes: Outcome[] = [];
   const failed: number[] = [];
-  const queue = seeds.values();
+  const queue = trials.values();
   const work = async (): Promise<void> => {
-    for (const seed of queue) {
-      const trial = trialOf(seed);
+    for (const trial of queue) {
       try {
-        const ending = await runTrial(trial, values.verbose ? console.log : undefined);
-        endings.set(ending, (endings.get(ending) ?? 0) + 1);
-        console.log(`ok ${seed} ${trial.name} → ${ending}`);
+        const outcome = await runTrial(trial, values.verbose ? console.log : undefined);
+        outcomes.push(outcome);
+        const refusals = outcome.refusals.map((reason) => ` [${reason}]`).join("");
+        console.log(`ok ${trial.seed} ${trial.name} → ${outcome.ending}${refusals}`);
       } catch (error) {
-        failed.push(seed);
-        console.log(`FAIL ${seed} ${trial.name}\n${errorText(error).replace(/^/gm, "    ")}`);
+        failed.push(trial.seed);
+        console.log(`FAIL ${trial.seed} ${trial.name}\n${errorText(error).replace(/^/gm, "    ")}`);
       }
     }
   };
   await Promise.all(Array.from({ length: Number(values.jobs) }, work));
-  for (const [ending, count] of endings) console.log(`${ending}: ${count}`);
-  if (failed.length > 0) console.log(`To repeat: npm run operator-errors -- ${failed.join(" ")}`);
-  console.log(`${seeds.length - failed.length} passed, ${failed.length} failed`);
+  printCounts(
+    "Endings",
+    outcomes.map(({ ending }) => ending),
+  );
+  const refused = outcomes.filter(({ refusals }) => refusals.length > 0);
+  printCounts(
+    `${refused.length} runs met a refusal`,
+    refused.flatMap(({ refusals }) => [...new Set(refusals)]),
+  );
+  if (failed.length > 0)
+    console.log(
+      `To repeat: npm run operator-errors -- ${values.loopback ? "--loopback " : ""}${failed.join(" ")}`,
+    );
+  console.log(`${outcomes.length} passed, ${failed.length} failed`);
   process.exitCode = failed.length > 0 ? 1 : 0;
 });

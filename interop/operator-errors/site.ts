@@ -11,7 +11,8 @@ import { tail } from "../lib/process/command.ts";
 import { ownProgram } from "../lib/process/own-programs.ts";
 import { until } from "../lib/until.ts";
 import { realPeer } from "../peers.ts";
-import { LIMIT_MS, Machine, type Run, type Shared, SYSTEMCTL, USERS } from "./machine.ts";
+import { LoopbackMachine, SYSTEMCTL } from "./loopback-machine.ts";
+import { LIMIT_MS, type Machine, type Run, type Shared, USERS } from "./machine.ts";
 import type { Step } from "./page.ts";
 
 export type Layout = {
@@ -28,15 +29,35 @@ export type Site = Shared & {
   readonly programs: { readonly etcd: string; readonly cairn: string };
   /** What the example values of docs/recovery.md stand for at this site. */
   readonly values: Map<string, string>;
+  /** The flags that the operator adds to a command that works like etcdctl. */
+  readonly clientFlags?: string;
+  /** The obstacles that the operator has not removed yet. */
+  readonly obstacles: Obstacle[];
+  /** The peer URL of a member that was added and never started. It may stay in the member list. */
+  unstarted?: string;
+  /** Runs after the accident. */
+  spoil?(): Promise<void>;
+  /** Returns false if the keys that were written with the v2 API are gone. */
+  hasV2Keys?(): Promise<boolean>;
+};
+
+/** A flaw of an installation, which the operator removes only when a refusal names it. */
+export type Obstacle = {
+  readonly name: string;
+  readonly machines: readonly Machine[];
+  readonly named: RegExp;
+  /** No command may start the member while it exists. */
+  readonly isDangerous?: boolean;
+  remove(): Promise<unknown> | undefined;
 };
 
 /** Only the start of each file is searched: log files are preallocated, and a test writes only a few entries. */
 const SEARCHED_BYTES = 256 << 10;
 
-/** Runs `body` on a running cluster. A failure shows every command with the end of its output. */
+/** Runs `body` on a running cluster on loopback. */
 export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<T>): Promise<T> {
   const site = await newSite(layout);
-  try {
+  return await closing(site, async () => {
     await Promise.all(site.machines.map((machine) => machine.start()));
     // The cluster is bootstrapped at once, which is faster than joining. Its flags matter only after a loss of data.
     for (const [at, machine] of layout.hasKubeadmFlags ? site.machines.entries() : [])
@@ -45,6 +66,17 @@ export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<
         "initial-cluster-state": at === 0 ? "new" : "existing",
       });
     return await body(site);
+  });
+}
+
+/** Runs `body`, and then removes the site. A failure shows every command with the end of its output. */
+export async function closing<T>(
+  site: Site,
+  body: () => Promise<T>,
+  close?: () => Promise<void>,
+): Promise<T> {
+  try {
+    return await body();
   } catch (error) {
     keepLog(
       "transcript.log",
@@ -52,7 +84,8 @@ export async function withSite<T>(layout: Layout, body: (site: Site) => Promise<
     );
     throw new Error(`${errorText(error)}\n${transcript(site, 6)}`);
   } finally {
-    for (const run of site.runs) run.child.kill("SIGKILL");
+    await close?.();
+    for (const run of site.runs) run.kill("SIGKILL");
     await Promise.all(site.runs.map(({ closed }) => closed));
     removeRunDir(site.directory);
   }
@@ -67,11 +100,12 @@ export function transcript({ runs, directory }: Site, lines: number): string {
   return texts.join("").replaceAll(directory, "");
 }
 
-function initialCluster(machines: readonly Machine[]): string {
-  return machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
+export function initialCluster(machines: readonly Machine[]): string {
+  return machines.flatMap(({ name, peerUrl }) => peerUrl.split(",").map((url) => `${name}=${url}`)).join();
 }
 
-async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
+/** What all sites have. Programs in its directory come first on the PATH. */
+export async function emptySite(): Promise<Omit<Site, "machines">> {
   const directory = makeRunDir("operator-errors");
   const programs = { etcd: await realPeer("etcd"), cairn: ownProgram("etcd") };
   const hasUsers = canChangeUser([programs.etcd, programs.cairn, process.execPath]);
@@ -83,12 +117,24 @@ async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
   };
   fs.mkdirSync(join(directory, "tmp"));
   for (const path of [directory, join(directory, "tmp")]) fs.chmodSync(path, 0o777);
+  const values = new Map([
+    ["/backup", join(directory, "store")],
+    ["snapshot.db", join(directory, "snapshot.db")],
+    ["older.db", join(directory, "older.db")],
+    ["/usr/bin/etcd", programs.etcd],
+    ["/opt/cairn/bin/etcd", programs.cairn],
+  ]);
+  return { variables, runs: [], hasUsers, directory, programs, values, obstacles: [] };
+}
+
+async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
+  const site = await emptySite();
+  const { directory, programs, hasUsers } = site;
   fs.writeFileSync(join(directory, "systemctl"), SYSTEMCTL, { mode: 0o755 });
-  const shared = { variables, runs: [], hasUsers };
-  const machines: Machine[] = [];
+  const machines: LoopbackMachine[] = [];
   for (let n = 1; n <= size; n++)
     machines.push(
-      new Machine(`cp${n}`, join(directory, `cp${n}`), [await freePort(), await freePort()], shared),
+      new LoopbackMachine(`cp${n}`, join(directory, `cp${n}`), [await freePort(), await freePort()], site),
     );
   for (const machine of machines) {
     const { name, home, url, peerUrl } = machine;
@@ -101,15 +147,8 @@ async function newSite({ size, hasWal, beginsOnEtcd }: Layout): Promise<Site> {
       ...{ "initial-cluster": initialCluster(machines), "log-level": "warn" },
     });
   }
-  const values = new Map([
-    ["https://10.0.0.1:2379", machines[0]!.url],
-    ["/backup", join(directory, "store")],
-    ["snapshot.db", join(directory, "snapshot.db")],
-    ["older.db", join(directory, "older.db")],
-    ["/usr/bin/etcd", programs.etcd],
-    ["/opt/cairn/bin/etcd", programs.cairn],
-  ]);
-  return { ...shared, directory, machines, programs, values };
+  site.values.set("https://10.0.0.1:2379", machines[0]!.url);
+  return { ...site, machines };
 }
 
 function canChangeUser(programs: readonly string[]): boolean {
@@ -120,8 +159,9 @@ function canChangeUser(programs: readonly string[]): boolean {
 }
 
 /** Runs a command with the values of this site in place of the page's examples. */
-export function type({ machines, values }: Site, step: Step): Promise<Run> {
+export function type({ machines, values, clientFlags }: Site, step: Step): Promise<Run> {
   const words = step.command.split(" ").map((word) => values.get(word) ?? word);
+  if (clientFlags && / (--prefix|backup run|snapshot save) /.test(step.command)) words.push(clientFlags);
   return machines[step.on]!.run({ ...step, command: words.join(" ") });
 }
 
@@ -156,8 +196,8 @@ export async function caughtUp({ machines }: Site): Promise<void> {
 }
 
 /** The directories that hold a member's data. */
-export function dataOf({ home }: Machine): string[] {
-  return ["data", "wal"].map((name) => join(home, name)).filter((path) => fs.existsSync(path));
+export function dataOf({ dataPaths }: Machine): string[] {
+  return dataPaths.filter((path) => fs.existsSync(path));
 }
 
 export async function wipe(machine: Machine): Promise<void> {
@@ -167,10 +207,11 @@ export async function wipe(machine: Machine): Promise<void> {
 }
 
 /** The files in which Cairn or etcd store values, also in directories that were renamed. */
-export function dataFiles({ home }: Machine): string[] {
-  return fs
-    .readdirSync(home, { recursive: true, encoding: "utf8" })
-    .map((name) => join(home, name))
+export function dataFiles(machine: Machine): string[] {
+  return dataOf(machine)
+    .flatMap((top) =>
+      fs.readdirSync(top, { recursive: true, encoding: "utf8" }).map((name) => join(top, name)),
+    )
     .filter((path) => /(\.segment|\.run|\.wal|\/db)$/.test(path) && fs.statSync(path).isFile());
 }
 

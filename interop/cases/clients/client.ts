@@ -1,31 +1,16 @@
-// Tests this package's client against each supported etcd release, logged in as a user: all client behaviours, a
-// restart that invalidates the token, and a lock that the real etcdctl must wait for. Also runs one simulated hour of
-// faults.
-import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../../src/client/testing/behaviours.ts";
 import { runChaos } from "../../../src/client/testing/chaos.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
 import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
-import { cacheDir } from "../../lib/paths.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
+import { debianEtcdFiles, needsDebianEtcd } from "../../lib/peers/debian-etcd.ts";
+import { mustRun } from "../../lib/process/command.ts";
 import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
 import { peer } from "../../peers.ts";
 
-/** etcd 3.4 no longer builds as a Go module, so it is taken from Debian 12. */
 async function debianEtcd(): Promise<ServerCommand> {
-  const cwd = join(cacheDir, "clients", "etcd-3.4");
-  const program = join(cwd, "usr/bin/etcd");
-  mkdirSync(cwd, { recursive: true });
-  if (!existsSync(program))
-    await mustRun(["sh", "-ec", "apt-get download etcd-server; dpkg -x *.deb ."], { cwd });
-  return { label: "etcd-3.4", argv: [program] };
-}
-
-async function needsDebianEtcd(): Promise<string | undefined> {
-  const { code } = await runCommand(["sh", "-c", "apt-cache policy etcd-server | grep 'Candidate: 3.4'"]);
-  return code === 0 ? undefined : "needs the package lists of Debian 12 (apt-get update)";
+  return { label: "etcd-3.4", argv: [join(await debianEtcdFiles(), "usr/bin/etcd")] };
 }
 
 async function throughRestart(client: Client, server: Server): Promise<void> {

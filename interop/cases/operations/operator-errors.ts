@@ -40,7 +40,7 @@ function firstSeed(pattern: RegExp): number {
 
 async function recovers(pattern: RegExp): Promise<void> {
   const seed = firstSeed(pattern);
-  match(await runTrial({ ...trialOf(seed), isPatient: true }), /^recovered/, `seed ${seed}`);
+  match((await runTrial({ ...trialOf(seed), isPatient: true })).ending, /^recovered/, `seed ${seed}`);
 }
 
 export const operatorErrorCases: readonly Case[] = [

@@ -1,0 +1,187 @@
+// Imitations of systemd and of the kubelet. They start a member from the files on its machine, which the commands under
+// test may have changed, and restart it as the real ones would.
+import { existsSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
+import { parse } from "yaml";
+import { type Run, USERS } from "../machine.ts";
+import { serviceOf, unitText } from "../unit-file.ts";
+import { MANIFEST } from "./layouts.ts";
+
+export type Launch = (
+  argv: readonly string[],
+  variables: Readonly<Record<string, string>>,
+  uid: number,
+) => Run;
+
+export interface Supervisor {
+  readonly isRunning: boolean;
+  readonly program: string;
+  /** Starts the member from the files as they are now. */
+  boot(): void;
+  /** Nothing restarts the member until a command asks for it. */
+  halt(signal: NodeJS.Signals): Promise<void>;
+  /** Takes note of changed settings, without a restart. */
+  reload(): void;
+  /** Carries out `systemctl …` or `crictl …`. Returns the output, or undefined for a failure. */
+  control(words: readonly string[]): Promise<string | undefined>;
+  close(): void;
+}
+
+export class Systemd implements Supervisor {
+  readonly #root: string;
+  readonly #hostname: string;
+  readonly #launch: Launch;
+  /** A changed unit has no effect before a daemon-reload. */
+  #loaded = "";
+  #member: Run | undefined;
+  #restart: NodeJS.Timeout | undefined;
+
+  constructor(root: string, hostname: string, launch: Launch) {
+    this.#root = root;
+    this.#hostname = hostname;
+    this.#launch = launch;
+  }
+
+  get isRunning(): boolean {
+    return this.#member !== undefined && this.#member.code === undefined;
+  }
+
+  get program(): string {
+    const path = serviceOf(this.#loaded, this.#root, this.#hostname).argv[0]!;
+    return realpathSync(/^\/usr(\/local)?\/bin\/etcd$/.test(path) ? readlinkSync(this.#root + path) : path);
+  }
+
+  boot(): void {
+    this.reload();
+    this.#start();
+  }
+
+  #start(): void {
+    clearTimeout(this.#restart);
+    if (this.isRunning) return;
+    const {
+      argv,
+      variables,
+      user = "root",
+      restartMillis,
+    } = serviceOf(this.#loaded, this.#root, this.#hostname);
+    const member = this.#launch(argv, variables, user === "root" ? 0 : USERS.member);
+    this.#member = member;
+    member.child.on("close", () => {
+      const millis = member.code === null ? undefined : restartMillis(member.code!);
+      if (millis !== undefined && this.#member === member)
+        this.#restart = setTimeout(() => this.#start(), millis);
+    });
+  }
+
+  async halt(signal: NodeJS.Signals): Promise<void> {
+    this.#member?.kill(signal);
+    await this.#member?.closed;
+    clearTimeout(this.#restart);
+  }
+
+  reload(): void {
+    this.#loaded = unitText(this.#root);
+  }
+
+  async control([program, verb, ...rest]: readonly string[]): Promise<string | undefined> {
+    if (program !== "systemctl") return undefined;
+    if (verb === "daemon-reload") this.reload();
+    else if (rest.at(-1) !== "etcd.service") return undefined;
+    else if (verb === "stop") await this.halt("SIGTERM");
+    else if (verb === "start") this.#start();
+    else if (verb !== "reset-failed") return undefined;
+    return "";
+  }
+
+  close(): void {
+    clearTimeout(this.#restart);
+    this.#member = undefined;
+  }
+}
+
+const SYNC_MILLIS = 500;
+/** The kubelet's first back-off from a container that has exited. */
+const BACK_OFF_MILLIS = 10_000;
+
+export class Kubelet implements Supervisor {
+  readonly #root: string;
+  readonly #programs: ReadonlyMap<string, string>;
+  readonly #launch: Launch;
+  readonly #timer = setInterval(() => this.#sync(), SYNC_MILLIS);
+  /** The manifest of the pod whose sandbox exists. */
+  #pod: string | undefined;
+  #member: Run | undefined;
+  #notBefore = Infinity;
+
+  /** `programs` has the program of each image. */
+  constructor(root: string, programs: ReadonlyMap<string, string>, launch: Launch) {
+    this.#root = root;
+    this.#programs = programs;
+    this.#launch = launch;
+  }
+
+  get isRunning(): boolean {
+    return this.#member !== undefined && this.#member.code === undefined;
+  }
+
+  get program(): string {
+    return this.#pod === undefined ? "" : realpathSync(this.#command()[0]!);
+  }
+
+  #manifest(): string | undefined {
+    try {
+      return readFileSync(this.#root + MANIFEST, "utf8");
+    } catch (error) {
+      if (existsSync(this.#root + MANIFEST) && (error as NodeJS.ErrnoException).code !== "ENOENT")
+        throw error;
+      return undefined;
+    }
+  }
+
+  #command(): string[] {
+    const [{ image, command }] = parse(this.#pod!).spec.containers;
+    return [this.#programs.get(image) ?? "false", ...command.slice(1)];
+  }
+
+  #sync(): void {
+    const manifest = this.#manifest();
+    if (manifest !== this.#pod) {
+      if (this.isRunning) return this.#member!.kill("SIGTERM");
+      this.#pod = manifest;
+      this.#notBefore = 0;
+    }
+    if (this.isRunning || this.#pod === undefined || performance.now() < this.#notBefore) return;
+    this.#member = this.#launch(this.#command(), {}, 0);
+    this.#notBefore = performance.now() + BACK_OFF_MILLIS;
+  }
+
+  boot(): void {
+    this.#notBefore = 0;
+    this.#sync();
+  }
+
+  /** The pod then looks like one in a long back-off. */
+  async halt(signal: NodeJS.Signals): Promise<void> {
+    this.#notBefore = Infinity;
+    this.#member?.kill(signal);
+    await this.#member?.closed;
+  }
+
+  reload(): void {
+    this.#pod = this.#manifest();
+  }
+
+  async control(words: readonly string[]): Promise<string | undefined> {
+    const line = words.join(" ");
+    if (line.startsWith("crictl pods")) return this.#pod === undefined ? "" : "sandbox";
+    if (line.startsWith("crictl inspecti")) return this.#programs.has(words[2]!) ? "" : undefined;
+    if (line.startsWith("crictl stopp")) await this.halt("SIGKILL");
+    else if (line === "systemctl restart kubelet.service") this.boot();
+    else return undefined;
+    return "";
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+}
