@@ -62,7 +62,7 @@ async function agree(cluster: Cluster, commands: MemberCommands, what: string, s
     const toStart = findings.filter(({ fix }) =>
       fix
         .find((step) => step.on === name && step.command?.startsWith("cairn member"))
-        ?.command!.includes("member start"),
+        ?.command?.includes("member start"),
     );
     equal(
       toStart.length > 0,

@@ -145,8 +145,8 @@ export class Kubelet implements Supervisor {
 
   #sync(): void {
     const manifest = this.#manifest();
-    if (manifest !== this.#pod) {
-      if (this.isRunning) return this.#member!.kill("SIGTERM");
+    if (manifest !== this.#pod && this.isRunning) this.#member!.kill("SIGTERM");
+    else if (manifest !== this.#pod) {
       this.#pod = manifest;
       this.#notBefore = 0;
     }

@@ -1,6 +1,11 @@
 // Sends one GET request over HTTP or HTTPS on a new connection, with a timeout and a size limit. Never rejects:
 // failures are returned in the result.
-import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
+import {
+  type ClientRequest,
+  request as httpRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from "node:http";
 import { request as httpsRequest } from "node:https";
 import { StringDecoder } from "node:string_decoder";
 import { errorText } from "../../base/error-text.ts";
@@ -18,6 +23,7 @@ export type HttpAnswer =
   | ({
       readonly ok: true;
       readonly code: number;
+      readonly headers: IncomingHttpHeaders;
       readonly body: string;
       readonly millis: number;
     } & DatedAnswer)
@@ -63,7 +69,7 @@ export function responseTo(
       response.on("error", reject);
       readBody(response, bodyBytesMax, code === 200 ? onLine : undefined, (body) => {
         const millis = Math.round(performance.now() - started);
-        resolve({ ok: true, code, body, millis, date: dateOf(headers.date), sentAt, receivedAt });
+        resolve({ ok: true, code, headers, body, millis, date: dateOf(headers.date), sentAt, receivedAt });
       });
     });
     const timer = setTimeout(

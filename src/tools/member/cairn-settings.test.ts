@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 
-function problemOf(args: string, variables = {}): string {
+function problemOf(args: string, variables = {}, flags = {}): string {
   const launch = () => ({ args: `--name=a ${args}`.trim().split(" "), variables });
   return (
-    checkSettingsForCairn({ kind: "unit", source: "etcd.service", hostPath: String, launch })?.message ?? ""
+    checkSettingsForCairn({ kind: "unit", source: "etcd.service", hostPath: String, launch, flags })
+      ?.message ?? ""
   );
 }
 
@@ -19,5 +20,9 @@ test("the settings of kubeadm and kubespray for etcd 3.5 are accepted", () => {
   const kubeadm =
     "--experimental-initial-corrupt-check=true --experimental-watch-progress-notify-interval=5s";
   assert.equal(problemOf(kubeadm), "");
-  assert.equal(problemOf("", { ETCD_PROXY: "off", ETCD_ENABLE_V2: "true" }), "");
+  assert.equal(problemOf("", { ETCD_PROXY: "off", ETCD_ENABLE_V2: "false" }), "");
+});
+
+test("the v2 API is not switched off in silence", () => {
+  assert.match(problemOf("", { ETCD_ENABLE_V2: "true" }, { "enable-v2": "true" }), /remove --enable-v2/);
 });

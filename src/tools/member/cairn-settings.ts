@@ -11,7 +11,11 @@ export function checkSettingsForCairn({
   kind,
   file,
   source,
-}: Pick<MemberSettings, "launch" | "hostPath" | "kind" | "file" | "source">): Refusal | undefined {
+  flags,
+  nextFlags = flags,
+}: Pick<MemberSettings, "flags" | "nextFlags" | "launch" | "hostPath" | "kind" | "file" | "source">):
+  | Refusal
+  | undefined {
   // The operator starts any other member, and may do so with other flags.
   if (launch === undefined || (kind !== "unit" && kind !== "static-pod")) return undefined;
   const { args, variables } = launch();
@@ -21,11 +25,17 @@ export function checkSettingsForCairn({
     readFile: (path) => readFileSync(hostPath(path), "utf8"),
     defaultHost: () => ({ problem: "it is not needed for this check" }),
   });
-  if (outcome.kind === "config") return undefined;
+  const files = [...new Set([file?.path ?? source, source])].join(" or ");
+  // Cairn ignores the variable. But clients of the v2 API would lose this server, and could still write through the others.
+  if (outcome.kind === "config")
+    return /^(true|t|1)$/i.test(nextFlags["enable-v2"] ?? "")
+      ? new Refusal(
+          `Cairn does not serve the v2 API. If no client needs it, remove --enable-v2 from ${files}`,
+        )
+      : undefined;
   const last = outcome.kind === "failed" ? outcome.logged.lines.at(-1) : undefined;
   const problem =
     outcome.kind === "printed" ? outcome.stderr.split("\n")[0] : (last?.fields?.["error"] ?? last?.message);
-  const files = [...new Set([file?.path ?? source, source])].join(" or ");
   return new Refusal(
     `Cairn would not start with this member's settings (${problem}). Correct ${files} first`,
   );

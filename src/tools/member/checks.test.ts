@@ -56,6 +56,7 @@ function judge(
 
 const [a, b, c] = ["a", "b", "c"].map((id) => peer(id, "serving")) as [Peer, Peer, Peer];
 const CLUSTER = clusterOf([b])!;
+const ABANDONED = peer("d", "unreachable", { name: "" });
 
 test("a start never forms a second cluster", () => {
   const whole = { condition: "whole", clusterId: clusterId(1n), memberId: memberId(0xan) } as const;
@@ -112,8 +113,19 @@ test("a restart or a switch never costs the quorum", () => {
   ]);
 });
 
+test("a voter that has never started is answered with its removal", () => {
+  const members = [...MEMBERS, ABANDONED];
+  const found = { own: { ...a, members }, others: [b, c, ABANDONED] };
+  const removal = /a: member remove d \| a: again$/;
+  judge([
+    ["a restart", checks.checkRestart(caller(), found, { ...CLUSTER, members }, []), removal],
+    ["a switch", checks.checkNoOutage(caller(), found), removal],
+    ["without a quorum", checks.checkRestart(caller(), found, undefined, []), /a: cairn doctor/],
+  ]);
+});
+
 test("a member is replaced only if the others can do without it", () => {
-  const plan = { entries: [A], isRunning: false, corrupt: [], learnersMax: 1 };
+  const plan = { entries: [A], isRunning: false, corrupt: [], learnersMax: 1, version: "3.7.0" };
   const check = (others: Peer[], more: Partial<checks.Replacement> = {}, members = MEMBERS, own?: Peer) =>
     checks.checkReplacement(caller(), { own, others }, { ...CLUSTER, members }, { ...plan, ...more });
   const learner = { ...entry("d"), isLearner: true };
@@ -131,6 +143,17 @@ test("a member is replaced only if the others can do without it", () => {
       /--gone=e/,
     ],
     ["a learner waits", check([b, c], {}, [...MEMBERS, learner]), /learner at http:..d:2380/],
+    [
+      "a learner has never started",
+      check([b, c, { ...ABANDONED, isLearner: true }], {}, [...MEMBERS, learner]),
+      /never started.*b: member remove d \| a: again/,
+    ],
+    ["it is the last of its version", check([b, c], { version: "3.6.17" }), /all run 3.7 or later. Upgrade/],
+    [
+      "another has its version",
+      check([b, { ...c, status: { ...c.status!, version: "3.6.17" } }], { version: "3.6.5-0" }),
+    ],
+    ["its version is unknown", check([b, c], { version: "" })],
   ]);
 });
 

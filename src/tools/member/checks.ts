@@ -3,6 +3,7 @@
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { type Listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { belongsTo, type Cluster, clusterOf, isUp, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import { minorOf } from "../host/cluster/versions.ts";
 import type { Contents, DirectoryFacts } from "../host/data-directory/facts.ts";
 import { type Caller, checkAccounted, doctorOn, isLocal } from "../host/procedure/caller.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
@@ -10,8 +11,10 @@ import { Refusal } from "../host/procedure/plan.ts";
 import {
   hasQuorumWithoutLocal,
   IF_MOST_ARE_LOST,
+  isAbandoned,
   NO_OTHER_IS_KNOWN,
   type Surroundings,
+  waysToHealth,
   waysToQuorum,
 } from "./surroundings.ts";
 
@@ -97,7 +100,7 @@ export function checkRestart(
   if (unhealthy.length === 0) return undefined;
   return new Refusal(
     `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. To restart anyway, use "cairn member stop" and "cairn member start"`,
-    ...waysToQuorum(caller, others),
+    ...(cluster === undefined ? waysToQuorum(caller, others) : waysToHealth(caller, others)),
     caller.again(),
   );
 }
@@ -108,7 +111,7 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
   return new Refusal(
     `without ${caller.local.name} there would be no quorum`,
-    ...waysToQuorum(caller, found.others),
+    ...waysToHealth(caller, found.others),
     caller.again(),
   );
 }
@@ -121,13 +124,15 @@ export type Replacement = {
   readonly isRunning: boolean;
   readonly corrupt: readonly string[];
   readonly learnersMax: number;
+  /** The version of the program that will start, or "" if it is unknown or a downgrade holds the cluster's version. */
+  readonly version: string;
 };
 
 export function checkReplacement(
   caller: Caller,
   { own, others }: Surroundings,
   cluster: Cluster,
-  { entries, isRunning, corrupt, learnersMax }: Replacement,
+  { entries, isRunning, corrupt, learnersMax, version }: Replacement,
 ): Refusal | undefined {
   const { local, there, again } = caller;
   const isReplaced = ({ id }: Listed): boolean => entries.some((entry) => entry.id === id);
@@ -152,13 +157,25 @@ export function checkReplacement(
   if (healthy.length < needed)
     return new Refusal(
       `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
-      ...waysToQuorum(caller, others),
+      ...waysToHealth(caller, others),
+    );
+  // A cluster raises its version to that of its oldest member, and an etcd that is older than its cluster exits.
+  const oldest = Math.min(...healthy.map(({ status }) => minorOf(status!.version) ?? 0));
+  if ((minorOf(version) ?? Infinity) < oldest)
+    return new Refusal(
+      `${local.name} has etcd ${version}, which cannot join members that all run 3.${oldest} or later. Upgrade the program or image of ${local.name} first`,
     );
   const voters = others.filter(({ id }) => staying.some((member) => member.id === id));
   const unknown = checkAccounted(caller, voters, "and the cluster adds no member while a voter is missing");
   const learners = staying.filter(({ isLearner }) => isLearner);
   if (unknown !== undefined || learners.length < learnersMax) return unknown;
   const { id, peerUrls } = learners[0]!;
+  if (others.some((peer) => peer.id === id && isAbandoned(peer)))
+    return new Refusal(
+      `the learner at ${peerUrls.join(",")} has never started, and members join one at a time. Remove it, unless its node is joining right now`,
+      there(nameOf(cluster.via), `member remove ${id}`),
+      again(),
+    );
   return new Refusal(
     `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${id}" instead`,
     there(

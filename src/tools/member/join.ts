@@ -73,6 +73,7 @@ import {
 } from "./cluster.ts";
 import { prepareDirectory } from "./join-directory.ts";
 import { allPeers, IF_MOST_ARE_LOST, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
+import { joiningVersion } from "./versions.ts";
 
 /** Everything that is known before the plan is made. */
 export type Joining = Surroundings & {
@@ -231,9 +232,10 @@ export async function replacement(
   const wasRunning = await isRunning(local);
   const corrupt = await corruptMembers(access, cluster);
   const learnersMax = learnersMaxOf(local.settings);
-  enforce(
-    checkReplacement(procedure, joining, cluster, { entries, isRunning: wasRunning, corrupt, learnersMax }),
-  );
+  // A switch installs another program, and has checked its version.
+  const version = server === facts.format ? await joiningVersion(procedure, cluster) : "";
+  const plan = { entries, isRunning: wasRunning, corrupt, learnersMax, version };
+  enforce(checkReplacement(procedure, joining, cluster, plan));
   // This directory may be a copy of a member that still runs at the listed address.
   for (const entry of wasRunning ? [] : entries.filter((one) => !isLocal(one, local)))
     await requireRemovable(procedure, entry, joining.others, cluster);

@@ -31,15 +31,28 @@ export function waysToQuorum({ there, local }: Caller, others: readonly Peer[]):
   return [doctorOn(local.name)];
 }
 
+/** A join that has failed leaves a member without a name, on a machine that may not exist. */
+export function isAbandoned({ id, name, state }: Peer): boolean {
+  return id !== "" && name === "" && state === "unreachable";
+}
+
+/** The same for a cluster that still has a quorum, and can therefore remove a voter that has never started. */
+export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
+  const abandoned = others.filter((peer) => isAbandoned(peer) && !peer.isLearner);
+  if (abandoned.length === 0) return waysToQuorum(caller, others);
+  return abandoned.map(({ id }) => caller.here(`member remove ${id}`));
+}
+
 /**
  * What the other members of a serving cluster still need. A command that was run on the wrong node has little to do, and
  * must not report that nothing is left.
  */
-export function needsOf({ there, local }: Caller, others: readonly Peer[]): Next[] {
+export function needsOf({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
   const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
   const known = current.flatMap((peer) => {
+    if (isAbandoned(peer)) return here(`member remove ${peer.id}`);
     if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
     return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
   });

@@ -5,6 +5,7 @@ import { statSync } from "node:fs";
 import { DATABASE } from "../../member/layout.ts";
 import { nameOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
+import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -21,15 +22,15 @@ import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
-import { downgradeSteps, minorOf, refuseUnknownFlags, serverOf } from "./versions.ts";
+import { downgradeSteps, refuseUnknownFlags, serverOf, versionIn, versionOfImage } from "./versions.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
 
 /** The program that the member will run. */
 type Program = {
-  /** Its minor version of etcd's API, such as 6 for 3.6, if it can be told. */
-  readonly version: number | undefined;
+  /** Its version of etcd, such as "3.6.17". Empty if it cannot be told. */
+  readonly version: string;
   /** These run while the member still serves. */
   readonly preparation: readonly Step[];
   /** These run while it is stopped. */
@@ -43,6 +44,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   const facts = await readDirectory(procedure);
   const found = await lookAround(procedure, facts);
   const program = await programOf(procedure, server);
+  const minor = minorOf(program.version);
   const isThere =
     found.own?.state === "serving" &&
     !found.own.isLearner &&
@@ -55,8 +57,8 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       ? await joinPlan(procedure)
       : undefined;
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
-  else if (server === "etcd") refuseUnknownFlags(procedure.local.settings, program.version);
-  const downgrade = isThere ? [] : await downgradeSteps(procedure, program.version, found, facts);
+  else if (server === "etcd") refuseUnknownFlags(local.settings, minor);
+  const downgrade = isThere ? [] : await downgradeSteps(procedure, minor, found, facts);
   if (!isThere && server === "cairn" && facts.format === "etcd") requireImportable(facts);
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
   const plan = isThere
@@ -188,7 +190,7 @@ function programOf(procedure: Procedure, server: Server): Promise<Program> {
   procedure.print(
     `Neither a manifest nor a unit names this member's program: start ${NAMES[server]} yourself, or from --start-command.`,
   );
-  return Promise.resolve({ version: undefined, preparation: [], installation: [] });
+  return Promise.resolve({ version: "", preparation: [], installation: [] });
 }
 
 async function imageOf({ local, again }: Procedure, server: Server, given: string): Promise<Program> {
@@ -201,7 +203,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
       again("--image=IMAGE"),
     );
   if (server === "etcd" && /:[\w.-]*cairn/.test(image)) throw new Refusal(`${image} is an image of Cairn`);
-  const version = minorOf(image.replace(/@.*/, "").split(":").at(-1)!);
+  const version = versionOfImage(image);
   if (image === current) return { version, preparation: [], installation: [] };
   const pull: Step = {
     text: `Pull ${image}.`,
@@ -232,7 +234,7 @@ async function executableOf({ local, again }: Procedure, server: Server, given: 
       `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
       ...(given === "" ? [again("--program=PATH")] : []),
     );
-  const version = minorOf(/Version: (\S+)/.exec(about)?.[1] ?? "");
+  const version = versionIn(about);
   if (program === current) return { version, preparation: [], installation: [] };
   // A drop-in survives an upgrade of the package that owns the unit.
   const path = `/etc/systemd/system/${unit}.d/zz-program.conf`;

@@ -9,17 +9,29 @@ import { downgradeSteps, refuseUnknownFlags } from "./versions.ts";
 
 test("the flags that kubeadm writes for one version of etcd are refused for a version that lacks them", () => {
   const pod = { manifest: "etcd.yaml", aside: "" };
-  const of35 = { "experimental-initial-corrupt-check": "true", "experimental-watch-progress-notify-interval": "5s" };
+  const of35 = {
+    "experimental-initial-corrupt-check": "true",
+    "experimental-watch-progress-notify-interval": "5s",
+  };
   const of36 = { "feature-gates": "InitialCorruptCheck=true", "watch-progress-notify-interval": "5s" };
   for (const minor of [5, 6, undefined]) refuseUnknownFlags({ flags: of35, pod }, minor);
   for (const minor of [6, 7, undefined]) refuseUnknownFlags({ flags: of36, pod }, minor);
-  assert.throws(() => refuseUnknownFlags({ flags: of35, pod }, 7), /corrupt-check and no --experimental-watch/);
-  assert.throws(() => refuseUnknownFlags({ flags: of36, pod }, 5), /no --feature-gates and no --watch-progress/);
+  assert.throws(
+    () => refuseUnknownFlags({ flags: of35, pod }, 7),
+    /corrupt-check and no --experimental-watch/,
+  );
+  assert.throws(
+    () => refuseUnknownFlags({ flags: of36, pod }, 5),
+    /no --feature-gates and no --watch-progress/,
+  );
   refuseUnknownFlags({ flags: of35, nextFlags: of36, pod }, 7);
 
   const unit = (line: string) => ({ flags: of36, launcher: { program: "etcd", line } });
   refuseUnknownFlags(unit("etcd"), 5);
-  assert.throws(() => refuseUnknownFlags(unit("etcd --feature-gates=InitialCorruptCheck=true"), 5), /the unit/);
+  assert.throws(
+    () => refuseUnknownFlags(unit("etcd --feature-gates=InitialCorruptCheck=true"), 5),
+    /the unit/,
+  );
 });
 
 test("a stopped cluster goes back only to an etcd that is not older than its version", async () => {

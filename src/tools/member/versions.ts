@@ -1,32 +1,69 @@
-// What `cairn member switch` must know about versions. An etcd that is older than its cluster, or that is given a flag of
+// What `cairn member switch` and `join` must know about versions. An etcd that is older than its cluster, or that is given a flag of
 // another version, exits at its start, after the member has already been removed. So both are settled before that.
 
 import { RpcError } from "../../client/errors.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
 import { OLDEST_PEER } from "../../core/cluster/versions.ts";
 import { experimentalFlag } from "../../server/config/experimental-flags.ts";
+import { CAIRN_VERSION_HEADER } from "../../server/peer/compatibility.ts";
 import { DowngradeAction } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
+import { tryProgram } from "../host/procedure/programs.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
+import type { Serving } from "./cluster.ts";
 import { allPeers, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
 /** The leader decides on the cluster's version every four seconds. */
 const DOWNGRADE_SECONDS = 60;
 
-/** Returns 6 for "3.6.17" and "v3.6.17-0". */
-export function minorOf(text: string): number | undefined {
-  const minor = /^v?3\.(\d+)\./.exec(text)?.[1];
-  return minor === undefined ? undefined : Number(minor);
+/** An image cannot be asked, but the tags of etcd's begin with its version. */
+export function versionOfImage(image: string): string {
+  return image.replace(/@.*/, "").split(":").at(-1)!;
 }
 
-/** Both report an etcd version, so they are told apart by their metrics. */
-export async function serverOf(access: Access, { endpoint }: Peer): Promise<"etcd" | "cairn" | undefined> {
+/** `about` is the output of --version. */
+export function versionIn(about: string): string {
+  return /Version: (\S+)/.exec(about)?.[1] ?? "";
+}
+
+/**
+ * The version of the installed program. It is "" if it cannot be told, as for a member that the operator starts, and if
+ * it does not matter, because a downgrade keeps the cluster's version from rising.
+ */
+export async function joiningVersion(
+  { local, access }: Pick<Procedure, "local" | "access">,
+  cluster: Serving,
+): Promise<string> {
+  const { image, launcher } = local.settings;
+  const { downgradeInfo } = await cluster.call(({ maintenance }) =>
+    maintenance.status({ timeoutMillis: access.timeoutMillis }),
+  );
+  if (downgradeInfo?.enabled) return "";
+  if (image !== undefined) return versionOfImage(image);
+  const about = launcher && (await tryProgram([launcher.program, "--version"]));
+  return about?.ok ? versionIn(about.output) : "";
+}
+
+/**
+ * Both report an etcd version, so they are told apart by their metrics. With --listen-client-http-urls the client port
+ * has none, and a header on the peer port decides.
+ */
+export async function serverOf(
+  access: Access,
+  { endpoint, peerUrls }: Peer,
+): Promise<"etcd" | "cairn" | undefined> {
   const page = await metricsAt(endpoint!, access);
-  return page === "" ? undefined : /^cairn_/m.test(page) ? "cairn" : "etcd";
+  if (page !== "") return /^cairn_/m.test(page) ? "cairn" : "etcd";
+  for (const url of peerUrls) {
+    const answer = await httpGet(`${url}/version`, access.timeoutMillis, access.peerTls);
+    if (answer.ok && answer.code === 200) return CAIRN_VERSION_HEADER in answer.headers ? "cairn" : "etcd";
+  }
+  return undefined;
 }
 
 async function clusterMinorAt(access: Access, { endpoint }: Peer): Promise<number | undefined> {

@@ -27,6 +27,12 @@ const BUGS: readonly KnownBug[] = [
   { minor: 6, fixed: 11, severity: "warning", effect: "must not be upgraded to 3.7 directly" },
 ];
 
+/** The x of a version such as "3.x.16" or "v3.x.21-0". */
+export function minorOf(version: string): number | undefined {
+  const [, minor] = /^v?3\.(\d+)\./.exec(version) ?? [];
+  return minor === undefined ? undefined : Number(minor);
+}
+
 /** The worst bug of a version such as "3.5.16" or "3.5.21-k3s1", and the first version that has none of them. */
 export function knownBug(version: string): (KnownBug & { readonly wanted: string }) | undefined {
   const [, minor, patch] = (/^3\.(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
