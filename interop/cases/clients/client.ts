@@ -1,3 +1,6 @@
+// Tests this package's client against each supported etcd release, logged in as a user: all client behaviours, a
+// restart that invalidates the token, and a lock that the real etcdctl must wait for. Also runs one simulated hour of
+// faults.
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
 import { behaviours, shownEvent, take } from "../../../src/client/testing/behaviours.ts";

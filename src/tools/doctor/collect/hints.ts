@@ -1,5 +1,5 @@
-// Says where a survey should look for the peers of a local member that cannot name them itself. The stored membership is
-// the authority. Flags, callers and pods are only hints, for a member that has lost it or has founded a cluster of its own.
+// Says where a survey should look for the peers of a local member that cannot name them itself. The stored membership
+// decides. Flags, callers and pods are only hints, for a member that has lost it or has founded a cluster of its own.
 import { callersOf } from "../../../node/host/connections.ts";
 import { type Listed, memberAt, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { dialable, endpointOf, isAt, urlsOf } from "../../host/settings/client-access.ts";
