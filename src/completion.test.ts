@@ -6,10 +6,10 @@ import { test } from "node:test";
 import { runLines } from "./cli/testing/run-lines.ts";
 import { COMPLETED_LINES, completeInShell } from "./cli/testing/shells.ts";
 import { completeCairn } from "./completion.ts";
+import { FLAGS } from "./config/flag-table.ts";
+import { parseConfig } from "./config/parse.ts";
 import { linuxOnly } from "./node/testing/other-systems.ts";
 import { builtFile } from "./node/testing/project-files.ts";
-import { FLAGS } from "./server/config/flag-table.ts";
-import { parseConfig } from "./server/config/parse.ts";
 import { allFindings } from "./tools/doctor/findings/all.ts";
 import { LESSONS } from "./tools/lab/lessons/all.ts";
 

@@ -1,13 +1,13 @@
 // The server's entry point: builds a configuration from flags, environment and configuration file, and starts a server
 // with it. `etcd gateway` and `etcd grpc-proxy` start a proxy instead.
 
+import { configureProcess } from "./config/process.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
 import { handleSignals, handleUncaught } from "./node/process/signals.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { tuneEngine, tuneEngineForClients } from "./node/process/v8-flags.ts";
-import { configureProcess } from "./server/config/process.ts";
 import type { Server } from "./server/embed/running-server.ts";
 import { startServer } from "./server/embed/server.ts";
 import { withAdvice } from "./server/embed/start-advice.ts";

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import type { Command } from "../../src/cli/command.ts";
 import { type Flag, listedFlags, placeholder, shownDefault } from "../../src/cli/flag.ts";
 import { cairnTree } from "../../src/completion.ts";
+import { FLAGS, type FlagDefinition } from "../../src/config/flag-table.ts";
 import { packageRoot } from "../../src/node/process/package-root.ts";
-import { FLAGS, type FlagDefinition } from "../../src/server/config/flag-table.ts";
 
 const PAGE = join(packageRoot(), "docs/commands.md");
 const TREE = cairnTree();

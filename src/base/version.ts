@@ -11,3 +11,6 @@ export const MIN_CLUSTER_VERSION = "3.0.0";
 
 /** Cairn's version. A test checks that it equals the one in package.json. */
 export const CAIRN_VERSION = "0.1.0";
+
+/** Carries CAIRN_VERSION in responses on the peer port, where it tells Cairn from etcd. */
+export const CAIRN_VERSION_HEADER = "x-cairn-version";

@@ -3,6 +3,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { errorText } from "../base/error-text.ts";
+import type { Config } from "../config/config.ts";
 import type { Member } from "../member/member.ts";
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
 import { openMember } from "../member/open/open.ts";
@@ -13,7 +14,6 @@ import type { MetricsRegistry } from "../node/metrics/registry.ts";
 import { urlTexts } from "../node/net/urls.ts";
 import type { MethodTable } from "../ports/call.ts";
 import type { Disk } from "../ports/disk.ts";
-import type { Config } from "../server/config/config.ts";
 import { ClientEdge } from "../server/embed/client-edge.ts";
 import { memberOptions } from "../server/embed/networked-member.ts";
 import { serverMetrics, signedTokens } from "../server/embed/server.ts";

@@ -28,7 +28,7 @@ export type TlsOptions = {
   readonly allowedCommonNames: readonly string[];
   readonly allowedHostnames: readonly string[];
   /**
-   * OpenSSL names for TLS 1.2, joined by ":" (see src/server/config/cipher-suites). If undefined, Node's default is
+   * OpenSSL names for TLS 1.2, joined by ":" (see src/config/cipher-suites). If undefined, Node's default is
    * used.
    */
   readonly ciphers: string | undefined;

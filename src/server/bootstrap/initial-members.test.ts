@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { isIP } from "node:net";
 import { test } from "node:test";
+import { parseConfig } from "../../config/parse.ts";
 import { newClusterProblem } from "../../node/net/initial-members.ts";
 import type { Names } from "../../node/net/same-urls.ts";
 import { parseInitialCluster } from "../../node/net/urls.ts";
 import { silentLogger } from "../../ports/logger.ts";
-import { parseConfig } from "../config/parse.ts";
 
 const NAMES: Names = {
   lookup: (hostname) =>

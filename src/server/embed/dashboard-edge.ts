@@ -2,6 +2,7 @@
 // through which the dashboard calls this member.
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import { listenTargets } from "../../config/listening.ts";
 import type { DashboardHost, OpenDashboard } from "../../node/dashboard-host.ts";
 import { socketOf } from "../../node/http1/connection.ts";
 import { createHttpServer } from "../../node/http1/server.ts";
@@ -9,7 +10,6 @@ import { Listener } from "../../node/listener/listener.ts";
 import { PendingConnections } from "../../node/listener/pending-connections.ts";
 import { Containment } from "../../node/net/containment.ts";
 import { limitReporter } from "../../node/net/limit-reporter.ts";
-import { listenTargets } from "../config/listening.ts";
 import type { ClientEdge, ClientEdgeOptions } from "./client-edge.ts";
 
 /**

@@ -1,8 +1,8 @@
 // Reads the flags of a server that runs inside another program. Ignores the environment and prints nothing.
 import { readFileSync } from "node:fs";
+import type { Config } from "../../config/config.ts";
+import { parseConfig } from "../../config/parse.ts";
 import { findDefaultHost } from "../../node/host/default-route.ts";
-import type { Config } from "../config/config.ts";
-import { parseConfig } from "../config/parse.ts";
 import { StartError } from "./start-error.ts";
 
 /** `args` begins with the program's name. Throws a StartError if the flags are invalid. */

@@ -1,8 +1,9 @@
 // Opens the journal that --journal-url names, and closes it when its server stops or fails to start.
+
+import type { Config } from "../../config/config.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { openPostgresJournal } from "../../node/postgres/open.ts";
 import type { Journal } from "../../ports/journal.ts";
-import type { Config } from "../config/config.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStartFor } from "./start-error.ts";
 

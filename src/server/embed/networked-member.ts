@@ -3,6 +3,8 @@
 
 import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
+import type { Config } from "../../config/config.ts";
+import { quotaLine, STARTUP_MESSAGE, startupFields } from "../../config/startup-line.ts";
 import { NOTICE_NAME, SET_ASIDE } from "../../member/layout.ts";
 import type { Member } from "../../member/member.ts";
 import { advice, CannotContinueError } from "../../member/membership/advice.ts";
@@ -24,8 +26,6 @@ import { logDirectory } from "../../storage/log/files/paths.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
 import { firstStart } from "../bootstrap/first-start.ts";
 import { joinHealed } from "../bootstrap/heal-join.ts";
-import type { Config } from "../config/config.ts";
-import { quotaLine, STARTUP_MESSAGE, startupFields } from "../config/startup-line.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { cannotStart, StartError } from "./start-error.ts";
 

@@ -3,12 +3,12 @@
 
 import { assert } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
+import type { Config } from "../../config/config.ts";
+import { peerSettings } from "../../config/listening.ts";
 import { nodeClock } from "../../node/clock.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { parseUrl, urlTexts } from "../../node/net/urls.ts";
-import type { Config } from "../config/config.ts";
-import { peerSettings } from "../config/listening.ts";
 import { openPeerNetwork, type PeerNetwork } from "../peer/network.ts";
 import { cannotStartFor } from "./start-error.ts";
 

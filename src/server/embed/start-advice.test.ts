@@ -1,8 +1,8 @@
 // Goal: a failed start logs the next steps beside the original error message.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Config } from "../config/config.ts";
-import { parseConfig } from "../config/parse.ts";
+import type { Config } from "../../config/config.ts";
+import { parseConfig } from "../../config/parse.ts";
 import { withAdvice } from "./start-advice.ts";
 
 function configOf(): Config {

@@ -1,8 +1,8 @@
 // Adds `next-steps` to the error line of a failed start. The error message itself stays unchanged, because operators
 // search for it.
 
+import type { Config } from "../../config/config.ts";
 import type { Fields } from "../../ports/logger.ts";
-import type { Config } from "../config/config.ts";
 
 type Advice = readonly [RegExp, (match: RegExpExecArray, config: Config) => string];
 

@@ -4,9 +4,9 @@
 import type { Context, Span, Tracer } from "@opentelemetry/api";
 import { Code } from "../../base/errors.ts";
 import { codeName } from "../../client/errors.ts";
+import type { TracingConfig } from "../../config/config.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { Method, MethodTable, ServerCall } from "../../ports/call.ts";
-import type { TracingConfig } from "../config/config.ts";
 import { innerSpan } from "./span-attributes.ts";
 import { StartError } from "./start-error.ts";
 

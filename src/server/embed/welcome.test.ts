@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { Config } from "../../config/config.ts";
+import { parseConfig } from "../../config/parse.ts";
 import { IMITATION, imitate } from "../../node/testing/other-systems.ts";
 import { projectFile } from "../../node/testing/project-files.ts";
-import type { Config } from "../config/config.ts";
-import { parseConfig } from "../config/parse.ts";
 import { isInteractive, welcomeText } from "./welcome.ts";
 
 const ROOT = projectFile(".");

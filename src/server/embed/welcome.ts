@@ -2,11 +2,11 @@
 // directory. Never printed when stdout carries log lines.
 import { isAbsolute, join, relative, resolve } from "node:path";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../base/version.ts";
+import type { Config } from "../../config/config.ts";
 import { type EndpointUrl, isSecure, isUnix } from "../../node/net/urls.ts";
 import { IS_EXECUTABLE, ownCommand } from "../../node/process/own-files.ts";
 import { packageRoot } from "../../node/process/package-root.ts";
 import { isStartedAsCairn } from "../../node/process/process-name.ts";
-import type { Config } from "../config/config.ts";
 
 export type Surroundings = {
   /** Path of the started script: `…/bin/cairn`. */

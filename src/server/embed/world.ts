@@ -1,6 +1,7 @@
 // Implements the member's ports for production: disk, clock, digests, randomness and passwords. Exits on fatal errors.
 
 import { memoryShare } from "../../base/held-memory.ts";
+import type { Config } from "../../config/config.ts";
 import { advice, CannotContinueError } from "../../member/membership/advice.ts";
 import type { World } from "../../member/world.ts";
 import { passwordThread, type ThreadPasswords } from "../../node/auth/password-thread.ts";
@@ -18,7 +19,6 @@ import { DiskError } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { diskStep } from "../../storage/log/errors.ts";
-import type { Config } from "../config/config.ts";
 
 /** The exit code of a Go panic. */
 const PANIC_EXIT_CODE = 2;

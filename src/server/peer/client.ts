@@ -7,6 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { parseBool, strconvError } from "../../base/go/values.ts";
+import { CAIRN_VERSION_HEADER } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { EtcdFault } from "../../member/fault.ts";
@@ -29,7 +30,6 @@ import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../w
 import {
   CAIRN_COPY_HEADER,
   CAIRN_DEVICE_HEADER,
-  CAIRN_VERSION_HEADER,
   CLUSTER_ID_MISMATCH,
   headerText,
   idFromHex,

@@ -121,8 +121,7 @@ export function incompatibility(
   return CLUSTER_ID_MISMATCH;
 }
 
-/** Headers that only members of Cairn exchange; etcd ignores them. */
-export const CAIRN_VERSION_HEADER = "x-cairn-version";
+// Only members of Cairn exchange these headers; etcd ignores them.
 /** On requests to /raft and their responses: the sender's lineage. */
 export const CAIRN_LINEAGE_HEADER = "x-cairn-lineage";
 /** The value "full" means that this member's device has no free space. */

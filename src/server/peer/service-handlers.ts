@@ -1,10 +1,12 @@
 // Requests between members other than raft messages: members, promotion of learners, leases, hashes, downgrade,
 // version. Status codes, headers and messages are etcd's (etcdhttp/peer.go, leasehttp, corrupt.go, server.go).
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type LeaseId, memberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../../base/go/json.ts";
+import { CAIRN_VERSION_HEADER } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { etcdErrorOf } from "../../member/fault.ts";
@@ -19,13 +21,7 @@ import {
   encodeLeaseKeepAliveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
-import {
-  CAIRN_COPY_HEADER,
-  CAIRN_DEVICE_HEADER,
-  CAIRN_VERSION_HEADER,
-  CLUSTER_ID_MISMATCH,
-  headerText,
-} from "./compatibility.ts";
+import { CAIRN_COPY_HEADER, CAIRN_DEVICE_HEADER, CLUSTER_ID_MISMATCH, headerText } from "./compatibility.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import { type PeerHost, sendHttpError, setClusterId } from "./peer-host.ts";
 import { checkMethod, remoteAddress } from "./raft-handlers.ts";

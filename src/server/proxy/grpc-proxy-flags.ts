@@ -2,8 +2,8 @@
 
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
-import { cipherSuiteProblem } from "../config/cipher-suites.ts";
-import { tlsRangeProblem, tlsVersionProblem } from "../config/tls-checks.ts";
+import { cipherSuiteProblem } from "../../config/cipher-suites.ts";
+import { tlsRangeProblem, tlsVersionProblem } from "../../config/tls-checks.ts";
 
 const SECOND = 1_000_000_000n;
 

@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { TlsOptions } from "../../client/transport/secure-context.ts";
+import { opensslCiphers } from "../../config/cipher-suites.ts";
 import { goFileError } from "../../node/go-file-error.ts";
 import { TlsContext } from "../../node/tls/context.ts";
 import { selfSignedCertificate } from "../../node/tls/self-signed.ts";
 import { leafInPem } from "../../node/x509/certificate.ts";
 import type { Logger } from "../../ports/logger.ts";
-import { opensslCiphers } from "../config/cipher-suites.ts";
 
 function read(path: string): Buffer {
   try {

@@ -1,7 +1,7 @@
 // Asks Cairn's own parser whether it would start with a member's settings. etcd 3.5 has flags that later versions have
 // removed, such as --enable-v2, and Cairn would reject them only after the member has been stopped.
 import { readFileSync } from "node:fs";
-import { parseConfig } from "../../server/config/parse.ts";
+import { parseConfig } from "../../config/parse.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
 

@@ -1,11 +1,11 @@
 // What `cairn member switch` and `join` must know about versions. An etcd that is older than its cluster, or that is given a flag of
 // another version, exits at its start, after the member has already been removed. So both are settled before that.
 
+import { CAIRN_VERSION_HEADER } from "../../base/version.ts";
 import { RpcError } from "../../client/errors.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
+import { experimentalFlag } from "../../config/experimental-flags.ts";
 import { OLDEST_PEER } from "../../core/cluster/versions.ts";
-import { experimentalFlag } from "../../server/config/experimental-flags.ts";
-import { CAIRN_VERSION_HEADER } from "../../server/peer/compatibility.ts";
 import { DowngradeAction } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, metricsAt, orProblem, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";

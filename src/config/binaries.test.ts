@@ -1,0 +1,71 @@
+// Goal: the executables load the build or explain how to create it, and handle their own arguments before they start
+// the server.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { posixOnly } from "../node/testing/other-systems.ts";
+import { builtFile, projectFile } from "../node/testing/project-files.ts";
+import { temporaryDirectory } from "../node/testing/temporary-directory.ts";
+
+/** Creates a package with copies of the executables. `main` is the content of dist/bin/etcd.js. */
+function packageWith(main: string | undefined): string {
+  const directory = temporaryDirectory();
+  cpSync(projectFile("bin"), join(directory, "bin"), { recursive: true });
+  writeFileSync(join(directory, "package.json"), '{"type":"module"}');
+  if (main !== undefined) {
+    mkdirSync(join(directory, "dist/bin"), { recursive: true });
+    writeFileSync(join(directory, "dist/bin/etcd.js"), main);
+    cpSync(builtFile("dist/bin/cached-script.cjs"), join(directory, "dist/bin/cached-script.cjs"));
+  }
+  return directory;
+}
+
+function run(
+  directory: string,
+  name: string,
+  args: readonly string[],
+): { status: number | null; text: string } {
+  const done = spawnSync(join(directory, "bin", name), args, { encoding: "utf8" });
+  return { status: done.status, text: done.stdout + done.stderr };
+}
+
+test("without a build the executables explain how to make one", () => {
+  const directory = packageWith(undefined);
+  for (const name of ["etcd", "cairn"]) {
+    const { status, text } = run(directory, name, ["--version"]);
+    assert.equal(status, 1);
+    assert.match(text, /npm ci && npm run build/);
+  }
+});
+
+test("the server receives etcd's command line, with or without `serve`", () => {
+  const directory = packageWith("console.log(process.argv.slice(2).join(' '));");
+  assert.ok(existsSync(join(directory, "bin/etcd")));
+  assert.equal(run(directory, "etcd", ["--name", "x"]).text, "--name x\n");
+  assert.equal(run(directory, "cairn", ["serve", "--name", "x"]).text, "--name x\n");
+  assert.equal(run(directory, "cairn", ["--name", "x"]).text, "--name x\n");
+});
+
+test(
+  "the executables ignore Node's extra certificates, and run through links and with `node FILE`",
+  posixOnly("/bin/sh"),
+  () => {
+    const directory = packageWith("console.log(process.env.NODE_EXTRA_CA_CERTS, process.argv[2]);");
+    const link = join(directory, "linked");
+    symlinkSync(join(directory, "bin/etcd"), link);
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: "/etc/hosts" };
+    assert.equal(spawnSync(link, ["two words"], { encoding: "utf8", env }).stdout, "undefined two words\n");
+    const args = [join(directory, "bin/etcd"), "x"];
+    assert.match(spawnSync(process.execPath, args, { encoding: "utf8", env }).stdout, /^\/etc\/hosts x$/m);
+  },
+);
+
+test("cairn prints its help and rejects unknown commands", () => {
+  const directory = packageWith("console.log('served');");
+  assert.match(run(directory, "cairn", ["--help"]).text, /^Usage:/);
+  const unknown = run(directory, "cairn", ["frobnicate"]);
+  assert.equal(unknown.status, 2);
+  assert.match(unknown.text, /^cairn: unknown command "frobnicate"/);
+});

@@ -1,0 +1,27 @@
+// Rejects the etcd options that Cairn does not support, with an explicit error at startup. Flags that merely have no
+// effect in Cairn are accepted, because existing manifests contain them.
+import { canReusePort } from "../node/net/reuse-port.ts";
+import type { FlagValues } from "./flag-values.ts";
+
+type Unsupported = {
+  readonly flag: string;
+  readonly why: string;
+  isRequested(values: FlagValues): boolean;
+};
+
+export const UNSUPPORTED: readonly Unsupported[] = [
+  {
+    flag: "socket-reuse-port",
+    why: `Node ${process.versions.node} cannot share ports; Node 22.12, 23.1 and later can`,
+    isRequested: (values) => values.bool("socket-reuse-port") && !canReusePort(),
+  },
+];
+
+export function unsupportedProblem(values: FlagValues): string | undefined {
+  const entry = UNSUPPORTED.find((one) => one.isRequested(values));
+  return entry === undefined ? undefined : unsupportedText(`--${entry.flag}`, entry.why);
+}
+
+export function unsupportedText(what: string, why: string): string {
+  return `${what} cannot be used here: ${why}`;
+}
