@@ -21,6 +21,7 @@ import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Print, Refusal, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type Procedure, type Reach, surveyCluster } from "../host/procedure/procedure.ts";
 import { checkRemoval } from "./checks.ts";
+import { type Contacts, contactsIn, isSilent } from "./contacts.ts";
 import type { Surroundings } from "./surroundings.ts";
 
 export type Serving = Cluster & {
@@ -110,28 +111,25 @@ export async function requireRemovable(
   cluster: Cluster,
 ): Promise<void> {
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
-  let contacts: string[] | undefined;
+  const serving = servingVoters(peers, cluster);
+  const read = async (): Promise<Contacts | undefined> =>
+    contactsIn(
+      member.id,
+      await Promise.all(serving.map(({ endpoint }) => metricsAt(endpoint!, caller.access))),
+    );
+  const first = await read();
+  let last = first;
+  const names = (): string[] | undefined => last?.connected.map((at) => nameOf(serving[at]!));
   const connection = async (waitedMillis: number): Promise<string | undefined> => {
-    contacts = await contactsOf(member, servingVoters(peers, cluster), caller.access);
-    const mayEnd = peer?.status === undefined && waitedMillis < ELECTION_MILLIS;
-    return contacts?.length && mayEnd
-      ? `${nameOf(member)} is connected to ${contacts.join(", ")}`
-      : undefined;
+    if (!last?.connected.length || peer?.status !== undefined || waitedMillis >= ELECTION_MILLIS)
+      return undefined;
+    last = await read();
+    return `${nameOf(member)} is connected to ${names()?.join(", ") || "no member"}`;
   };
   await waitUntil(connection, Infinity, caller.print);
-  enforce(checkRemoval(caller, member, peer, cluster, contacts));
-}
-
-/** The names of the `serving` members that have a connection to `member`; undefined if none of them serves metrics. */
-async function contactsOf(
-  { id }: Listed,
-  serving: readonly Peer[],
-  access: Access,
-): Promise<string[] | undefined> {
-  const pages = await Promise.all(serving.map(({ endpoint }) => metricsAt(endpoint!, access)));
-  if (!pages.some((page) => /^etcd_server_has_leader /m.test(page))) return undefined;
-  const connection = new RegExp(`^etcd_network_active_peers\\{.*Remote="${id}"\\} 1$`, "m");
-  return serving.filter((_, at) => connection.test(pages[at]!)).map(nameOf);
+  enforce(
+    checkRemoval(caller, member, peer, cluster, last !== first && isSilent(first, last) ? [] : names()),
+  );
 }
 
 export function removeStep({ timeoutMillis }: Access, cluster: Serving, member: Listed): Step {
