@@ -122,7 +122,9 @@ async function inPlace(
   const { local, access } = procedure;
   enforce(checkNoOutage(procedure, found));
   const copy = await beforeStartSteps(procedure, found.others, facts);
-  const start = startWithOrWithoutQuorum(procedure, found.others);
+  const start = startWithOrWithoutQuorum(procedure, found.others, {
+    imports: facts.format === "etcd" && procedure.invocation.args[0] === "cairn",
+  });
   const hasQuorum = found.others.length === 0 || found.others.some(({ state }) => state === "serving");
   return {
     steps: [
