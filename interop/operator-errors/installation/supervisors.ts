@@ -26,6 +26,9 @@ export interface Supervisor {
   close(): void;
 }
 
+/** systemd's default TimeoutStopSec. etcd 3.5 without a quorum may not exit on SIGTERM. */
+const STOP_MILLIS = 90_000;
+
 export class Systemd implements Supervisor {
   readonly #root: string;
   readonly #hostname: string;
@@ -74,8 +77,11 @@ export class Systemd implements Supervisor {
   }
 
   async halt(signal: NodeJS.Signals): Promise<void> {
-    this.#member?.kill(signal);
-    await this.#member?.closed;
+    const member = this.#member;
+    member?.kill(signal);
+    const timeout = setTimeout(() => member?.kill("SIGKILL"), STOP_MILLIS);
+    await member?.closed;
+    clearTimeout(timeout);
     clearTimeout(this.#restart);
   }
 

@@ -65,8 +65,7 @@ export function predecessorOf(version: Version, pick: Pick): Version {
   return version === V3_7 ? V3_6 : version === V3_6 ? V3_5_LATEST : V3_4;
 }
 
-/** The program with which an operator restores a snapshot by hand. Debian 12 has only the etcdctl of 3.4. */
-export async function restoreToolOf({ minor }: Version): Promise<string> {
-  if (minor === 5) return join(await debianEtcdFiles(), "usr/bin/etcdctl");
-  return await realPeer(minor === 6 ? "etcdutl-3.6" : "etcdutl");
+/** The program with which an operator restores a snapshot by hand. etcd 3.5 panics on what the tool of 3.4 makes of its snapshot. */
+export function restoreToolOf({ minor }: Version): Promise<string> {
+  return realPeer(minor === 5 ? "etcdutl-3.5.16" : minor === 6 ? "etcdutl-3.6" : "etcdutl");
 }
