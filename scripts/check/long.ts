@@ -19,6 +19,7 @@ const STEPS = [
   "node dist/interop/peers.js && node dist/interop/run.js",
   "node dist/interop/run.js replacement: --rounds 100",
   "node dist/interop/ctl-compare/run.js",
+  `node dist/interop/operator-errors/run.js --loopback --seed ${randomInt(1, 1e9)}`,
   `node dist/interop/operator-errors/run.js --seed ${randomInt(1, 1e9)}`,
   `node dist/interop/incidents/run.js --first ${randomInt(1, 1e9)}`,
   "npm run conformance",
