@@ -1,5 +1,6 @@
 // Puts members into each state, and asks `cairn member list` and `cairn doctor` on the same node. Both must report the
 // state that the case has caused, and the doctor must never advise starting a member that runs.
+import { rmSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { type Case, check, equal } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
@@ -7,8 +8,10 @@ import { times, withCluster } from "../../lib/cluster-case.ts";
 import { doctor, type Finding } from "../../lib/doctor.ts";
 import { type MemberCommands, withMemberCommands } from "../../lib/member-commands.ts";
 import { freePort } from "../../lib/ports.ts";
+import { mustRun } from "../../lib/process/command.ts";
 import { realEtcd } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
+import { realPeer } from "../../peers.ts";
 
 /** On a busy machine, the doctor extends its own timeout. */
 const LIMIT = { timeoutMs: 240_000 };
@@ -92,6 +95,29 @@ async function forwardStreams(from: number, to: number, start: () => Promise<voi
   }
 }
 
+/** Replaces the data of a stopped member with a cluster of one, as etcd's own tools do. */
+async function restoreAlone(
+  cluster: Cluster,
+  source: ClusterMember,
+  { name, server }: ClusterMember,
+): Promise<void> {
+  const { dataDir } = server.options;
+  const file = `${dataDir}.db`;
+  await cluster.etcdctlAt(source, ["snapshot", "save", file]);
+  rmSync(dataDir, { recursive: true });
+  await mustRun([
+    ...[
+      await realPeer(server.command.label === "etcd-3.5.16" ? "etcdutl-3.5.16" : "etcdutl"),
+      "snapshot",
+      "restore",
+      file,
+      `--data-dir=${dataDir}`,
+      `--name=${name}`,
+    ],
+    ...[`--initial-cluster=${name}=${server.peerUrl}`, `--initial-advertise-peer-urls=${server.peerUrl}`],
+  ]);
+}
+
 async function tour(cluster: Cluster, commands: MemberCommands, isQuick: boolean): Promise<void> {
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   const see = (what: string, scene: Scene) => agree(cluster, commands, what, scene);
@@ -160,7 +186,8 @@ async function tour(cluster: Cluster, commands: MemberCommands, isQuick: boolean
   await m3.server.kill();
   await see("a stopped member", { states: "serving serving stopped", says: /^m3 does not answer/ });
 
-  await restart(m3, ["--force-new-cluster"]);
+  await restoreAlone(cluster, m1, m3);
+  await restart(m3, []);
   await see("a twin", { states: "serving serving serving", says: /^the cluster is split: m3/ });
 
   await Promise.all([m2.server.kill(), m3.server.kill()]);
