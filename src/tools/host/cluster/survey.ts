@@ -29,12 +29,17 @@ export function surveyWith(known: readonly Listed[], prober: Prober): Promise<Pe
 
 /** Asks one member only. A response of another member at its client URL does not count. */
 export async function probe(member: Listed, access: Access): Promise<Peer> {
-  const { id, name, peerUrls, clientUrls, isLearner } = member;
-  const peers = await askAround([{ id, name, peerUrls, clientUrls, isLearner }], proberOf(access), false);
-  return peers.find((peer) => sharesUrl(peer.peerUrls, peerUrls)) ?? peers[0]!;
+  const peers = await askAround([member], proberOf(access), false);
+  return peers.find((peer) => sharesUrl(peer.peerUrls, member.peerUrls)) ?? peers[0]!;
 }
 
-async function askAround(known: readonly Listed[], prober: Prober, followsLists: boolean): Promise<Peer[]> {
+/** A caller may pass the result of an earlier survey, whose responses must not count again. */
+function entryOf({ id, name, peerUrls, clientUrls, isLearner }: Listed): Listed {
+  return { id, name, peerUrls, clientUrls, isLearner };
+}
+
+async function askAround(given: readonly Listed[], prober: Prober, followsLists: boolean): Promise<Peer[]> {
+  const known = given.map(entryOf);
   const answers = { client: new Map<string, ClientAnswer>(), peer: new Map<string, PeerAnswer>() };
   let [entries, peers]: [readonly Listed[], Peer[]] = [known, []];
   for (let round = 0; round < ROUNDS_MAX; round++) {
