@@ -185,7 +185,8 @@ async function downgrades({ etcdctl, refused }: Session): Promise<void> {
     /Downgrade enable success, cluster version 3\.7/,
     "enable",
   );
-  match(await etcdctl("downgrade", "cancel"), /Downgrade cancel success, cluster version 3\.7/, "cancel");
+  // The leader lowers the version at its next check, which may come before the cancellation.
+  match(await etcdctl("downgrade", "cancel"), /Downgrade cancel success, cluster version 3\.[67]/, "cancel");
 }
 
 async function copies({ etcdctl, subject }: Session): Promise<void> {
