@@ -39,8 +39,8 @@ export function stages(seed) {
       setup: [],
       // The other directories use neither Node's internals (src/node/internals.ts) nor many APIs that change.
       steps: [
-        "node dist/scripts/ci/shipped-node.js dist/scripts/check/test.js src/node/ src/server/",
-        "npx --yes node@26 dist/scripts/check/test.js src/client/ src/node/ src/server/ src/storage/",
+        "node dist/scripts/ci/shipped-node.js dist/scripts/check/test.js src/config/ src/node/ src/server/",
+        "npx --yes node@26 dist/scripts/check/test.js src/client/ src/config/ src/node/ src/server/ src/storage/",
       ],
     },
     {
