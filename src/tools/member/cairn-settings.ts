@@ -1,6 +1,7 @@
 // Asks Cairn's own parser whether it would start with a member's settings. etcd 3.5 has flags that later versions have
 // removed, such as --enable-v2, and Cairn would reject them only after the member has been stopped.
 import { readFileSync } from "node:fs";
+import { parseBool } from "../../base/go/values.ts";
 import { parseConfig } from "../../config/parse.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { MemberSettings } from "../host/settings/member-settings.ts";
@@ -28,7 +29,7 @@ export function checkSettingsForCairn({
   const files = [...new Set([file?.path ?? source, source])].join(" or ");
   // Cairn ignores the variable. But clients of the v2 API would lose this server, and could still write through the others.
   if (outcome.kind === "config")
-    return /^(true|t|1)$/i.test(nextFlags["enable-v2"] ?? "")
+    return parseBool(nextFlags["enable-v2"] ?? "")
       ? new Refusal(
           `Cairn does not serve the v2 API. If no client needs it, remove --enable-v2 from ${files}`,
         )

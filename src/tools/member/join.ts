@@ -233,7 +233,7 @@ export async function replacement(
   const corrupt = await corruptMembers(access, cluster);
   const learnersMax = learnersMaxOf(local.settings);
   // A switch installs another program, and has checked its version.
-  const version = server === facts.format ? await joiningVersion(procedure, cluster) : "";
+  const version = server === facts.format ? await joiningVersion(procedure, cluster, joining.own) : "";
   const plan = { entries, isRunning: wasRunning, corrupt, learnersMax, version };
   enforce(checkReplacement(procedure, joining, cluster, plan));
   // This directory may be a copy of a member that still runs at the listed address.

@@ -16,6 +16,7 @@ import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
 import { type Procedure, type Reach, startByHand, startSteps } from "../host/procedure/procedure.ts";
+import { etcdDatabaseBytes } from "../host/procedure/room.ts";
 import { safetyCopySteps } from "../host/procedure/safety-copy.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { checkNoSplit, checkOthersAreKnown } from "./checks.ts";
@@ -23,32 +24,26 @@ import { lookAround, servingCluster } from "./cluster.ts";
 import { differenceAmong } from "./list.ts";
 import { allPeers, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 
-/**
- * Starts the member, and waits until it serves, or until it is clear that it lacks a quorum. A member that `imports`
- * etcd's database does not respond meanwhile, which takes minutes with a large one.
- */
+/** A slow disk's rate at which etcd loads its database, or Cairn imports it. Neither responds meanwhile. */
+const LOADED_BYTES_PER_MILLISECOND = 4000;
+
+/** Starts the member, and waits until it serves, or until it is clear that it lacks a quorum. */
 export function startWithOrWithoutQuorum(
   procedure: Reach & Pick<Caller, "again">,
   others: readonly Peer[],
-  { imports = false } = {},
 ): Step[] {
+  const loadMillis = etcdDatabaseBytes(procedure.local) / LOADED_BYTES_PER_MILLISECOND;
   const hasCompany = others.length === 0 || others.some(({ state }) => state === "serving");
   let waitingSince: number | undefined;
-  return startSteps(
-    procedure,
-    hasCompany ? "it serves" : "it runs",
-    async ({ name, state, status, failure }) => {
-      if (state === "serving") return undefined;
-      if (imports && hasCompany && state === "waiting" && status === undefined)
-        return `${name} runs and does not respond yet, as during the import of etcd's data`;
-      waitingSince = state === "waiting" ? (waitingSince ?? performance.now()) : undefined;
-      const patience = others.some((peer) => peer.state === "waiting") ? ELECTION_MILLIS : 0;
-      if (!hasCompany && performance.now() - (waitingSince ?? Infinity) >= patience) return undefined;
-      if (performance.now() - (waitingSince ?? Infinity) > 6 * ELECTION_MILLIS)
-        throw new Refusal(`${name} runs, but does not serve: ${failure?.text}`, doctorOn(name));
-      return `${name} does not serve: ${failure?.text}`;
-    },
-  );
+  return startSteps(procedure, hasCompany ? "it serves" : "it runs", async ({ name, state, failure }) => {
+    if (state === "serving") return undefined;
+    waitingSince = state === "waiting" ? (waitingSince ?? performance.now()) : undefined;
+    const patience = others.some((peer) => peer.state === "waiting") ? ELECTION_MILLIS : 0;
+    if (!hasCompany && performance.now() - (waitingSince ?? Infinity) >= patience) return undefined;
+    if (performance.now() - (waitingSince ?? Infinity) > 6 * ELECTION_MILLIS + loadMillis)
+      throw new Refusal(`${name} runs, but does not serve: ${failure?.text}`, doctorOn(name));
+    return `${name} does not serve: ${failure?.text}`;
+  });
 }
 
 export async function start(procedure: Procedure): Promise<void> {

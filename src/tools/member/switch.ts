@@ -1,8 +1,6 @@
 // `cairn member switch`: changes the program that runs the local member. Cairn imports etcd's files in place. etcd cannot
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
-import { statSync } from "node:fs";
-import { DATABASE } from "../../member/layout.ts";
 import { nameOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { minorOf } from "../host/cluster/versions.ts";
@@ -13,7 +11,7 @@ import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
-import { LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
+import { etcdDatabaseBytes, LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import { serverArgs } from "../host/settings/flags.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { checkNoOutage } from "./checks.ts";
@@ -22,7 +20,14 @@ import { editFile, settingsFiles } from "./configuration.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
-import { downgradeSteps, refuseUnknownFlags, serverOf, versionIn, versionOfImage } from "./versions.ts";
+import {
+  checkImageVersion,
+  downgradeSteps,
+  refuseUnknownFlags,
+  serverOf,
+  versionIn,
+  versionOfImage,
+} from "./versions.ts";
 
 const NAMES = { etcd: "etcd", cairn: "Cairn" };
 type Server = keyof typeof NAMES;
@@ -109,8 +114,7 @@ function requireImportable(facts: DirectoryFacts): void {
   if (/^3\.[1-4]\./.test(clusterVersion))
     throw new Refusal(`the cluster has version ${clusterVersion}: upgrade it to etcd 3.5 or later first`);
   // The import keeps etcd's files.
-  const data = statSync(`${dataDirectory}/${DATABASE}`, { throwIfNoEntry: false })?.size ?? 0;
-  requireRoom(facts, { data, log: LOG_BYTES });
+  requireRoom(facts, { data: etcdDatabaseBytes(facts), log: LOG_BYTES });
 }
 
 async function inPlace(
@@ -122,9 +126,6 @@ async function inPlace(
   const { local, access } = procedure;
   enforce(checkNoOutage(procedure, found));
   const copy = await beforeStartSteps(procedure, found.others, facts);
-  const start = startWithOrWithoutQuorum(procedure, found.others, {
-    imports: facts.format === "etcd" && procedure.invocation.args[0] === "cairn",
-  });
   const hasQuorum = found.others.length === 0 || found.others.some(({ state }) => state === "serving");
   return {
     steps: [
@@ -132,7 +133,7 @@ async function inPlace(
       ...(await stopSteps(procedure)),
       ...copy,
       ...installation,
-      ...start,
+      ...startWithOrWithoutQuorum(procedure, found.others),
       ...comparisonSteps(procedure, found.others),
       ...(hasQuorum ? await apiServerSteps(local, access, { restarts: false }) : []),
       ...(local.service === undefined
@@ -179,7 +180,7 @@ async function toEtcd(
   };
 }
 
-function programOf(procedure: Procedure, server: Server): Promise<Program> {
+async function programOf(procedure: Procedure, server: Server): Promise<Program> {
   const { flags } = procedure.invocation;
   const { pod, launcher } = procedure.local.settings;
   const unused = pod === undefined ? "image" : "program";
@@ -192,7 +193,13 @@ function programOf(procedure: Procedure, server: Server): Promise<Program> {
   procedure.print(
     `Neither a manifest nor a unit names this member's program: start ${NAMES[server]} yourself, or from --start-command.`,
   );
-  return Promise.resolve({ version: "", preparation: [], installation: [] });
+  const given = flags.string("program");
+  if (given === "" && server === "etcd")
+    procedure.print(
+      "An etcd that is older than the cluster exits. Name it in --program, and this command lowers the cluster's version first.",
+    );
+  const version = given === "" ? "" : versionIn(await runProgram([given, "--version"]));
+  return { version, preparation: [], installation: [] };
 }
 
 async function imageOf({ local, again }: Procedure, server: Server, given: string): Promise<Program> {
@@ -206,6 +213,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
     );
   if (server === "etcd" && /:[\w.-]*cairn/.test(image)) throw new Refusal(`${image} is an image of Cairn`);
   const version = versionOfImage(image);
+  if (server === "etcd" && image !== current) enforce(checkImageVersion(image));
   if (image === current) return { version, preparation: [], installation: [] };
   const pull: Step = {
     text: `Pull ${image}.`,

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { Peer } from "../host/cluster/peer.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
-import { downgradeSteps, refuseUnknownFlags } from "./versions.ts";
+import { checkImageVersion, downgradeSteps, refuseUnknownFlags } from "./versions.ts";
 
 test("the flags that kubeadm writes for one version of etcd are refused for a version that lacks them", () => {
   const pod = { manifest: "etcd.yaml", aside: "" };
@@ -46,4 +46,11 @@ test("a stopped cluster goes back only to an etcd that is not older than its ver
     next: [{ on: "a", command: "member start --apply" }],
   });
   await assert.rejects(steps(4, "3.5.0"), /use etcd 3.5 or later/);
+});
+
+test("an image of etcd is refused unless its name shows its version", () => {
+  for (const image of ["example.com:5000/etcd:3.5.16-0", "etcd:v3.6.5", "etcd:3.6.5-0@sha256:ab"])
+    assert.equal(checkImageVersion(image), undefined);
+  for (const image of ["example.com:5000/etcd", "etcd:latest", "etcd@sha256:ab"])
+    assert.match(checkImageVersion(image)!.message, /does not show its version/);
 });

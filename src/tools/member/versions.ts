@@ -26,27 +26,36 @@ export function versionOfImage(image: string): string {
   return image.replace(/@.*/, "").split(":").at(-1)!;
 }
 
+/** Without the version, neither the flags nor the cluster's version could be checked before the member is removed. */
+export function checkImageVersion(image: string): Refusal | undefined {
+  if (minorOf(versionOfImage(image)) !== undefined) return undefined;
+  return new Refusal(
+    `the name ${image} does not show its version of etcd. Give --image a tag that does, such as etcd:3.6.5-0 or etcd:3.6.5-0@sha256:DIGEST`,
+  );
+}
+
 /** `about` is the output of --version. */
 export function versionIn(about: string): string {
   return /Version: (\S+)/.exec(about)?.[1] ?? "";
 }
 
 /**
- * The version of the installed program. It is "" if it cannot be told, as for a member that the operator starts, and if
+ * The version of the installed program, or else of the running one. It is "" if neither can be told, and if
  * it does not matter, because a downgrade keeps the cluster's version from rising.
  */
 export async function joiningVersion(
   { local, access }: Pick<Procedure, "local" | "access">,
   cluster: Serving,
+  own: Peer | undefined,
 ): Promise<string> {
   const { image, launcher } = local.settings;
   const { downgradeInfo } = await cluster.call(({ maintenance }) =>
     maintenance.status({ timeoutMillis: access.timeoutMillis }),
   );
   if (downgradeInfo?.enabled) return "";
-  if (image !== undefined) return versionOfImage(image);
   const about = launcher && (await tryProgram([launcher.program, "--version"]));
-  return about?.ok ? versionIn(about.output) : "";
+  const installed = image !== undefined ? versionOfImage(image) : about?.ok ? versionIn(about.output) : "";
+  return minorOf(installed) === undefined ? (own?.status?.version ?? "") : installed;
 }
 
 /**

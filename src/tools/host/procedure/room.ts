@@ -3,6 +3,7 @@ import { existsSync, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { fileCall } from "../../../cli/exit.ts";
+import { DATABASE } from "../../../member/layout.ts";
 import type { DataPlace, DirectoryFacts } from "../data-directory/facts.ts";
 import { Refusal } from "./plan.ts";
 
@@ -45,4 +46,10 @@ export function requireRoom(place: DataPlace, room: Room): void {
 
 function existing(path: string): string {
   return existsSync(path) ? path : existing(dirname(path));
+}
+
+/** The size of etcd's database file, or 0 if the directory has none. */
+export function etcdDatabaseBytes({ dataDirectory }: Pick<DataPlace, "dataDirectory">): number {
+  const path = `${dataDirectory}/${DATABASE}`;
+  return existsSync(path) ? statSync(path).size : 0;
 }
