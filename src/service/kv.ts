@@ -49,6 +49,7 @@ import type { Ranges } from "./range/parts.ts";
 import { serveRange, serveWaitedRange } from "./range/reply.ts";
 import { RowBlockCache } from "./range/row-block-cache.ts";
 import { serveRangeStream } from "./range/stream.ts";
+import { LaterRowsWaiter } from "./txn/later-rows.ts";
 import { type Admission, admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
 import { isLongTxn, serveLongTxn } from "./txn/txn-reply.ts";
 import { TxnWaiter } from "./txn/txn-waiter.ts";
@@ -153,7 +154,11 @@ export class KvService {
       response.header = this.#headers.fill(response.header);
       return encodeDeleteRangeResponse(response);
     };
-    const waiter = new ReplyWaiter(call, reply, applyContext.budget);
+    const waiter = new LaterRowsWaiter(
+      this.#replica,
+      call,
+      new ReplyWaiter(call, reply, applyContext.budget),
+    );
     this.#replica.propose(RequestField.DeleteRange, message, waiter, caller);
   }
 
@@ -178,7 +183,7 @@ export class KvService {
     this.#replica.propose(
       RequestField.Txn,
       message,
-      new TxnWaiter(this.#replica, this.#headers, call),
+      new LaterRowsWaiter(this.#replica, call, new TxnWaiter(this.#replica, this.#headers, call)),
       caller,
     );
   }

@@ -93,3 +93,31 @@ test("a replay reads no values for responses", async () => {
   }
   assert.equal(rows, 0);
 });
+
+test("the previous values of a large delete are read in slices, as they were before that delete", async (t) => {
+  const serving = await filled();
+  const { replica } = serving.machine.member;
+  const readsPerTurn = [0];
+  const { endOfTurn } = replica.clock;
+  const { readValue } = replica.reader;
+  t.mock.method(replica.clock, "endOfTurn", (act: () => void) => {
+    readsPerTurn.push(0);
+    endOfTurn.call(replica.clock, act);
+  });
+  replica.reader.readValue = (...place) => {
+    readsPerTurn[readsPerTurn.length - 1]!++;
+    return readValue.apply(replica.reader, place);
+  };
+  const deletes = [deleteRequest("k1", "k2", true), deleteRequest("k", "l", true)].map(op.delete);
+  const result = await serving.call("KV/Txn", txn(deletes), decodeTxnResponse);
+  assert.ok("responses" in result);
+  const lists = result.responses.map(({ response }) =>
+    response?.case === "responseDeleteRange" ? response.value.prevKvs : [],
+  );
+  assert.deepEqual(
+    lists.map((list) => list.length),
+    [11_111, KEYS - 11_111],
+  );
+  assert.ok(lists.flat().every(({ value }) => Buffer.from(value).toString() === "v".repeat(40)));
+  assert.ok(readsPerTurn.some((reads) => reads > 0) && readsPerTurn.every((reads) => reads < 1000));
+});

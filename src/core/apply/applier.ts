@@ -29,6 +29,7 @@ import { type AuthResponse, applyAuth } from "./auth.ts";
 import type { ApplyContext, EntryAtHand } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
+import { withLater } from "./later-range.ts";
 import { mayDelete, mayPut, mayRunTxn, mayUseLease } from "./permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
 import { applyTxn } from "./txn.ts";
@@ -173,10 +174,11 @@ export class Applier {
     if (refused !== undefined) return refused;
     const counted = this.context.counts.total;
     const txn = this.context.store.write();
-    const response = deleteRange(this.context, txn, request);
+    const reads = { later: [], keysRead: 0 };
+    const response = deleteRange(this.context, txn, request, reads);
     txn.end();
     this.context.counts.ended(counted);
-    return response;
+    return withLater(this.context, response, reads);
   }
 
   #txn(request: TxnRequest): Outcome {

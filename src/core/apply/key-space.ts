@@ -5,11 +5,12 @@ import { EMPTY } from "../../base/bytes.ts";
 import { IdMap } from "../../base/client-maps.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { isSingleKey, keyFromBytes, keyToBytes, type RangeEnd } from "../../base/key.ts";
-import type {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  PutRequest,
-  PutResponse,
+import {
+  createRangeRequest,
+  type DeleteRangeRequest,
+  type DeleteRangeResponse,
+  type PutRequest,
+  type PutResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import type { AttachedKeys } from "../lease/attached-keys.ts";
@@ -18,6 +19,7 @@ import { KeyValueForm } from "../mvcc/key-value.ts";
 import { pushSlot } from "../mvcc/slot-list.ts";
 import { type ApplyContext, offsetInFile } from "./context.ts";
 import { headerOf } from "./header.ts";
+import { keysLookedAt, type LaterRange, laterRange, mustDefer, type Reads } from "./later-range.ts";
 import { RESPONSE_ROWS_MAX } from "./response-budget.ts";
 import { keyValuesOf, rowBytes } from "./rows.ts";
 
@@ -74,10 +76,11 @@ export function deleteRange(
   context: ApplyContext,
   txn: WriteTxn,
   request: DeleteRangeRequest,
+  reads: Reads,
 ): DeleteRangeResponse {
   context.counts.deletes++;
   if (request.prevKv) context.counts.ranges++;
-  const prevKvs = request.prevKv && context.budget.isOpen ? deletedRows(context, txn, request) : [];
+  const prevKvs = request.prevKv && context.budget.isOpen ? deletedRows(context, txn, request, reads) : [];
   const deleted = deleteKeys(context, txn, request.key, request.rangeEnd);
   return { header: headerOf(revisionAfter(txn)), deleted, prevKvs };
 }
@@ -147,8 +150,23 @@ function previousOf(context: ApplyContext, slot: Slot): KeyValue | undefined {
   return keyValuesOf(context, scratch, KeyValueForm.Full)[0];
 }
 
-function deletedRows(context: ApplyContext, txn: WriteTxn, request: DeleteRangeRequest): KeyValue[] {
+/** A long list is returned empty, and is filled when its deferred range has been read. */
+function deletedRows(
+  context: ApplyContext,
+  txn: WriteTxn,
+  request: DeleteRangeRequest,
+  reads: Reads,
+): KeyValue[] {
   const { store, scratch } = context;
+  const range = { ...createRangeRequest(), key: request.key, rangeEnd: request.rangeEnd };
+  if (mustDefer(reads, keysLookedAt(store, range, true))) {
+    const rows: KeyValue[] = [];
+    const fill: LaterRange["fill"] = ({ kvs }) => {
+      for (const row of kvs) rows.push(row);
+    };
+    reads.later.push(laterRange(range, fill, txn.readRevision, txn.changes || undefined));
+    return rows;
+  }
   scratch.length = 0;
   store.range(request.key, request.rangeEnd, txn.readRevision, Number.MAX_SAFE_INTEGER, scratch);
   return keyValuesOf(context, scratch, KeyValueForm.Full);

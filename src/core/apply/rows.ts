@@ -20,9 +20,24 @@ export function rowBytes({ store }: Pick<ApplyContext, "store">, rows: SlotList,
 
 /** Returns no rows when they do not all fit into the reply, or when a value is damaged. */
 export function keyValuesOf(context: ApplyContext, rows: SlotList, form: KeyValueForm): KeyValue[] {
-  const { store, budget } = context;
+  const { budget } = context;
   const bytes = rowBytes(context, rows, form);
   if (!budget.admits(rows.length, bytes)) return [];
+  try {
+    return readKeyValues(context, rows, form, bytes);
+  } catch (error) {
+    budget.rejectDamaged(damageIn(error));
+    return [];
+  }
+}
+
+/** `bytes` is the result of `rowBytes`. Throws a DamagedDataError if a value is unreadable. */
+export function readKeyValues(
+  { store, reader }: Pick<ApplyContext, "store" | "reader">,
+  rows: SlotList,
+  form: KeyValueForm,
+  bytes: number,
+): KeyValue[] {
   const memory = allocate(bytes);
   let at = 0;
   const take = (length: number): Uint8Array => {
@@ -35,7 +50,7 @@ export function keyValuesOf(context: ApplyContext, rows: SlotList, form: KeyValu
     store.copyKeyOf(slot, memory, at);
     const key = take(store.keyLengthOf(slot));
     const length = form === KeyValueForm.Full ? store.valueLengthOf(slot) : 0;
-    if (length > 0 && !copyValue(context, slot, memory, at)) return [];
+    if (length > 0) memory.set(reader.readValue(store.fileOf(slot), store.offsetOf(slot), length), at);
     found.push({
       key,
       createRevision: store.createRevisionOf(slot),
@@ -46,16 +61,4 @@ export function keyValuesOf(context: ApplyContext, rows: SlotList, form: KeyValu
     });
   }
   return found;
-}
-
-/** Returns false for a damaged value, and rejects the reply. */
-function copyValue(context: ApplyContext, slot: Slot, memory: Uint8Array, at: number): boolean {
-  const { store, reader, budget } = context;
-  try {
-    memory.set(reader.readValue(store.fileOf(slot), store.offsetOf(slot), store.valueLengthOf(slot)), at);
-    return true;
-  } catch (error) {
-    budget.rejectDamaged(damageIn(error));
-    return false;
-  }
 }

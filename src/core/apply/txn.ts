@@ -22,53 +22,37 @@ import { holds } from "./compare.ts";
 import type { ApplyContext } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteRange, put, revisionAfter } from "./key-space.ts";
-import {
-  keysLookedAt,
-  LATER_KEYS_MIN,
-  type LaterRange,
-  laterRange,
-  pinLater,
-  type WritingTxnResponse,
-} from "./later-range.ts";
+import { keysLookedAt, laterRange, mustDefer, type Reads, type WithLater, withLater } from "./later-range.ts";
 import { pickRows } from "./pick-rows.ts";
 import { formOf, readRevision } from "./range.ts";
 import { keyValuesOf } from "./rows.ts";
 import { planTxn, type TxnPlan } from "./txn-tree.ts";
 
 /** The target of a txn's ops: either a write txn, or the store at one revision. */
-type Target = {
+type Target = Reads & {
   readonly write: WriteTxn | undefined;
   readonly revision: Revision;
-  /** Ranges whose rows are read when the txn has been applied. */
-  readonly later: LaterRange[];
   /** True once all write ops have been executed. */
   isWritten: boolean;
-  /** The number of keys scanned so far by ranges that were eligible for deferral but were read immediately. */
-  keysRead: number;
 };
 
 /**
  * Applies a write txn. Nothing has been changed if it returns an error, or if it throws a DamagedDataError because a
  * compared value is unreadable.
  */
-export function applyTxn(context: ApplyContext, request: TxnRequest): WritingTxnResponse | EtcdError {
+export function applyTxn(context: ApplyContext, request: TxnRequest): WithLater<TxnResponse> | EtcdError {
   const before = context.store.currentRevision;
   const plan = planAt(context, request, before);
   const refused = checkPlan(context, plan, before) ?? checkDeletedFirst(plan);
   if (refused !== undefined) return refused;
   const write = context.store.write();
   const counted = context.counts.total;
-  const later: LaterRange[] = [];
-  const target = { write, revision: before, later, isWritten: false, keysRead: 0 };
-  const response: WritingTxnResponse = runPlan(context, plan, target);
+  const target = { write, revision: before, later: [], isWritten: false, keysRead: 0 };
+  const response = runPlan(context, plan, target);
   write.end();
   context.counts.ended(counted);
   response.header = headerOf(context.store.currentRevision);
-  if (later.length > 0 && context.budget.isOpen) {
-    for (const range of later) pinLater(context.store, range);
-    response.later = { ranges: later, bytes: context.budget.bytes };
-  }
-  return response;
+  return withLater(context, response, target);
 }
 
 /**
@@ -221,7 +205,7 @@ function runOp(context: ApplyContext, { request: op }: RequestOp, target: Target
     case "requestPut":
       return { case: "responsePut", value: put(context, target.write!, op.value) };
     case "requestDeleteRange":
-      return { case: "responseDeleteRange", value: deleteRange(context, target.write!, op.value) };
+      return { case: "responseDeleteRange", value: deleteRange(context, target.write!, op.value, target) };
     default:
       return undefined;
   }
@@ -237,16 +221,13 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   const requested = readRevision(store, request.revision, current);
   assert(!isEtcdError(requested), "the revision of a range was checked");
   const { write } = target;
-  if (write !== undefined) {
-    const keys = keysLookedAt(store, request, requested === current);
-    if (target.keysRead + keys < LATER_KEYS_MIN) target.keysRead += keys;
-    else {
-      const response = { header, kvs: [], more: false, count: 0 };
-      // If the deferred read could see later writes of this txn, limit it to the changes made so far.
-      const isFinal = target.isWritten || write.changes === 0 || requested !== current;
-      target.later.push(laterRange(request, response, requested, isFinal ? undefined : write.changes));
-      return response;
-    }
+  if (write !== undefined && mustDefer(target, keysLookedAt(store, request, requested === current))) {
+    const response = { header, kvs: [], more: false, count: 0 };
+    // If the deferred read could see later writes of this txn, limit it to the changes made so far.
+    const isFinal = target.isWritten || write.changes === 0 || requested !== current;
+    const changes = isFinal ? undefined : write.changes;
+    target.later.push(laterRange(request, (rows) => Object.assign(response, rows), requested, changes));
+    return response;
   }
   const at = write !== undefined && requested === current ? write.readRevision : requested;
   scratch.length = 0;
