@@ -382,8 +382,8 @@ function assemble(
     tables,
     keys: () => new KeyCursor(database.file),
     entries: entries.map((entry) => convertV2Entry(entry, walDirectory)),
-    // The database of etcd 3.4 has no term.
-    term: last?.term ?? (tables.term || snapshot.term),
+    // The database's own term is not used: after a restore by the etcdctl of 3.4 it is still that of the old cluster.
+    term: last?.term ?? snapshot.term,
     torn: content.torn !== undefined,
   };
 }

@@ -24,6 +24,7 @@ import { bucketOfRows } from "../../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../../storage/bbolt/writer.ts";
 import type { BackendTables } from "../../../storage/etcdfile/backend.ts";
 import { backendBuckets } from "../../../storage/etcdfile/backend-writer.ts";
+import { readEtcdDataDir } from "../../../storage/etcdfile/import.ts";
 import { encodeSnapFile, snapName } from "../../../storage/etcdfile/snap-file.ts";
 import { encodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
 import { WalEncoder } from "../../../storage/etcdfile/wal-encoder.ts";
@@ -159,6 +160,13 @@ test("the members of etcd 3.5 come from its log, wherever its database ends", as
     const { condition, members, uncarried } = await inspect(filesOf(GROWN, { consistentIndex }));
     assert.deepEqual([condition, members, uncarried], ["whole", [started(1), started(2)], undefined]);
   }
+});
+
+test("the term comes from the log, because the etcdctl of 3.4 restores a database with its old term", async () => {
+  const disk = diskOf(filesOf([add(1)], { term: 9 }, { 1: storeOf([started(1)]) }));
+  const { term, close } = await readEtcdDataDir(disk, "/data");
+  await close();
+  assert.equal(term, 1);
 });
 
 test("an import of etcd 3.5 does not wait for members that only the database lists", async () => {
