@@ -183,3 +183,19 @@ test("a change to TLS that left the member list behind is not answered with the 
     ["the scheme is the same", checks.checkScheme(caller(), A, waiting)],
   ]);
 });
+
+test("a node does not join a second cluster, or move to the address of a running member", () => {
+  const events = { id: "2", members: [entry("e")], via: peer("e", "serving") };
+  const movedToB = { ...caller(), local: { ...caller().local, peerUrls: b.peerUrls } };
+  judge([
+    ["its own cluster", checks.checkNoOtherCluster(caller(), CLUSTER, [b, c])],
+    [
+      "another cluster",
+      checks.checkNoOtherCluster(caller(), events, [b]),
+      /a: member join --endpoints=http:..b/,
+    ],
+    ["it was removed from its own", checks.checkNoOtherCluster(caller(), events, [{ ...b, members: [C] }])],
+    ["a free address", checks.checkAddressIsFree(caller(), [b, c])],
+    ["the address of b", checks.checkAddressIsFree(movedToB, [b, c]), /b is running.*ANOTHER-ADDRESS/],
+  ]);
+});

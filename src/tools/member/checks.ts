@@ -1,7 +1,7 @@
 // The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
 import { quorumOf } from "../../core/cluster/quorum.ts";
-import { type Listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { type Listed, nameOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
 import { belongsTo, type Cluster, clusterOf, isUp, servingVoters, votersOf } from "../host/cluster/rules.ts";
 import { minorOf } from "../host/cluster/versions.ts";
 import type { Contents, DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -141,7 +141,7 @@ export function checkReplacement(
   const elsewhere = [...others, ...(own ? [own] : [])].find((peer) => peer.status && isReplaced(peer));
   if (elsewhere !== undefined && !isRunning)
     return new Refusal(
-      `member ${elsewhere.id} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check --data-dir, or stop that member first`,
+      `member ${elsewhere.id} (${elsewhere.name}) is running at ${elsewhere.endpoint}, but not on ${local.dataDirectory}: check this node's --data-dir and --initial-advertise-peer-urls. If both are right, stop that member first`,
     );
   const namesake = staying.find(({ name }) => name === local.name && name !== "default");
   if (namesake !== undefined)
@@ -236,5 +236,36 @@ export function checkScheme(
       on: "each node",
       command: `put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
     },
+  );
+}
+
+/** A node without data cannot show which cluster it belongs to, and --endpoints may name the wrong one. */
+export function checkNoOtherCluster(
+  { local, here }: Caller,
+  cluster: Cluster,
+  neighbours: readonly Peer[],
+): Refusal | undefined {
+  const other = neighbours.find(
+    (peer) =>
+      peer.state === "serving" &&
+      !belongsTo(peer, cluster) &&
+      peer.members?.some((member) => isLocal(member, local)),
+  );
+  if (other === undefined) return undefined;
+  return new Refusal(
+    `${nameOf(other)} of --initial-cluster serves another cluster than ${nameOf(cluster.via)}, and lists this node. To move the node to the cluster of ${nameOf(cluster.via)}, correct its --initial-cluster first`,
+    here(`member join --endpoints=${other.endpoint}`),
+  );
+}
+
+/** `local` has the new URLs. The cluster would reject them only after the member's settings have been changed. */
+export function checkAddressIsFree({ local, here }: Caller, others: readonly Peer[]): Refusal | undefined {
+  const taken = others.find((peer) => peer.status !== undefined && sharesUrl(peer.peerUrls, local.peerUrls));
+  return (
+    taken &&
+    new Refusal(
+      `${nameOf(taken)} is running at ${taken.peerUrls.join(",")}`,
+      here("member set-address ANOTHER-ADDRESS"),
+    )
   );
 }

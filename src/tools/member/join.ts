@@ -15,7 +15,7 @@ import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { orProblem } from "../host/cluster/ask.ts";
 import { type Listed, listed, nameOf, numericId, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";
-import { probe } from "../host/cluster/survey.ts";
+import { membersBehind, probe, survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import type { Comparison } from "../host/copies/compare.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
@@ -50,6 +50,7 @@ import {
   waitUntil,
 } from "../host/procedure/plan.ts";
 import {
+  initialMembers,
   type Procedure,
   type Reach,
   START_SECONDS,
@@ -59,7 +60,7 @@ import {
 } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
 import { isRunning } from "../host/procedure/service.ts";
-import { checkReplacement } from "./checks.ts";
+import { checkNoOtherCluster, checkReplacement } from "./checks.ts";
 import {
   change,
   corruptMembers,
@@ -98,6 +99,16 @@ export async function joinPlan(given: Procedure): Promise<Plan> {
   const peers = allPeers(found);
   const own = peers.find((peer) => isLocal(peer, procedure.local));
   const others = peers.filter((peer) => peer !== own);
+  if (facts.clusterId === undefined && !cluster.members.some((member) => isLocal(member, procedure.local))) {
+    const urls = initialMembers(procedure.local).flatMap(({ peerUrls }) => peerUrls);
+    enforce(
+      checkNoOtherCluster(
+        procedure,
+        cluster,
+        await survey(await membersBehind(urls, given.access), given.access),
+      ),
+    );
+  }
   const joining = { procedure, facts, stored: storedIn(facts), cluster, own, others };
   const id = await admittedId(joining);
   return id === undefined ? await replacement(joining) : await completion(joining, id);

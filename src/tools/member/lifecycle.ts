@@ -30,7 +30,12 @@ export async function stop(procedure: Procedure): Promise<void> {
     },
   };
   const steps = [...handOverSteps(procedure, found), stopStep(local), staysStopped];
-  const command = `continue with the restore or join for which you stopped it, or run "${here("member start --apply").command}"`;
+  // A member that was found as a process cannot be found once it has stopped.
+  const undo =
+    local.service === undefined
+      ? "start it with its usual flags"
+      : `run "${here("member start --apply").command}"`;
+  const command = `continue with the command for which you stopped it, or ${undo}`;
   await runPlan({ steps, next: () => [{ on: local.name, command }] }, procedure);
 }
 

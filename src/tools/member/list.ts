@@ -26,6 +26,10 @@ export async function list(procedure: Procedure): Promise<void> {
     );
   const difference = await differenceAmong(procedure.access, peers, procedure.print);
   if (difference !== undefined) throw new Refusal(difference, doctor);
+  for (const learner of peers.filter(({ isLearner }) => isLearner))
+    procedure.print(
+      `${nameOf(learner)} is a learner, and has no vote. If its join is unfinished, repeat "cairn member join" there.`,
+    );
   procedure.print(peers.length === 1 ? "The only member serves." : `All ${peers.length} members serve.`);
 }
 

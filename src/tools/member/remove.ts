@@ -28,15 +28,19 @@ export async function remove(procedure: Procedure): Promise<void> {
         others.filter((peer) => nameOf(peer) !== wanted),
       ),
     );
-  const [member, namesake] = cluster.members.filter(
+  const matching = cluster.members.filter(
     ({ id, name, peerUrls }) => name === wanted || id === wanted || peerUrls.includes(wanted),
   );
+  const [member] = matching;
   if (member === undefined) {
     print(`The cluster has no member ${wanted}. Its members are ${cluster.members.map(nameOf).join(", ")}.`);
     return await runPlan({ steps: [], next: () => needsOf(procedure, others) }, procedure);
   }
-  if (namesake !== undefined)
-    throw new Refusal(`several members are named ${wanted}: give the id, ${member.id} or ${namesake.id}`);
+  if (matching.length > 1)
+    throw new Refusal(
+      `several members are named ${wanted}: ${matching.map(({ id, peerUrls }) => `${id} at ${peerUrls[0]}`).join(", ")}. Give the id`,
+      procedure.here("member remove ID"),
+    );
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
   await requireRemovable(procedure, member, peers, cluster);
   const left = votersOf(cluster.members).filter(({ id }) => id !== member.id).length;

@@ -9,9 +9,10 @@ import { hostProcesses } from "../../node/host/processes.ts";
 import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
+import { dial } from "../host/cluster/dial.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
-import { listedOf } from "../host/procedure/caller.ts";
+import { firstNode, listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { inspectLocal, storedIn } from "../host/procedure/local-data.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
@@ -20,7 +21,7 @@ import { type Procedure, startByHand, stopSteps } from "../host/procedure/proced
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning } from "../host/procedure/service.ts";
 import { urlsOf } from "../host/settings/client-access.ts";
-import { checkScheme } from "./checks.ts";
+import { checkAddressIsFree, checkScheme } from "./checks.ts";
 import { change, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
@@ -36,6 +37,9 @@ const KUBEADM_FILES = [
   "/var/lib/kubelet/kubeadm-flags.env",
 ];
 
+/** An IPv6 address has many spellings, so a host is compared only after `hostOf`. */
+const HOST_AND_PORT = /\/\/[\w.:[\]-]+:(\d+)/g;
+
 export async function setAddress(given: Procedure): Promise<void> {
   const { invocation, access, print } = given;
   await refuseJournal(given);
@@ -47,7 +51,7 @@ export async function setAddress(given: Procedure): Promise<void> {
       `${given.local.dataDirectory} does not say which member this is: correct the address in its settings, and let it join`,
       given.here("member join"),
     );
-  refuseUnusable(given.local, old, address);
+  refuseUnusable(given, old, address);
   const moved = (urls: readonly string[]): string[] =>
     urls.map((url) => (hostOf(url) === old ? withHost(url, address) : url));
   const local = {
@@ -62,8 +66,17 @@ export async function setAddress(given: Procedure): Promise<void> {
   const entry = stored.members.find(({ id }) => id === stored.memberId);
   enforce(checkScheme(procedure, entry, others));
   const isMoving = old !== address;
+  if (isMoving) enforce(checkAddressIsFree(procedure, others));
   const files = settingsFiles(local.settings);
-  if (isMoving && files.length > 0 && !files.some((path) => readText(path).includes(`//${inUrl(old)}:`)))
+  if (
+    isMoving &&
+    files.length > 0 &&
+    !files.some((path) =>
+      readText(path)
+        .match(HOST_AND_PORT)
+        ?.some((found) => hostOf(`http:${found}`) === old),
+    )
+  )
     throw new Refusal(
       `${old} does not appear in ${files.join(" or ")}: change the member's URLs by hand, then repeat this command`,
     );
@@ -78,11 +91,16 @@ export async function setAddress(given: Procedure): Promise<void> {
       "If all addresses have changed, the members cannot find each other. Run this command once on every node, then restore on one of them. The others join it, which they refuse if they have newer data.",
     );
     // Every node names the same one, because a restore on several would create several clusters.
-    const [first, ...rest] = [local.name, ...others.map(nameOf)].sort();
+    const nodes = [entry ?? listedOf(local), ...others];
+    const first = firstNode(nodes.filter(({ name }, at) => name !== "" || at === 0));
+    const rest = nodes
+      .filter((node) => node !== first)
+      .map(nameOf)
+      .sort();
     const restore = `restore --from-member --gone=${rest.join(",")}`;
     const next = [
       ...others.map((peer) => procedure.there(nameOf(peer), "member set-address ITS-NEW-ADDRESS --apply")),
-      first === local.name ? procedure.here(restore) : procedure.there(first!, restore),
+      first === nodes[0] ? procedure.here(restore) : procedure.there(first.name, restore),
     ];
     return await runPlan(
       { steps: [...(isMoving ? [] : await stopSteps(given)), ...changes], next: () => next },
@@ -124,9 +142,23 @@ export async function setAddress(given: Procedure): Promise<void> {
     ...(hasQuorum ? [update, ...start] : [...start, update]),
     ...comparisonSteps(procedure, others),
     ...apiServer,
-    ...(local.service === undefined ? [] : end),
+    ...(local.service === undefined ? [] : [...end, listeningStep(procedure)]),
   ];
   await runPlan({ steps, next: () => nextOf(procedure, others, isListed) }, procedure);
+}
+
+/** A member works over the connections that it opens itself, so it serves even if nobody can connect to it. */
+function listeningStep({ local, access, here }: Pick<Procedure, "local" | "access" | "here">): Step {
+  const url = local.peerUrls[0]!;
+  const run = async (): Promise<void> => {
+    const { isOpen, failure } = await dial(url, access.timeoutMillis);
+    if (isOpen) return;
+    throw new Refusal(
+      `${local.name} runs, but cannot be reached at ${url} (${failure?.text}). If that address is right, add it to the member's --listen-peer-urls and --listen-client-urls, and restart the member`,
+      here("member set-address THE-RIGHT-ADDRESS"),
+    );
+  };
+  return { text: `Check that ${url} accepts connections.`, run };
 }
 
 async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: boolean): Promise<Next[]> {
@@ -146,14 +178,19 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
 }
 
 /** The member could not listen at an address that the node does not have, or at a name. */
-function refuseUnusable({ settings }: LocalMember, old: string, address: string): void {
+function refuseUnusable(
+  { local: { settings }, here }: Pick<Procedure, "local" | "here">,
+  old: string,
+  address: string,
+): void {
   const listens = ["listen-peer-urls", "listen-client-urls"]
     .flatMap((name) => urlsOf(settings.flags, name))
     .some((url) => hostOf(url) === old);
   const own = Object.values(networkInterfaces()).flatMap((list) => list?.map((one) => one.address) ?? []);
   if (!listens || own.includes(address) || (isIP(address) === 4 && address.startsWith("127."))) return;
   throw new Refusal(
-    `the member listens at its address, and this node does not have ${address}. Its addresses are ${own.join(", ")}`,
+    `the member listens at its address, and ${isIP(address) === 0 ? "etcd cannot listen at a host name" : `this node does not have ${address}`}. Its addresses are ${own.join(", ")}`,
+    here("member set-address ONE-OF-THESE"),
   );
 }
 
@@ -191,8 +228,8 @@ function fileSteps({ settings, peerUrls, clientUrls }: LocalMember, old: string,
   ];
   const ports = own.filter((url) => hostOf(url) === old).map((url) => new URL(url).port);
   const ownUrls = (text: string): string =>
-    text.replace(/\/\/([\w.:[\]-]+):(\d+)/g, (all, host: string, port: string) =>
-      host === inUrl(old) && ports.includes(port) ? `//${inUrl(address)}:${port}` : all,
+    text.replace(HOST_AND_PORT, (all, port: string) =>
+      hostOf(`http:${all}`) === old && ports.includes(port) ? `//${inUrl(address)}:${port}` : all,
     );
   const everywhere = (text: string): string =>
     text
@@ -230,5 +267,5 @@ function inUrl(host: string): string {
 }
 
 function withHost(url: string, host: string): string {
-  return url.replace(`//${inUrl(hostOf(url))}`, `//${inUrl(host)}`);
+  return url.replace(HOST_AND_PORT, (_, port: string) => `//${inUrl(host)}:${port}`);
 }

@@ -38,7 +38,9 @@ export async function finishEarlierRestore(
   }
   const receipt = readReceipt(local.dataDirectory);
   if (receipt === undefined || !(await isRepeated(procedure, source, facts, receipt))) return false;
-  const joined = (facts.members ?? []).filter(({ isLearner }) => !isLearner).map(({ name }) => name);
+  const joined = (facts.members ?? [])
+    .filter(({ id, isLearner }) => !isLearner && id !== facts.memberId)
+    .map(({ name }) => name);
   const next = (): Promise<Next[]> => nextAfterRestore(procedure, joined);
   const done = `${local.name} was already restored from ${source.name} at ${timeText(receipt.time)}`;
   const written = (facts.revision ?? receipt.revision) - receipt.revision;

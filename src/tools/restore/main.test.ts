@@ -227,3 +227,32 @@ test("an earlier point names the backup's later writes and users, and needs --ac
     /Restored to.*backup run once with --accept-loss/s,
   );
 });
+
+test("a lease, and authentication itself, are named as lost although they raise no revision", async (context) => {
+  const member = memberIn(context, new Rig(context).directory);
+  await member.running(async (client) => {
+    await client.put("a", "saved");
+    await client.auth.userAdd("root", "secret");
+    await client.auth.userGrantRole("root", "root");
+  });
+  const file = await member.save();
+  assert.match((await member.restore(file)).text, /Nothing will be lost/);
+  await member.running((client) => client.lease.grant(777));
+  assert.match((await member.restore(file)).text, /^May be lost: This node has 1 lease/m);
+  await member.running((client) => client.auth.enable());
+  assert.match(
+    (await member.restore(file, "--apply")).text,
+    /has authentication enabled.*needs --accept-loss/s,
+  );
+});
+
+test("nothing is restored to a place that the member may not use", async (context) => {
+  const { directory } = new Rig(context);
+  const member = memberIn(context, directory);
+  mkdirSync(member.place.dataDirectory);
+  fs.symlinkSync(join(directory, "unmounted"), join(member.place.dataDirectory, "member"));
+  assert.match((await member.restore("--from-member", "--apply")).text, /symbolic link .* mount its volume/);
+  writeFileSync(join(directory, "etcd.yaml"), "data-dir: elsewhere\n");
+  const { text } = await runTool("restore", "--from-member", `--config-file=${join(directory, "etcd.yaml")}`);
+  assert.match(text, /is a relative path/);
+});

@@ -9,7 +9,7 @@ import { survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
-import { isLocal } from "../host/procedure/caller.ts";
+import { firstNode, isFormerSelf, isLocal } from "../host/procedure/caller.ts";
 import { storedIn, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Next, Refusal, type Step } from "../host/procedure/plan.ts";
 import { initialMembers, type Procedure, surveyCluster } from "../host/procedure/procedure.ts";
@@ -37,7 +37,8 @@ export async function requireOthersStopped(
   const known = stored.length > 0 ? stored.map(listed) : initialMembers(local);
   // The local member's former address is of interest only if something still runs there.
   const others = (await surveyCluster(procedure, known)).filter(
-    (peer) => !isLocal(peer, local) && (peer.name !== local.name || isUp(peer)),
+    (peer) =>
+      !isLocal(peer, local) && (!isFormerSelf(peer, local, known, storedIn(facts).memberId) || isUp(peer)),
   );
   if (others.length > 0) for (const line of ["Other members:", ...describePeers(others)]) print(line);
   const running = others.filter(isUp);
@@ -65,8 +66,9 @@ export async function requireOthersStopped(
 function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): void {
   const { local, invocation, there, again, print, applies } = procedure;
   // A member without a name has never run.
-  const [first] = [local.name, ...stopped.map(({ name }) => name).filter(Boolean)].sort();
-  if (local.service !== undefined || first === local.name || invocation.flags.bool("only-here")) return;
+  const chosen = firstNode([local, ...stopped.filter(({ name }) => name !== "")]);
+  if (local.service !== undefined || chosen === local || invocation.flags.bool("only-here")) return;
+  const first = chosen.name === local.name ? chosen.peerUrls[0] : chosen.name;
   const reason = `a restore runs on one node only, and this command cannot see whether ${first} was restored. If it was, start it, and let ${local.name} join it. If no other node is restored, add --only-here`;
   if (applies) throw new Refusal(reason, there(first!, "member list"), again("--only-here"));
   print(`Warning: ${reason}.`);
@@ -84,7 +86,7 @@ export function rivalSteps(procedure: Procedure, stopped: readonly Listed[]): St
     const own = readReceipt(local.dataDirectory)?.clusterId;
     const rival = peers.find((peer) => peer.state === "serving" && peer.status!.clusterId !== own);
     if (rival === undefined) return;
-    const keepsOwn = local.name < nameOf(rival);
+    const keepsOwn = firstNode([local, rival]) === local;
     throw new Refusal(
       `${local.name} is restored, but ${nameOf(rival)} now serves another cluster. A restore must run on one node only: keep the cluster of ${keepsOwn ? local.name : nameOf(rival)}, and ignore other advice`,
       keepsOwn

@@ -3,6 +3,7 @@
 
 import { join } from "node:path";
 import { utf8FromBytes } from "../../base/bytes.ts";
+import { countOf } from "../../base/count-of.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { newCluster } from "../../member/membership/initial-cluster.ts";
@@ -16,6 +17,7 @@ import { restoredIdentity } from "../host/copies/origin.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
+import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
 import { type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
@@ -68,6 +70,10 @@ class Restore {
     if (snapshot === undefined) this.#describeOwnData();
     else await this.#describeSnapshot(snapshot.file);
     requireRaisable(this.#facts.revision);
+    for (const link of linksIn(local))
+      print(
+        `Warning: ${link} is a symbolic link. It stays with the old data, and the new data is written to the volume of ${local.dataDirectory}.`,
+      );
     const others = await requireOthersStopped(procedure, this.#facts, snapshot);
     await this.#compare();
     if (this.#comparison?.isContained && this.#facts.format !== undefined) print(this.#comparison.text);
@@ -116,6 +122,9 @@ class Restore {
   /** A comparison shows only what the copies that are left contain. */
   #unknownLoss({ gone }: Others): string | undefined {
     if (gone.length > 0) return `Any writes that only ${gone.join(", ")} had received.`;
+    const leases = this.#comparison?.otherLeases;
+    if (leases !== undefined)
+      return `This node has ${countOf(leases, "lease")} that the restored data lacks.`;
     return this.#snapshot === undefined || isUsable(this.#facts)
       ? undefined
       : "Any writes after the restored revision. This node has no intact data that would show them.";
@@ -249,6 +258,6 @@ function* userChanges({ users, authEnabled }: BackendTables, old: readonly strin
   const gone = old.filter((user) => !restored.includes(user));
   if (back.length > 0) yield `Users     are restored, with their old passwords: ${back.join(", ")}`;
   if (gone.length > 0) yield `Users     are lost: ${gone.join(", ")}`;
-  if (authEnabled !== true && gone.length > 0)
+  if (authEnabled !== true && old.length + restored.length > 0)
     yield "Warning: authentication is disabled in the restored data. Enable it with etcdctl auth enable.";
 }

@@ -110,6 +110,8 @@ function withoutResponse(node: Listed, entries: readonly Listed[], answers: Answ
       (one) => one.id === "" && one.clientUrls.includes(url) && sharesUrl(one.peerUrls, node.peerUrls),
     );
   const client = [...node.clientUrls.filter(isOwn), ...atPeerHost(node)]
+    // The file of a socket disappears with its member, so the peer port decides.
+    .filter((url) => !url.startsWith("unix") || node.peerUrls.length === 0 || answers.client.get(url)?.isOpen)
     .flatMap((url) => answers.client.get(url) ?? [])
     .filter(({ status }) => status === undefined);
   const peerPort = peerPortOf(node.peerUrls, answers);

@@ -47,6 +47,7 @@ export function clusterCopy(client: ServiceClient, options: ClusterCopyOptions =
       const { raftIndex: index, dbSize } = await client.maintenance.status(call);
       // etcd 3.4 has no AuthStatus.
       const auth = await client.auth.status(call).catch((error: unknown) => void problemOf(error));
+      const listed = await client.lease.list(call).catch((error: unknown) => void problemOf(error));
       const get: Get = async (key, more) => {
         const response = await client.kv.get(key, {
           ...call,
@@ -67,6 +68,8 @@ export function clusterCopy(client: ServiceClient, options: ClusterCopyOptions =
           term,
           index,
           authRevision: auth?.authRevision,
+          hasAuth: auth?.enabled,
+          leases: listed?.leases.map(({ id }) => id),
         },
         stateFrom: (from, shared) =>
           readState(get, from, shared, dbSize > smallBytesMax).catch((error: unknown) => {

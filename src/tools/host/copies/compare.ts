@@ -23,6 +23,8 @@ export type Comparison = {
   readonly text: string;
   /** The number of keys whose changes are or may be lost, if keys were compared. */
   readonly lostKeys?: number;
+  /** The leases that only a contained copy has. They are lost, unless they have ended in the other copy. */
+  readonly otherLeases?: number;
 };
 
 /** Two copies whose revisions are known. */
@@ -47,7 +49,16 @@ export function compareCopies(givenUp: Copy, stays: Copy): Comparison {
   if (!result.isContained && !result.isPlausible) return result;
   if (Math.max(stays.authRevision ?? Infinity, FIRST_AUTH_REVISION) < (givenUp.authRevision ?? 0))
     return lost("ahead", `${givenUp.name} has changes to users or roles that ${stays.name} lacks.`);
-  if (givenUp.condition !== "partial" || !result.isContained) return result;
+  // Disabling it would have raised the revision.
+  if (givenUp.hasAuth && stays.hasAuth === false && stays.authRevision === givenUp.authRevision)
+    return lost(
+      "ahead",
+      `${givenUp.name} has authentication enabled, and ${stays.name} does not: it lets every client read and write all keys.`,
+    );
+  if (!result.isContained) return result;
+  const kept = new Set(stays.leases ?? givenUp.leases);
+  const otherLeases = givenUp.leases?.filter((id) => !kept.has(id)).length ?? 0;
+  if (givenUp.condition !== "partial") return otherLeases === 0 ? result : { ...result, otherLeases };
   const text = `${givenUp.name} is damaged${problemOf(givenUp)}. Its readable part, up to revision ${givenUp.revision}, is contained in ${stays.name}, but the rest may hold later writes.`;
   return missingEntries(givenUp, stays) ?? unknown(text, true);
 }

@@ -39,6 +39,9 @@ export type Copy = {
   readonly commitIndex?: number | undefined;
   /** Increases with each change to users, roles and permissions. */
   readonly authRevision?: number | undefined;
+  /** Enabling authentication, and granting a lease, raise no revision of any kind. */
+  readonly hasAuth?: boolean | undefined;
+  readonly leases?: readonly bigint[] | undefined;
   /** Results of HashKV. */
   readonly hashes?:
     | readonly { readonly revision: number; readonly compactRevision: number; readonly hash: number }[]

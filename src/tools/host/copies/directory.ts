@@ -13,15 +13,21 @@ export function directoryCopy(
 ): CopySource {
   return async () => {
     let open: ((copy: OpenCopy["copy"]) => OpenCopy) | undefined;
-    const facts = await inspectDirectory(place, ({ store, values, isComplete, last, committed }) => {
+    const facts = await inspectDirectory(place, ({ store, values, isComplete, leases, last, committed }) => {
       const stateFrom = statesOf(store, values);
       open = (copy) => {
-        const { revision: committedRevision, authRevision } =
-          copy.commitIndex === copy.index ? last : committed;
+        const { revision: committedRevision, ...auth } = copy.commitIndex === copy.index ? last : committed;
         // If every entry was applied, damage elsewhere hides no write.
         const condition = isComplete && copy.condition === "partial" ? "whole" : copy.condition;
         return {
-          copy: { ...copy, condition, revision: last.revision, committedRevision, authRevision },
+          copy: {
+            ...copy,
+            condition,
+            revision: last.revision,
+            committedRevision,
+            ...auth,
+            leases: leases?.map(({ id }) => id),
+          },
           stateFrom,
         };
       };

@@ -38,6 +38,8 @@ export function databaseCopy(
           condition: "whole",
           revision: store.currentRevision,
           authRevision: tables.authRevision,
+          hasAuth: tables.authEnabled === true,
+          leases: tables.leases.map(({ id }) => id),
         },
         stateFrom: statesOf(store, valuesOf(bytes)),
       };

@@ -83,6 +83,7 @@ export async function readCairn(
         store,
         values: log.values,
         isComplete,
+        leases: tables.lessor.unsortedLeases(),
         last: revisionsOf(tables, store),
         committed,
       });

@@ -106,7 +106,14 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   reading.note(stateContents(tables, store));
   const [problem] = checkFile(new BoltFile(source), source);
   if (problem !== undefined) malformed(0, problem);
-  reading.onKeys?.({ store, values, isComplete: true, last: revisionsOf(tables, store), committed });
+  reading.onKeys?.({
+    store,
+    values,
+    isComplete: true,
+    leases: tables.lessor.unsortedLeases(),
+    last: revisionsOf(tables, store),
+    committed,
+  });
   return { store, tables, reader: values, lastIndex: last.index, lastTerm: last.term };
 }
 

@@ -25,7 +25,11 @@ export type Reading = DataPlace & {
   readonly onKeys?: ((keys: ReadKeys) => void) | undefined;
 };
 
-export type Revisions = { readonly revision: number; readonly authRevision: number };
+export type Revisions = {
+  readonly revision: number;
+  readonly authRevision: number;
+  readonly hasAuth: boolean;
+};
 
 export type ReadKeys = {
   readonly store: Store;
@@ -33,13 +37,18 @@ export type ReadKeys = {
   readonly values: ValueReader | undefined;
   /** True if every entry of the log was applied. */
   readonly isComplete: boolean;
+  readonly leases?: readonly { readonly id: bigint }[];
   readonly last: Revisions;
   /** As of the stored commit index. */
   readonly committed: Revisions;
 };
 
 export function revisionsOf({ access }: Tables, store: Store): Revisions {
-  return { revision: store.currentRevision, authRevision: access.store.revision };
+  return {
+    revision: store.currentRevision,
+    authRevision: access.store.revision,
+    hasAuth: access.enabled,
+  };
 }
 
 export function tableOptions({ learnersMax }: Reading, ids: Contents): SmallTablesOptions {

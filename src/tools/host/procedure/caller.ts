@@ -29,6 +29,32 @@ export function isLocal(member: Listed, local: Identity): boolean {
     : sharesUrl(member.clientUrls, local.clientUrls);
 }
 
+/**
+ * Whether `member` is the local member at an address that it no longer has. Names need not be unique, so a name decides
+ * only if no other of the `known` members has it. `id` is the one in the local data.
+ */
+export function isFormerSelf(
+  member: Listed,
+  local: Identity,
+  known: readonly Listed[],
+  id: string | undefined,
+): boolean {
+  if (member.id === id) return true;
+  const namesakes = known.filter(({ name }) => name === local.name);
+  return (
+    member.name === local.name &&
+    namesakes.every(
+      (each) => sharesUrl(each.peerUrls, member.peerUrls) || (each.id !== "" && each.id === member.id),
+    )
+  );
+}
+
+/** The node that all of these nodes choose, also if they have the same name. */
+export function firstNode(nodes: readonly Identity[]): Identity {
+  const keyOf = ({ name, peerUrls }: Identity): string => `${name}\0${peerUrls.toSorted()}`;
+  return nodes.reduce((first, node) => (keyOf(node) < keyOf(first) ? node : first));
+}
+
 export function doctorOn(node: string): Next {
   return { on: node, command: "cairn doctor" };
 }

@@ -1,4 +1,5 @@
 // Refuses a command that would start the local member with settings that are dangerous, or that differ from what runs.
+import { existsSync, lstatSync } from "node:fs";
 import { basename, join } from "node:path";
 import { filesOpenForWriting } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
@@ -21,6 +22,11 @@ export function requireSafeSettings({ name, settings, dataDirectory, walDirector
     throw new Refusal(
       `the settings of ${name} have --${unsafe.flag}, so ${unsafe.why}. Remove it from ${settings.file?.path ?? settings.source}`,
     );
+  const dangling = linksIn({ dataDirectory }).find((link) => !existsSync(link));
+  if (dangling !== undefined)
+    throw new Refusal(
+      `${dangling} is a symbolic link to a directory that does not exist: mount its volume, or remove the link`,
+    );
   const blocker = [dataDirectory, walDirectory]
     .filter((directory) => directory !== "")
     .flatMap((directory) => startBlockersOf({ ...settings, flags }, directory, ""))
@@ -30,6 +36,20 @@ export function requireSafeSettings({ name, settings, dataDirectory, walDirector
   throw new Refusal(
     `${name} cannot be started safely: ${text}${blocker.command === undefined ? "" : `. To correct that, run: ${blocker.command}`}`,
   );
+}
+
+/** The parts of the data directory that an operator has moved to another volume, and replaced with a symbolic link. */
+export function linksIn({ dataDirectory }: Pick<LocalMember, "dataDirectory">): string[] {
+  return ["member", "member/wal", "member/snap"]
+    .map((part) => join(dataDirectory, part))
+    .filter((path) => {
+      try {
+        return lstatSync(path).isSymbolicLink();
+      } catch {
+        // The inspection of the directory reports a part that is missing or unreadable.
+        return false;
+      }
+    });
 }
 
 /** A member whose files were moved or whose --data-dir was edited would come back with other data than it serves. */

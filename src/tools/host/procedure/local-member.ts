@@ -2,7 +2,7 @@
 // describe. It never guesses between several.
 import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
-import { resolve } from "node:path";
+import { dirname, isAbsolute, resolve } from "node:path";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { string } from "../../../cli/specs.ts";
@@ -124,7 +124,10 @@ async function select(
   const name = flags.string("name");
   const matching = merged(members).filter((member) =>
     hasPlace(described)
-      ? isSamePath(member.dataDirectory, described.dataDirectory)
+      ? isSamePath(member.dataDirectory, described.dataDirectory) ||
+        (member.file !== undefined &&
+          described.file !== undefined &&
+          isSamePath(member.file.path, described.file.path))
       : name === "" || member.flags["name"] === name,
   );
   const supervised = matching.filter(({ kind }) => kind !== "process");
@@ -139,11 +142,21 @@ async function select(
     );
   }
   if (found !== undefined) return refuseContradiction(found, described, flags);
-  if (hasPlace(described) || isOptional) return described;
+  if (hasPlace(described) || isOptional) return refuseUnknownPlace(described);
   const unread = problems.length === 0 ? "" : ` These files could not be read: ${problems.join("; ")}.`;
   throw new Refusal(
     `no member${name && ` named ${name}`} was found on this node.${unread} Run this command with sudo on a member's node, or describe ` +
       "the member with --config-file, or with --name, --data-dir and --initial-advertise-peer-urls",
+  );
+}
+
+/** A relative data-dir depends on the member's working directory, which is not known while the member is stopped. */
+function refuseUnknownPlace(settings: MemberSettings): MemberSettings {
+  const { file, flags, dataDirectory, isAssumed } = settings;
+  if (file === undefined || isAssumed || isAbsolute(flags["data-dir"] ?? "")) return settings;
+  if (existsSync(dataDirectory) || isSamePath(dirname(file.path), process.cwd())) return settings;
+  throw new Refusal(
+    `the data-dir in ${file.path} is a relative path, and ${dataDirectory} does not exist. Run this command in the member's working directory, or make that path absolute`,
   );
 }
 
@@ -176,6 +189,7 @@ async function identityOf(
     ...new Set([
       ...urlsOf(flags, "advertise-client-urls"),
       ...urlsOf(flags, "listen-client-urls").map(dialable),
+      ...(flags["listen-client-urls"]?.split(",") ?? []).filter((url) => url.startsWith("unix")),
       // A restart applies what was edited meanwhile, such as a change to TLS.
       ...urlsOf(settings.nextFlags ?? {}, "listen-client-urls").map(dialable),
     ]),

@@ -102,7 +102,8 @@ export function withLocalMember(
       if (!isExpected) throw error;
       const isUnchanged = error instanceof Refusal && !hasBegun && flags.lookup("apply") !== undefined;
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
-      output.err(`Error: ${(error as Error).message}${suffix}\n`);
+      const { message } = error as Error;
+      output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
       const named = error instanceof Refusal ? error.next : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
