@@ -103,10 +103,9 @@ async function move(nodes: Nodes, operator: Operator, { heading, image, version 
   await checkCluster(nodes);
   for (const node of nodes.names) {
     equal(await voters(nodes, node), nodes.names, `the voters that ${node} knows`);
-    await nodes.until(
-      node,
-      `curl -fs http://127.0.0.1:2381/metrics | grep 'cluster_version="${version}"} 1'`,
-    );
+    // etcd does not set its metric of the cluster's version if that came with a snapshot.
+    const curl = ETCDCTL.replace("etcdctl", "curl -fs").replaceAll("=", " ");
+    await nodes.until(node, `${curl} https://127.0.0.1:2379/version | grep '"etcdcluster":"${version}.0"'`);
   }
 }
 
@@ -137,6 +136,7 @@ async function roundTrip(nodes: Nodes, bytes: number): Promise<void> {
 }
 
 export const roundTripCases: readonly Case[] = [
+  nodeCase({ name: "from etcd 3.5.16 to Cairn and back, with 10 MB", run: (nodes) => roundTrip(nodes, 1e7) }),
   nodeCase({
     name: "from etcd 3.5.16 to Cairn and back, with 2 GB",
     diskGib: 12,
