@@ -14,11 +14,13 @@ import { metadataOf, timeoutOf } from "./metadata.ts";
 import { type MessageLimits, RequestMessages } from "./request-messages.ts";
 import { StreamedRequests } from "./request-stream.ts";
 import { ResponseWriter, refuse } from "./response-writer.ts";
+import { newUpload, type Uploads } from "./uploads.ts";
 
 /** What all calls share. */
 export type CallParts = MessageLimits & {
   readonly clock: Pick<Clock, "now" | "after">;
   readonly memory: HeldMemory;
+  readonly uploads: Uploads;
 };
 
 /** A timer with a longer delay would fire immediately. */
@@ -38,6 +40,9 @@ export class GatewayCall {
   readonly #messages: RequestMessages;
   /** Resumes reading requests when the input queue schedules this call. */
   #proceed = (): void => {};
+  readonly #upload = newUpload(() => this.#setReading(this.#wantsInput));
+  /** False while the method of a stream accepts no requests. */
+  #wantsInput = true;
   #local: LocalCall | undefined;
   #streamed: StreamedRequests | undefined;
   #timer: Timer | undefined;
@@ -55,6 +60,7 @@ export class GatewayCall {
       dropped: () => this.#stop(errors.tooManyRequests, false),
       proceed: () => {
         try {
+          parts.uploads.decoding(this.#upload);
           this.#proceed();
         } catch (error) {
           exchange.onException(error);
@@ -71,6 +77,9 @@ export class GatewayCall {
       return;
     }
     exchange.onGone = () => this.#stop(errors.canceled, true);
+    exchange.onInput = (bytes) => {
+      if (!this.#messages.isExhausted) this.#parts.uploads.received(this.#upload, bytes);
+    };
     if (timeout !== Number.POSITIVE_INFINITY)
       this.#timer = this.#parts.clock.after(millis(Math.min(timeout, TIMER_MILLIS_MAX)), () =>
         this.#stop(errors.deadlineExceeded, false),
@@ -82,6 +91,17 @@ export class GatewayCall {
     } else {
       this.#readOne((message) => method.handle(this.#begin(timeout), message));
     }
+  }
+
+  #setReading(wantsInput: boolean): void {
+    this.#wantsInput = wantsInput;
+    if (wantsInput && !this.#upload.isWaiting) this.#exchange.resume();
+    else this.#exchange.pause();
+  }
+
+  #release(): void {
+    this.#messages.release();
+    this.#parts.uploads.end(this.#upload);
   }
 
   /** Starts the method's side of the call. */
@@ -136,11 +156,14 @@ export class GatewayCall {
   #readMany(local: LocalCall, requests: RequestStream): void {
     const exchange = this.#exchange;
     const streamed = new StreamedRequests({
-      exchange,
+      exchange: { pause: () => this.#setReading(false), resume: () => this.#setReading(true) },
       local,
       requests,
       messages: this.#messages,
-      received: () => this.#route.stats.received++,
+      received: () => {
+        this.#route.stats.received++;
+        this.#parts.uploads.end(this.#upload);
+      },
       refuse: (error) => this.#stop(error, false),
     });
     this.#streamed = streamed;
@@ -158,7 +181,7 @@ export class GatewayCall {
     this.#isGone = isGone;
     if (reason.code === Code.ResourceExhausted && reason !== errors.tooManyRequests)
       this.#parts.memory.onLimit("message-size");
-    this.#messages.release();
+    this.#release();
     if (this.#local !== undefined) {
       this.#local.cancel(reason);
       return;
@@ -169,7 +192,7 @@ export class GatewayCall {
 
   #ended(error: EtcdError | undefined): void {
     this.#timer?.cancel();
-    this.#messages.release();
+    this.#release();
     this.#count(error?.code ?? Code.OK);
     if (this.#isGone) return;
     if (error === undefined) this.#writer.end();

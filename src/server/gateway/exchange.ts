@@ -32,6 +32,8 @@ export interface Exchange {
   /** Closes the connection, for a response that has started but cannot be completed. */
   destroy(): void;
   onDrain: () => void;
+  /** Called with the size of input that has arrived, if more of the body may follow. */
+  onInput: (bytes: number) => void;
   /** Called if the client disconnects before the end of the response. */
   onGone: () => void;
 }
@@ -49,6 +51,7 @@ export class HttpExchange implements Exchange {
   #line: LongLine | undefined;
   #ended = false;
   onDrain: () => void = () => {};
+  onInput: (bytes: number) => void = () => {};
   onGone: () => void = () => {};
 
   /** `longLines` limits the memory of the long lines of all exchanges. */
@@ -66,7 +69,12 @@ export class HttpExchange implements Exchange {
   }
 
   read(reader: BodyReader): void {
-    this.#request.on("data", (bytes: Buffer) => reader.data(bytes));
+    let left = Number(this.headers["content-length"] ?? Number.POSITIVE_INFINITY);
+    this.#request.on("data", (bytes: Buffer) => {
+      left -= bytes.length;
+      if (left > 0) this.onInput(bytes.length);
+      reader.data(bytes);
+    });
     this.#request.on("end", () => reader.end());
     // A disconnect is reported on the response, so errors of the request are ignored.
     this.#request.on("error", () => {});

@@ -323,3 +323,38 @@ test("a handshake without a key is rejected as in Go", async () => {
   await new Promise((resolve) => client.on("close", resolve));
   assert.match(text, /^HTTP\/1\.1 400 Bad Request\r\n[\s\S]*\r\n\r\nBad Request\n$/);
 });
+
+for (const protocol of ["a length", "chunks", "a WebSocket"])
+  test(`a burst of large requests with ${protocol} is served, although it exceeds the memory for input`, async (t) => {
+    const small = new HeldMemory({ unfinishedBytesMax: 16 << 20 });
+    // The clients run in this process, so a slow machine must not make them look stalled.
+    const clock = { ...nodeClock(), after: () => ({ cancel() {} }) };
+    const own = new Gateway({ methods, clock, memory: small, maxReceiveBytes: 1 << 20 });
+    const listener = createHttpServer((incoming, response) => own.handle(incoming, response, incoming.url!));
+    const url = `//127.0.0.1:${await listenOnLoopback(listener)}/v3/kv/range`;
+    t.after(() => {
+      own.close();
+      listener.closeAllConnections();
+      listener.close();
+    });
+    handle = (call) => {
+      call.send(encodeRangeResponse({ ...createRangeResponse(), count: 1 }));
+      call.end();
+    };
+    const body = Buffer.from(JSON.stringify({ key: "A".repeat(1_000_000) }));
+    const send = async (): Promise<string> => {
+      if (protocol !== "a WebSocket") {
+        const headers = protocol === "chunks" ? { "transfer-encoding": "chunked" } : {};
+        const sent = request(`http:${url}`, { method: "POST", agent: false, headers }).end(body);
+        return await readText((await once(sent, "response"))[0]);
+      }
+      const socket = new WebSocket(`ws:${url}`);
+      await once(socket, "open");
+      socket.send(body);
+      return String((await Promise.race([once(socket, "message"), once(socket, "close")]))[0]);
+    };
+    assert.deepEqual(
+      new Set(await Promise.all(Array.from({ length: 40 }, send))),
+      new Set(['{"count":"1"}']),
+    );
+  });

@@ -13,6 +13,7 @@ import { type CallParts, GatewayCall, type Route } from "./call.ts";
 import { type Exchange, HttpExchange } from "./exchange.ts";
 import { refuse } from "./response-writer.ts";
 import { gatewayRoutes } from "./routes.ts";
+import { Uploads } from "./uploads.ts";
 import { WebSockets } from "./web-sockets.ts";
 
 const NOT_FOUND = etcdError(Code.NotFound, "Not Found");
@@ -47,6 +48,7 @@ export class Gateway {
       maxReceiveBytes,
       account: memory.unfinished,
       queue: new InputQueue(clock),
+      uploads: new Uploads(clock, memory, maxReceiveBytes),
     };
     this.#clientRequests = options.clientRequests ?? uncountedClients;
     this.#webSockets = new WebSockets(2 * maxReceiveBytes, memory.unfinished);

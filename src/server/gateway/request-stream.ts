@@ -7,7 +7,7 @@ import type { BodyReader, Exchange } from "./exchange.ts";
 import type { RequestMessages } from "./request-messages.ts";
 
 export type StreamParts = {
-  readonly exchange: Exchange;
+  readonly exchange: Pick<Exchange, "pause" | "resume">;
   readonly local: LocalCall;
   readonly requests: RequestStream;
   readonly messages: RequestMessages;

@@ -49,8 +49,8 @@ export class WebSockets {
       .then((server) =>
         server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
           containEvents(webSocket, exceptionHandlerOf(request));
-          this.#chargeMessages(socket);
           const exchange = new WebSocketExchange(webSocket, request);
+          this.#chargeMessages(socket, exchange);
           this.#exchanges.add(exchange);
           webSocket.on("close", () => this.#exchanges.delete(exchange));
           if (this.#isClosed) exchange.destroy();
@@ -65,11 +65,13 @@ export class WebSockets {
     for (const exchange of this.#exchanges) exchange.destroy();
   }
 
-  #chargeMessages(socket: Socket): void {
+  #chargeMessages(socket: Socket, exchange: Exchange): void {
     const charge = newCharge(() => socket.destroy());
     const meter = new MessageMeter();
     socket.on("data", (bytes: Buffer) => {
-      if (!socket.destroyed && !this.#account.set(charge, meter.add(bytes))) socket.destroy();
+      if (socket.destroyed) return;
+      if (!this.#account.set(charge, meter.add(bytes))) socket.destroy();
+      else if (charge.bytes > 0) exchange.onInput(bytes.length);
     });
     socket.on("close", () => this.#account.set(charge, 0));
   }
@@ -109,6 +111,7 @@ class WebSocketExchange implements Exchange {
   readonly #socket: WebSocket;
   #ended = false;
   onDrain: () => void = () => {};
+  onInput: (bytes: number) => void = () => {};
   onGone: () => void = () => {};
 
   constructor(socket: WebSocket, request: IncomingMessage) {
