@@ -2,11 +2,15 @@
 // users that this member never stored. Method: encode and decode in memory.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { clusterId, memberId } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { FormatError } from "../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../base/go/json.ts";
 import type { AuthState } from "../core/auth/auth-store.ts";
+import { SimClock } from "../sim/clock.ts";
 import { authFromJson, authJson } from "./auth-json.ts";
+import { newSmallTables } from "./snapshot/small-tables.ts";
+import { encodeTables, restoreTables } from "./tables.ts";
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const numbers = (some: Uint8Array): number[] => [...some];
@@ -58,4 +62,29 @@ test("tables of older versions have no users, and are rejected if the cluster ha
   assert.deepEqual(authFromJson({ rootAccount: root }), empty);
   for (const known of ["hasUser", "hasRole"])
     assert.throws(() => authFromJson({ rootAccount: { ...root, [known]: true } }), FormatError);
+});
+
+test("many roles are encoded in many slices, as they were when the checkpoint began", () => {
+  const clock = new SimClock();
+  const options = {
+    clusterId: clusterId(1n),
+    localId: memberId(1n),
+    learnersMax: 1,
+    leaseSecondsMin: 0,
+    clock,
+  };
+  const [tables, restored] = [newSmallTables(options), newSmallTables(options)];
+  const roles = Array.from({ length: 3000 }, (_, at) => ({
+    ...STATE.roles[0]!,
+    name: utf8ToBytes(`r${at}`),
+  }));
+  tables.access.store.restore({ ...STATE, roles });
+  const before = plain(tables.access.store.state);
+  const steps = encodeTables(tables);
+  tables.access.store.restore(STATE);
+  let [slices, result] = [1, steps.next()];
+  for (; result.done !== true; result = steps.next()) slices++;
+  restoreTables(result.value, restored, clock.now());
+  assert.ok(slices >= 10, `${slices} slices`);
+  assert.deepEqual(plain(restored.access.store.state), before);
 });

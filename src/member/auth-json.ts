@@ -20,19 +20,23 @@ export function authJson({ enabled, revision, users, roles }: AuthState): Json {
     ...(enabled === undefined ? {} : { enabled }),
     revision: BigInt(revision),
     users: users.map(userJson),
-    roles: roles.map(({ name, keyPermission }) => ({
-      name: latin1FromBytes(name),
-      permissions: keyPermission.map(({ permType, key, rangeEnd }) => [
-        BigInt(permType),
-        latin1FromBytes(key),
-        latin1FromBytes(rangeEnd),
-      ]),
-    })),
+    roles: roles.map(roleJson),
+  };
+}
+
+export function roleJson({ name, keyPermission }: Role): Json {
+  return {
+    name: latin1FromBytes(name),
+    permissions: keyPermission.map(({ permType, key, rangeEnd }) => [
+      BigInt(permType),
+      latin1FromBytes(key),
+      latin1FromBytes(rangeEnd),
+    ]),
   };
 }
 
 /** Users of old versions of etcd have no options. */
-function userJson({ name, password, roles, options }: User): Json {
+export function userJson({ name, password, roles, options }: User): Json {
   return {
     name: latin1FromBytes(name),
     password: latin1FromBytes(password),

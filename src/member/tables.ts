@@ -3,7 +3,7 @@
 // disk.
 
 import { type LeaseId, type MemberId, type Millis, memberId } from "../base/brand.ts";
-import { utf8FromBytes, utf8ToBytes } from "../base/bytes.ts";
+import { concatBytes, utf8FromBytes, utf8ToBytes } from "../base/bytes.ts";
 import { malformed } from "../base/format-error.ts";
 import {
   formatBigJson,
@@ -16,13 +16,14 @@ import {
   parseBigJson,
 } from "../base/go/json.ts";
 import { newerFormatText } from "../base/newer-format.ts";
+import type { Steps } from "../base/pace.ts";
 import type { AccessControl } from "../core/auth/access-control.ts";
 import type { Alarms } from "../core/cluster/alarms.ts";
 import type { Membership } from "../core/cluster/membership.ts";
 import { recordOf } from "../core/cluster/term-history.ts";
 import type { Lessor } from "../core/lease/lessor.ts";
 import { memberFromJson, memberJson } from "../storage/etcdfile/member-json.ts";
-import { authFromJson, authJson } from "./auth-json.ts";
+import { authFromJson, roleJson, userJson } from "./auth-json.ts";
 
 /** The snapshot copy format contains these tables, so raise COPY_FORMAT together with this version. */
 export const TABLES_FORMAT = 1;
@@ -34,14 +35,20 @@ export type Tables = {
   readonly access: AccessControl;
 };
 
-export function encodeTables({ lessor, membership, alarms, access }: Tables): Uint8Array {
+/** This much JSON is encoded in about a millisecond. */
+const SLICE_LENGTH = 16 << 10;
+
+/** Captures the tables now. The result encodes them, and yields after each slice of leases, users or roles. */
+export function encodeTables({ lessor, membership, alarms, access }: Tables): Steps<Uint8Array> {
+  const { enabled, revision, users, roles } = access.store.unsortedState;
+  const leases = lessor.unsortedLeases();
+  const remainingTtls = leases.map(({ remainingTtl }) => remainingTtl);
   const json: Json = {
     format: BigInt(TABLES_FORMAT),
     clusterId: membership.clusterId,
     clusterVersion: membership.version ?? "",
     storageVersion: membership.storageVersion ?? "",
     downgrade: { enabled: membership.downgrade.enabled, targetVersion: membership.downgrade.targetVersion },
-    auth: authJson(access.store.state),
     // Omit members that are known only from the startup configuration. The log adds them later, which would fail if
     // they already existed.
     members: (membership.isKnown ? membership.members() : []).map(memberJson),
@@ -56,12 +63,31 @@ export function encodeTables({ lessor, membership, alarms, access }: Tables): Ui
       .get(0)
       .filter(({ stopsGrowthOnly }) => stopsGrowthOnly === true)
       .map(({ memberId: member }) => member),
-    leases: lessor.leases().map(({ id, ttl, remainingTtl }) => [id, BigInt(ttl), BigInt(remainingTtl)]),
     terms: membership.terms.map(({ term, first, mark, checksum }) =>
       [term, first, mark, checksum].map(BigInt),
     ),
   };
-  return utf8ToBytes(formatBigJson(json));
+  const parts: Uint8Array[] = [];
+  let text = formatBigJson(json).slice(0, -1);
+  function* addList<T>(name: string, rows: readonly T[], toJson: (row: T, at: number) => Json): Steps<void> {
+    text += `,"${name}":[`;
+    for (const [at, row] of rows.entries()) {
+      text += `${at === 0 ? "" : ","}${formatBigJson(toJson(row, at))}`;
+      if (text.length < SLICE_LENGTH) continue;
+      parts.push(utf8ToBytes(text));
+      text = "";
+      yield;
+    }
+    text += "]";
+  }
+  function* encode(): Steps<Uint8Array> {
+    yield* addList("leases", leases, ({ id, ttl }, at) => [id, BigInt(ttl), BigInt(remainingTtls[at]!)]);
+    text += `,"auth":{${enabled === undefined ? "" : `"enabled":${enabled},`}"revision":${revision}`;
+    yield* addList("users", users, userJson);
+    yield* addList("roles", roles, roleJson);
+    return concatBytes([...parts, utf8ToBytes(`${text}}}`)]);
+  }
+  return encode();
 }
 
 /** Reads tables that this or an older version wrote. */

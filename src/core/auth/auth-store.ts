@@ -72,6 +72,12 @@ export class AuthStore {
     };
   }
 
+  /** Like `state`, in no particular order. A change replaces its user or role, so the result can be read later. */
+  get unsortedState(): AuthState {
+    const [users, roles] = [[...this.#users.values()], [...this.#roles.values()]];
+    return { enabled: this.#enabled, revision: this.#revision, users, roles };
+  }
+
   /** An etcd database that has never used authentication has revision 0, which etcd raises to 1. */
   restore({ enabled, revision, users, roles }: AuthState): void {
     this.#enabled = enabled;

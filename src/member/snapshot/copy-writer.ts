@@ -2,6 +2,7 @@
 // a checkpoint, which blocks compaction and the last step of reclaim. The files that the checkpoint refers to are
 // pinned until everything is sent.
 import { concatBytes } from "../../base/bytes.ts";
+import type { Steps } from "../../base/pace.ts";
 import type { Checkpoint } from "../../core/mvcc/checkpoint.ts";
 import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
@@ -48,7 +49,9 @@ export class CopyWriter {
   readonly #sums = new Uint32Array(PAGES_MAX);
   readonly #chunks: Uint8Array[] = Array.from({ length: CHUNKS }, () => new Uint8Array(CHUNK_BYTES));
   #turn = 0;
-  /** Undefined once the tables are sent. */
+  readonly #index = new Uint8Array(INDEX_BYTES);
+  #encoding: Steps<Uint8Array> | undefined;
+  /** Defined from the end of `plan` until the tables are sent. */
   #tables: Uint8Array | undefined;
   /** Files whose pages remain to be sent; undefined while there are rows to send. */
   #files: FileNumber[] | undefined;
@@ -67,21 +70,26 @@ export class CopyWriter {
   constructor({ store, log, engine, applyContext }: Replica, digest: Digest, verifies = false) {
     this.#digest = digest;
     this.#verifies = verifies;
-    const index = new Uint8Array(INDEX_BYTES);
-    putU64(index, 0, engine.appliedIndex);
-    this.#tables = concatBytes([index, encodeTables(applyContext)]);
+    putU64(this.#index, 0, engine.appliedIndex);
+    this.#encoding = encodeTables(applyContext);
     this.#checkpoint = store.checkpoint();
     this.#unpin = log.pin();
     this.#values = log.values;
   }
 
-  /** There is nothing to do before the first chunk. */
+  /** Encodes a slice of the tables. Returns true when they are complete. */
   plan(): boolean {
-    return true;
+    const result = this.#encoding?.next();
+    if (result?.done === true) {
+      this.#tables = concatBytes([this.#index, result.value]);
+      this.#encoding = undefined;
+    }
+    return this.#encoding === undefined;
   }
 
   /** Returns the next chunk, which is valid until the call after the next; undefined at the end. */
   next(): Uint8Array | undefined {
+    while (!this.plan());
     this.#turn = (this.#turn + 1) % CHUNKS;
     if (this.#tables !== undefined) return this.#first(this.#tables);
     if (this.#pagesDue > 0) {

@@ -1,6 +1,8 @@
 // The log's interfaces for the member: Raft storage, group commit, value reads, checkpoints and reclaim. The log is
 // also the database: each entry is written once, and its value is later read from the same place.
+
 import type { ClusterId, Index, MemberId, Revision, Term } from "../../base/brand.ts";
+import type { Steps } from "../../base/pace.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 
 /** raftpb.EntryType. */
@@ -95,7 +97,12 @@ export interface ImageSource {
 /** An image file that is already written and fsynced under this file number; see ImageDraft. */
 export type WrittenImage = { readonly number: number; readonly bytes: number };
 
-export type CheckpointInput = CheckpointMeta & { readonly image: ImageSource | WrittenImage };
+/** The same before it is written. Tables that are not encoded yet get one turn of the event loop for each step. */
+export type UnwrittenMeta = Omit<CheckpointMeta, "tables"> & {
+  readonly tables: Uint8Array | Steps<Uint8Array>;
+};
+
+export type CheckpointInput = UnwrittenMeta & { readonly image: ImageSource | WrittenImage };
 
 /** The part of the key-value store that reclaim uses. */
 export interface ReclaimStore {

@@ -8,7 +8,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
-import type { CheckpointInput, CheckpointMeta, Identity, ImageSource, WrittenImage } from "../contract.ts";
+import type { CheckpointInput, Identity, ImageSource, UnwrittenMeta, WrittenImage } from "../contract.ts";
 import type { EntryTable } from "../files/entry-table.ts";
 import type { FileSet } from "../files/file-set.ts";
 import { ENTRY_DATA_OFFSET } from "../files/format.ts";
@@ -155,7 +155,7 @@ export class Checkpointer {
   }
 
   /** Deletes the image file if writing it fails. */
-  async #writeImage(meta: CheckpointMeta, image: ImageSource): Promise<WrittenImage> {
+  async #writeImage(meta: UnwrittenMeta, image: ImageSource): Promise<WrittenImage> {
     const { directory, disk, digest, clock } = this.#options;
     const number = this.#options.nextNumber();
     const path = filePath(directory, number, "image");

@@ -2,11 +2,12 @@
 // small tables, the chunks of the key index, and an end record with the number of chunks. It is written in
 // small steps while the member serves requests, and read once, at start.
 import { concatBytes, copyBytes } from "../../../base/bytes.ts";
+import { finishInTurns } from "../../../base/pace.ts";
 import { TimeBudget } from "../../../base/time-budget.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
-import type { CheckpointMeta, ImageSource } from "../contract.ts";
+import type { CheckpointMeta, ImageSource, UnwrittenMeta } from "../contract.ts";
 import { CorruptionError } from "../errors.ts";
 import { readHeader } from "../files/footer.ts";
 import {
@@ -109,12 +110,13 @@ export class ImageWriter {
 export async function writeImage(
   file: DiskFile,
   number: number,
-  meta: CheckpointMeta,
+  meta: UnwrittenMeta,
   image: ImageSource,
   { digest, clock }: { readonly digest: Digest; readonly clock: Clock },
 ): Promise<number> {
   const writer = new ImageWriter(file, number, digest);
-  await writer.begin(meta);
+  const tables = meta.tables instanceof Uint8Array ? meta.tables : await finishInTurns(meta.tables, clock);
+  await writer.begin({ ...meta, tables });
   const budget = new TimeBudget(SHARE);
   for (let unflushed = 0; ; ) {
     const began = clock.now();
