@@ -59,14 +59,15 @@ export class ApplyLoop {
     );
   }
 
-  /** Applies a batch. When it returns, events and replies are queued. */
-  run(entries: readonly Entry[]): void {
+  /** See EngineEvents.committed. */
+  run(entries: readonly Entry[], until: number): number {
     const { clock, timings } = this.#replica;
     const now = clock.now();
     this.#timer.begin(now);
-    for (let i = 0; i < entries.length; i++) {
-      const entry = entries[i]!;
-      if (this.#halted) return;
+    let count = 0;
+    while (count < entries.length && (count === 0 || this.#timer.lastReading <= until)) {
+      const entry = entries[count++]!;
+      if (this.#halted) return entries.length;
       if (entry.type !== EntryType.Normal) this.#applyMemberChange(entry);
       else if (entry.data[0] === V2_TAG) this.#applyEntry(convertV2Entry(entry), now);
       else if (entry.data.length > 0) this.#applyEntry(entry, now);
@@ -79,6 +80,7 @@ export class ApplyLoop {
     timings.commit.observe((applied - now) / 1000);
     this.#flushEvents(applied);
     this.#sendReplies(applied);
+    return count;
   }
 
   /** Delivers the batch's events to the watchers, and records the duration if there were any. */

@@ -216,12 +216,13 @@ export class Member implements EngineEvents {
 
   // The following methods implement EngineEvents.
 
-  committed(entries: readonly Entry[]): void {
+  committed(entries: readonly Entry[], until = Number.POSITIVE_INFINITY): number {
     const { appliedWaits, hub } = this.replica;
-    this.#applyLoop.run(entries);
+    const count = this.#applyLoop.run(entries, until);
     this.batchReplied.emit();
-    appliedWaits.reached(entries[entries.length - 1]!.index);
-    if (hub.slowWatcherCount > 0) this.watchPacer.wake();
+    appliedWaits.reached(entries[count - 1]!.index);
+    if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
+    return count;
   }
 
   roleChanged(): void {
@@ -307,6 +308,7 @@ export class Member implements EngineEvents {
       if (type !== "") timings.requests.observe(type, false, (now - started) / 1000);
     }
     appliedWaits.expire(now);
+    this.leases.tick();
     this.leaderWatch.check(now);
     this.replica.slowLog.stalled(stalledMillis(this.replica));
     if (applyContext.alarms.has(AlarmType.NoSpace)) this.alarms.clearNoSpace();

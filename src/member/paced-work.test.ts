@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { errors } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
 import { SimClock } from "../sim/clock.ts";
-import { PacedWork } from "./paced-work.ts";
+import { type PacedOptions, PacedWork } from "./paced-work.ts";
 
 class Work {
   readonly clock = new SimClock();
@@ -15,14 +15,14 @@ class Work {
   stepsMade = 0;
 
   /** Starts a calculation with the given number of steps. */
-  begin(name: string, steps: number, gathers = false): { left: boolean } {
+  begin(name: string, steps: number, options: PacedOptions = {}): { left: boolean } {
     const caller = { left: false };
     const waiter = {
       abandoned: () => caller.left,
       done: () => void this.ended.push(name),
       failed: ({ message }: { message: string }) => void this.ended.push(`${name}: ${message}`),
     };
-    this.paced.run(this.#count(name, steps), waiter, gathers);
+    this.paced.run(this.#count(name, steps), waiter, options);
     return caller;
   }
 
@@ -50,9 +50,9 @@ test("the steps of a turn are shared by all calculations, and each makes progres
   assert.equal(work.ended.length, 21);
 });
 
-test("at most four calculations collect rows at a time, and one whose caller has disconnected frees its slot for the next", () => {
+test("only a few large calculations collect rows at a time, and one whose caller has disconnected frees its slot for the next", () => {
   const work = new Work();
-  const callers = Array.from({ length: 6 }, (_, i) => work.begin(`${i}`, 50_000, true));
+  const callers = Array.from({ length: 6 }, (_, i) => work.begin(`${i}`, 50_000, { size: 1 << 18 }));
   for (let turn = 0; turn < 12; turn++) work.clock.step();
   assert.deepEqual([...work.begun], ["0", "1", "2", "3"]);
   callers[2]!.left = true;
@@ -62,10 +62,42 @@ test("at most four calculations collect rows at a time, and one whose caller has
 
 test("a stopping member fails all calculations", () => {
   const work = new Work();
-  for (let i = 0; i < 6; i++) work.begin(`${i}`, 50_000, true);
+  for (let i = 0; i < 6; i++) work.begin(`${i}`, 50_000, { size: 1 << 18 });
   work.paced.stop();
   assert.equal(work.ended.length, 6);
   assert.ok(work.ended.every((each) => each.endsWith(errors.stopped.message)));
   while (work.clock.step());
   assert.equal(work.ended.length, 6);
+});
+
+test("a calculation does not wait for larger ones, nor for the many of another connection", () => {
+  const work = new Work();
+  const callOf = (remoteAddress: string) => ({ peer: { remoteAddress, commonName: undefined } });
+  const [busy, other] = [callOf("a:1"), callOf("a:2")];
+  for (let i = 0; i < 50; i++) work.begin("large", 1e9, { call: other, size: 1e9 });
+  for (let i = 0; i < 500; i++) work.begin("many", 1e9, { call: busy });
+  work.begin("medium", 30_000, { call: other, size: 30_000 });
+  for (let turn = 0; turn < 20; turn++) work.clock.step();
+  assert.deepEqual(work.ended, ["medium"]);
+});
+
+test("a waiting calculation is dropped soon after its caller has left", () => {
+  const work = new Work();
+  work.begin("running", 1e9, { size: 1e9 });
+  let [hasLeft, isReleased] = [false, false];
+  function* pinning(): Steps<void> {
+    try {
+      yield;
+    } finally {
+      isReleased = true;
+    }
+  }
+  work.paced.run(
+    pinning(),
+    { abandoned: () => hasLeft, done: () => assert.fail(), failed: () => assert.fail() },
+    { size: 1e9 },
+  );
+  hasLeft = true;
+  work.clock.step();
+  assert.ok(isReleased);
 });

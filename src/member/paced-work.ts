@@ -1,21 +1,34 @@
-// Runs long calculations for requests in slices. Together they take about half a millisecond per turn of the event
-// loop, regardless of the number of clients. Short calculations complete immediately.
+// Runs long calculations for requests in slices. Together they take about a millisecond per turn of the event loop,
+// regardless of the number of clients. A short calculation must never wait for a long one to end (decision 045).
 import { type EtcdError, errors } from "../base/errors.ts";
+import { Lanes, type Work } from "../base/lanes.ts";
 import type { Pace, Steps } from "../base/pace.ts";
+import { RoundRobin } from "../base/round-robin.ts";
+import type { ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
 
 /**
- * Step budgets: the first is for a new calculation to use immediately, the second is shared by all calculations in each
- * turn. A step takes about 60 ns.
+ * Step budgets: the first is for a new calculation to use immediately, the second is shared in each turn by all young
+ * calculations, and again by all old ones. A step takes about 60 ns.
  */
 const FIRST_STEPS = 2048;
 const STEPS_PER_TURN = 8192;
-/**
- * At most this many calculations that collect rows run at a time, to limit memory. The queue of waiting calculations is
- * bounded by the limit on concurrent calls.
- */
-const GATHERING_MAX = 4;
+/** A calculation is young for this many slices. */
+const YOUNG_SLICES = 16;
+/** Below this size, a calculation holds little more memory than its call, and needs no place in a lane. */
+const LANE_SIZE_MIN = 4096;
+/** Limits the memory of the running calculations. Those that wait are bounded by the limit on concurrent calls. */
+const LANE_BUDGET = 1 << 20;
+/** The number of waiting calculations that are asked in each turn whether their caller has left. */
+const CHECKS_PER_TURN = 64;
+
+export type PacedOptions = {
+  /** The connections of the calls take turns. The member's own calculations count as one connection. */
+  readonly call?: Pick<ServerCall, "peer">;
+  /** An estimate of the steps. Give it if the calculation's memory grows with them. */
+  readonly size?: number;
+};
 
 /** Exactly one of `done` and `failed` is called, once; neither after `abandoned` has returned true. */
 export interface PacedWaiter<T> {
@@ -25,10 +38,10 @@ export interface PacedWaiter<T> {
   failed(error: EtcdError): void;
 }
 
-type Job = {
+type Job = Work & {
   readonly steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
-  readonly gathers: boolean;
+  slices: number;
   busyMillis: number;
 };
 
@@ -37,11 +50,11 @@ export class PacedWork {
   readonly pace: Pace = { left: 0 };
   readonly #clock: Clock;
   readonly #foundCorruption: (error: Error) => void;
-  /** The running calculations, which share each turn's budget. */
-  readonly #jobs: Job[] = [];
-  /** Calculations that collect rows and wait until a running one completes. */
-  readonly #waiting: Job[] = [];
-  #gathering = 0;
+  readonly #young = new RoundRobin<Job>();
+  readonly #old = new RoundRobin<Job>();
+  readonly #lanes = new Lanes<Job>(LANE_BUDGET);
+  /** The calculations that wait in a lane, starting with the next to be checked. */
+  readonly #waiting = new Set<Job>();
   #scheduled = false;
 
   constructor(clock: Clock, foundCorruption: (error: Error) => void) {
@@ -49,31 +62,30 @@ export class PacedWork {
     this.#foundCorruption = foundCorruption;
   }
 
-  /** Set `gathers` if the calculation's memory grows with the number of rows. */
-  run<T>(steps: Steps<T>, waiter: PacedWaiter<T>, gathers: boolean): void {
-    const job: Job = { steps, waiter, gathers, busyMillis: 0 };
+  run<T>(steps: Steps<T>, waiter: PacedWaiter<T>, { call, size = 0 }: PacedOptions = {}): void {
+    const job: Job = { steps, waiter, size, owner: call?.peer, slices: 0, busyMillis: 0 };
     this.pace.left = FIRST_STEPS;
     if (this.#advance(job)) return;
-    if (gathers && this.#gathering === GATHERING_MAX) this.#waiting.push(job);
-    else this.#admit(job);
+    if (size < LANE_SIZE_MIN || this.#lanes.enter(job)) this.#enqueue(job);
+    else this.#waiting.add(job);
     this.#schedule();
   }
 
-  #admit(job: Job): void {
-    if (job.gathers) this.#gathering++;
-    this.#jobs.push(job);
+  #enqueue(job: Job): void {
+    (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job.owner, job);
   }
 
   #release(job: Job): void {
-    if (!job.gathers) return;
-    this.#gathering--;
-    const next = this.#waiting.shift();
-    if (next !== undefined) this.#admit(next);
+    if (job.size < LANE_SIZE_MIN) return;
+    for (const next of this.#lanes.leave(job)) if (this.#waiting.delete(next)) this.#enqueue(next);
   }
 
   /** Fails all calculations, because the files that they read are about to be closed. */
   stop(): void {
-    for (const { steps, waiter } of [...this.#jobs.splice(0), ...this.#waiting.splice(0)]) {
+    const jobs = [...this.#waiting];
+    this.#waiting.clear();
+    for (const queue of [this.#young, this.#old]) while (!queue.isEmpty) jobs.push(queue.shift()!);
+    for (const { steps, waiter } of jobs) {
       steps.return(undefined);
       waiter.failed(errors.stopped);
     }
@@ -84,18 +96,33 @@ export class PacedWork {
     this.#scheduled = true;
     this.#clock.endOfTurn(() => {
       this.#scheduled = false;
-      this.#turn();
-      if (this.#jobs.length > 0) this.#schedule();
+      this.#dropAbandoned();
+      this.#serve(this.#old);
+      this.#serve(this.#young);
+      if (!this.#young.isEmpty || !this.#old.isEmpty) this.#schedule();
     });
   }
 
-  #turn(): void {
+  /** A waiting calculation holds its request and pins a revision, which must not outlast its call by much. */
+  #dropAbandoned(): void {
+    let checks = Math.min(CHECKS_PER_TURN, this.#waiting.size);
+    for (const job of this.#waiting) {
+      if (checks-- === 0) return;
+      this.#waiting.delete(job);
+      if (job.waiter.abandoned()) {
+        this.#lanes.withdraw(job);
+        job.steps.return(undefined);
+      } else this.#waiting.add(job);
+    }
+  }
+
+  #serve(queue: RoundRobin<Job>): void {
     this.pace.left = STEPS_PER_TURN;
-    while (this.#jobs.length > 0 && this.pace.left > 0) {
+    while (!queue.isEmpty && this.pace.left > 0) {
       const left = this.pace.left;
-      const job = this.#jobs.shift()!;
+      const job = queue.shift()!;
       if (this.#advance(job)) this.#release(job);
-      else this.#jobs.push(job);
+      else this.#enqueue(job);
       // A reply may have started another calculation, which resets the shared pace.
       this.pace.left = Math.min(this.pace.left, left - 1);
     }

@@ -5,13 +5,15 @@
 import { copyBytes } from "../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
+import type { Steps } from "../base/pace.ts";
 import type { Applied } from "../core/apply/applier.ts";
+import { applySteps, deleteSteps, plainSteps, readSteps } from "../core/apply/estimate.ts";
 import { checkDeleteResponseSize } from "../core/apply/key-space.ts";
 import { mayDelete } from "../core/apply/permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
 import { isReadOnlyTxn, isSerializableTxn, readTxn } from "../core/apply/txn.ts";
-import { mayCostMuch } from "../core/apply/txn-cost.ts";
+import { checkResponseSize, mayCostMuch } from "../core/apply/txn-cost.ts";
 import type { Store } from "../core/mvcc/store.ts";
 import type { ReadWaiter } from "../member/applied-waits.ts";
 import type { Callers } from "../member/callers.ts";
@@ -22,7 +24,7 @@ import type { Replica } from "../member/replica.ts";
 import { RequestField } from "../member/request.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
 import type { Compaction } from "../member/upkeep/compaction.ts";
-import type { Caller, ServerCall, UnaryMethod } from "../ports/call.ts";
+import type { ServerCall, UnaryMethod } from "../ports/call.ts";
 import {
   type CompactionResponse,
   type DeleteRangeResponse,
@@ -41,6 +43,7 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../wire/generated/etcdserverpb.ts";
+import { CostlyWrites } from "./admission/costly-writes.ts";
 import { checkDelete, checkPut, checkRange, checkTxn } from "./check-request.ts";
 import { guarded, ReplyWaiter, unary } from "./handler.ts";
 import { type Headers, revisionOf } from "./headers.ts";
@@ -50,7 +53,7 @@ import { serveRange, serveWaitedRange } from "./range/reply.ts";
 import { RowBlockCache } from "./range/row-block-cache.ts";
 import { serveRangeStream } from "./range/stream.ts";
 import { LaterRowsWaiter } from "./txn/later-rows.ts";
-import { type Admission, admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
+import { admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
 import { isLongTxn, serveLongTxn } from "./txn/txn-reply.ts";
 import { TxnWaiter } from "./txn/txn-waiter.ts";
 
@@ -68,6 +71,7 @@ export class KvService {
   readonly #callers: Callers;
   readonly #headers: Headers;
   readonly #ranges: Ranges;
+  readonly #writes: CostlyWrites;
   readonly #scratch = new Uint8Array(64);
 
   constructor(parts: KvParts, headers: Headers, memory: HeldMemory) {
@@ -76,6 +80,7 @@ export class KvService {
     this.#parts = parts;
     this.#callers = parts.callers;
     this.#headers = headers;
+    this.#writes = new CostlyWrites(replica, parts.callers);
     this.#ranges = new MemberRanges(parts, headers, memory);
   }
 
@@ -159,7 +164,8 @@ export class KvService {
       call,
       new ReplyWaiter(call, reply, applyContext.budget),
     );
-    this.#replica.propose(RequestField.DeleteRange, message, waiter, caller);
+    const steps = isPermitted ? deleteSteps(applyContext.store, request) : 0;
+    this.#writes.propose({ call, field: RequestField.DeleteRange, message, waiter }, steps);
   }
 
   txn(call: ServerCall, message: Uint8Array): void {
@@ -174,18 +180,18 @@ export class KvService {
     else if (mayCostMuch(request)) this.#txnInSteps(call, copyBytes(message), false);
     else {
       const noSpace = this.#quota(costOfTxn(request), request);
-      if (noSpace === undefined) this.#proposeTxn(call, message, this.#callers.of(call));
+      if (noSpace === undefined) this.#proposeTxn(call, message, plainSteps(request));
       else this.#refuse(call, noSpace);
     }
   }
 
-  #proposeTxn(call: ServerCall, message: Uint8Array, caller: Caller): void {
-    this.#replica.propose(
-      RequestField.Txn,
-      message,
-      new LaterRowsWaiter(this.#replica, call, new TxnWaiter(this.#replica, this.#headers, call)),
-      caller,
+  #proposeTxn(call: ServerCall, message: Uint8Array, steps: number): void {
+    const waiter = new LaterRowsWaiter(
+      this.#replica,
+      call,
+      new TxnWaiter(this.#replica, this.#headers, call),
     );
+    this.#writes.propose({ call, field: RequestField.Txn, message, waiter }, steps);
   }
 
   /**
@@ -194,23 +200,37 @@ export class KvService {
    */
   #txnInSteps(call: ServerCall, message: Uint8Array, isCurrent: boolean): void {
     const replica = this.#replica;
-    const { pacedWork, store } = replica;
     const failed = (error: EtcdError): void => this.#refuse(call, error);
-    const waiter: PacedWaiter<Admission> = {
+    this.#inSteps(call, admitTxn(this.#parts, call, message), message.length, (admission) => {
+      if (admission.kind === "refused") failed(admission.error);
+      else if (admission.kind === "write") this.#writeTxn(call, message, admission.request);
+      else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
+      else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
+      else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
+    });
+  }
+
+  /** The size of the response is checked separately, because that can take long however short the request is. */
+  #writeTxn(call: ServerCall, message: Uint8Array, request: TxnRequest): void {
+    const { applyContext, pacedWork, store } = this.#replica;
+    const check = checkResponseSize(applyContext, request, pacedWork.pace);
+    this.#inSteps(call, check, readSteps(store, request), (error) => {
+      if (error === undefined) this.#proposeTxn(call, message, applySteps(store, request));
+      else call.fail(error);
+    });
+  }
+
+  #inSteps<T>(call: ServerCall, steps: Steps<T>, size: number, done: (result: T) => void): void {
+    const { pacedWork, store } = this.#replica;
+    const waiter: PacedWaiter<T> = {
       abandoned: () => {
-        if (store.retired && !call.done) failed(errors.timeout);
+        if (store.retired && !call.done) call.fail(errors.timeout);
         return call.done || store.retired;
       },
-      done: (admission) => {
-        if (admission.kind === "refused") failed(admission.error);
-        else if (admission.kind === "write") this.#proposeTxn(call, message, admission.caller);
-        else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
-        else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
-        else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
-      },
-      failed,
+      done,
+      failed: (error) => call.fail(error),
     };
-    pacedWork.run(admitTxn(this.#parts, call, message), waiter, true);
+    pacedWork.run(steps, waiter, { call, size });
   }
 
   /** The response to a physical compaction waits until the old revisions are deleted. */

@@ -148,7 +148,10 @@ export class LeaseService {
       },
       failed: (error) => call.fail(error),
     };
-    this.#replica.pacedWork.run(this.#list(call), waiter, true);
+    this.#replica.pacedWork.run(this.#list(call), waiter, {
+      call,
+      size: LEASE_STEPS * this.#replica.lessor.size,
+    });
   }
 
   /** Encodes a point-in-time list of the leases, ordered by expiry. */

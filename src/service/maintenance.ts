@@ -112,7 +112,7 @@ export class MaintenanceService {
     pacedWork.run(
       steps(),
       { abandoned: () => call.done, done: () => {}, failed: (error) => call.fail(error) },
-      false,
+      { call },
     );
   }
 

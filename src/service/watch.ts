@@ -29,6 +29,8 @@ const NO_WATCH_ID = -1n;
 const WATCHER_BYTES = 512;
 /** The cost of removing or notifying a watcher, in steps of a pace. */
 const WATCHER_STEPS = 8;
+/** A progress request looks at every watcher of its stream only if there are at most this many. */
+const CHECKED_WATCHERS_MAX = 4096;
 /** Unread bytes above which a stream accepts no further events. */
 const BUFFERED_BYTES_MAX = 1 << 20;
 /**
@@ -248,7 +250,12 @@ class WatchStream implements RequestStream, WatchSink {
    * current revision.
    */
   #progressOfAll(): void {
-    if (this.#watchers.size === 0 || this.#replica.hub.hasBacklog) return;
+    if (this.#watchers.size === 0) return;
+    if (this.#replica.hub.hasBacklog) {
+      // The hub has not yet reported all watchers that are behind.
+      if (this.#watchers.size > CHECKED_WATCHERS_MAX) return;
+      for (const { watcher } of this.#watchers.values()) if (!this.#isCurrent(watcher)) return;
+    }
     for (let entry = this.#doubtful.at(-1); entry !== undefined; entry = this.#doubtful.at(-1)) {
       // A watcher whose revision was compacted blocks progress notifications until the client cancels it, because it
       // has missed events.
@@ -260,7 +267,7 @@ class WatchStream implements RequestStream, WatchSink {
 
   #isCurrent(watcher: Watcher): boolean {
     const { hub, store } = this.#replica;
-    return watcher.state === "synced" && !hub.hasBacklog && store.currentRevision >= watcher.startRevision;
+    return hub.isUpToDate(watcher) && store.currentRevision >= watcher.startRevision;
   }
 
   #startProgress(): void {
@@ -300,7 +307,7 @@ class WatchStream implements RequestStream, WatchSink {
     pacedWork.run(
       visitAll(pacedWork.pace),
       { abandoned: () => false, done: (_, busyMillis) => done(busyMillis), failed: () => {} },
-      false,
+      { call: this.#call },
     );
   }
 

@@ -9,7 +9,7 @@ import type { Store } from "../mvcc/store.ts";
 import type { ApplyContext } from "./context.ts";
 
 /** The ranges of a txn are read immediately as long as they scan fewer keys than this in total. */
-const LATER_KEYS_MIN = 4096;
+export const LATER_KEYS_MIN = 4096;
 /** A key read at an old revision counts as this many keys, because its newer revisions must be skipped first. */
 export const OLD_KEY_WEIGHT = 512;
 /** A key that must be sorted counts as this many keys. */

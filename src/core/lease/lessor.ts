@@ -132,6 +132,11 @@ export class Lessor {
     this.#refresh(lease, now, 0);
   }
 
+  /** Lets the lease live for its whole TTL from `now` on this primary. Unlike `renew`, it leaves the checkpoint as it is. */
+  prolong(lease: Lease, now: Millis): void {
+    lease.expiry = Math.max(lease.expiry, now + lease.ttl * 1000);
+  }
+
   /** Seconds left, rounded down as in Go, or the granted TTL while this lessor is not primary. */
   remainingSeconds(lease: Lease, now: Millis): number {
     if (lease.expiry === Number.POSITIVE_INFINITY) return lease.ttl;

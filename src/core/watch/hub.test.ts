@@ -371,7 +371,7 @@ test("watchers whose historical events exceed one slice get them in later slices
 
 for (const [name, watchers, keyOf] of [
   ["one key", 34_000, () => ["k", ""]],
-  ["different ranges", 17_000, (i: number) => [`a${i}`, "l"]],
+  ["different ranges", 20_000, (i: number) => [`a${i}`, "l"]],
 ] as const) {
   test(`very many watchers of ${name} are served over several turns, and none misses an event`, () => {
     const { hub, write } = setUp();
@@ -387,12 +387,13 @@ for (const [name, watchers, keyOf] of [
         prevKv: false,
       });
     for (let i = 0; i < counts.length; i++) add(many, i, keyOf(i));
-    add(other, 1, ["z", ""]);
-    const removed = add(other, 2, ["z", ""]);
+    const bystander = add(other, 1, ["z", ""]);
+    const removed = add(many, counts.length, keyOf(0));
     write(["k", false]);
     write(["z", false]);
     hub.flush();
     assert.ok(hub.eventsTotal < watchers - 1000 && hub.hasBacklog);
+    assert.deepEqual([other.seen, hub.isUpToDate(bystander)], [["1:z@3;"], true]);
     hub.remove(removed);
     add(other, 3, ["z", ""]);
     write(["k", false], ["z", false]);
@@ -403,3 +404,31 @@ for (const [name, watchers, keyOf] of [
     assert.deepEqual([hub.watcherCount, hub.slowWatcherCount, hub.hasBacklog], [counts.length + 2, 0, false]);
   });
 }
+
+test("a watcher from the past catches up in a few slices, however many of another stream are behind", () => {
+  const { hub, write } = setUp();
+  for (let i = 0; i < 3000; i++) write([i === 1500 ? "z" : "k", false]);
+  const add = (sink: Sink, key: string, startRevision: number): Watcher =>
+    hub.add(sink, 1n, watchRange(Buffer.from(key), Buffer.alloc(0)), {
+      startRevision,
+      filters: 0,
+      prevKv: false,
+    });
+  const [many, other] = [new Sink(), new Sink()];
+  for (let i = 0; i < 20_000; i++) add(many, "x", i % 2 === 0 ? 1 : 3000);
+  const bystander = add(other, "z", 1400);
+  for (let slice = 0; slice < 9; slice++) hub.catchUp();
+  assert.deepEqual([other.seen, hub.isUpToDate(bystander)], [["1:z@1502;"], true]);
+});
+
+test("no event is missed when even matching the overlapping ranges would take too long", () => {
+  const { hub, write } = setUp();
+  const counts = overlapping(hub, 8000);
+  write(...Array.from({ length: 100 }, (_, i): [string, boolean] => [`k${i}`, false]));
+  hub.flush();
+  write(...Array.from({ length: 200 }, (_, i): [string, boolean] => [`k${i}`, false]));
+  hub.flush();
+  assert.equal(hub.slowWatcherCount, 8000);
+  while (hub.catchUp());
+  assert.deepEqual(new Set(counts), new Set([300]));
+});

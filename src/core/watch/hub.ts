@@ -6,6 +6,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
 import { NO_SLOT, type ReadView, type Slot, type SlotList } from "../mvcc/contract.ts";
 import { Slice, type SliceResult } from "./slice.ts";
+import { Unsynced } from "./unsynced.ts";
 import { type Group, WatcherGroups, type WatchRange } from "./watcher-group.ts";
 
 /** Bits of `Watcher.filters`. */
@@ -77,6 +78,7 @@ type Pending = {
   readonly group: Group<Watcher>;
   readonly events: PendingEvent[];
   readonly forms: number;
+  readonly budget: Budget;
   unreadable: boolean;
 };
 /** Bits of `Pending.forms`: the forms of an event that the watchers of a group need. */
@@ -97,27 +99,25 @@ const EVENTS_PER_TURN = 2000;
 const CHANGES_AT_ONCE_MAX = 8192;
 /**
  * Limits on the work for one batch of txns. They bound the matches of events to groups or watchers, the event bytes
- * encoded or copied, and the watchers served or made unsynced. Above these limits, watchers read their events from the
- * store.
+ * encoded or copied, and the watchers served. A group counts as one more watcher, because it needs its own event list.
+ * A group that exceeds a limit reads its events from the store.
  */
 const MATCHES_PER_TURN = 1 << 18;
 const BYTES_PER_FLUSH = 64 << 20;
 const WATCHERS_PER_FLUSH = 1 << 15;
 /**
- * The maximum number of watcher groups served per flush. It is lower than the limit for watchers, because each group
- * needs its own event list and response.
+ * A group of up to this many watchers, of a key that matches up to this many groups, has a separate budget. So a crowd
+ * of watchers cannot make an ordinary watcher fall behind.
  */
-const GROUPS_PER_FLUSH = 1 << 14;
-/**
- * A range watcher that becomes unsynced counts as this many watchers, because the index of ranges may have to be
- * rebalanced.
- */
-const RANGE_WATCHER_WEIGHT = 16;
-/** The number of backlog watchers that are made unsynced in one turn. */
+const FEW = 16;
+type Budget = { matches: number; watchers: number };
+/** Beyond this many matches with overlapping ranges, even finding the groups of a batch would block the event loop. */
+const OVERLAPS_PER_FLUSH = 1 << 20;
+/** The number of watchers that are made unsynced in one turn. */
 const BACKLOG_WATCHERS_PER_TURN = 2048;
 
 /**
- * The watchers that were synced when a batch of txns exceeded the limit on watchers served. They get no live events
+ * The watchers that were synced when a batch of txns exceeded OVERLAPS_PER_FLUSH. They get no live events
  * from revision `from` on, and are made unsynced a few at a time, so that they catch up from the store.
  */
 type Backlog = {
@@ -132,18 +132,25 @@ export class WatchHub {
   #synced = new WatcherGroups<Watcher>();
   /** No watcher becomes synced while a backlog exists. */
   #backlog: Backlog | undefined;
-  readonly #unsynced = new Set<Watcher>();
+  readonly #unsynced = new Unsynced<Watcher>();
+  /**
+   * Groups that get no live events from the given revision on, because a batch had no time for them. Their watchers are
+   * made unsynced a few at a time.
+   */
+  readonly #deferred = new Map<Group<Watcher>, number>();
   #pending = new Map<Group<Watcher>, Pending>();
   readonly #matched: Group<Watcher>[] = [];
   /** Rows of the current slice. */
   readonly #rows: SlotList;
   #unfinished: Slice<Watcher> | undefined;
-  #nearestFirst = false;
+  #slices = 0;
   #eventsTotal = 0;
   /** The remaining budgets for the current batch of txns. */
-  #matchesLeft = MATCHES_PER_TURN;
+  readonly #ofFew: Budget = { matches: MATCHES_PER_TURN, watchers: WATCHERS_PER_FLUSH };
+  readonly #ofMany: Budget = { matches: MATCHES_PER_TURN, watchers: WATCHERS_PER_FLUSH };
   #bytesLeft = BYTES_PER_FLUSH;
-  #watchersLeft = WATCHERS_PER_FLUSH;
+  #unsyncsLeft = BACKLOG_WATCHERS_PER_TURN;
+  #overlapsLeft = OVERLAPS_PER_FLUSH;
   /** The first revision whose events may be queued; 0 if there is none. */
   #queuedFrom = 0;
 
@@ -161,9 +168,15 @@ export class WatchHub {
     return this.#unsynced.size + (this.#backlog?.groups.size ?? 0);
   }
 
-  /** Whether a backlog exists. If so, a watcher may have missed events although its state is still "synced". */
+  /** If true, a watcher may have missed events although its state is still "synced". */
   get hasBacklog(): boolean {
-    return this.#backlog !== undefined;
+    return this.#backlog !== undefined || this.#deferred.size > 0;
+  }
+
+  /** Whether the watcher has been sent all events so far. */
+  isUpToDate({ state, range }: Watcher): boolean {
+    if (state !== "synced" || this.#backlog !== undefined) return false;
+    return this.#deferred.size === 0 || !this.#deferred.has(this.#synced.find(range)!);
   }
 
   /** Events delivered since the start, counted once per watcher. */
@@ -174,7 +187,8 @@ export class WatchHub {
   /** Adds a watcher. It starts unsynced when its start revision is in the past, else synced. */
   add(sink: WatchSink, id: bigint, range: WatchRange, options: WatchOptions): Watcher {
     const next = this.#view.currentRevision + 1;
-    const synced = !this.hasBacklog && (options.startRevision === 0 || options.startRevision >= next);
+    const synced =
+      this.#backlog === undefined && (options.startRevision === 0 || options.startRevision >= next);
     const watcher: Watcher = {
       id,
       sink,
@@ -215,7 +229,12 @@ export class WatchHub {
     const matched = this.#matched;
     matched.length = 0;
     this.#synced.match(keyFromBytes(this.#view.keyOf(slot)), matched);
-    return matched;
+    if (matched.length > FEW) this.#overlapsLeft -= matched.length;
+    if (this.#overlapsLeft >= 0 || this.#backlog !== undefined) return matched;
+    this.#backlog = { groups: this.#synced, rest: this.#synced.watchers(), from: this.#queuedFrom };
+    this.#synced = new WatcherGroups();
+    this.#pending.clear();
+    return [];
   }
 
   /** Makes the watchers of these rows unsynced, so that they read the events from the store in slices. */
@@ -223,44 +242,34 @@ export class WatchHub {
     this.flush();
     const revision = this.#view.mainOf(slots.slots[0]! as Slot);
     this.#queuedFrom = revision;
-    // A group is removed from the index at its first match, so later keys of the txn do not match it again.
     for (let i = 0; i < slots.length && this.#synced.size > 0; i++)
       for (const group of this.#matchSynced(slots.slots[i]! as Slot)) this.#unsyncGroup(group, revision);
   }
 
-  #unsyncGroup({ watchers }: Group<Watcher>, revision: number): void {
-    for (const watcher of watchers) {
-      if (!this.#mayServeAnother()) return;
-      this.#unsyncInBatch(watcher, revision);
+  #unsyncGroup(group: Group<Watcher>, revision: number): void {
+    if (this.#deferred.has(group)) return;
+    if (group.watchers.size > this.#unsyncsLeft) {
+      this.#deferred.set(group, revision);
+      return;
     }
+    this.#unsyncsLeft -= group.watchers.size;
+    for (const watcher of group.watchers) this.#unsync(watcher, Math.max(revision, watcher.minRevision));
   }
 
-  #unsyncInBatch(watcher: Watcher, revision: number): void {
-    if (watcher.range.end !== undefined) this.#watchersLeft -= RANGE_WATCHER_WEIGHT - 1;
-    this.#unsync(watcher, Math.max(revision, watcher.minRevision));
-  }
-
-  /**
-   * Counts one watcher against the limit for this batch of txns. When the limit is reached, moves all synced watchers
-   * to the backlog in constant time.
-   */
-  #mayServeAnother(): boolean {
-    if (this.hasBacklog) return false;
-    if (this.#watchersLeft-- > 0) return true;
-    this.#backlog = { groups: this.#synced, rest: this.#synced.watchers(), from: this.#queuedFrom };
-    this.#synced = new WatcherGroups();
-    this.#pending.clear();
-    return false;
-  }
-
-  #shortenBacklog({ rest, from }: Backlog, watchersMax: number): void {
-    for (let i = 0; i < watchersMax; i++) {
-      const next = rest.next();
-      if (next.done === true) {
-        this.#backlog = undefined;
-        return;
+  /** The deferred groups come first, because they may have missed events before the backlog began. */
+  #shortenBacklog(watchersMax: number): void {
+    let left = watchersMax;
+    for (const [group, from] of this.#deferred) {
+      for (const watcher of group.watchers) {
+        if (left-- <= 0) return;
+        this.#unsync(watcher, Math.max(from, watcher.minRevision));
       }
-      this.#unsync(next.value, Math.max(from, next.value.minRevision));
+      this.#deferred.delete(group);
+    }
+    while (this.#backlog !== undefined && left-- > 0) {
+      const next = this.#backlog.rest.next();
+      if (next.done === true) this.#backlog = undefined;
+      else this.#unsync(next.value, Math.max(this.#backlog.from, next.value.minRevision));
     }
   }
 
@@ -269,21 +278,24 @@ export class WatchHub {
     if (this.#pending.size > 0) {
       const pending = this.#pending;
       this.#pending = new Map();
-      this.#matchesLeft = MATCHES_PER_TURN;
-      this.#bytesLeft = BYTES_PER_FLUSH;
-      for (const each of pending.values()) if (!this.hasBacklog) this.#flushGroup(each);
+      this.#refillBudgets();
+      for (const each of pending.values()) this.#flushGroup(each);
     }
-    this.#matchesLeft = MATCHES_PER_TURN;
-    this.#bytesLeft = BYTES_PER_FLUSH;
-    this.#watchersLeft = WATCHERS_PER_FLUSH;
+    this.#refillBudgets();
     this.#queuedFrom = 0;
+  }
+
+  #refillBudgets(): void {
+    this.#ofFew.matches = this.#ofMany.matches = MATCHES_PER_TURN;
+    this.#ofFew.watchers = this.#ofMany.watchers = WATCHERS_PER_FLUSH;
+    this.#bytesLeft = BYTES_PER_FLUSH;
+    this.#unsyncsLeft = BACKLOG_WATCHERS_PER_TURN;
+    this.#overlapsLeft = OVERLAPS_PER_FLUSH;
   }
 
   /** Whether catchUp would serve a watcher now. */
   get hasWork(): boolean {
-    if (this.hasBacklog) return true;
-    for (const watcher of this.#unsynced) if (!watcher.sink.full) return true;
-    return false;
+    return this.hasBacklog || this.#unsynced.first(1).length > 0;
   }
 
   /**
@@ -292,12 +304,12 @@ export class WatchHub {
    */
   catchUp(): boolean {
     assert(this.#pending.size === 0, "nothing is queued while watchers catch up");
-    if (this.#backlog !== undefined) {
-      this.#shortenBacklog(this.#backlog, BACKLOG_WATCHERS_PER_TURN);
+    if (this.hasBacklog) {
+      this.#shortenBacklog(BACKLOG_WATCHERS_PER_TURN);
       return true;
     }
     const slice = this.#unfinished ?? this.#beginSlice();
-    if (slice === undefined) return false;
+    if (slice === undefined) return this.hasWork;
     if (!this.#collect(slice)) {
       slice.pause();
       slice.hold ??= this.#view.hold();
@@ -329,7 +341,7 @@ export class WatchHub {
     this.#unfinished = undefined;
     this.#view = view;
     this.#encode = encode;
-    if (this.#backlog !== undefined) this.#shortenBacklog(this.#backlog, Number.POSITIVE_INFINITY);
+    this.#shortenBacklog(Number.POSITIVE_INFINITY);
     // A synced watcher is up to date even if none of the events matched it.
     for (const watcher of this.#synced.watchers()) this.#unsync(watcher, Math.max(watcher.minRevision, next));
   }
@@ -346,17 +358,18 @@ export class WatchHub {
       withPrevious: undefined,
     };
     for (const group of groups) {
-      if (this.hasBacklog) return;
+      if (this.#deferred.has(group)) continue;
       let pending = this.#pending.get(group);
-      if (--this.#matchesLeft < 0 || this.#bytesLeft < 0) {
+      const { size } = group.watchers;
+      const budget = size <= FEW && groups.length <= FEW ? this.#ofFew : this.#ofMany;
+      if (--budget.matches < 0 || this.#bytesLeft < 0 || (pending === undefined && size >= budget.watchers)) {
         this.#pending.delete(group);
         this.#unsyncGroup(group, (pending?.events[0] ?? event).revision);
         continue;
       }
       if (pending === undefined) {
-        if (this.#pending.size === GROUPS_PER_FLUSH) this.#watchersLeft = 0;
-        if (this.#watchersLeft <= 0 && !this.#mayServeAnother()) return;
-        pending = { group, events: [event], forms: formsOf(group), unreadable: false };
+        budget.watchers -= size + 1;
+        pending = { group, events: [event], forms: formsOf(group), budget, unreadable: false };
         this.#pending.set(group, pending);
       } else pending.events.push(event);
       if ((pending.forms & Form.Plain) !== 0) event.plain ??= this.#encodeFor(pending, slot, false);
@@ -376,25 +389,29 @@ export class WatchHub {
     return bytes;
   }
 
-  #flushGroup({ group, events, unreadable }: Pending): void {
+  #flushGroup({ group, events, unreadable, budget }: Pending): void {
     const first = events[0]!.revision;
     const last = events[events.length - 1]!.revision;
     /** Batches cached by filters and form, for watchers whose start revision precedes these events. */
     const shared: (EventBatch | undefined)[] = [];
     for (const watcher of group.watchers) {
       if (watcher.minRevision > last) continue;
-      if (!this.#mayServeAnother()) return;
       const kind = watcher.minRevision > first ? undefined : 2 * watcher.filters + Number(watcher.prevKv);
       let batch = kind === undefined ? undefined : shared[kind];
-      const isOverLimit = events.length > 1 && (this.#matchesLeft < 0 || this.#bytesLeft < 0);
+      const isOverLimit = events.length > 1 && (budget.matches < 0 || this.#bytesLeft < 0);
       if (unreadable || watcher.sink.full || (batch === undefined && isOverLimit)) {
-        this.#unsyncInBatch(watcher, first);
+        if (this.#unsyncsLeft <= 0) {
+          this.#deferred.set(group, first);
+          return;
+        }
+        this.#unsyncsLeft--;
+        this.#unsync(watcher, Math.max(first, watcher.minRevision));
         continue;
       }
       if (batch === undefined) {
         batch = batchFor(watcher, events, last);
         if (kind !== undefined) shared[kind] = batch;
-        this.#matchesLeft -= events.length;
+        budget.matches -= events.length;
         if (batch.parts.length > 1) this.#bytesLeft -= batch.bytes.length;
       }
       watcher.minRevision = last + 1;
@@ -419,34 +436,28 @@ export class WatchHub {
 
   /**
    * Chooses unsynced watchers whose sink has space. Cancels those whose next revision has been compacted.
-   * `#advance` moves the chosen ones to the end of the queue.
+   * `#advance` moves those that were served to the end of the queue.
    */
   #choose(): Watcher[] {
     const chosen: Watcher[] = [];
-    for (const watcher of this.#unsynced) {
-      if (watcher.sink.full) continue;
+    for (const watcher of this.#unsynced.first(WATCHERS_PER_SLICE)) {
       if (watcher.minRevision < this.#view.compactedRevision) {
         this.remove(watcher);
         watcher.sink.compacted(watcher, this.#view.compactedRevision);
         continue;
       }
       chosen.push(watcher);
-      if (chosen.length === WATCHERS_PER_SLICE) break;
     }
     return chosen;
   }
 
   /**
-   * Returns the revision at which the slice starts. Alternates between the watcher that is furthest behind and the most
-   * advanced watcher, so that neither starves.
+   * Returns the revision at which the slice starts: in turn that of the most advanced watcher, of the one that is
+   * furthest behind, and of the one that has waited longest, so that none starves.
    */
   #startOfSlice(chosen: readonly Watcher[]): number {
-    this.#nearestFirst = !this.#nearestFirst;
-    let from = chosen[0]!.minRevision;
-    for (const watcher of chosen) {
-      from = this.#nearestFirst ? Math.max(from, watcher.minRevision) : Math.min(from, watcher.minRevision);
-    }
-    return from;
+    const revisions = chosen.map(({ minRevision }) => minRevision);
+    return [Math.max(...revisions), Math.min(...revisions), revisions[0]!][this.#slices++ % 3]!;
   }
 
   #beginSlice(): Slice<Watcher> | undefined {
@@ -530,10 +541,10 @@ export class WatchHub {
   }
 
   #advance(watcher: Watcher, { from, until }: Slice<Watcher>, result: SliceResult | undefined): void {
+    if (watcher.minRevision < from || watcher.minRevision > until) return;
     this.#unsynced.delete(watcher);
-    const covered = watcher.minRevision >= from && watcher.minRevision <= until;
-    if (covered) watcher.minRevision = until;
-    if (covered && until > this.#view.currentRevision) {
+    watcher.minRevision = until;
+    if (until > this.#view.currentRevision) {
       watcher.state = "synced";
       this.#synced.add(watcher);
     } else {

@@ -30,14 +30,14 @@ export class WatcherGroups<W extends { readonly range: WatchRange }> {
   }
 
   add(watcher: W): Group<W> {
-    const group = this.#find(watcher.range) ?? this.#create(watcher.range);
+    const group = this.find(watcher.range) ?? this.#create(watcher.range);
     group.watchers.add(watcher);
     this.#size++;
     return group;
   }
 
   remove(watcher: W): void {
-    const group = this.#find(watcher.range);
+    const group = this.find(watcher.range);
     if (group === undefined || !group.watchers.delete(watcher)) return;
     this.#size--;
     if (group.watchers.size === 0) this.#drop(group);
@@ -56,7 +56,7 @@ export class WatcherGroups<W extends { readonly range: WatchRange }> {
     for (const byStart of this.#ranges.values()) for (const group of byStart.values()) yield* group.watchers;
   }
 
-  #find(range: WatchRange): Group<W> | undefined {
+  find(range: WatchRange): Group<W> | undefined {
     if (range.end === undefined) return this.#keys.get(range.start);
     return this.#ranges.get(range.end)?.get(range.start);
   }

@@ -6,10 +6,10 @@ import type { Entry } from "../../storage/log/contract.ts";
 
 export interface EngineEvents {
   /**
-   * Delivers committed entries in order, each exactly once. When the call returns, the entries are applied and their
-   * events and replies are queued.
+   * Delivers committed entries in order. Applies at least one, and stops at the time `until`. Returns how many are
+   * applied, with their events and replies queued; the others must be delivered again.
    */
-  committed(entries: readonly Entry[]): void;
+  committed(entries: readonly Entry[], until?: number): number;
   /** Called when this member gains or loses leadership, or the cluster's leader changes. */
   roleChanged(): void;
   /**

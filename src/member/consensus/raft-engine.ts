@@ -102,6 +102,8 @@ export class RaftEngine implements Engine {
   #confState: ConfState;
   #scheduled = false;
   #working = false;
+  /** True if the current call of #work has applied an entry. */
+  #hasApplied = false;
   #stopped = false;
   /**
    * The term in which this member, as the leader, has applied an entry of that same term. Local reads are linearizable
@@ -112,6 +114,8 @@ export class RaftEngine implements Engine {
   #appliedTerm = 0;
   /** Messages to other members that are not sent yet. */
   #outgoing: Message[] = [];
+  /** Committed entries that did not fit into their turn. Raft hands out no more while APPLY_BYTES_MAX are here. */
+  readonly #unapplied: { entries: readonly Entry[]; readonly responses: readonly Message[] }[] = [];
   #receivedBytes = 0;
   readonly #run = (): void => this.#work(true);
 
@@ -415,6 +419,7 @@ export class RaftEngine implements Engine {
     if (isDue) this.#scheduled = false;
     if (this.#stopped || this.#working) return;
     this.#working = true;
+    this.#hasApplied = false;
     const { clock } = this.#options;
     // A single member serves no clients before its first linearizable read, so a blocking fsync and a long turn are
     // harmless.
@@ -428,16 +433,18 @@ export class RaftEngine implements Engine {
       if (ready.softState !== undefined) this.#roleChanged();
       for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
       this.#dispatch(ready.messages, ready.mustSync);
+      this.#applyUntil(turnEnds);
       this.#log.flush(unserved);
     }
-    if (this.#node.hasReady()) this.#wake();
+    this.#applyUntil(turnEnds);
+    if (this.#node.hasReady() || this.#unapplied.length > 0) this.#wake();
     this.#send();
     if (!this.#log.busy) this.#receivedBytes = 0;
     this.#working = false;
   }
 
   /**
-   * Send to the other members first, so that they write in parallel; then write the local log, then apply committed
+   * Send to the other members first, so that they write in parallel; then write the local log, then queue committed
    * entries.
    */
   #dispatch(messages: readonly Message[], mustSync: boolean): void {
@@ -452,9 +459,24 @@ export class RaftEngine implements Engine {
     }
     this.#send();
     if (append !== undefined) this.#log.append(append, mustSync);
-    if (apply === undefined) return;
-    this.#apply(apply.entries);
-    this.#deliver(apply.responses);
+    if (apply !== undefined) this.#unapplied.push({ entries: apply.entries, responses: apply.responses });
+  }
+
+  /** Applies at least one entry in each call of #work, even if sending and writing have used up its time. */
+  #applyUntil(turnEnds: number): void {
+    while (!this.#stopped && this.#unapplied.length > 0) {
+      const batch = this.#unapplied[0]!;
+      // A snapshot has these entries, and an old membership change must not be applied to its configuration.
+      const isReplaced = this.pendingSnapshotIndex > 0 || batch.entries[0]!.index <= this.#appliedIndex;
+      if (!isReplaced) {
+        if (this.#hasApplied && this.#options.clock.now() > turnEnds) return;
+        this.#hasApplied = true;
+        batch.entries = batch.entries.slice(this.#apply(batch.entries, turnEnds));
+        if (batch.entries.length > 0) return;
+      }
+      this.#unapplied.shift();
+      this.#deliver(batch.responses);
+    }
   }
 
   #send(): void {
@@ -503,9 +525,10 @@ export class RaftEngine implements Engine {
     return this.leader !== NONE && this.#node.leadTransferee === NONE;
   }
 
-  #apply(entries: readonly Entry[]): void {
+  /** Returns the number of entries that were applied. */
+  #apply(committed: readonly Entry[], turnEnds: number): number {
     const started = this.#options.clock.now();
-    this.#events.committed(entries);
+    const entries = committed.slice(0, this.#events.committed(committed, turnEnds));
     this.#ticker.applied(this.#options.clock.now() - started);
     const last = entries[entries.length - 1]!;
     this.#appliedIndex = last.index;
@@ -518,5 +541,6 @@ export class RaftEngine implements Engine {
       else this.#reads.leaderKnown(this.leader);
     }
     this.#reads.applied(last.index);
+    return entries.length;
   }
 }

@@ -39,6 +39,11 @@ export class ApplyTimer {
     this.#slow = slow;
   }
 
+  /** The time at which the clock was last read. */
+  get lastReading(): number {
+    return this.#from;
+  }
+
   /** Starts a batch. */
   begin(now: number): void {
     this.#from = now;

@@ -63,7 +63,7 @@ export function runHash(
       waiter.failed(error);
     },
   };
-  pacedWork.run(steps(), paced, false);
+  pacedWork.run(steps(), paced);
 }
 
 /** Hashes this member's key space at a revision; 0 means the current one. */

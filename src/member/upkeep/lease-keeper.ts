@@ -1,7 +1,7 @@
 // Expires and renews leases. Proposes revocations of expired leases and checkpoints of long leases, and handles
 // keepalives, locally or through the leader. A member revokes or renews leases only after it has confirmed its
 // leadership.
-import type { LeaseId } from "../../base/brand.ts";
+import type { LeaseId, Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { type Key, keyToBytes } from "../../base/key.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
@@ -15,6 +15,7 @@ import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Waiter } from "../proposals.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
+import { ExpiryTime } from "./expiry-time.ts";
 
 export interface RenewWaiter {
   /** `ttl` is in seconds, and 0 if the lease does not exist. */
@@ -40,6 +41,7 @@ const NO_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] };
 
 export class LeaseKeeper implements Job {
   readonly #replica: Replica;
+  readonly #time: ExpiryTime;
   #timer: Timer | undefined;
   /** True while this member confirms its leadership before it handles due leases. */
   #proving = false;
@@ -48,6 +50,12 @@ export class LeaseKeeper implements Job {
 
   constructor(replica: Replica) {
     this.#replica = replica;
+    this.#time = new ExpiryTime(replica.clock, replica.options.heartbeatMillis);
+  }
+
+  /** Call once per heartbeat interval. */
+  tick(): void {
+    this.#time.tick();
   }
 
   start(): void {
@@ -149,7 +157,9 @@ export class LeaseKeeper implements Job {
         if (!lessor.isPrimary) waiter.failed(errors.leaderChanged);
         else if (lease === undefined) this.#findNone(id, waiter);
         else {
-          const ttl = lessor.remainingSeconds(lease, clock.now());
+          const seconds = lessor.remainingSeconds(lease, clock.now());
+          // Clients take a negative TTL for an expired lease.
+          const ttl = lessor.isExpired(lease, this.#time.now()) ? seconds : Math.max(0, seconds);
           const { pacedWork } = this.#replica;
           const keys = keysToBytes(withKeys ? [...lease.keys] : [], pacedWork.pace);
           pacedWork.run(
@@ -159,7 +169,7 @@ export class LeaseKeeper implements Job {
               done: (found) => waiter.found({ ttl, grantedTtl: lease.ttl, keys: found }),
               failed: (error) => waiter.failed(error),
             },
-            true,
+            { size: withKeys ? KEY_COST * lease.keys.size : 0 },
           );
         }
       },
@@ -200,14 +210,24 @@ export class LeaseKeeper implements Job {
     if (lessor.lookup(id) === undefined) this.#renewAfterProof(id, waiter);
     else if (options.fastLeaseKeepAlive) this.#renewNow(id, waiter);
     // The revocation of the lease may be committed but not applied yet.
-    else
+    else {
+      this.#keepUntilRenewed(id);
       this.#replica.whenCaughtUp({
         ready: () => this.#renewNow(id, waiter),
         failed: (error) => waiter.failed(error),
       });
+    }
+  }
+
+  /** A renewal that has arrived in time counts from now, although its response has to wait. */
+  #keepUntilRenewed(id: LeaseId): void {
+    const { lessor, clock } = this.#replica;
+    const lease = lessor.lookup(id);
+    if (lease !== undefined && !lessor.isExpired(lease, this.#time.now())) lessor.prolong(lease, clock.now());
   }
 
   #renewAfterProof(id: LeaseId, waiter: RenewWaiter): void {
+    this.#keepUntilRenewed(id);
     this.#prove({
       ready: () => this.#renewNow(id, waiter),
       // Leadership could not be confirmed, so the client must try another member.
@@ -232,7 +252,7 @@ export class LeaseKeeper implements Job {
       waiter.renewed(0);
       return;
     }
-    if (lessor.isExpired(lease, clock.now())) {
+    if (lessor.isExpired(lease, this.#time.now())) {
       this.#waiting.push({ id, waiter });
       return;
     }
@@ -251,6 +271,7 @@ export class LeaseKeeper implements Job {
    */
   #clearCheckpoint(lease: Lease, waiter: RenewWaiter): void {
     const { id } = lease;
+    this.#keepUntilRenewed(id);
     const body = encodeLeaseCheckpointRequest({ checkpoints: [{ id, remainingTtl: 0 }] });
     this.#replica.propose(RequestField.LeaseCheckpoint, body, {
       applied: () => this.#renewNow(id, waiter),
@@ -260,13 +281,15 @@ export class LeaseKeeper implements Job {
 
   /** Due leases are taken from the lessor only after this member has confirmed its leadership. */
   proposeWhatIsDue(): void {
-    const { lessor, clock, logger, localId } = this.#replica;
-    if (this.#proving || !lessor.hasDue(clock.now())) return;
+    const { lessor, logger, localId } = this.#replica;
+    // The proof waits for the committed entries, and renewals may be waiting for them too.
+    const now = this.#time.now();
+    if (this.#proving || !lessor.hasDue(now)) return;
     this.#proving = true;
     this.#prove({
       ready: () => {
         this.#proving = false;
-        this.#expire();
+        this.#expire(now);
         this.#checkpoint();
       },
       failed: (error) => {
@@ -279,9 +302,9 @@ export class LeaseKeeper implements Job {
     });
   }
 
-  #expire(): void {
-    const { lessor, clock, counters, logger } = this.#replica;
-    for (const id of lessor.expired(clock.now(), REVOKES_PER_INTERVAL)) {
+  #expire(now: Millis): void {
+    const { lessor, counters, logger } = this.#replica;
+    for (const id of lessor.expired(now, REVOKES_PER_INTERVAL)) {
       const waiter: Waiter = {
         applied: ({ error }) => {
           if (error === undefined) counters.leasesExpired++;

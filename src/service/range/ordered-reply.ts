@@ -6,6 +6,7 @@ import type { Revision } from "../../base/brand.ts";
 import { allocate, copyBytes, EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
+import { rangesSteps } from "../../core/apply/estimate.ts";
 import { countRows, orderRows, type RowSource } from "../../core/apply/pick-rows.ts";
 import { formOf } from "../../core/apply/range.ts";
 import type { KeyName, SlotList } from "../../core/mvcc/contract.ts";
@@ -43,7 +44,8 @@ export function serveOrdered(reply: Reply): void {
   const kept = { ...request, key: copyBytes(request.key), rangeEnd: copyBytes(request.rangeEnd) };
   const { pacedWork } = replica;
   const ordered = new OrderedReply({ ...reply, request: kept });
-  pacedWork.run(prepare(ordered.source, kept, pacedWork.pace), ordered, !kept.countOnly);
+  const size = kept.countOnly ? 0 : rangesSteps(replica.store, [kept]);
+  pacedWork.run(prepare(ordered.source, kept, pacedWork.pace), ordered, { call: reply.call, size });
   ordered.wait();
 }
 

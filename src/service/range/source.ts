@@ -48,7 +48,9 @@ export function streamRange(reply: Reply): void {
   const list = new List(reply, store, shape, () => store.cursor(key, end, at));
   // Fast if `at` is the current revision. Rows of an old revision are counted during the first pass.
   const counted = store.countIfFast(key, end, at);
-  pacedWork.run(measure(store, store.cursor(key, end, at), shape, counted, pacedWork.pace), list, false);
+  pacedWork.run(measure(store, store.cursor(key, end, at), shape, counted, pacedWork.pace), list, {
+    call: reply.call,
+  });
   logWait(reply);
 }
 

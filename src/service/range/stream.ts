@@ -82,7 +82,7 @@ function count(
       call.fail(error);
     },
   };
-  pacedWork.run(steps, waiter, false);
+  pacedWork.run(steps, waiter, { call });
 }
 
 /** etcd's metrics count each chunk as a separate range. */
@@ -144,7 +144,7 @@ class ChunkStream {
       },
       failed: (error) => call.fail(error),
     };
-    pacedWork.run(this.#chunks(pacedWork.pace), waiter, false);
+    pacedWork.run(this.#chunks(pacedWork.pace), waiter, { call });
   }
 
   get #maySend(): boolean {

@@ -5,6 +5,7 @@ import type { Pace, Steps } from "../../base/pace.ts";
 import type { Applied } from "../../core/apply/applier.ts";
 import { BYTES_PER_STEP, VALUE_STEPS } from "../../core/apply/compare.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
+import { rangesSteps } from "../../core/apply/estimate.ts";
 import {
   type LaterRange,
   type LaterRanges,
@@ -70,7 +71,11 @@ export class LaterRowsWaiter implements Waiter {
       done: end,
       failed: end,
     };
-    pacedWork.run(fillAll(applyContext, later, pacedWork.pace), waiter, true);
+    const size = rangesSteps(
+      store,
+      later.ranges.map(({ request }) => request),
+    );
+    pacedWork.run(fillAll(applyContext, later, pacedWork.pace), waiter, { call: this.#call, size });
   }
 }
 

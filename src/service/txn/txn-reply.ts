@@ -9,6 +9,7 @@ import { isSingleKey } from "../../base/key.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { holdsInSteps, VALUE_STEPS } from "../../core/apply/compare.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
+import { readSteps } from "../../core/apply/estimate.ts";
 import { headerOf } from "../../core/apply/header.ts";
 import { OLD_KEY_WEIGHT } from "../../core/apply/later-range.ts";
 import type { RowSource } from "../../core/apply/pick-rows.ts";
@@ -145,7 +146,7 @@ export function serveLongTxn(
       call.fail(error);
     },
   };
-  pacedWork.run(read(pacedWork.pace), waiter, true);
+  pacedWork.run(read(pacedWork.pace), waiter, { call, size: readSteps(store, request) });
 }
 
 /** Concatenates the responses of all ranges, each in its ResponseOp. */

@@ -1,0 +1,61 @@
+// Limits how much work is in progress at a time. Work of about the same size shares a lane, and each lane has a budget of
+// its own, so small work must never wait for large work. Within a lane, the owners take turns.
+import { RoundRobin } from "./round-robin.ts";
+
+/** All work of at least this size shares the last lane, so an estimate may stop counting here. */
+export const LANE_SIZE_MAX: number = 1 << 21;
+
+export type Work = {
+  /** In steps of a pace, and at least 1. */
+  readonly size: number;
+  /** Usually the client's connection. */
+  readonly owner: unknown;
+};
+
+type Lane<T> = { used: number; readonly waiting: RoundRobin<T> };
+
+export class Lanes<T extends Work> {
+  readonly #budget: number;
+  readonly #lanes = new Map<number, Lane<T>>();
+
+  /** Work that exceeds the `budget` has its lane to itself. */
+  constructor(budget: number) {
+    this.#budget = budget;
+  }
+
+  /** Returns true if the work may begin. Otherwise it waits until `leave` returns it. */
+  enter(work: T): boolean {
+    const lane = this.#laneOf(work);
+    if (lane.waiting.isEmpty && this.#take(lane, work)) return true;
+    lane.waiting.add(work.owner, work);
+    return false;
+  }
+
+  /** Ends work that has begun. Returns the work that may begin now. */
+  leave(work: T): T[] {
+    const lane = this.#laneOf(work);
+    lane.used -= Math.ceil(work.size);
+    const admitted: T[] = [];
+    while (!lane.waiting.isEmpty && this.#take(lane, lane.waiting.first!))
+      admitted.push(lane.waiting.shift()!);
+    return admitted;
+  }
+
+  /** Removes work that is still waiting. */
+  withdraw(work: T): void {
+    this.#laneOf(work).waiting.delete(work.owner, work);
+  }
+
+  #take(lane: Lane<T>, { size }: T): boolean {
+    if (lane.used > 0 && lane.used + size > this.#budget) return false;
+    lane.used += Math.ceil(size);
+    return true;
+  }
+
+  /** The sizes in one lane differ by less than a factor of eight. */
+  #laneOf({ size }: T): Lane<T> {
+    const number = Math.floor(Math.log2(Math.min(size, LANE_SIZE_MAX)) / 3);
+    if (!this.#lanes.has(number)) this.#lanes.set(number, { used: 0, waiting: new RoundRobin() });
+    return this.#lanes.get(number)!;
+  }
+}

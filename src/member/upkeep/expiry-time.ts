@@ -1,0 +1,50 @@
+// The time by which leases are judged. It is the clock's time, except after a stall: renewals may then be waiting in the
+// sockets, so it stays at the start of the stall until the member has served for a while. It must never run backwards,
+// because a lease whose revocation is proposed could then be renewed.
+import type { Millis } from "../../base/brand.ts";
+import type { Clock } from "../../ports/clock.ts";
+
+/** A tick that is this late shows a stall, whatever its cause: a long turn, a garbage collection, or SIGSTOP. */
+const STALL_MILLIS = 100;
+/**
+ * How long a stall holds the time back. It is counted in ticks, so further stalls prolong it, but cannot keep a lease
+ * alive forever. It also lets a client that sends one renewal at a time send the next.
+ */
+const GRACE_MILLIS = 1000;
+
+export class ExpiryTime {
+  readonly #clock: Pick<Clock, "now" | "jumps">;
+  readonly #tickMillis: number;
+  /** The recent stalls, the oldest first. */
+  readonly #stalls: { readonly since: number; readonly untilTick: number }[] = [];
+  #ticks = 0;
+  #tickedAt: number;
+  #latest = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Pick<Clock, "now" | "jumps">, tickMillis: number) {
+    this.#clock = clock;
+    this.#tickMillis = tickMillis;
+    this.#tickedAt = clock.now();
+  }
+
+  /** Call every `tickMillis`. */
+  tick(): void {
+    const now = this.#clock.now();
+    if (++this.#ticks === this.#stalls[0]?.untilTick) this.#stalls.shift();
+    const untilTick = this.#ticks + Math.ceil(GRACE_MILLIS / this.#tickMillis);
+    if (this.#isOverdue(now)) this.#stalls.push({ since: this.#tickedAt, untilTick });
+    this.#tickedAt = now;
+  }
+
+  now(): Millis {
+    const now = this.#clock.now();
+    // After a stall, a socket or another timer may come before the tick.
+    const heardUntil = this.#stalls[0]?.since ?? (this.#isOverdue(now) ? this.#tickedAt : now);
+    this.#latest = Math.max(this.#latest, heardUntil);
+    return this.#latest as Millis;
+  }
+
+  #isOverdue(now: number): boolean {
+    return this.#clock.jumps !== true && now - this.#tickedAt > this.#tickMillis + STALL_MILLIS;
+  }
+}
