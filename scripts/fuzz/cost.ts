@@ -4,13 +4,22 @@ import { join, resolve } from "node:path";
 import { makeCertificates } from "../../interop/lib/certificates.ts";
 import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { allInputs, roundsOf } from "../../interop/lib/cost/catalog.ts";
+import { crowdInputs } from "../../interop/lib/cost/crowd-inputs.ts";
 import { type Input, nameOf } from "../../interop/lib/cost/input.ts";
 import { makeRunDir, removeRunDirs } from "../../interop/lib/paths.ts";
 import { killAll } from "../../interop/lib/process/children.ts";
 import { ownProgram } from "../../interop/lib/process/own-programs.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { Meter } from "./cost/meter.ts";
-import { type Cost, checkGrowth, GROWTH_MAX, median, TURN_MILLIS_MAX } from "./cost/oracle.ts";
+import {
+  type Cost,
+  checkCrowd,
+  checkGrowth,
+  GROWTH_MAX,
+  median,
+  TURN_MILLIS_MAX,
+  WAIT_MILLIS_MAX,
+} from "./cost/oracle.ts";
 
 const USAGE = `npm run fuzz:cost -- [options]
 
@@ -18,8 +27,11 @@ Starts a member with authentication and a filled store, and doubles one dimensio
 length, count, depth, number of fragments or repetition. An input fails when
   - two doublings in a row each multiply the member's CPU time or memory by more than ${GROWTH_MAX},
   - one turn of the event loop takes more than ${TURN_MILLIS_MAX} ms of CPU time,
-  - it holds far more memory than its bytes, or
+  - it holds far more memory than its bytes,
+  - a bystander, which holds a lease, takes a lock, writes and watches, waits for more than ${WAIT_MILLIS_MAX} ms
+    of CPU time, loses its lease or gets an error, or
   - the member freezes, exits or no longer serves a client.
+The inputs named "at once" send many requests together, and only the last two rules apply to them.
 Without options it runs one input of every dimension, always the same, which takes about a minute.
 It needs Linux, and Go for the certificates.
 
@@ -52,19 +64,25 @@ function chosenInputs(): Input[] {
   const { only, seed, minutes = "1" } = options;
   if (!/^\d+$/.test(seed)) refuse(USAGE, "--seed must be an integer.");
   if (!(Number(minutes) > 0)) refuse(USAGE, "--minutes must be a positive number.");
-  const inputs = allInputs().filter((input) => only?.some((text) => nameOf(input).includes(text)) ?? true);
+  const singles = allInputs();
+  const inputs = [...singles, ...crowdInputs(singles)].filter(
+    (input) => only?.some((text) => nameOf(input).includes(text)) ?? true,
+  );
   if (inputs.length === 0) refuse(USAGE, "No input has such a name. --list --minutes 1 prints all names.");
   const rounds = roundsOf(inputs, Number(seed));
   return isShort ? rounds[0]! : rounds.flat();
 }
 
-function describe({ size, cpu, gc, turn, heldMib, sentMib, outcome }: Cost): string {
-  const times = `CPU ${cpu.toFixed(0)} ms (GC ${gc.toFixed(0)}), longest turn ${turn.toFixed(0)} ms`;
+function describe({ size, cpu, gc, turn, wait, waitedFor, heldMib, sentMib, outcome }: Cost): string {
+  const times = `CPU ${cpu.toFixed(0)} ms (GC ${gc.toFixed(0)}), longest turn ${turn.toFixed(0)} ms, wait ${wait.toFixed(0)} ms for ${waitedFor}`;
   return `size ${size}: ${times}, ${heldMib.toFixed(0)} MiB held for ${sentMib.toFixed(2)} sent; ${outcome}`;
 }
 
 /** "spoiled" means that the member is frozen, has exited or is still busy, so it cannot be used for another input. */
 type Result = "passed" | "failed" | "spoiled";
+
+/** Of all measurements, including those that a repetition did not confirm. */
+const longest = { wait: 0, name: "" };
 
 async function runInput(meter: Meter, input: Input, position: string): Promise<Result> {
   const samples = new Map<number, Cost[]>();
@@ -73,12 +91,16 @@ async function runInput(meter: Meter, input: Input, position: string): Promise<R
     current = size;
     const cost = await meter.measure(input, size);
     samples.set(size, [...(samples.get(size) ?? []), cost]);
+    if (cost.wait > longest.wait) Object.assign(longest, { wait: cost.wait, name: nameOf(input) });
     return cost;
   };
   let fault: string | undefined;
   let result: Result;
   try {
-    fault = await checkGrowth(input.sizeMax, measure, ENOUGH_MILLIS[isShort ? "short" : "long"]);
+    const crowds = isShort ? [input.sizeMax] : [input.sizeMax / 8, input.sizeMax];
+    fault = input.isCrowd
+      ? await checkCrowd(crowds, measure)
+      : await checkGrowth(input.sizeMax, measure, ENOUGH_MILLIS[isShort ? "short" : "long"]);
     await meter.clean();
     result = fault === undefined ? "passed" : "failed";
   } catch (error) {
@@ -117,6 +139,7 @@ async function run(inputs: readonly Input[]): Promise<void> {
     if (performance.now() > end) break;
   }
   await meter?.stop();
+  console.log(`The longest wait of the bystander was ${longest.wait.toFixed(0)} ms, beside ${longest.name}`);
   for (const name of failed) console.log(`FAILED: ${name}`);
   console.log(`${count - failed.length} passed, ${failed.length} failed`);
   process.exitCode = failed.length > 0 ? 1 : 0;

@@ -1,13 +1,15 @@
 // Tests the cost fuzzer's oracle on synthetic cost curves: faults must fail, and the noise of a real host must pass.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Cost, checkGrowth } from "../../scripts/fuzz/cost/oracle.ts";
+import { type Cost, checkCrowd, checkGrowth } from "../../scripts/fuzz/cost/oracle.ts";
 
 const SIZE_MAX = 1024;
 const FREE = {
   cpu: 0,
   gc: 0,
   turn: 0,
+  wait: 0,
+  waitedFor: "",
   heldMib: 0,
   sentMib: 1,
   isHttp2: true,
@@ -40,4 +42,11 @@ test("a step in the cost, garbage collection and a single slow measurement pass"
   assert.equal(await verdict((size) => ({ cpu: size * (size > 200 ? 5 : 1) })), "passed");
   assert.equal(await verdict((size) => ({ cpu: size + size ** 2, gc: size ** 2 })), "passed");
   assert.equal(await verdict((size, earlier) => ({ cpu: size, turn: earlier === 0 ? 500 : 5 })), "passed");
+});
+
+test("a crowd fails if the bystander waits too long in most measurements", async () => {
+  const verdictOf = (...waits: number[]) =>
+    checkCrowd([1], async (size) => ({ ...FREE, size, wait: waits.shift()! }));
+  assert.match((await verdictOf(600, 100, 700))!, /bystander waits/);
+  assert.equal(await verdictOf(600, 100, 100), undefined);
 });

@@ -43,6 +43,8 @@ export type Input = {
   readonly sizeMax: number;
   /** The input is sent as root, so it may change more than the fuzzer's own keys. */
   readonly privileged?: boolean;
+  /** The size is the number of requests that arrive together. Only the bystander judges such an input. */
+  readonly isCrowd?: boolean;
   build(size: number, target: Target): Script | Promise<Script>;
 };
 

@@ -11,6 +11,7 @@ import { clearScratch, prepareTarget, startMembers } from "../../../interop/lib/
 import { makeRunDir, removeRunDir } from "../../../interop/lib/paths.ts";
 import { freePort } from "../../../interop/lib/ports.ts";
 import type { Server } from "../../../interop/lib/server.ts";
+import { Bystander, type Experience } from "./bystander.ts";
 import { type Cost, HELD_MIB_FLOOR } from "./oracle.ts";
 import type { Command, Reading } from "./probe.ts";
 
@@ -24,6 +25,8 @@ const IDLE_CPU_SHARE = 0.15;
 const FROZEN_MILLIS = 3000;
 /** CPU time after which the client abandons its requests. The measurement ends, and the input grows no further. */
 const ABANDON_MILLIS = 5000;
+/** The same for many requests at once. It is several times the longest wait that is allowed. */
+const CROWD_MILLIS = 2000;
 /** A member that neither uses CPU nor responds for this long counts as blocked. */
 const BLOCKED_WALL_MILLIS = 120_000;
 /** Protects the host. This is more than the limits in docs/limits.md allow one connection to use. */
@@ -34,12 +37,18 @@ export class Meter {
   readonly #target: Target;
   readonly #probe: Socket;
   readonly #dir: string;
+  readonly #bystander: Bystander;
 
   private constructor(server: Server, target: Target, probe: Socket, dir: string) {
     this.#server = server;
     this.#target = target;
     this.#probe = probe;
     this.#dir = dir;
+    this.#bystander = new Bystander({
+      pid: server.pid!,
+      port: target.ports.client,
+      token: target.tokens.root,
+    });
   }
 
   static async start(program: string, tls: Certificates): Promise<Meter> {
@@ -62,6 +71,7 @@ export class Meter {
 
   async stop(): Promise<void> {
     this.#probe.destroy();
+    await this.#bystander.stop();
     await this.#server.kill();
     removeRunDir(this.#dir);
   }
@@ -71,22 +81,30 @@ export class Meter {
     return clearScratch(this.#target);
   }
 
-  /** Throws if the member exits or freezes. */
+  /** Throws if the member exits or freezes, or harms the bystander. */
   async measure(input: Input, size: number): Promise<Cost> {
     const script = await input.build(size, this.#target);
     await this.#untilIdle([]);
+    await this.#experience();
     const before = await this.#ask("read");
     const readings: Reading[] = [];
     const delivery = new Delivery(script, this.#target);
     let isAbandoned: boolean;
+    const waits: Experience[] = [];
     let live: number | undefined;
     try {
-      isAbandoned = !(await this.#untilIdle(readings, delivery));
+      isAbandoned = !(await this.#untilIdle(
+        readings,
+        delivery,
+        input.isCrowd ? CROWD_MILLIS : ABANDON_MILLIS,
+      ));
+      waits.push(await this.#experience());
       readings.push(await this.#ask("read"));
       // A forced garbage collection discards optimized code and slows the next measurement, so it must be rare.
-      if (readings.at(-1)!.usedBytes - before.usedBytes > HELD_MIB_FLOOR * MIB) {
+      if (!input.isCrowd && readings.at(-1)!.usedBytes - before.usedBytes > HELD_MIB_FLOOR * MIB) {
         readings.push(await this.#ask("collect"));
         live = readings.at(-1)!.usedBytes;
+        await this.#experience();
       }
     } finally {
       delivery.close();
@@ -97,6 +115,8 @@ export class Meter {
       throw new Error(
         `the member is still busy ${ABANDON_MILLIS} ms of CPU time after the client disconnected`,
       );
+    waits.push(await this.#experience());
+    const { wait, waitedFor } = waits.sort((a, b) => b.wait - a.wait)[0]!;
     readings.push(await this.#ask(live === undefined ? "read" : "collect"));
     const base = Math.min(before.usedBytes, readings.at(-1)!.usedBytes);
     return {
@@ -104,6 +124,8 @@ export class Meter {
       cpu: readings.reduce((sum, { cpu }) => sum + cpu, 0),
       gc: readings.reduce((sum, { gc }) => sum + gc, 0),
       turn: Math.max(...readings.map(({ turn }) => turn)),
+      wait,
+      waitedFor,
       heldMib: live === undefined ? 0 : Math.max(0, live - base) / MIB,
       sentMib: sentBytes / MIB,
       isHttp2: script.http2 === true,
@@ -112,8 +134,14 @@ export class Meter {
     };
   }
 
-  /** Returns false if the member is still busy after ABANDON_MILLIS. */
-  async #untilIdle(readings: Reading[], delivery?: Delivery): Promise<boolean> {
+  async #experience(): Promise<Experience> {
+    const experience = await this.#bystander.report();
+    if (experience.harm !== undefined) throw new Error(`the bystander has failed: ${experience.harm}`);
+    return experience;
+  }
+
+  /** Returns false if the member is still busy after `cpuMax` milliseconds of CPU time. */
+  async #untilIdle(readings: Reading[], delivery?: Delivery, cpuMax = ABANDON_MILLIS): Promise<boolean> {
     const first = this.#thread().cpu;
     let [last, asked, progress, idle] = [first, first, 0, 0];
     while (idle < IDLE_MILLIS[delivery?.isAnswered === false ? "silent" : "answered"]) {
@@ -126,7 +154,7 @@ export class Meter {
       if (moved !== progress || cpu - last > waited) idle = 0;
       else if (isSleeping && cpu - last < IDLE_CPU_SHARE * waited) idle += waited;
       [last, progress] = [cpu, moved];
-      if (cpu - first > ABANDON_MILLIS) return false;
+      if (cpu - first > cpuMax) return false;
       if (cpu - asked < FROZEN_MILLIS / 6) continue;
       readings.push(await this.#ask("read"));
       asked = this.#thread().cpu;

@@ -10,6 +10,9 @@ export type Cost = {
   readonly gc: number;
   /** The longest turn of the event loop. */
   readonly turn: number;
+  /** The longest wait of the bystander, and what it waited for. */
+  readonly wait: number;
+  readonly waitedFor: string;
   /** Live memory while the connections were open, or 0 if it was too small to measure. */
   readonly heldMib: number;
   readonly sentMib: number;
@@ -22,6 +25,7 @@ export type Cost = {
 export type Measure = (size: number) => Promise<Cost>;
 
 export const TURN_MILLIS_MAX = 100;
+export const WAIT_MILLIS_MAX = 500;
 export const GROWTH_MAX = 3;
 /** Costs below these values are mostly noise, so these values are the minimum denominators of a cost ratio. */
 const CPU_MILLIS_FLOOR = 8;
@@ -37,6 +41,8 @@ const HALVINGS = 9;
 const SAMPLES = 3;
 
 const isLongTurn = ({ turn }: Cost): boolean => turn > TURN_MILLIS_MAX;
+const isLongWait = ({ wait }: Cost): boolean => wait > WAIT_MILLIS_MAX;
+const LONG_WAIT = `the bystander waits for more than ${WAIT_MILLIS_MAX} ms of CPU time`;
 const holdsTooMuch = ({ heldMib, sentMib, isHttp2 }: Cost): boolean =>
   heldMib > HELD_MIB_MAX[isHttp2 ? "http2" : "other"] + HELD_PER_SENT_MAX * sentMib;
 /**
@@ -60,14 +66,21 @@ function faultOf([small, middle, large]: readonly [Cost, Cost, Cost], isLast: bo
   if (exceeds(holdsTooMuch)) return "the input holds far more memory than its bytes";
   if (exceeds(isLongTurn))
     return `one turn of the event loop takes more than ${TURN_MILLIS_MAX} ms of CPU time`;
-  return undefined;
+  return isLongWait(large) ? LONG_WAIT : undefined;
 }
 
 /** Each value is the median of its samples. */
 export function median(samples: readonly Cost[]): Cost {
-  const of = (measurement: "cpu" | "gc" | "turn" | "heldMib"): number =>
+  const of = (measurement: "cpu" | "gc" | "turn" | "wait" | "heldMib"): number =>
     samples.map((sample) => sample[measurement]).sort((a, b) => a - b)[samples.length >> 1]!;
-  return { ...samples[0]!, cpu: of("cpu"), gc: of("gc"), turn: of("turn"), heldMib: of("heldMib") };
+  return {
+    ...samples[0]!,
+    cpu: of("cpu"),
+    gc: of("gc"),
+    turn: of("turn"),
+    wait: of("wait"),
+    heldMib: of("heldMib"),
+  };
 }
 
 /**
@@ -106,4 +119,15 @@ export async function checkGrowth(
     // Grows eightfold while the cost is only noise, because even a quadratic cost then stays small.
     halvings = Math.max(0, halvings - (cost.cpu < CPU_MILLIS_FLOOR ? 3 : 1));
   }
+}
+
+/** Judges many requests at once by the bystander's wait. Returns the fault, if there is one. */
+export async function checkCrowd(sizes: readonly number[], measure: Measure): Promise<string | undefined> {
+  for (const size of sizes) {
+    const samples = [await measure(size)];
+    if (!isLongWait(samples[0]!)) continue;
+    while (samples.length < SAMPLES) samples.push(await measure(size));
+    if (isLongWait(median(samples))) return LONG_WAIT;
+  }
+  return undefined;
 }
