@@ -6,7 +6,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { EntryType, type Message, NONE, newEntry, newMessage } from "../../core/raft/message.ts";
+import { EntryType, NONE } from "../../core/raft/message.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
 import type { Random } from "../../ports/random.ts";
@@ -20,10 +20,17 @@ import { Chain, DivergenceError, MissingRowsError } from "./chain.ts";
 import { DatabaseHealth } from "./database-health.ts";
 import { encodePosition, LocalLog, type Position } from "./local-log.ts";
 import type { Marks } from "./marks.ts";
-import { Kind, positionIn, positionMessage, rowMessage, rowOf } from "./messages.ts";
+import {
+  type Envelope,
+  encodeEnvelope,
+  type JournalMessage,
+  type PositionReport,
+  type Question,
+  shortMark,
+} from "./messages.ts";
 import { ProposalQueue } from "./proposal-queue.ts";
 import { RecentRows } from "./recent-rows.ts";
-import { isRegistryChange, type Registry } from "./registry.ts";
+import type { Registry } from "./registry.ts";
 import { type Hasher, nextRow, type Proposal, type Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
@@ -31,6 +38,7 @@ import type { JournalStatus } from "./status.ts";
 import { Survey } from "./survey.ts";
 import { TAKEOVER_ELECTIONS, TakeoverRule } from "./takeover.ts";
 import { Tenure } from "./tenure.ts";
+import { verify } from "./verification.ts";
 
 /** Durations, in election timeouts. */
 const Elections = {
@@ -153,9 +161,9 @@ export class JournalEngine implements Engine {
       clock,
       electionMillis: replica.options.electionMillis,
       others: () => registry.others.map(({ id }) => id),
-      ask: (to, index) => {
-        const commit = this.#health.canRead || this.#survey.isWaitingForRows ? this.#lastStored + 1 : 0;
-        this.#send([Object.assign(newMessage(Kind.Question, to), { index, commit })]);
+      ask: (to, askedAt) => {
+        const nextSeq = this.#health.canRead || this.#survey.isWaitingForRows ? this.#lastStored + 1 : 0;
+        this.#send(to, { kind: "question", askedAt, nextSeq });
       },
     });
     this.#reads = new ReadRounds({
@@ -211,54 +219,53 @@ export class JournalEngine implements Engine {
     this.#wake();
   }
 
-  receive(message: Message): void {
+  receive(envelope: Envelope): void {
     const { identity, marks, registry } = this.#options;
-    if (this.#replica.stopped || message.logTerm !== identity.generation) return;
-    const { from, index, context, entries, vote: mark } = message;
+    if (this.#replica.stopped) return;
+    const { from, mark } = envelope;
     this.#wake();
-    const isKnown = marks.knows(from, mark);
+    const message = verify(envelope, identity.generation, marks);
     if (marks.wanted === "new") this.#endBackoff();
-    const isVerified =
-      isKnown && (message.type === Kind.Registration || marks.isMeantForThisProcess(message));
-    // A blind replica cannot tell a copy from a promoted standby that lacks its rows. A copy that waits does less harm
-    // than a standby that forks.
-    if (message.type === Kind.Question && (isKnown || (marks.isBlind && !marks.isRejected(mark))))
-      this.#respond(message);
-    if (message.type === Kind.BlindPosition && !isVerified && message.commit > this.#lastStored)
-      this.#survey.hold(from);
-    if (!isVerified) return;
-    switch (message.type) {
-      case Kind.Position:
-      case Kind.BlindPosition:
-        this.#receivePosition(message);
+    if (message === undefined) return;
+    switch (message.kind) {
+      case "question":
+        this.#respond(from, message);
         break;
-      case Kind.Row:
-        this.#receiveRow(rowOf(message));
+      case "position":
+        this.#receivePosition(from, message);
         break;
-      case Kind.Proposals:
-        for (const entry of entries)
-          if (entry.type === EntryType.Normal || isRegistryChange(entry)) this.#enqueue(entry, false);
+      case "claim":
+        if (message.seq > this.#lastStored) this.#survey.hold(from);
         break;
-      case Kind.Registration:
-        if (entries[0] && isRegistryChange(entries[0]) && !registry.hasRegisteredAfter(from, index))
-          this.#enqueue(entries[0], true);
+      case "row":
+        this.#receiveRow(message.row);
         break;
-      case Kind.Read:
-        if (this.#replica.membership.member(from) !== undefined)
-          this.#tenure?.reads.set(from, Uint8Array.from(context));
+      case "proposals":
+        for (const proposal of message.proposals) this.#enqueue(proposal, false);
         break;
-      case Kind.ReadResponse:
+      case "registration":
+        if (!registry.hasRegisteredAfter(from, message.appliedIndex)) this.#enqueue(message.proposal, true);
+        break;
+      case "read":
+        if (this.#replica.membership.member(from) !== undefined) this.#tenure?.reads.set(from, message.round);
+        break;
+      case "read response":
         // An index says nothing about this replica's state unless its sender wrote this replica's history.
         if (mark === this.#chain.head?.mark)
-          this.#reads.received({ index, requestContext: context }, this.appliedIndex);
+          this.#reads.received(
+            { index: message.readIndex, requestContext: message.round },
+            this.appliedIndex,
+          );
         break;
     }
   }
 
   reportConnected(id: MemberId): void {
     const { head } = this.#chain;
-    if (this.isLeader && head !== undefined)
-      this.#send([rowMessage(id, head), positionMessage(id, this.#local.position)]);
+    if (!this.isLeader || head === undefined) return;
+    const { position } = this.#local;
+    this.#send(id, { kind: "row", row: head });
+    this.#send(id, { kind: "position", position, askedAt: 0, hasNextRow: false, isBlind: false });
   }
 
   reportUnreachable(id: MemberId): void {
@@ -382,15 +389,11 @@ export class JournalEngine implements Engine {
 
   #askForReadIndex(context: Uint8Array): void {
     if (this.#tenure !== undefined) this.#tenure.reads.set(this.#replica.localId, context);
-    else if (this.#leader !== NONE && this.#leader !== this.#replica.localId) {
-      const message = newMessage(Kind.Read, this.#leader);
-      message.context = context;
-      this.#send([message]);
-    }
+    else if (this.#leader !== NONE && this.#leader !== this.#replica.localId)
+      this.#send(this.#leader, { kind: "read", round: context });
   }
 
-  #receiveRow(row: Row | undefined): void {
-    if (row === undefined) return;
+  #receiveRow(row: Row): void {
     // The first row after a silence shows that the database works again.
     if (this.#hasPassed(Elections.Unheard, Math.max(this.#heardAt, this.#progressAt))) this.#endBackoff();
     if (row.epoch >= this.term) this.#heardAt = this.#replica.clock.now();
@@ -398,32 +401,36 @@ export class JournalEngine implements Engine {
     this.#chain.received(row);
   }
 
-  #respond({ from, index, commit: next }: Message): void {
+  #respond(to: MemberId, { askedAt, nextSeq }: Question): void {
     const { position } = this.#local;
-    const reject = next > 0 && this.#recent.at(next) !== undefined;
-    const type = this.#options.marks.isBlind ? Kind.BlindPosition : Kind.Position;
-    this.#send([Object.assign(positionMessage(from, position), { type, index, reject })]);
-    if (!reject || position === undefined || position.seq < next) return;
+    const { isBlind } = this.#options.marks;
+    const hasNextRow = nextSeq > 0 && this.#recent.at(nextSeq) !== undefined;
+    this.#send(to, { kind: "position", position, askedAt, hasNextRow, isBlind });
+    if (!hasNextRow || position === undefined || position.seq < nextSeq) return;
     this.#chain.recheck();
     this.#endBackoff();
   }
 
-  #receivePosition(message: Message): void {
-    const position = positionIn(message);
-    if (position !== undefined) this.#chain.reported(message.from, position);
-    this.#survey.responded(message.from, message.index, message.reject);
+  #receivePosition(from: MemberId, { position, askedAt, hasNextRow }: PositionReport): void {
+    if (position !== undefined) this.#chain.reported(from, position);
+    this.#survey.responded(from, askedAt, hasNextRow);
     if (this.#chain.head?.successor === this.#replica.localId) this.#readAt = NEVER;
   }
 
-  #send(messages: readonly Message[]): void {
-    if (messages.length === 0 || this.#replica.stopped) return;
-    for (const message of messages) {
-      message.from = this.#replica.localId;
-      message.term = this.term;
-      message.logTerm = this.#options.identity.generation;
-      this.#options.marks.sign(message);
-    }
-    this.#replica.network.transport.send(messages);
+  #send(to: MemberId, message: JournalMessage): void {
+    const { identity, marks } = this.#options;
+    const { localId, network, stopped } = this.#replica;
+    if (stopped) return;
+    const envelope = {
+      from: localId,
+      to,
+      epoch: this.term,
+      generation: identity.generation,
+      mark: marks.own,
+      receiverMark: shortMark(marks.of(to)),
+      message,
+    };
+    network.transport.send([encodeEnvelope(envelope)]);
   }
 
   #tick(): void {
@@ -458,12 +465,12 @@ export class JournalEngine implements Engine {
     if (registration === undefined || !this.#hasPassed(Elections.Heartbeat, this.#registeringAt)) return;
     this.#registeringAt = clock.now();
     if (head.writer === localId) this.#enqueue(registration, true);
-    else {
-      const message = newMessage(Kind.Registration, head.writer);
-      message.index = this.appliedIndex;
-      message.entries = [newEntry(0, 0, registration.type, registration.data)];
-      this.#send([message]);
-    }
+    else
+      this.#send(head.writer, {
+        kind: "registration",
+        proposal: registration,
+        appliedIndex: this.appliedIndex,
+      });
   }
 
   #wake(): void {
@@ -479,11 +486,8 @@ export class JournalEngine implements Engine {
     // A leader starts the read round only with its next append, so that all reads that arrive until then share the
     // round.
     if (isFree || !this.isLeader) this.#reads.begin(this.#leader);
-    while (!this.#queue.isEmpty && this.#leader !== NONE && this.#hearsLeader) {
-      const message = newMessage(Kind.Proposals, this.#leader);
-      message.entries = this.#queue.takeBatch();
-      this.#send([message]);
-    }
+    while (!this.#queue.isEmpty && this.#leader !== NONE && this.#hearsLeader)
+      this.#send(this.#leader, { kind: "proposals", proposals: this.#queue.takeBatch() });
     const step = isFree ? this.#nextStep() : undefined;
     if (step === undefined) return;
     this.#notBefore = Number.POSITIVE_INFINITY;
@@ -559,7 +563,7 @@ export class JournalEngine implements Engine {
     for (const [from, context] of reads) {
       if (tenure.reads.get(from) === context) tenure.reads.delete(from);
       if (from === this.#replica.localId) this.#reads.received({ index, requestContext: context }, index);
-      else this.#send([Object.assign(newMessage(Kind.ReadResponse, from), { index, context })]);
+      else this.#send(from, { kind: "read response", round: context, readIndex: index });
     }
     if (rows.at(-1)!.successor !== NONE) this.#stepDown();
   }
@@ -573,7 +577,7 @@ export class JournalEngine implements Engine {
   #acknowledged(tenure: Tenure, rows: readonly Row[]): void {
     const { registry } = this.#options;
     const followers = registry.others;
-    this.#send(followers.flatMap(({ id }) => rows.map((row) => rowMessage(id, row))));
+    for (const { id } of followers) for (const row of rows) this.#send(id, { kind: "row", row });
     this.#chain.committed(rows);
     if (this.#replica.stopped) return;
     for (const { id } of registry.others)

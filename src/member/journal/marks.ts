@@ -3,7 +3,6 @@
 // only if this replica has found the peer's mark in its database.
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import type { Message } from "../../core/raft/message.ts";
 import { MARKS_MAX } from "../../ports/journal.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { LineageCheck } from "../network/transport.ts";
@@ -51,15 +50,9 @@ export class Marks implements LineageCheck {
     return this.knows(id, mark) || (!isStream && (blind !== undefined || !this.isRejected(mark)));
   }
 
-  /** Writes into a message which process sends it, and for which process it is meant. */
-  sign(message: Message): void {
-    message.vote = this.own as MemberId;
-    message.rejectHint = shortened(this.#admitted.get(message.to) ?? 0n);
-  }
-
-  /** A copy of the database has the marks of the original's replicas, so it is not enough to know the sender. */
-  isMeantForThisProcess(message: Message): boolean {
-    return message.rejectHint === shortened(this.own);
+  /** The mark of the process that was last admitted as that replica, or 0. */
+  of(id: MemberId): bigint {
+    return this.#admitted.get(id) ?? 0n;
   }
 
   /** True if several reads have not found the mark. */
@@ -94,10 +87,6 @@ export class Marks implements LineageCheck {
       if (this.#stored.has(mark)) this.#unknown.delete(mark);
       else if (reads < READS_TO_REJECT) this.#unknown.set(mark, reads + 1);
   }
-}
-
-function shortened(mark: bigint): number {
-  return Number(BigInt.asUintN(48, mark));
 }
 
 function setBounded<K, V>(map: Map<K, V>, key: K, value: V): void {

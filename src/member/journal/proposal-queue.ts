@@ -1,7 +1,5 @@
 // Proposals that wait for the next journal row, or for a leader to be forwarded to. A proposal leaves the queue once
 // and is never retried, so nothing is applied twice.
-import { newEntry } from "../../core/raft/message.ts";
-import type { Entry } from "../../storage/log/contract.ts";
 import type { Proposal } from "./row.ts";
 
 /** The maximum size of a row or message, unless a single entry is larger. A row is applied in one turn. */
@@ -11,7 +9,7 @@ const BATCH_ENTRIES_MAX = 2048;
 const QUEUED_BYTES_MAX = 512 << 20;
 const QUEUED_MAX = 200_000;
 
-type Queued = { readonly entry: Entry; readonly deadline: number; readonly isLeaderOnly: boolean };
+type Queued = { readonly entry: Proposal; readonly deadline: number; readonly isLeaderOnly: boolean };
 
 export class ProposalQueue {
   #queued: Queued[] = [];
@@ -24,13 +22,13 @@ export class ProposalQueue {
   /** Deadlines must not decrease. Returns false if the queue is full. */
   add({ type, data }: Proposal, deadline: number, isLeaderOnly: boolean): boolean {
     if (this.#queued.length >= QUEUED_MAX || this.#bytes + data.length > QUEUED_BYTES_MAX) return false;
-    this.#queued.push({ entry: newEntry(0, 0, type, data), deadline, isLeaderOnly });
+    this.#queued.push({ entry: { type, data }, deadline, isLeaderOnly });
     this.#bytes += data.length;
     return true;
   }
 
-  takeBatch(): Entry[] {
-    const batch: Entry[] = [];
+  takeBatch(): Proposal[] {
+    const batch: Proposal[] = [];
     let bytes = 0;
     for (const { entry } of this.#queued) {
       if (batch.length === BATCH_ENTRIES_MAX || (bytes > 0 && bytes + entry.data.length > BATCH_BYTES_MAX))

@@ -12,6 +12,7 @@ import { writeJournalFile } from "../journal/directory.ts";
 import { joinJournal, random64, resetDirectory } from "../journal/first-contact.ts";
 import { JournalEngine } from "../journal/journal-engine.ts";
 import { Marks } from "../journal/marks.ts";
+import { decodeEnvelope } from "../journal/messages.ts";
 import { Registry, replicaRequests } from "../journal/registry.ts";
 import { shortHash } from "../journal/row.ts";
 import { JournalSnapshots } from "../journal/snapshots.ts";
@@ -152,7 +153,8 @@ function newReceiver(replica: Replica, engine: JournalEngine, marks: Marks): Tra
     isRemoved: () => false,
     receive(message) {
       try {
-        engine.receive(message);
+        const envelope = decodeEnvelope(message);
+        if (envelope !== undefined) engine.receive(envelope);
       } catch (error) {
         // A row may be half applied, so closing the connection is not enough.
         replica.fatal(error);

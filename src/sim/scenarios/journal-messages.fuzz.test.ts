@@ -7,7 +7,7 @@ import { test } from "node:test";
 import type { MemberId } from "../../base/brand.ts";
 import { EntryType, type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
 import type { JournalEngine } from "../../member/journal/journal-engine.ts";
-import { Kind, rowMessage } from "../../member/journal/messages.ts";
+import { decodeEnvelope, type JournalMessage, shortMark, WireType } from "../../member/journal/messages.ts";
 import { decodeRow, nextRow, type Row } from "../../member/journal/row.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { SeededRandom } from "../random.ts";
@@ -18,15 +18,14 @@ const RUNS = Number(process.env["FUZZ_RUNS"] ?? 3);
 const MESSAGES = 300;
 
 function randomMessage(random: SeededRandom, to: MemberId): Message {
-  const message = newMessage(random.pick(Object.values(random.once(4) ? MessageType : Kind)), to);
+  const message = newMessage(random.pick(Object.values(random.once(4) ? MessageType : WireType)), to);
   const number = (): number => random.pick([0, random.below(100), Number.MAX_SAFE_INTEGER]);
-  message.term = number();
   message.index = number();
-  const isPosition = message.type === Kind.Position || message.type === Kind.BlindPosition;
+  const isPosition = message.type === WireType.Position || message.type === WireType.BlindPosition;
   // A position that the database lacks is evidence of a loss, and rightly stops the cluster.
   message.context = random.bytes(random.pick([0, 7, 32, isPosition ? 0 : 8]));
   const types =
-    message.type === Kind.Proposals
+    message.type === WireType.Proposals
       ? [EntryType.ConfChange, EntryType.ConfChangeV2]
       : Object.values(EntryType);
   message.entries = Array.from({ length: random.below(3) }, () =>
@@ -40,7 +39,7 @@ function damagedRow(random: SeededRandom, last: Row, old: Row): Row {
   const row = nextRow(last, { ...last, entries: old.entries }, nodeDigest());
   const bytes = random.pick([row.body, row.hash]);
   bytes[random.below(bytes.length)]! ^= 1 << random.below(8);
-  return row;
+  return decodeRow(row) ?? old;
 }
 
 async function fuzz(seed: number): Promise<void> {
@@ -51,15 +50,20 @@ async function fuzz(seed: number): Promise<void> {
     for (let n = 0; n < MESSAGES; n++) {
       const { rows, identity, marks } = database.primary.tables;
       const { id, member } = random.pick(cluster.machines);
-      const message = random.once(3)
-        ? rowMessage(id, choose(rows.map((row) => decodeRow(row)!)))
-        : randomMessage(random, id);
-      message.from = random.pick([leader.id, follower.id, 0n, 7n]) as MemberId;
-      message.logTerm = random.once(10) ? 0 : identity!.generation;
+      const message: JournalMessage | undefined = random.once(3)
+        ? { kind: "row", row: choose(rows.map((row) => decodeRow(row)!)) }
+        : decodeEnvelope(randomMessage(random, id))?.message;
+      if (message === undefined) continue;
       const anyMark = (): bigint => random.pick([0n, ...marks.map(({ mark }) => mark)]);
-      message.vote = anyMark() as MemberId;
-      message.rejectHint = Number(BigInt.asUintN(48, anyMark()));
-      (member.replica.engine as JournalEngine).receive(message);
+      (member.replica.engine as JournalEngine).receive({
+        from: random.pick([leader.id, follower.id, 0n, 7n]) as MemberId,
+        to: id,
+        epoch: random.below(100),
+        generation: random.once(10) ? 0 : identity!.generation,
+        mark: anyMark(),
+        receiverMark: shortMark(anyMark()),
+        message,
+      });
       if (random.once(3)) await cluster.pass(random.between(1, 50));
       for (const { fatal } of cluster.machines) assert.equal(fatal, undefined);
     }
