@@ -35,6 +35,10 @@ class HandWriter implements LogWriter {
     );
   }
 
+  appendAndWrite(): never {
+    throw new Error("not used by this test");
+  }
+
   placeOf(): never {
     throw new Error("not used by this test");
   }

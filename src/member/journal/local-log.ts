@@ -1,5 +1,6 @@
 // A replica's local log. It stores only rows that the database has acknowledged, so no request waits for a local fsync.
 // The log holds the values that the index points to, shortens restarts, and is evidence if the database loses rows.
+// For that reason a row is written to the page cache before it is applied: a killed process must not forget it.
 
 import { assert } from "../../base/assert.ts";
 import type { Index, Millis, Term } from "../../base/brand.ts";
@@ -95,7 +96,7 @@ export class LocalLog {
     // Replicas do not vote, so Raft's hard state is reused to identify the row. The hard state is written after the
     // entries, so it never identifies a partly written row.
     const state = { term: row.seq as Term, vote: this.position.hash, commit: row.index as Index };
-    this.#options.log.writer.append(row.entries, state);
+    this.#options.log.writer.appendAndWrite(row.entries, state);
     this.#apply(row.entries);
     this.#planFlush();
   }

@@ -136,6 +136,19 @@ test("rows that no running replica has stop the cluster, and the directories are
   assert.equal(all.database.primary.tables.rows, rows);
 });
 
+for (const role of ["leader", "follower"] as const) {
+  test(`a ${role} that is killed right after its response still has the write that the database loses`, async () => {
+    const { cluster, database, [role]: witness } = await replicas(2);
+    await cluster.pass(200);
+    const lagging = database.primary.tables;
+    await cluster.put(witness, "k", "new");
+    for (const machine of cluster.machines) machine.kill();
+    database.promote(lagging).state = "down";
+    assert.match(await refusal(cluster, witness), /cairn journal recover/);
+    assert.equal(database.primary.tables.alarms[0]!.revision, 3);
+  });
+}
+
 test("a fork stops all replicas, and the one with the lost rows serves nothing from the other side", async () => {
   const all = await replicas(2);
   const { cluster, database, leader, follower } = all;

@@ -31,6 +31,11 @@ export interface LogWriter {
    * bytes until the flush is done.
    */
   append(entries: readonly Entry[], hardState: HardState | undefined): void;
+  /**
+   * Like `append`, but also writes the records to the page cache before it returns, so that they survive the death of
+   * the process. They are durable only after a flush. If the disk is full, they stay staged.
+   */
+  appendAndWrite(entries: readonly Entry[], hardState: HardState | undefined): void;
   /** The position of a staged or written entry's data. */
   placeOf(index: Index): EntryPlace;
   /**

@@ -288,3 +288,32 @@ test("a checkpoint is postponed on a full disk, and the log continues", async ()
   assert.ok((await disk.list(directory)).includes("MANIFEST"));
   await log.close();
 });
+
+for (const death of ["killProcess", "crash"] as const) {
+  const outcome = death === "crash" ? "never look damaged after a power loss" : "survive a kill";
+  test(`records that are written early, during a flush and across segments, ${outcome}`, async () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      const { disk, gate, log } = await start(seed);
+      const write = (length: number): void => {
+        const at = log.raft.lastIndex() + 1;
+        log.writer.appendAndWrite([entryFor(at, at, length)], undefined);
+      };
+      // A segment that is over half full gets its successor.
+      write(9000);
+      log.writer.flushSync();
+      for (let i = 0; i < 5; i++) await turn();
+      write(1500);
+      gate.closed = true;
+      log.writer.flush(() => {});
+      const rotates = seed % 2 === 0;
+      for (let n = 0; n < (rotates ? 40 : 10); n++) write(200);
+      const last = log.raft.lastIndex();
+      assert.equal(log.writer.placeOf(last).file !== log.writer.placeOf(index(1)).file, rotates);
+      disk[death]();
+      await gate.open();
+      disk.restart();
+      const found = (await open(disk, gate.clock)).raft.lastIndex();
+      assert.ok(found >= (death === "crash" ? 1 : last), `seed ${seed} kept ${found} entries`);
+    }
+  });
+}

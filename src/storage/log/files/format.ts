@@ -9,7 +9,7 @@
 //
 // `crc32` covers all bytes after it. Its seed is computed from the file number and the offset, so a record
 // at the wrong position is invalid. `check` covers only the frame, so the length can be trusted even when
-// the body is torn. `batch` is the offset at which the flush with this record started: everything before it
+// the body is torn. `batch` is at most the offset at which this record's flush started: everything before it
 // was already durable. Kind and END are never zero, so the first and the last sector (512 bytes) of a
 // record always contain a byte that is not zero. That distinguishes a sector that was never written from a
 // flipped bit.

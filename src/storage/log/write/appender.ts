@@ -71,12 +71,14 @@ export class Appender implements LogWriter {
   #hardState: HardState | undefined;
   /** Offset of the next record in the current file. */
   #position: number;
-  /** Offset at which the next flush starts. Staged records store it as their batch. */
+  /** Offset at which the next flush starts. */
   #issued: number;
   #buffer: Uint8Array = EMPTY;
   /** Cache slots of the current file's pinned blocks, starting with the block that contains offset #issued. */
   #slots: number[] = [];
   #safe: LogPlace;
+  /** How far `appendAndWrite` has written; undefined if it was never called. */
+  #written: LogPlace | undefined;
   /** The last bytes of full segments, staged for the next flush. */
   #sealedParts: FlushPart[] = [];
   #flushing = false;
@@ -165,6 +167,54 @@ export class Appender implements LogWriter {
       this.#hardState = hardState;
       this.#stageHardState(hardState);
     }
+  }
+
+  appendAndWrite(entries: readonly Entry[], hardState: HardState | undefined): void {
+    this.#written ??= this.#safe;
+    this.append(entries, hardState);
+    if (this.#failed) return;
+    const staged = {
+      file: this.#file,
+      from: this.#issued,
+      to: this.#position,
+      slots: this.#slots,
+      sealed: false,
+    };
+    try {
+      for (const part of this.#inFlight) if (!this.#writeEarly(part)) return;
+      for (const part of this.#sealedParts) if (!this.#writeEarly(part)) return;
+      this.#writeEarly(staged);
+    } catch (error) {
+      this.#fail(error);
+      throw error;
+    }
+  }
+
+  /** Writes what is new in a part, before its flush. Returns false if the disk is full, which that flush handles. */
+  #writeEarly(part: FlushPart): boolean {
+    const { file, to } = part;
+    const written = this.#written!;
+    const from = file === written.file ? Math.max(part.from, written.position) : part.from;
+    if (file.number < written.file.number || from >= to) return true;
+    try {
+      file.disk.writeSync(chunksOf(part, this.#options.cache, from), from);
+    } catch (error) {
+      if (isDiskErrorCode(error, "ENOSPC")) return false;
+      throw error;
+    }
+    // Recovery takes a torn segment for damage if the next one has records.
+    if (part.sealed) file.disk.fsyncBlocking();
+    this.#written = { file, position: to };
+    return true;
+  }
+
+  /**
+   * A new record asserts that everything before this offset was durable when the record was written. A record that is
+   * written early does not wait for the running flush, so it must not count on that flush.
+   */
+  get #batch(): number {
+    if (this.#written === undefined) return this.#issued;
+    return this.#safe.file === this.#file ? this.#safe.position : HEADER_BYTES;
   }
 
   placeOf(index: Index): EntryPlace {
@@ -334,7 +384,7 @@ export class Appender implements LogWriter {
     if (at + need < BLOCK_BYTES) {
       const buffer = this.#buffer;
       const seed = placeSeed(file.number, offset);
-      putFrame(buffer, at, seed, need - FRAME_BYTES, this.#issued, RecordKind.Entry);
+      putFrame(buffer, at, seed, need - FRAME_BYTES, this.#batch, RecordKind.Entry);
       buffer[at + 17] = entry.type;
       putU64(buffer, at + 18, entry.term);
       putU64(buffer, at + 26, entry.index);
@@ -393,7 +443,7 @@ export class Appender implements LogWriter {
   #stageRecord(kind: RecordKind, headBytes: number, data: Uint8Array): void {
     const head = this.#scratch;
     const seed = placeSeed(this.#file.number, this.#position);
-    putFrame(head, 0, seed, headBytes - FRAME_BYTES + data.length + 1, this.#issued, kind);
+    putFrame(head, 0, seed, headBytes - FRAME_BYTES + data.length + 1, this.#batch, kind);
     let crc = this.#digest.crc32(head.subarray(4, headBytes), seed);
     if (data.length > 0) crc = this.#digest.crc32(data, crc);
     putU32(head, 0, this.#digest.crc32(END_RECORD, crc));

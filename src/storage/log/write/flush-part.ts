@@ -14,10 +14,10 @@ export type FlushPart = {
   readonly sealed: boolean;
 };
 
-export function chunksOf(part: FlushPart, cache: BlockCache): Uint8Array[] {
+export function chunksOf(part: FlushPart, cache: BlockCache, from: number = part.from): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   const base = part.from >>> BLOCK_SHIFT;
-  for (let at = part.from; at < part.to; ) {
+  for (let at = from; at < part.to; ) {
     const block = at >>> BLOCK_SHIFT;
     const end = Math.min(part.to, (block + 1) * BLOCK_BYTES);
     const start = at % BLOCK_BYTES;
