@@ -163,6 +163,12 @@ export class Chain {
     }
   }
 
+  /** Returns a page that proves that the database lacks this row, or undefined. */
+  async pageWithout(position: Position): Promise<JournalPage | undefined> {
+    const page = await this.#page(position.seq, 1);
+    return page.first <= position.seq && !isAt(position, page.rows[0]) ? page : undefined;
+  }
+
   async #read(): Promise<Row[] | undefined> {
     if (this.head === undefined) await this.#findHead();
     await this.#checkReports(this.head!.seq, []);
@@ -249,8 +255,8 @@ export class Chain {
     for (const report of this.#reports.values()) {
       if (isAt(report, this.#options.recent.at(report.seq))) report.isChecked = true;
       if (report.isChecked || report.seq > last || tail.some((row) => isAt(report, row))) continue;
-      const page = await this.#page(report.seq, 1);
-      if (page.first <= report.seq && !isAt(report, page.rows[0])) throw lost(report, page);
+      const page = await this.pageWithout(report);
+      if (page !== undefined) throw lost(report, page);
       if (report.seq <= this.head!.seq) report.isChecked = true;
       else this.#isStale = true;
     }

@@ -31,6 +31,7 @@ import {
 import { ProposalQueue } from "./proposal-queue.ts";
 import { RecentRows } from "./recent-rows.ts";
 import type { Registry } from "./registry.ts";
+import { Rival, TWO_PRIMARIES } from "./rival.ts";
 import { type Hasher, nextRow, type Proposal, type Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
@@ -90,6 +91,7 @@ export class JournalEngine implements Engine {
   readonly #local: LocalLog;
   readonly #recent: RecentRows;
   readonly #chain: Chain;
+  readonly #rival: Rival;
   readonly #survey: Survey;
   readonly #takeover: TakeoverRule;
   readonly #health: DatabaseHealth;
@@ -157,6 +159,7 @@ export class JournalEngine implements Engine {
         this.#progressed();
       },
     });
+    this.#rival = new Rival(clock, replica.options.electionMillis, this.#chain);
     this.#survey = new Survey({
       clock,
       electionMillis: replica.options.electionMillis,
@@ -239,6 +242,9 @@ export class JournalEngine implements Engine {
         break;
       case "row":
         this.#receiveRow(message.row);
+        break;
+      case "overheard row":
+        this.#rival.heard(message.row);
         break;
       case "proposals":
         for (const proposal of message.proposals) this.#enqueue(proposal, false);
@@ -436,7 +442,8 @@ export class JournalEngine implements Engine {
   #tick(): void {
     const { marks, registry, snapshots } = this.#options;
     this.#health.tick();
-    marks.isBlind = !this.#health.canRead;
+    // The position of a blind replica would make the rival wait.
+    marks.isBlind = !this.#health.canRead && !this.#rival.isSuspected;
     this.#queue.expire(this.#replica.clock.now());
     this.#reads.tick();
     this.#reportLeader(false);
@@ -499,7 +506,7 @@ export class JournalEngine implements Engine {
 
   get #restElections(): number {
     if (this.#health.alarm !== undefined) return Elections.RetryStopped;
-    return this.#survey.isWaitingForRows ? Elections.Poll : 0;
+    return this.#survey.isWaitingForRows || this.#rival.isSuspected ? Elections.Poll : 0;
   }
 
   /** Starts the next call to the database, if one is due. */
@@ -507,6 +514,8 @@ export class JournalEngine implements Engine {
     const tenure = this.#tenure;
     const { head, needsRead } = this.#chain;
     if (head === undefined || needsRead || tenure?.needsRead || this.#isMarkWanted) return this.#read();
+    if (this.#rival.isSuspected || (this.#rival.needsCheck && this.#hasPassed(Elections.Poll, this.#readAt)))
+      return this.#read();
     if (tenure === undefined)
       return this.#hasPassed(this.#hearsLeader ? Elections.Check : Elections.Poll, this.#readAt)
         ? this.#read()
@@ -595,14 +604,16 @@ export class JournalEngine implements Engine {
     marks.wanted = undefined;
     let tail: Row[] | undefined;
     try {
+      await this.#rival.check();
       tail = await this.#chain.read();
     } catch (error) {
       if (!(error instanceof DivergenceError)) throw error;
       return this.#diverged(error);
     }
     this.#survey.stopWaiting();
-    if (this.#survey.isHeld) {
-      this.#health.failed("read", new Error(HELD));
+    this.#rival.expire();
+    if (this.#survey.isHeld || this.#rival.isSuspected) {
+      this.#health.failed("read", new Error(this.#rival.isSuspected ? TWO_PRIMARIES : HELD));
       return this.#awaitRows();
     }
     this.#health.worked("read");

@@ -5,11 +5,14 @@ import { EntryType } from "../../storage/log/contract.ts";
 import type { Marks } from "./marks.ts";
 import { type Envelope, type JournalMessage, shortMark } from "./messages.ts";
 import { isRegistryChange } from "./registry.ts";
+import type { Row } from "./row.ts";
 
 export type Accepted =
   | JournalMessage
   /** The position of an unverified replica that cannot read its database. It may cause a wait, but never an alarm. */
-  | { readonly kind: "claim"; readonly seq: number };
+  | { readonly kind: "claim"; readonly seq: number }
+  /** A row from a known leader that has not admitted this process. It is evidence (rival.ts), and is never applied. */
+  | { readonly kind: "overheard row"; readonly row: Row };
 
 /** Returns what the engine may act on, or undefined if it must ignore the message. */
 export function verify(envelope: Envelope, generation: number, marks: Marks): Accepted | undefined {
@@ -38,6 +41,8 @@ export function verify(envelope: Envelope, generation: number, marks: Marks): Ac
         ),
       };
     case "row":
+      if (isVerified) return message;
+      return isKnown ? { kind: "overheard row", row: message.row } : undefined;
     case "read":
     case "read response":
       return isVerified ? message : undefined;

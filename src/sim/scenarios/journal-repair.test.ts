@@ -209,9 +209,74 @@ for (const name of ["m1", "m2", "drill"]) {
   });
 }
 
-test("a copy's replica ignores the rows that the original sends to its address", async () => {
+test("a copy's replica that gets the original's rows at its address stops, and the original does not notice", async () => {
   const all = await replicas(2);
-  await assertApart(all, await startDrill(all, all.follower.memberOptions.name, () => all.follower.kill()));
+  const { leadsTerm } = all.leader;
+  const drill = await startDrill(all, all.follower.memberOptions.name, () => all.follower.kill());
+  await all.cluster.until("it exits", () => !drill.on);
+  assert.match(JSON.stringify(drill.fatal), /with a peer URL of the original/);
+  assert.equal(all.leader.leadsTerm, leadsTerm);
+  await assertRepaired(all);
+});
+
+/** Promotes the standby while the primary runs on, and restarts a replica with a URL that names only the standby. */
+async function restartOnSecondPrimary(
+  { cluster, database }: Replicas,
+  old: Machine,
+): Promise<{ second: SimDatabase; moved: Machine }> {
+  old.kill();
+  const second = new SimDatabase(new SeededRandom(2), database.primary.tables);
+  const moved = new Machine({
+    clock: cluster.clock,
+    random: new SeededRandom(3),
+    digest: nodeDigest(),
+    member: old.memberOptions,
+    journal: { database: second, snapshotBytes: 1 << 30, timeoutMillis: 2000 },
+    network: cluster.network,
+  });
+  await cluster.finish("a start", moved.start());
+  return { second, moved };
+}
+
+for (const role of ["leader", "follower"] as const) {
+  test(`a ${role} that restarts on a second primary stops that side, even if no client writes`, async () => {
+    const all = await replicas(2);
+    const { second, moved } = await restartOnSecondPrimary(all, all[role]);
+    const { rows } = second.primary.tables;
+    await all.cluster.until("an alarm", () => second.primary.tables.alarms.length > 0, 10_000);
+    if (role === "follower") assert.equal(second.primary.tables.rows, rows);
+    moved.kill();
+    await all.cluster.put(await all.cluster.leader(), "k", "new");
+    await assertRepaired(all);
+  });
+}
+
+test("a replica that already leads on a second primary stops when the network heals, and holds nobody back", async () => {
+  const all = await replicas(2);
+  const { cluster, database, leader, follower } = all;
+  cluster.network.partition([[leader.id], [follower.id]]);
+  const { moved } = await restartOnSecondPrimary(all, follower);
+  await cluster.leader([moved]);
+  for (let n = 0; n < 100; n++) await cluster.put(moved, "k", "moved");
+  cluster.network.heal();
+  await cluster.pass(1500);
+  await refuses(cluster, moved);
+  await cluster.until("it stops", () => statusOf(moved).stopped !== undefined);
+  leader.kill();
+  await cluster.finish("a start", leader.start());
+  assert.equal(await cluster.get(await cluster.leader([leader]), "k"), "old");
+  assert.deepEqual(database.primary.tables.alarms, []);
+});
+
+test("a restarted replica that hears the leader but cannot reach it raises no alarm", async () => {
+  const all = await replicas(2);
+  const { cluster, leader, follower } = all;
+  follower.kill();
+  cluster.network.cut(follower.id, leader.id);
+  await cluster.finish("a start", follower.start());
+  await cluster.put(leader, "k", "new");
+  await cluster.pass(20_000);
+  cluster.network.heal();
   await assertRepaired(all);
 });
 
