@@ -4,7 +4,11 @@
 // durable.
 
 /** The format version of the tables and row bodies. A newer journal is rejected. */
-export const JOURNAL_FORMAT = 2;
+export const JOURNAL_FORMAT = 3;
+
+/** The journal keeps the start of the hashes of this many trimmed rows. That takes 32 MB. */
+export const TRIMMED_HASHES_MAX = 4_000_000;
+export const SHORT_HASH_BYTES = 8;
 
 /** How many marks the journal keeps for each replica name, and in all. */
 export const MARKS_PER_REPLICA = 3;
@@ -52,6 +56,8 @@ export type JournalPage = {
   readonly first: number;
   readonly last: number;
   readonly rows: readonly JournalRow[];
+  /** If the first requested row was trimmed: the first SHORT_HASH_BYTES of its hash, unless they are no longer kept. */
+  readonly trimmedHash: Uint8Array | undefined;
   readonly alarms: readonly JournalAlarm[];
   /** All marks in the database (see `addMark`), in no particular order. Unsigned, 64 bits. */
   readonly marks: readonly bigint[];
@@ -114,8 +120,9 @@ export interface Journal {
   prepare(): Promise<void>;
   /**
    * Atomically sets the journal's identity, makes `row` the only row and `snapshot` the only snapshot, and deletes all
-   * alarms and marks. The snapshot's chunks must already be written. Returns false and changes nothing if the journal does not
-   * match `expected`. If `expected` is undefined, the journal must have no identity, rows or finished snapshots.
+   * alarms, marks and hashes of trimmed rows. The snapshot's chunks must already be written. Returns false and changes
+   * nothing if the journal does not match `expected`. If `expected` is undefined, the journal must have no identity, rows
+   * or finished snapshots.
    */
   initialize(
     content: { identity: JournalIdentity; row: JournalRow; snapshot: JournalSnapshot | undefined },
@@ -134,8 +141,8 @@ export interface Journal {
   /**
    * Raises an alarm, replacing any earlier alarm of the same replica. If the new alarm's `problem` is empty, the
    * earlier text is kept. An alarm may be based on a stale read, from before a recovery or from a former primary. The
-   * call therefore writes nothing and returns false in three cases: the generation differs; the row `missed` exists or
-   * was trimmed; or `problem` is empty and no other alarm exists.
+   * call therefore writes nothing and returns false in three cases: the generation differs; the row `missed` exists, or
+   * was trimmed and is not known to have had another hash; or `problem` is empty and no other alarm exists.
    */
   raiseAlarm(alarm: JournalAlarm, generation: number, missed?: MissedRow): Promise<boolean>;
   /**

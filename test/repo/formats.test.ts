@@ -67,6 +67,7 @@ const RELEASES: Readonly<Record<string, string>> = {
 /** The same for journals whose format was raised after the newest release. */
 const JOURNALS: Readonly<Record<string, string>> = {
   "journal-2": "2e0ecee3163a390965491032dff40bfd1f5b08a3c254d05203fc6a3828259519",
+  "journal-3": "81c9b1682f4ffd0f1abb24b456969dd3409a106b6583d08fdeee5e58d0fd986d",
 };
 const NAMES = Object.keys(RELEASES);
 const NEWEST = NAMES.at(-1)!;

@@ -62,6 +62,7 @@ async function logContract(rivals: readonly Journal[]): Promise<void> {
     first: 0,
     last: 20,
     rows: [row(3), row(4)],
+    trimmedHash: undefined,
     alarms: [],
     marks: [],
   });
@@ -122,6 +123,7 @@ async function snapshotContract(journal: Journal): Promise<void> {
     first: 0,
     last: 0,
     rows: [row(0)],
+    trimmedHash: undefined,
     alarms: [],
     marks: [],
   });

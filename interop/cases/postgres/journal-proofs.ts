@@ -1,9 +1,9 @@
 // Tests what the PostgreSQL driver observes instead of assuming it: that the standbys have each commit, and that no
-// statement visits the rows that an old transaction keeps. Also tests the upgrade of a journal of format 1.
+// statement visits the rows that an old transaction keeps. Also tests the upgrade of older formats.
 import assert from "node:assert/strict";
 import pg from "pg";
 import { schemaSql } from "../../../src/node/postgres/schema.ts";
-import type { Journal } from "../../../src/ports/journal.ts";
+import { type Journal, TRIMMED_HASHES_MAX } from "../../../src/ports/journal.ts";
 import { type Fields, silentLogger } from "../../../src/ports/logger.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match } from "../../lib/case.ts";
@@ -116,6 +116,59 @@ async function stalledStandby(pair: PostgresPair, open: Open): Promise<void> {
   });
 }
 
+/** Runs `body` while a replication client confirms every commit in advance, and stores nothing. */
+async function withSender(
+  primary: Postgres,
+  kind: "logical" | "archiver",
+  body: () => Promise<void>,
+): Promise<void> {
+  const [replication, name] = kind === "logical" ? ["database", "orders"] : ["true", "pg_receivewal"];
+  const client = new pg.Client(`${primary.url}&replication=${replication}&application_name=${name}`);
+  await client.on("error", () => undefined).connect();
+  const sender = `from pg_stat_replication where application_name = '${name}'`;
+  try {
+    if (kind === "logical") await client.query("CREATE_REPLICATION_SLOT orders TEMPORARY LOGICAL pgoutput");
+    const source =
+      kind === "logical"
+        ? "SLOT orders LOGICAL 0/0 (proto_version '1', publication_names 'orders')"
+        : await primary.sql("select pg_current_wal_flush_lsn()");
+    client.query({
+      submit: (protocol: pg.Connection) => protocol.query(`START_REPLICATION ${source}`),
+      handleCopyData() {},
+      handleError() {},
+    });
+    await primary.waitFor(`select state = 'streaming' ${sender}`);
+    // A standby status update in a CopyData message: the written, the flushed and the replayed position.
+    const update = Buffer.alloc(39);
+    update.write("d\0\0\0\x26r", "latin1");
+    for (const at of kind === "logical" ? [6, 14, 22] : [6, 14]) update.writeBigUInt64BE(1n << 40n, at);
+    client.connection.stream.write(update);
+    await primary.waitFor(`select sync_state = 'sync' ${sender}`);
+    await body();
+  } finally {
+    client.connection.stream.destroy();
+  }
+  await primary.waitFor(`select count(*) = 0 ${sender}`);
+}
+
+async function otherSenders(pair: PostgresPair, open: Open): Promise<void> {
+  const { primary, standby } = pair;
+  const journals = await twoRoles(pair, open);
+  await primary.sql("create publication orders");
+  await changeSetting(primary, NAMES, "orders, *");
+  await withSender(primary, "logical", async () => {
+    const [seeing, plain] = await Promise.all(journals.map((journal) => append(journal, 1)));
+    equal(seeing, "committed", "a subscriber beside a standby that is seen to have the commit");
+    match(plain!, UNPROVEN, "a subscriber beside a standby whose position is unknown");
+    await standby.crash();
+    await primary.waitFor("select count(*) = 1 from pg_stat_replication");
+    await expectAppends(journals, 2, /^standby.*only physical/, "only a subscriber");
+  });
+  await withSender(primary, "archiver", () =>
+    expectAppends(journals, 3, /^standby.*only physical/, "only an archiver"),
+  );
+}
+
 async function finishSnapshot({ snapshots }: Journal, seq: number): Promise<void> {
   await snapshots.begin(seq);
   const snapshot = { id: seq, seq, hash: row(seq).hash, chunks: 0, bytes: 0, checksum: row(0).hash };
@@ -157,17 +210,29 @@ async function oldTransaction(postgres: Postgres, open: Open): Promise<void> {
   await cheaply("a start", async (fresh) =>
     equal(await bounds(fresh), [DEAD_ROWS, last, DEAD_ROWS], "the log"),
   );
-  await postgres.sql("analyze cairn.log");
+  await cheaply("the hashes of trimmed rows", async (fresh) => {
+    for (const seq of [0, 4095, 4096, DEAD_ROWS - 1])
+      assert.deepEqual((await fresh.read(seq, 1))!.trimmedHash, row(seq).hash.slice(0, 8));
+  });
+  await postgres.sql(
+    "analyze cairn.log",
+    `insert into cairn.trimmed values (-${TRIMMED_HASHES_MAX}, -${TRIMMED_HASHES_MAX}, '')`,
+  );
   await cheaply("a read after ANALYZE", bounds);
   await cheaply("an append", async (fresh) => equal(await append(fresh, last + 1), "committed", "an append"));
   await cheaply("a snapshot and a trim", async (fresh) => {
     await finishSnapshot(fresh, DEAD_ROWS + 2);
     while (await fresh.snapshots.trim());
   });
+  equal(await postgres.sql("select min(from_seq) from cairn.trimmed"), "0", "the oldest hash that is kept");
   await postgres.sql(`delete from cairn.log where seq = ${last}`);
   await cheaply("an alarm", async (fresh) => {
     const alarm = { replica: "a", index: 1, revision: 1, problem: "gone" };
     equal(await fresh.raiseAlarm(alarm, IDENTITY.generation, row(DEAD_ROWS)), false, "a trimmed row");
+    check(
+      await fresh.raiseAlarm(alarm, IDENTITY.generation, { ...row(1), seq: 2 }),
+      "a row that was replaced and trimmed",
+    );
     check(await fresh.raiseAlarm(alarm, IDENTITY.generation, row(last)), "a row that somebody has deleted");
   });
   const tool = await open(postgres.url);
@@ -180,16 +245,17 @@ async function oldTransaction(postgres: Postgres, open: Open): Promise<void> {
   await cheaply("a read of a new generation", async (fresh) =>
     equal(await bounds(fresh), [0, 0, 0], "the log"),
   );
+  equal(await postgres.sql("select count(*) from cairn.trimmed"), "0", "the hashes of the old generation");
   await forgotten.end();
 }
 
-async function upgrade(postgres: Postgres, open: Open): Promise<void> {
+async function upgrade(postgres: Postgres, open: Open, fixture: string, from: string): Promise<void> {
   const dir = makeRunDir("format");
   const format = () => postgres.sql("select format from cairn.meta");
-  await postgres.sql("create user guest");
   const load = async (): Promise<void> => {
     await postgres.sql("drop schema if exists cairn cascade");
-    await loadJournalFixture(postgres, "0.1.0", dir);
+    await loadJournalFixture(postgres, fixture, dir);
+    if (from !== "1") await postgres.sql("delete from cairn.marks");
     await postgres.sql(
       "grant usage on schema cairn to guest",
       "grant select, insert, update, delete on all tables in schema cairn to guest",
@@ -205,7 +271,7 @@ async function upgrade(postgres: Postgres, open: Open): Promise<void> {
     /^denied.*cairn journal schema.*psql/,
     "a role that owns nothing",
   );
-  equal(await format(), "1", "the format after reads and a rejected upgrade");
+  equal(await format(), from, "the format after reads and a rejected upgrade");
   await postgres.sql(schemaSql(), schemaSql());
   await guest.addMark(1n, "a");
   assert.deepEqual(await guest.read(0, 99), { ...before, marks: [1n] });
@@ -238,6 +304,14 @@ export const journalProofCases: readonly Case[] = [
   { ...onPair("only the named standbys count, and all that the quorum needs", wrongStandbys), repeats: true },
   { ...onPair("a standby that is connected but stalled does not count", stalledStandby), repeats: true },
   {
+    name: "journal driver: a logical subscriber or a WAL archiver does not count as a standby",
+    cannotRun: needsPostgres,
+    run: () =>
+      withPostgresPair((pair) => withJournals((open) => otherSenders(pair, open)), {
+        settings: { wal_level: "logical" },
+      }),
+  },
+  {
     name: "journal driver: no statement visits the rows that an old transaction keeps",
     cannotRun: needsPostgres,
     run: () =>
@@ -246,8 +320,15 @@ export const journalProofCases: readonly Case[] = [
       }),
   },
   {
-    name: "journal driver: format 1 is read as it is, and upgraded by the first write or by its owner",
+    name: "journal driver: an older format is read as it is, and upgraded by the first write or by its owner",
     cannotRun: needsPostgres,
-    run: () => withPostgres((postgres) => withJournals((open) => upgrade(postgres, open))),
+    run: () =>
+      withPostgres((postgres) =>
+        withJournals(async (open) => {
+          await postgres.sql("create user guest");
+          await upgrade(postgres, open, "0.1.0", "1");
+          await upgrade(postgres, open, "journal-2", "2");
+        }),
+      ),
   },
 ];

@@ -11,7 +11,8 @@ export const NO_STANDBY: string =
   "--journal-durability to storage if the storage replicates, or to single-copy if one copy is enough";
 export const UNPROVEN: string =
   "the standbys in synchronous_standby_names have not confirmed a commit, so it is not acknowledged: " +
-  "check that pg_stat_replication lists them as streaming";
+  "check that pg_stat_replication lists them as streaming, and that the setting matches only physical standbys, " +
+  "because a logical subscriber or a WAL archiver cannot be promoted";
 export const COMMIT_TIMED_OUT: string =
   "a commit waits like this while a standby in synchronous_standby_names is missing: " +
   'run "cairn journal status" to see the standbys';

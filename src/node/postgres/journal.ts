@@ -10,13 +10,14 @@ import type {
 import type { Columns, Value } from "./connection.ts";
 import { type Database, type Query, requireFormat } from "./database.ts";
 import { isMissingTable } from "./failure.ts";
-import type { Procedure } from "./schema.ts";
+import { type Procedure, trimmedHashSql } from "./schema.ts";
 import type { Session } from "./session.ts";
+import { STANDBYS } from "./standby-proof.ts";
 
 /** A page of results ends with the row that brings its total size to this limit. */
 const PAGE_BYTES = 4 << 20;
 
-/** `names` is synchronous_standby_names. `connected` counts all standbys that receive the write-ahead log. */
+/** `names` is synchronous_standby_names. `connected` counts the physical standbys, synchronous or not. */
 export type Standbys = { readonly names: string; readonly connected: number };
 export type PostgresJournal = Journal & { standbys(): Promise<Standbys> };
 
@@ -44,7 +45,7 @@ export function postgresJournal(database: Database, main: Session, side: Session
     },
     async standbys() {
       const [row] = await read(
-        () => "SELECT current_setting('synchronous_standby_names'), count(*) FROM pg_stat_replication",
+        () => `SELECT current_setting('synchronous_standby_names'), count(*) FROM ${STANDBYS}`,
       );
       return { names: row![0]!, connected: Number(row![1]) };
     },
@@ -119,12 +120,13 @@ function callsOn(session: Session, database: Database) {
 function pageQuery(s: string, format: number): string {
   const [first, marks] =
     format === 1 ? ["0", "'{}'::text[]"] : ["first_seq", `ARRAY(SELECT mark::text FROM ${s}.marks)`];
+  const trimmedHash = format < 3 ? "NULL" : `encode(${trimmedHashSql(s, "$1::bigint")}, 'hex')`;
   const untrimmed = `FROM ${s}.log WHERE seq >= (SELECT low FROM meta)`;
   return `WITH meta AS (SELECT *, ${first} AS low FROM ${s}.meta WHERE generation IS NOT NULL LIMIT 1)
     SELECT (SELECT min(seq) ${untrimmed}), (SELECT max(seq) ${untrimmed}), NULL,
       json_build_array(format::text, cluster_id::text, generation, ARRAY(
         SELECT json_build_object('replica', replica, 'index', applied_index, 'revision', revision, 'problem', problem)
-        FROM ${s}.alarms ORDER BY replica), ${marks})::text
+        FROM ${s}.alarms ORDER BY replica), ${marks}, ${trimmedHash})::text
     FROM meta
     UNION ALL SELECT seq, epoch, encode(hash, 'hex'), encode(body, 'hex') FROM (
       SELECT *, row_number() OVER w AS place, sum(length(body)) OVER w - length(body) AS bytes_before
@@ -136,7 +138,7 @@ function pageQuery(s: string, format: number): string {
 function pageOf(result: readonly Columns[]): JournalPage | undefined {
   const head = result.find(([, , hash]) => hash === null);
   if (head === undefined) return undefined;
-  const [format, clusterId, generation, alarms, marks] = JSON.parse(head[3]!);
+  const [format, clusterId, generation, alarms, marks, trimmedHash] = JSON.parse(head[3]!);
   requireFormat(format);
   const rows = result
     .filter((columns) => columns !== head)
@@ -153,6 +155,7 @@ function pageOf(result: readonly Columns[]): JournalPage | undefined {
     first: Number(head[0] ?? -1),
     last: Number(head[1] ?? -1),
     rows,
+    trimmedHash: trimmedHash === null ? undefined : bytesOf(trimmedHash),
     alarms,
     marks: marks.map(BigInt),
   };

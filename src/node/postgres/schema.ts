@@ -1,12 +1,19 @@
 // The journal's tables, and the procedures that write them (decision 173). Each procedure commits by itself, so a
 // replica that freezes never holds a lock. Databases store this SQL, so any change requires a new JOURNAL_FORMAT.
-import { JOURNAL_FORMAT, JournalError, MARKS_MAX, MARKS_PER_REPLICA } from "../../ports/journal.ts";
+import {
+  JOURNAL_FORMAT,
+  JournalError,
+  MARKS_MAX,
+  MARKS_PER_REPLICA,
+  SHORT_HASH_BYTES,
+  TRIMMED_HASHES_MAX,
+} from "../../ports/journal.ts";
 import { NO_FSYNC, NO_STANDBY, UNLOGGED } from "./durability.ts";
 import { NOT_DURABLE, NOT_REPLICATED } from "./failure.ts";
 import { standbyProofSql } from "./standby-proof.ts";
 
 export const DEFAULT_SCHEMA = "cairn";
-export const TABLES: readonly string[] = ["meta", "log", "alarms", "marks", "snapshots", "chunks"];
+export const TABLES: readonly string[] = ["meta", "log", "trimmed", "alarms", "marks", "snapshots", "chunks"];
 export const PROCEDURES = [
   "append",
   "initialize",
@@ -73,19 +80,33 @@ export function installSql(s: string): string {
   );
 }
 
-/** Format 1 had neither `marks` nor `first_seq`, and its procedures had other parameters. */
+/** An expression for the short hash of the trimmed row `seq`, which is NULL if that hash is not kept. */
+export function trimmedHashSql(s: string, seq: string): string {
+  return `(SELECT substr(hashes, ${SHORT_HASH_BYTES} * (${seq} - from_seq)::integer + 1, ${SHORT_HASH_BYTES}) FROM ${s}.trimmed
+        WHERE to_seq BETWEEN ${seq} AND ${seq} + ${TRIM_ROWS_MAX} AND from_seq <= ${seq} LIMIT 1)`;
+}
+
+/**
+ * Format 2 had no table `trimmed`. Format 1 also had neither `marks` nor `first_seq`, and its procedures had other
+ * parameters.
+ */
 function upgrade(s: string): string {
   return `DO $$
 DECLARE command text;
 BEGIN
   IF (SELECT format FROM ${s}.meta) > ${JOURNAL_FORMAT} THEN RAISE 'a newer Cairn wrote this journal'; END IF;
   IF (SELECT format FROM ${s}.meta) = ${JOURNAL_FORMAT} THEN RETURN; END IF;
-  ALTER TABLE ${s}.meta ADD ${FIRST_SEQ};
-  UPDATE ${s}.meta SET format = ${JOURNAL_FORMAT}, first_seq = (SELECT coalesce(min(seq), 0) FROM ${s}.log);
+  IF (SELECT format FROM ${s}.meta) = 1 THEN
+    ALTER TABLE ${s}.meta ADD ${FIRST_SEQ};
+    UPDATE ${s}.meta SET first_seq = (SELECT coalesce(min(seq), 0) FROM ${s}.log);
+    FOR command IN
+      SELECT 'DROP PROCEDURE ' || oid::regprocedure FROM pg_proc
+        WHERE pronamespace = '${s}'::regnamespace AND proname = ANY ('{${PROCEDURES}}')
+    LOOP EXECUTE command; END LOOP;
+  END IF;
+  UPDATE ${s}.meta SET format = ${JOURNAL_FORMAT};
   FOR command IN
-    SELECT 'DROP PROCEDURE ' || oid::regprocedure FROM pg_proc
-      WHERE pronamespace = '${s}'::regnamespace AND proname = ANY ('{${PROCEDURES}}')
-    UNION ALL SELECT format('GRANT %s ON ${s}.marks TO %s', privilege_type, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+    SELECT format('GRANT %s ON ${s}.marks, ${s}.trimmed TO %s', privilege_type, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
       FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) WHERE oid = '${s}.alarms'::regclass
   LOOP EXECUTE command; END LOOP;
 END $$;`;
@@ -104,6 +125,10 @@ CREATE TABLE IF NOT EXISTS ${s}.log (
   seq bigint PRIMARY KEY, epoch bigint NOT NULL, hash bytea NOT NULL, body bytea NOT NULL
 ) WITH (toast_tuple_target = 8160,${VACUUM});
 ALTER TABLE ${s}.log ALTER hash SET STORAGE PLAIN, ALTER body SET STORAGE EXTERNAL;
+
+CREATE TABLE IF NOT EXISTS ${s}.trimmed (
+  from_seq bigint NOT NULL, to_seq bigint PRIMARY KEY, hashes bytea NOT NULL
+) WITH (${VACUUM});
 
 CREATE TABLE IF NOT EXISTS ${s}.alarms (
   replica text PRIMARY KEY, applied_index bigint NOT NULL, revision bigint NOT NULL, problem text NOT NULL
@@ -194,6 +219,7 @@ function logProcedures(s: string): string[] {
   IF NOT done THEN ROLLBACK; RETURN; END IF;
   DELETE FROM ${s}.alarms;
   DELETE FROM ${s}.marks;
+  DELETE FROM ${s}.trimmed;
   -- Numbers start again, and reads would visit deleted rows beyond the last one for as long as a transaction is open.
   BEGIN
     LOCK ${s}.log NOWAIT;
@@ -210,7 +236,8 @@ function logProcedures(s: string): string[] {
   INSERT INTO ${s}.alarms SELECT who, at_index, at_revision, what FROM ${s}.meta WHERE generation = in_generation
       AND (what <> '' OR EXISTS (SELECT FROM ${s}.alarms))
       AND NOT EXISTS (SELECT FROM ${s}.log WHERE seq = missed_seq AND position(missed_hash IN hash) = 1)
-      AND (missed_seq < (SELECT min(seq) FROM ${s}.log WHERE seq >= first_seq)) IS NOT TRUE
+      AND ((missed_seq < (SELECT min(seq) FROM ${s}.log WHERE seq >= first_seq)) IS NOT TRUE
+        OR substr(missed_hash, 1, ${SHORT_HASH_BYTES}) <> ${trimmedHashSql(s, "missed_seq")})
     ON CONFLICT (replica) DO UPDATE
     SET applied_index = at_index, revision = at_revision, problem = coalesce(nullif(what, ''), alarms.problem);
   done := FOUND;`;
@@ -270,6 +297,11 @@ function snapshotProcedures(s: string): string[] {
         SELECT seq, sum(length(body)) OVER (ORDER BY seq) - length(body) AS bytes_before
         FROM ${s}.log WHERE seq >= low AND seq < kept ORDER BY seq LIMIT ${TRIM_ROWS_MAX}
       ) oldest WHERE bytes_before < ${TRIM_BYTES_MAX};
+      -- A missing row would shift the later hashes, so none of them is kept then.
+      INSERT INTO ${s}.trimmed SELECT low, high, hashes FROM (
+        SELECT string_agg(substr(hash, 1, ${SHORT_HASH_BYTES}), '' ORDER BY seq) AS hashes FROM ${s}.log WHERE seq BETWEEN low AND high
+      ) step WHERE length(hashes) = ${SHORT_HASH_BYTES} * (high - low + 1);
+      DELETE FROM ${s}.trimmed WHERE to_seq <= high - ${TRIMMED_HASHES_MAX};
       DELETE FROM ${s}.log WHERE seq BETWEEN low AND high;
       IF FOUND THEN UPDATE ${s}.meta SET first_seq = high + 1; END IF;
     END IF;

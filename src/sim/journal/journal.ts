@@ -14,6 +14,7 @@ import {
   rowAt,
   type Tables,
   trim,
+  trimmedHashAt,
   writeChunk,
 } from "./tables.ts";
 
@@ -66,6 +67,7 @@ function readPage(
     first,
     last: lastSeq(tables),
     rows,
+    trimmedHash: trimmedHashAt(tables, seq),
     alarms,
     marks: tables.marks.map(({ mark }) => mark),
   };

@@ -11,11 +11,14 @@ import {
   MARKS_MAX,
   MARKS_PER_REPLICA,
   type MissedRow,
+  SHORT_HASH_BYTES,
 } from "../../ports/journal.ts";
 
 export type Tables = {
   readonly identity: JournalIdentity | undefined;
   readonly rows: readonly JournalRow[];
+  /** The short hashes of the trimmed rows, up to the first of `rows`. No simulation reaches their limit. */
+  readonly trimmed: readonly Uint8Array[];
   readonly alarms: readonly JournalAlarm[];
   /** Newest first. */
   readonly marks: readonly { readonly mark: bigint; readonly replica: string }[];
@@ -29,6 +32,7 @@ export type Tables = {
 export const EMPTY_TABLES: Tables = {
   identity: undefined,
   rows: [],
+  trimmed: [],
   alarms: [],
   marks: [],
   snapshots: [],
@@ -45,6 +49,10 @@ export function lastSeq({ rows }: Tables): number {
 
 export function rowAt({ rows }: Tables, seq: number): JournalRow | undefined {
   return rows.findLast((row) => row.seq === seq);
+}
+
+export function trimmedHashAt({ rows, trimmed }: Tables, seq: number): Uint8Array | undefined {
+  return trimmed[trimmed.length + seq - (rows[0]?.seq ?? 0)];
 }
 
 export function initialize(
@@ -77,9 +85,9 @@ export function raiseAlarm(
   missed?: MissedRow,
 ): Tables {
   if (missed !== undefined) {
-    const hash = rowAt(tables, missed.seq)?.hash;
-    if (missed.seq < (tables.rows[0]?.seq ?? 0) || missed.hash.every((byte, at) => byte === hash?.[at]))
-      return tables;
+    const hash = rowAt(tables, missed.seq)?.hash ?? trimmedHashAt(tables, missed.seq);
+    if (hash === undefined && missed.seq < (tables.rows[0]?.seq ?? 0)) return tables;
+    if (missed.hash.subarray(0, SHORT_HASH_BYTES).every((byte, at) => byte === hash?.[at])) return tables;
   }
   if (tables.identity?.generation !== generation) return tables;
   if (alarm.problem === "" && tables.alarms.length === 0) return tables;
@@ -115,7 +123,11 @@ export function trim(tables: Tables): Tables {
   const chunks = tables.chunks.filter(({ id }) => id === upload || snapshots.some((each) => each.id === id));
   if (chunks.length < tables.chunks.length) return { ...tables, chunks };
   const obsolete = rows.findIndex(({ seq }) => seq >= (snapshots[1]?.seq ?? 0));
-  return obsolete > 0 ? { ...tables, rows: rows.slice(Math.min(obsolete, TRIM_ROWS_MAX)) } : tables;
+  if (obsolete <= 0) return tables;
+  const hashes = rows
+    .slice(0, Math.min(obsolete, TRIM_ROWS_MAX))
+    .map(({ hash }) => hash.slice(0, SHORT_HASH_BYTES));
+  return { ...tables, rows: rows.slice(hashes.length), trimmed: [...tables.trimmed, ...hashes] };
 }
 
 /** Copies only the columns: a reader must not get the writer's decoded fields or buffers. */
