@@ -4,13 +4,14 @@
 // still has all acknowledged rows, and appends them again if it can (decision 172).
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import type {
-  Journal,
-  JournalAlarm,
-  JournalIdentity,
-  JournalPage,
-  JournalRow,
-  MissedRow,
+import {
+  type Journal,
+  type JournalAlarm,
+  type JournalIdentity,
+  type JournalPage,
+  type JournalRow,
+  type MissedRow,
+  SHORT_HASH_BYTES,
 } from "../../ports/journal.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";
 import { type LocalLog, type Position, positionOf } from "./local-log.ts";
@@ -36,6 +37,7 @@ const PAGE_ROWS_MAX = 1024;
 const INBOX_ROWS_MAX = 4096;
 const INBOX_BYTES_MAX = 32 << 20;
 const REPORTS_MAX = 256;
+const RESTART = "restart this replica: it moves its data aside and rebuilds it from the journal";
 
 /** Thrown when the database contradicts this replica's state, or another replica has reported a contradiction. */
 export class DivergenceError extends Error {
@@ -166,7 +168,7 @@ export class Chain {
   /** Returns a page that proves that the database lacks this row, or undefined. */
   async pageWithout(position: Position): Promise<JournalPage | undefined> {
     const page = await this.#page(position.seq, 1);
-    return page.first <= position.seq && !isAt(position, page.rows[0]) ? page : undefined;
+    return fateOf(position, page) === "lost" ? page : undefined;
   }
 
   async #read(): Promise<Row[] | undefined> {
@@ -288,7 +290,7 @@ export class Chain {
     const position = this.#options.local.position ?? positionOf(head);
     const page = position.seq < head.seq ? await this.#page(position.seq, 1) : found;
     if (this.head !== head) return;
-    if (page.first <= position.seq && !isAt(position, page.rows[0])) throw lost(position, page);
+    if (fateOf(position, page) === "lost") throw lost(position, page);
     this.head = undefined;
     await this.#findHead();
   }
@@ -311,6 +313,7 @@ export class Chain {
   async #restore(oldest: JournalPage): Promise<void> {
     const { journal, local, snapshots } = this.#options;
     this.head = undefined;
+    await this.#requireContained();
     let problem = "it has no snapshot that covers its oldest row";
     for (const snapshot of await journal.snapshots.list()) {
       // A snapshot whose row has been trimmed can only come from a former primary.
@@ -331,6 +334,22 @@ export class Chain {
     const first = oldest.first === 0 ? decodeRow(oldest.rows[0]!) : undefined;
     if (first?.index !== 0) throw new BadSnapshotError(`cannot rebuild from the journal: ${problem}`);
     this.#begin(first);
+  }
+
+  /** A snapshot overwrites the local data, which may be the only copy of rows that the database has lost. */
+  async #requireContained(): Promise<void> {
+    const { position, appliedIndex } = this.#options.local;
+    if (position === undefined) return;
+    const page = await this.#page(position.seq, 1);
+    const fate = fateOf(position, page);
+    if (fate === "lost") throw lost(position, page);
+    if (fate === "kept") return;
+    if (hasFewerEntries(page, appliedIndex))
+      throw new DivergenceError(describeLoss(position.seq, page), page);
+    throw new CannotContinueError(
+      "this replica is too far behind to compare its data with the journal",
+      advice(`the journal no longer has the hash of row ${position.seq}`, [RESTART]),
+    );
   }
 
   #begin(row: Row): void {
@@ -358,11 +377,22 @@ export class Chain {
     if (generation === identity.generation) return page;
     throw new CannotContinueError(
       "the content of the journal was replaced",
-      advice("cairn journal import or cairn journal recover was run", [
-        "restart this replica: it moves its data aside and rebuilds it from the journal",
-      ]),
+      advice("cairn journal import or cairn journal recover was run", [RESTART]),
     );
   }
+}
+
+/** Whether the journal's history contains a row. `page` must have been read from that row's number. */
+export function fateOf(position: Position, page: JournalPage): "kept" | "lost" | "unknown" {
+  if (page.first <= position.seq) return isAt(position, page.rows[0]) ? "kept" : "lost";
+  if (page.trimmedHash?.length !== SHORT_HASH_BYTES) return "unknown";
+  return shortHash({ hash: page.trimmedHash }) === position.hash ? "kept" : "lost";
+}
+
+/** If a later row ends before a replica's last entry, that proves a loss even without a hash. */
+export function hasFewerEntries({ rows: [stored] }: JournalPage, index: number): boolean {
+  const row = stored && decodeRow(stored);
+  return row !== undefined && row.index < index;
 }
 
 function isAt({ seq, hash }: Position, row: JournalRow | undefined): boolean {

@@ -14,6 +14,9 @@ import { JOURNAL_FILE, namesIn, SET_ASIDE } from "../layout.ts";
 /** Version 1 has no version field. Later versions begin with "format". */
 export const JOURNAL_FILE_FORMAT = 1;
 
+/** An "unverified" directory is older than every hash that the journal keeps, so it may have writes that were lost. */
+export type SetAsideReason = "damaged" | "replaced" | "unverified";
+
 export type JournalFile = JournalIdentity & {
   /** True if an earlier process found damage that is not detected when the log is opened. */
   readonly isDamaged?: boolean;
@@ -65,7 +68,7 @@ export async function writeJournalFile(
  * its log, so that a faulty device does not fill up. Rejects with a LogOpenError while another process uses the
  * directory.
  */
-export async function setAside(disk: Disk, data: string, why: "damaged" | "replaced"): Promise<string> {
+export async function setAside(disk: Disk, data: string, why: SetAsideReason): Promise<string> {
   let lock: { unlock(): Promise<void> } | undefined = await lockDirectory(disk, logDirectory(data, ""));
   try {
     const parent = `${data}/${SET_ASIDE}`;

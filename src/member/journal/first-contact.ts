@@ -5,12 +5,16 @@ import { sleep } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
 import type { Random } from "../../ports/random.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
+import type { Log } from "../../storage/log/log.ts";
 import { recover } from "../../storage/log/recovery/recover.ts";
+import { namesIn, SET_ASIDE } from "../layout.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";
 import { layoutOf } from "../start-check.ts";
 import type { World } from "../world.ts";
 import { backoffMillis } from "./backoff.ts";
-import { readJournalFile, setAside, writeJournalFile } from "./directory.ts";
+import { fateOf, hasFewerEntries } from "./chain.ts";
+import { readJournalFile, type SetAsideReason, setAside, writeJournalFile } from "./directory.ts";
+import { storedPosition } from "./local-log.ts";
 import { firstRow } from "./row.ts";
 
 /** A starting replica cannot know how long the database has been failing. It begins with waits of about a second. */
@@ -20,6 +24,13 @@ const ASSUMED_OUTAGE_MILLIS = 5000;
  * replica's journal may then be lost in a failover.
  */
 const CREATIONS_MAX = 5;
+/** Only an operator may delete an unverified directory, so a replica that has this many does not add another. */
+const UNVERIFIED_MAX = 3;
+
+/** Thrown at startup for a directory that must be moved aside as "unverified". */
+export class UnverifiedError extends Error {
+  override readonly name = "UnverifiedError";
+}
 
 export function random64(random: Random): bigint {
   return new DataView(Uint8Array.from(random.bytes(8)).buffer).getBigUint64(0);
@@ -68,17 +79,45 @@ export async function joinJournal(journal: Journal, data: string, world: World):
   return found;
 }
 
+/** Rejects if the journal can neither confirm nor contradict the log's last row. The engine handles all other cases. */
+export async function requireVerifiable(
+  log: Log,
+  { journal, identity }: { readonly journal: Journal; readonly identity: JournalIdentity },
+  data: string,
+  world: World,
+): Promise<void> {
+  const position = storedPosition(log);
+  if (position === undefined) return;
+  const page = await retryUntilReachable(world, () => journal.read(position.seq, 1));
+  if (page?.identity.clusterId !== identity.clusterId || page.identity.generation !== identity.generation)
+    return;
+  const index = Math.max(log.hardState?.commit ?? 0, log.checkpointMeta?.appliedIndex ?? 0);
+  if (fateOf(position, page) !== "unknown" || hasFewerEntries(page, index)) return;
+  const parent = `${data}/${SET_ASIDE}`;
+  const earlier = ((await namesIn(world.disk, parent)) ?? []).filter((name) => name.endsWith("unverified"));
+  if (earlier.length < UNVERIFIED_MAX) throw new UnverifiedError();
+  throw new CannotContinueError(
+    "this replica is too far behind to compare its data with the journal",
+    advice(`${parent} already has ${earlier.length} unverified directories`, [
+      "move or delete them, and restart this replica",
+    ]),
+  );
+}
+
 export async function resetDirectory(
   data: string,
   identity: JournalIdentity,
-  why: "damaged" | "replaced",
+  why: SetAsideReason,
   { disk, logger }: World,
 ): Promise<void> {
   const path = await setAside(disk, data, why);
   logger.warn("moved the local data aside; rebuilding from the journal", {
     why,
     path,
-    "next-step": "delete that path once the cluster is healthy",
+    "next-step":
+      why === "unverified"
+        ? "if the database has failed over or was restored since this replica last ran, that path may have lost writes: save them with cairn export. Otherwise delete it"
+        : "delete that path once the cluster is healthy",
   });
   await writeJournalFile(disk, data, identity);
 }

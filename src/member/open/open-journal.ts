@@ -9,7 +9,13 @@ import { CorruptionError, LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { writeJournalFile } from "../journal/directory.ts";
-import { joinJournal, random64, resetDirectory } from "../journal/first-contact.ts";
+import {
+  joinJournal,
+  random64,
+  requireVerifiable,
+  resetDirectory,
+  UnverifiedError,
+} from "../journal/first-contact.ts";
 import { JournalEngine } from "../journal/journal-engine.ts";
 import { Marks } from "../journal/marks.ts";
 import { decodeEnvelope } from "../journal/messages.ts";
@@ -43,9 +49,10 @@ export async function openJournalMember(
   try {
     return await open();
   } catch (error) {
-    if (!(error instanceof LogOpenError && error.kind === "corrupt")) throw error;
-    world.logger.warn("found corrupt data", { path: error.path });
-    await resetDirectory(options.dataDirectory, identity, "damaged", world);
+    const isDamaged = error instanceof LogOpenError && error.kind === "corrupt";
+    if (isDamaged) world.logger.warn("found corrupt data", { path: error.path });
+    else if (!(error instanceof UnverifiedError)) throw error;
+    await resetDirectory(options.dataDirectory, identity, isDamaged ? "damaged" : "unverified", world);
     return open();
   }
 }
@@ -66,6 +73,7 @@ async function start(
   const directory = logDirectory(options.dataDirectory, "");
   const clusterId = identity.clusterId as ClusterId;
   const localId = replicaId(clusterId, options.name, digest);
+  await requireVerifiable(log, { journal, identity }, options.dataDirectory, world);
   const state = await recoverState(log, new Membership(clusterId, localId, 0), options, world);
   if (log.hardState === undefined && log.checkpointMeta === undefined) log.dropEntriesWithoutHardState();
   await log.start({ clusterId, memberId: localId });

@@ -207,13 +207,74 @@ for (const journal of ["is shorter", "has gone on without its rows"]) {
         ({ replica, problem }) => replica === leader.memberOptions.name && problem !== "",
       ),
     );
-    leader.disk.restart();
-    const files = await leader.disk.list(DIRECTORY);
-    assert.ok(
-      files.some((name) => Buffer.from(leader.disk.bytesOf(`${DIRECTORY}/${name}`)).includes("only here")),
-    );
+    assert.ok(await hasLostWrite(leader, DIRECTORY));
   });
 }
+
+/** The leader alone has a write that a failover loses. It is away while the follower goes on and trims the journal. */
+async function loseAndTrim(absence: "kill" | "pause"): Promise<Replicas> {
+  const all = await replicas(2, SMALL);
+  const { cluster, database, leader, follower } = all;
+  follower.kill();
+  const backup = database.primary.tables;
+  await cluster.put(leader, "k", "only here");
+  await cluster.pass(200);
+  leader[absence]();
+  cluster.network.partition([[leader.id], [follower.id]]);
+  database.promote(backup).state = "down";
+  await cluster.finish("a start", follower.start());
+  await cluster.leader([follower]);
+  for (let n = 0; n < 5; n++) await cluster.put(follower, "k", "other");
+  await outgrow({ ...all, leader: follower });
+  return all;
+}
+
+function forgetHashes({ database: { primary } }: Replicas): void {
+  primary.commit({ ...primary.tables, trimmed: [] });
+}
+
+async function hasLostWrite({ disk, on }: Machine, directory: string): Promise<boolean> {
+  if (!on) disk.restart();
+  const files = await disk.list(directory);
+  return files.some((name) => Buffer.from(disk.bytesOf(`${directory}/${name}`)).includes("only here"));
+}
+
+for (const absence of ["kill", "pause"] as const) {
+  test(`a replica that returns from a ${absence} raises the alarm for a lost row whose number was trimmed`, async () => {
+    const { cluster, database, leader } = await loseAndTrim(absence);
+    if (absence === "pause") leader.resume();
+    else assert.match(await refusal(cluster, leader), /cairn journal recover/);
+    await cluster.until("both report", () => database.primary.tables.alarms.length === 2);
+    assert.ok(await hasLostWrite(leader, DIRECTORY));
+  });
+
+  test(`a replica that returns from a ${absence} moves its data aside if the journal has no hash for it`, async () => {
+    const all = await loseAndTrim(absence);
+    const { cluster, leader } = all;
+    forgetHashes(all);
+    leader.resume();
+    await cluster.until("it exits", () => !leader.on);
+    cluster.network.heal();
+    await converges(cluster);
+    assert.ok(await hasLostWrite(leader, `${DATA_DIRECTORY}/set-aside/1-unverified/member/cairn`));
+  });
+}
+
+test("a replica moves nothing aside if its trimmed row is confirmed, and at most three directories if not", async () => {
+  const all = await replicas(2, SMALL);
+  const { cluster, follower } = all;
+  follower.kill();
+  await outgrow(all);
+  await converges(cluster);
+  assert.equal(await follower.disk.exists(`${DATA_DIRECTORY}/set-aside`), false);
+  follower.kill();
+  await outgrow(all);
+  forgetHashes(all);
+  // The simulated disk lists only files, so files stand for the earlier directories.
+  for (const n of [1, 2, 3])
+    follower.disk.place(`${DATA_DIRECTORY}/set-aside/${n}-unverified`, new Uint8Array());
+  assert.match(await refusal(cluster, follower), /3 unverified directories/);
+});
 
 for (const role of ["leader", "follower"] as const) {
   test(`the full disk of a ${role} affects no other replica`, async () => {
