@@ -211,3 +211,16 @@ test("compactions of a large store are hashed in proportion to the writes, the s
   assert.ok(hashed(20e9).every((each) => hashed(15e9).includes(each)));
   assert.equal(isHashDue(5, 6, 1e9), true);
 });
+
+test("the others hash a large store one at a time", async (t) => {
+  const { member, check } = setup([space(7)], () => space(7));
+  let [now, hashing, most] = [0, 0, 0];
+  t.mock.method(member.clock, "now", () => (now += 5000));
+  t.mock.method(member.network.peers, "hashKv", async () => {
+    most = Math.max(most, ++hashing);
+    await Promise.resolve();
+    hashing--;
+    return hashOf(2, space(7));
+  });
+  assert.deepEqual([await check.initial(), most], [undefined, 1]);
+});

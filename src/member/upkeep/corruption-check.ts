@@ -216,13 +216,18 @@ export class CorruptionCheck implements Job {
     return [own, await this.#ask(own.hashRevision, PEER_SLOWNESS_MAX * (clock.now() - began))];
   }
 
-  /** Queries the other members for their hashes at this revision. */
-  #ask(revision: number, hashMillis = 0): Promise<Asked[]> {
+  /**
+   * Queries the other members for their hashes at this revision. etcd applies no writes while it hashes, so if that takes
+   * long, they are asked one at a time, and the others keep serving.
+   */
+  async #ask(revision: number, hashMillis = 0): Promise<Asked[]> {
     const { membership, localId, network, options, logger } = this.#member;
     const timeout = requestTimeoutMillis(options) + hashMillis;
     const others = membership.members().filter(({ id, peerUrls }) => id !== localId && peerUrls.length > 0);
-    return Promise.all(
-      others.map(({ id, peerUrls }) =>
+    const asked: Promise<Asked>[] = [];
+    for (const { id, peerUrls } of others) {
+      if (hashMillis > options.electionMillis) await asked.at(-1);
+      asked.push(
         network.peers.hashKv(peerUrls, revision, timeout).then(
           (response): Asked => ({ id, peerUrls, response, error: undefined }),
           (fault: unknown): Asked => {
@@ -236,8 +241,9 @@ export class CorruptionCheck implements Job {
             return { id, peerUrls, response: undefined, error };
           },
         ),
-      ),
-    );
+      );
+    }
+    return await Promise.all(asked);
   }
 
   #readIndex(): Promise<void> {
