@@ -192,7 +192,10 @@ export class Chain {
         continue;
       }
       this.#acknowledged = Math.max(this.#acknowledged, page.last - 1);
-      for (const stored of page.rows.slice(1)) this.#extend(tail, stored, page);
+      for (const stored of page.rows.slice(1)) {
+        if (!this.#hasTime() && this.head !== head) return undefined;
+        this.#extend(tail, stored, page);
+      }
       if (this.#drain()) return undefined;
       if (page.rows.at(-1)!.seq < page.last) continue;
       this.#acknowledged = this.head.seq;
@@ -222,11 +225,18 @@ export class Chain {
     const before = this.head;
     while (this.head !== undefined && local.hasRoom) {
       const row = this.#inbox.get(this.head.seq + 1);
-      if (row === undefined || !follows(this.head, row, hasher)) break;
+      if (row === undefined || !follows(this.head, row, hasher) || !this.#hasTime()) break;
       this.#apply(row);
       onFollowed();
     }
     return this.head !== before;
+  }
+
+  /** Once the turn's time is used up, the next read continues with the remaining rows. */
+  #hasTime(): boolean {
+    const hasTime = this.#options.local.hasTime();
+    if (!hasTime) this.#isStale = true;
+    return hasTime;
   }
 
   #apply(row: Row): void {

@@ -128,7 +128,7 @@ export class JournalEngine implements Engine {
     this.#local = new LocalLog({
       log,
       clock,
-      apply: (entries) => events.committed(entries),
+      apply: (entries, until) => events.committed(entries, until),
       onFlushed: (millis, writtenMillis) => replica.timings.flushed(millis, writtenMillis),
     });
     this.#chain = new Chain({

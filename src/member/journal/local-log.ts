@@ -6,6 +6,7 @@ import { assert } from "../../base/assert.ts";
 import type { Index, Millis, Term } from "../../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { formatBigJson, jsonObject, jsonUint64, parseBigJson } from "../../base/go/json.ts";
+import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import type { Log } from "../../storage/log/log.ts";
@@ -17,6 +18,8 @@ const FLUSH_BYTES = 4 << 20;
 /** Unsynced bytes stay in memory. Above this limit, the replica accepts no more rows. */
 const BACKLOG_BYTES_MAX = 64 << 20;
 const REPLAY_BYTES = 256 << 10;
+/** Time for applying rows in one turn. It is longer than with Raft, because the rows that are left may be read again. */
+const TURN_MILLIS = 50;
 
 /** Identifies a row by its number and `shortHash`. */
 export type Position = { readonly seq: number; readonly hash: bigint };
@@ -50,7 +53,8 @@ export function storedPosition({
 export type LocalLogOptions = {
   readonly log: Log;
   readonly clock: Clock;
-  readonly apply: (entries: readonly Entry[]) => void;
+  /** See EngineEvents.committed. */
+  readonly apply: (entries: readonly Entry[], until?: number) => number;
   readonly onFlushed: (millis: number, writtenMillis: number) => void;
 };
 
@@ -61,13 +65,15 @@ export class LocalLog {
   appliedTerm: number;
   flushingSince: number | undefined;
   readonly #options: LocalLogOptions;
+  readonly #turn: TurnTime;
   #flushedBytes = 0;
   #timer: Timer | undefined;
   #stopped = false;
 
   constructor(options: LocalLogOptions) {
     this.#options = options;
-    const { log } = options;
+    const { log, clock } = options;
+    this.#turn = new TurnTime(clock, TURN_MILLIS);
     this.position = storedPosition(log);
     this.appliedIndex = log.checkpointMeta?.appliedIndex ?? 0;
     this.appliedTerm = log.checkpointMeta?.appliedTerm ?? 0;
@@ -77,6 +83,11 @@ export class LocalLog {
     return this.#backlogBytes < BACKLOG_BYTES_MAX;
   }
 
+  /** Whether another row may be applied in this turn. A row is never split, because a checkpoint ends with a row. */
+  hasTime(): boolean {
+    return this.#turn.hasLeft();
+  }
+
   /** Applies the complete rows after the checkpoint. The entries of a partly written row are overwritten later. */
   async replay(): Promise<void> {
     const { log, clock } = this.#options;
@@ -84,7 +95,7 @@ export class LocalLog {
     while (!this.#stopped && this.appliedIndex + 1 < end) {
       const entries = log.raft.entries((this.appliedIndex + 1) as Index, end as Index, REPLAY_BYTES);
       assert(typeof entries !== "string", "the log has the entries after its checkpoint");
-      this.#apply(entries);
+      this.#apply(entries, clock.now() + TURN_MILLIS);
       await clock.yield();
     }
   }
@@ -117,9 +128,8 @@ export class LocalLog {
     return this.#options.log.writer.appendedBytes - this.#flushedBytes;
   }
 
-  #apply(entries: readonly Entry[]): void {
-    this.#options.apply(entries);
-    const last = entries[entries.length - 1]!;
+  #apply(entries: readonly Entry[], until?: number): void {
+    const last = entries[this.#options.apply(entries, until) - 1]!;
     this.appliedIndex = last.index;
     this.appliedTerm = last.term;
   }

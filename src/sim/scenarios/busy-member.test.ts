@@ -22,6 +22,7 @@ import type { ProcessClock } from "../clock.ts";
 import type { Machine } from "../machine.ts";
 import { others, started } from "../testing/cluster.ts";
 import { Serving } from "../testing/member.ts";
+import { replicas } from "../testing/replicas.ts";
 
 const txn = (...success: RequestOp[]): Uint8Array => encodeTxnRequest({ compare: [], success, failure: [] });
 
@@ -33,6 +34,19 @@ function slowDown({ member }: Machine, millis: number): void {
     (clock as ProcessClock).spend(millis);
     notify(slots);
   };
+}
+
+/** Returns the longest time for which a frequent timer of the machine has not run. */
+function watchTurns({ member }: Machine): () => number {
+  const { clock } = member.replica;
+  let longest = 0;
+  const note = (last: number): void => {
+    const now = clock.now();
+    longest = Math.max(longest, now - last);
+    clock.after(10 as Millis, () => note(now));
+  };
+  note(clock.now());
+  return () => longest;
 }
 
 async function withLeases(...ids: bigint[]): Promise<Serving> {
@@ -54,23 +68,30 @@ async function stall(serving: Serving, millis: number): Promise<void> {
 test("timers run between the entries of a batch that takes seconds, and each entry is applied once", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
-  const { clock, store } = leader.member.replica;
+  const { store } = leader.member.replica;
   for (const machine of cluster.machines) slowDown(machine, 50);
-  const times: number[] = [];
-  const note = (): void => {
-    times.push(clock.now());
-    clock.after(10 as Millis, note);
-  };
-  note();
+  const longestTurn = watchTurns(leader);
   const calls = Array.from(
     { length: 80 },
     () => leader.call("/etcdserverpb.KV/Txn", txn(op.put(putRequest("k", "v"))), () => {})!,
   );
   await cluster.until("all are applied", () => calls.every(({ done }) => done));
   await cluster.pass(5000);
-  const longest = Math.max(...times.slice(1).map((time, at) => time - times[at]!));
-  assert.ok(longest >= 50 && longest < 200, `${longest} ms`);
+  assert.ok(longestTurn() >= 50 && longestTurn() < 200, `${longestTurn()} ms`);
   assert.deepEqual([store.currentRevision, new Set(await cluster.hashes()).size], [81, 1]);
+});
+
+test("a replica on a journal catches up with costly rows over many turns", async () => {
+  const { cluster, leader, follower } = await replicas(2);
+  cluster.network.partition([[leader.id], [follower.id]]);
+  follower.pause();
+  for (let i = 0; i < 60; i++) await cluster.put(leader, "k", `${i}`);
+  slowDown(follower, 30);
+  follower.resume();
+  const longestTurn = watchTurns(follower);
+  assert.equal(new Set(await cluster.hashes()).size, 1);
+  await cluster.pass(3000);
+  assert.ok(longestTurn() >= 30 && longestTurn() < 200, `${longestTurn()} ms`);
 });
 
 test("a snapshot replaces the committed entries that a slow follower has not applied yet", async () => {
