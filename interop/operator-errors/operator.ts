@@ -129,7 +129,9 @@ export class Operator {
     // The page says that a command may ask for this flag.
     const [asked] = this.#nextSteps(run);
     const isAsked = /needs --accept-loss/.test(run.output) && asked !== undefined;
-    if (isAsked && this.#mayType(asked)) return await this.#type(asked);
+    // No restore can keep these keys, so the operator has no choice but to accept that.
+    const losesOnlyV2 = /^Lost: This node has \d+ keys? of the v2 API/m.test(run.output) && step.on === 0;
+    if (isAsked && (losesOnlyV2 || this.#mayType(asked))) return await this.#type(asked);
     if (isSuccess(run)) return true;
     this.#detours++;
     if (run.code === null || run.code === 0) return false;

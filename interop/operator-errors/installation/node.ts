@@ -164,6 +164,7 @@ export class Node implements Machine {
   }
 
   async start(): Promise<void> {
+    if (this.isGone) await this.box.ip("link set eth0 up");
     this.#supervisor.boot();
     const url = `${this.hasPeerTls ? "https" : "http"}://${this.address}:2380/version`;
     await until(

@@ -27,13 +27,12 @@ export function checkSettingsForCairn({
     defaultHost: () => ({ problem: "it is not needed for this check" }),
   });
   const files = [...new Set([file?.path ?? source, source])].join(" or ");
-  // Cairn ignores the variable. But clients of the v2 API would lose this server, and could still write through the others.
-  if (outcome.kind === "config")
-    return parseBool(nextFlags["enable-v2"] ?? "")
-      ? new Refusal(
-          `Cairn does not serve the v2 API. If no client needs it, remove --enable-v2 from ${files}`,
-        )
-      : undefined;
+  // Cairn would ignore the variable. But clients of the v2 API would lose this server, and could still write through the others.
+  if (parseBool(nextFlags["enable-v2"] ?? ""))
+    return new Refusal(
+      `Cairn does not serve the v2 API. If no client needs it, remove --enable-v2 from ${files}`,
+    );
+  if (outcome.kind === "config") return undefined;
   const last = outcome.kind === "failed" ? outcome.logged.lines.at(-1) : undefined;
   const problem =
     outcome.kind === "printed" ? outcome.stderr.split("\n")[0] : (last?.fields?.["error"] ?? last?.message);
