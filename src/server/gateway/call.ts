@@ -148,6 +148,7 @@ export class GatewayCall {
     };
     const end = (): void => {
       messages.end();
+      this.#parts.uploads.decoding(this.#upload);
       this.#proceed();
     };
     this.#exchange.read({ data, end }, true);

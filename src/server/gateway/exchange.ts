@@ -1,5 +1,6 @@
 // One request to the gateway and its response, over HTTP or over a WebSocket.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { type Charge, type InputAccount, newCharge } from "../../base/input-account.ts";
 import { contain, type ExceptionHandler, exceptionHandlerOf } from "../../node/net/containment.ts";
 import { send } from "../../node/net/http-reply.ts";
@@ -36,6 +37,30 @@ export interface Exchange {
   onInput: (bytes: number) => void;
   /** Called if the client disconnects before the end of the response. */
   onGone: () => void;
+}
+
+/** The text of one large value is written in one piece. Shorter texts are not counted. */
+const LONG_TEXT_LENGTH = 256 << 10;
+
+/**
+ * Charges a long text until the result is called, or the socket closes. The account closes the sockets of the slowest
+ * readers. Node holds both the text and its encoded copy.
+ */
+export function holdUnread(account: InputAccount, socket: Socket, text: string): (() => void) | undefined {
+  if (text.length < LONG_TEXT_LENGTH || socket.destroyed) return undefined;
+  const { counted, release } = chargeUntilClose(account, socket);
+  if (!account.set(counted, 2 * text.length)) socket.destroy();
+  return release;
+}
+
+function chargeUntilClose(account: InputAccount, socket: Socket): Omit<LongLine, "parts"> {
+  const counted = newCharge(() => socket.destroy());
+  const release = (): void => {
+    socket.off("close", release);
+    account.set(counted, 0);
+  };
+  socket.on("close", release);
+  return { counted, release };
 }
 
 type LongLine = { readonly parts: Buffer[]; readonly counted: Charge; readonly release: () => void };
@@ -91,6 +116,8 @@ export class HttpExchange implements Exchange {
   respond(status: number, headers: ReadonlyMap<string, string>, text: string): void {
     this.#ended = true;
     this.#setHeaders(headers);
+    const release = this.#hold(text);
+    if (release !== undefined) this.#response.once("finish", release);
     send(this.#response, status, text);
   }
 
@@ -105,7 +132,13 @@ export class HttpExchange implements Exchange {
   }
 
   write(text: string): boolean {
-    return this.#writeChunk(text);
+    return this.#writeChunk(text, this.#hold(text));
+  }
+
+  /** An HTTP/2 connection counts its unread responses itself. */
+  #hold(text: string): (() => void) | undefined {
+    const { httpVersionMajor, socket } = this.#request;
+    return httpVersionMajor === 1 ? holdUnread(this.#longLines, socket, text) : undefined;
   }
 
   /** Corks the socket first, because otherwise Node 24 and later merge all writes of one tick into one HTTP chunk. */
@@ -124,7 +157,7 @@ export class HttpExchange implements Exchange {
     if (this.#request.httpVersionMajor !== 1 || (isLast && this.#line === undefined)) return this.write(part);
     const { socket } = this.#request;
     if (socket.destroyed) return false;
-    this.#line ??= this.#beginLine();
+    this.#line ??= { parts: [], ...chargeUntilClose(this.#longLines, socket) };
     const { parts, counted, release } = this.#line;
     const bytes = Buffer.from(part);
     parts.push(bytes);
@@ -139,18 +172,6 @@ export class HttpExchange implements Exchange {
     }
     this.#line = undefined;
     return this.#writeChunk(Buffer.concat(parts), release);
-  }
-
-  /** The line is charged to the memory account until it is sent, or its connection is closed. */
-  #beginLine(): LongLine {
-    const { socket } = this.#request;
-    const counted = newCharge(() => socket.destroy());
-    const release = (): void => {
-      socket.off("close", release);
-      this.#longLines.set(counted, 0);
-    };
-    socket.on("close", release);
-    return { parts: [], counted, release };
   }
 
   end(): void {

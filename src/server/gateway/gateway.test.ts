@@ -358,3 +358,21 @@ for (const protocol of ["a length", "chunks", "a WebSocket"])
       new Set(['{"count":"1"}']),
     );
   });
+
+test("a client that does not read one large value is closed at the limit for unread responses", async (t) => {
+  const kvs = [{ ...createKeyValue(), value: new Uint8Array(10 << 20) }];
+  const response = encodeRangeResponse({ ...createRangeResponse(), kvs });
+  handle = (call) => {
+    call.send(response);
+    call.end();
+  };
+  const limit = new Promise((resolve) => t.mock.method(memory, "onLimit", resolve));
+  for (let i = 0; i < 3; i++) {
+    const socket = connect(port, "127.0.0.1")
+      .pause()
+      .on("error", () => {});
+    socket.write("POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}");
+    t.after(() => socket.destroy());
+  }
+  assert.equal(await limit, "unread-answers");
+});

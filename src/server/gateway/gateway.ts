@@ -51,7 +51,7 @@ export class Gateway {
       uploads: new Uploads(clock, memory, maxReceiveBytes),
     };
     this.#clientRequests = options.clientRequests ?? uncountedClients;
-    this.#webSockets = new WebSockets(2 * maxReceiveBytes, memory.unfinished);
+    this.#webSockets = new WebSockets(2 * maxReceiveBytes, memory.unfinished, this.#longLines);
     for (const [path, name] of gatewayRoutes) {
       const method = methods.get(name)!;
       this.#routes.set(path, { method, types: methodOf(name)!, stats: methodStats(name, method.kind) });

@@ -46,3 +46,16 @@ test("a request behind a thousand stalled ones is read within a second, and keep
     clock.step();
   }
 });
+
+test("a request is read within seconds although new stalled ones keep arriving", () => {
+  const { clock, uploads, all } = setUp(64 << 20, 1001);
+  for (let check = 0; check < 8; check++) {
+    for (let i = 0; i < 50; i++)
+      uploads.received(
+        newUpload(() => {}),
+        PART_BYTES,
+      );
+    clock.step();
+  }
+  assert.equal(all.at(-1)!.isWaiting, false);
+});

@@ -11,6 +11,11 @@ const CHECK_MILLIS = millis(500);
 const PAUSED_BYTES = 256 << 10;
 /** Requests begin to wait at this fraction of the limit, and those that have a turn may be that large together. */
 const SHARE = 1 / 8;
+/**
+ * After this many uploads in a row have stalled, waiting would only starve the honest ones. All are read then, and the
+ * account of unfinished input drops the old ones.
+ */
+const STALLS_MAX = 40;
 
 /** One request, or the current message of a stream. Only Uploads may modify these fields. */
 export type Upload = {
@@ -36,6 +41,7 @@ export class Uploads {
   readonly #waiting = new Set<Upload>();
   #timer: Timer | undefined;
   #isAdmitting = false;
+  #stalls = 0;
 
   constructor(clock: Pick<Clock, "after">, memory: HeldMemory, messageBytesMax: number) {
     this.#clock = clock;
@@ -58,7 +64,9 @@ export class Uploads {
 
   /** Call while the member decodes the upload, which is no stall. */
   decoding(upload: Upload): void {
-    if (this.#reading.has(upload)) upload.bytes += STEP_BYTES;
+    if (!this.#reading.has(upload)) return;
+    upload.bytes += STEP_BYTES;
+    this.#stalls = 0;
   }
 
   /** Call when the message no longer holds memory. The upload can then be used for the next message of its stream. */
@@ -78,9 +86,9 @@ export class Uploads {
     return this.#resumed.size + this.#waiting.size;
   }
 
-  #admit(uploads: Iterable<Upload>): void {
+  #admit(uploads: Iterable<Upload>, readingMax = this.#readingMax): void {
     for (const upload of uploads) {
-      if (this.#reading.size >= this.#readingMax) return;
+      if (this.#reading.size >= readingMax) return;
       if (!upload.isWaiting) continue;
       this.#reading.add(upload);
       this.#setWaiting(upload, false);
@@ -97,9 +105,11 @@ export class Uploads {
 
   /** The turn of a stalled upload goes to the newest one, because thousands of stalled uploads may be ahead of it. */
   #check(): void {
-    for (const upload of this.#reading) if (upload.bytes < STEP_BYTES) this.#reading.delete(upload);
-    this.#admit(this.#resumed);
-    this.#admit([...this.#waiting].reverse());
+    for (const upload of this.#reading)
+      if (upload.bytes < STEP_BYTES && this.#reading.delete(upload)) this.#stalls++;
+    const readingMax = this.#stalls < STALLS_MAX ? this.#readingMax : Number.POSITIVE_INFINITY;
+    this.#admit([...this.#resumed, ...[...this.#waiting].reverse()], readingMax);
+    if (this.#waitingCount === 0) this.#stalls = 0;
     for (const upload of this.#reading) {
       upload.bytes = 0;
       upload.hadTurn = true;

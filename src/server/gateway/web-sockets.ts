@@ -12,7 +12,7 @@ import {
   exceptionHandlerOf,
 } from "../../node/net/containment.ts";
 import { remoteHostPort } from "../../node/net/socket-address.ts";
-import type { BodyReader, Exchange } from "./exchange.ts";
+import { type BodyReader, type Exchange, holdUnread } from "./exchange.ts";
 import { MessageMeter } from "./message-meter.ts";
 
 /** Responses are paused while the client has more than this many unread bytes. */
@@ -32,11 +32,13 @@ const BAD_REQUEST = [
 export class WebSockets {
   readonly #payloadBytesMax: number;
   readonly #account: InputAccount;
+  readonly #unread: InputAccount;
   readonly #exchanges = new Set<WebSocketExchange>();
   #server: Promise<WebSocketServer> | undefined;
   #isClosed = false;
 
-  constructor(payloadBytesMax: number, account: InputAccount) {
+  constructor(payloadBytesMax: number, account: InputAccount, unread: InputAccount) {
+    this.#unread = unread;
     this.#account = account;
     this.#payloadBytesMax = payloadBytesMax;
   }
@@ -49,7 +51,7 @@ export class WebSockets {
       .then((server) =>
         server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {
           containEvents(webSocket, exceptionHandlerOf(request));
-          const exchange = new WebSocketExchange(webSocket, request);
+          const exchange = new WebSocketExchange(webSocket, request, this.#unread);
           this.#chargeMessages(socket, exchange);
           this.#exchanges.add(exchange);
           webSocket.on("close", () => this.#exchanges.delete(exchange));
@@ -109,12 +111,14 @@ class WebSocketExchange implements Exchange {
   readonly onException: ExceptionHandler;
   readonly remoteAddress: string | undefined;
   readonly #socket: WebSocket;
+  readonly #hold: (text: string) => (() => void) | undefined;
   #ended = false;
   onDrain: () => void = () => {};
   onInput: (bytes: number) => void = () => {};
   onGone: () => void = () => {};
 
-  constructor(socket: WebSocket, request: IncomingMessage) {
+  constructor(socket: WebSocket, request: IncomingMessage, unread: InputAccount) {
+    this.#hold = (text) => holdUnread(unread, request.socket, text);
     this.headers = forwardedHeaders(request.headers);
     this.remoteAddress = remoteHostPort(request.socket);
     this.onException = exceptionHandlerOf(socket);
@@ -154,7 +158,9 @@ class WebSocketExchange implements Exchange {
   }
 
   write(text: string, isLast: boolean): boolean {
+    const release = this.#hold(text);
     this.#socket.send(text, { fin: isLast }, () => {
+      release?.();
       if (this.#socket.bufferedAmount < UNREAD_BYTES_MAX) contain(this.#socket, this.onDrain);
     });
     return this.#socket.bufferedAmount < UNREAD_BYTES_MAX;

@@ -60,6 +60,9 @@ const NO_REQUEST = internal(
 );
 const FLAG_WITHOUT_ENCODING = internal("grpc: compressed flag set with identity or empty encoding");
 
+/** The timeout of an admitted message starts again with each step of this size, so a slow link is no stall. */
+const PROGRESS_BYTES = 128 << 10;
+
 export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   readonly route: Route;
   /** Message bytes received and sent, for the log line about a slow call. */
@@ -158,6 +161,9 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   data(buffer: Buffer, start: number, end: number, last: boolean): void {
     let at = start;
     if (this.#heldBack === undefined && this.#reader?.pending === true) {
+      const steps = Math.floor(this.#reader.missing / PROGRESS_BYTES);
+      if (this.#uploadAdmitted && steps * PROGRESS_BYTES > this.#reader.missing - (end - at))
+        this.#messageMillis = this.#host.turnNow();
       at = this.#feed(buffer, at, end);
       if (at < 0) return;
     }
