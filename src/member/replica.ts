@@ -15,6 +15,7 @@ import type { Caller } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
+import { CorruptionError } from "../storage/log/errors.ts";
 import type { Log } from "../storage/log/log.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
 import type { Engine } from "./consensus/engine.ts";
@@ -200,7 +201,16 @@ export class Replica {
   /** Calls `ready` when a read of the local state is linearizable. */
   read(waiter: ReadWaiter): void {
     this.engine.barrier(
-      () => waiter.ready(),
+      () => {
+        try {
+          waiter.ready();
+        } catch (error) {
+          // The read continues here, outside the handler that would catch this for an immediate read.
+          if (!(error instanceof CorruptionError)) throw error;
+          this.foundCorruption(error);
+          waiter.failed(errors.corrupt);
+        }
+      },
       (error) => waiter.failed(error),
     );
   }

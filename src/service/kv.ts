@@ -5,15 +5,14 @@
 import { copyBytes } from "../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
-import type { Steps } from "../base/pace.ts";
 import type { Applied } from "../core/apply/applier.ts";
-import { applySteps, deleteSteps, plainSteps, readSteps } from "../core/apply/estimate.ts";
+import { deleteSteps, plainSteps, valueSteps } from "../core/apply/estimate.ts";
 import { checkDeleteResponseSize } from "../core/apply/key-space.ts";
 import { mayDelete } from "../core/apply/permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
 import { isReadOnlyTxn, isSerializableTxn, readTxn } from "../core/apply/txn.ts";
-import { checkResponseSize, mayCostMuch } from "../core/apply/txn-cost.ts";
+import { mayCostMuch } from "../core/apply/txn-cost.ts";
 import type { Store } from "../core/mvcc/store.ts";
 import type { ReadWaiter } from "../member/applied-waits.ts";
 import type { Callers } from "../member/callers.ts";
@@ -53,7 +52,7 @@ import { serveRange, serveWaitedRange } from "./range/reply.ts";
 import { RowBlockCache } from "./range/row-block-cache.ts";
 import { serveRangeStream } from "./range/stream.ts";
 import { LaterRowsWaiter } from "./txn/later-rows.ts";
-import { admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
+import { type Admission, admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
 import { isLongTxn, serveLongTxn } from "./txn/txn-reply.ts";
 import { TxnWaiter } from "./txn/txn-waiter.ts";
 
@@ -138,7 +137,8 @@ export class KvService {
       return;
     }
     const waiter = new PutWaiter(call, this.#headers, this.#scratch);
-    this.#replica.propose(RequestField.Put, message, waiter, this.#callers.of(call));
+    const steps = request.prevKv ? valueSteps(this.#replica.store, request.key) : 0;
+    this.#writes.propose({ call, field: RequestField.Put, message, waiter }, steps);
   }
 
   deleteRange(call: ServerCall, message: Uint8Array): void {
@@ -200,37 +200,23 @@ export class KvService {
    */
   #txnInSteps(call: ServerCall, message: Uint8Array, isCurrent: boolean): void {
     const replica = this.#replica;
+    const { pacedWork, store } = replica;
     const failed = (error: EtcdError): void => this.#refuse(call, error);
-    this.#inSteps(call, admitTxn(this.#parts, call, message), message.length, (admission) => {
-      if (admission.kind === "refused") failed(admission.error);
-      else if (admission.kind === "write") this.#writeTxn(call, message, admission.request);
-      else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
-      else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
-      else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
-    });
-  }
-
-  /** The size of the response is checked separately, because that can take long however short the request is. */
-  #writeTxn(call: ServerCall, message: Uint8Array, request: TxnRequest): void {
-    const { applyContext, pacedWork, store } = this.#replica;
-    const check = checkResponseSize(applyContext, request, pacedWork.pace);
-    this.#inSteps(call, check, readSteps(store, request), (error) => {
-      if (error === undefined) this.#proposeTxn(call, message, applySteps(store, request));
-      else call.fail(error);
-    });
-  }
-
-  #inSteps<T>(call: ServerCall, steps: Steps<T>, size: number, done: (result: T) => void): void {
-    const { pacedWork, store } = this.#replica;
-    const waiter: PacedWaiter<T> = {
+    const waiter: PacedWaiter<Admission> = {
       abandoned: () => {
-        if (store.retired && !call.done) call.fail(errors.timeout);
+        if (store.retired && !call.done) failed(errors.timeout);
         return call.done || store.retired;
       },
-      done,
-      failed: (error) => call.fail(error),
+      done: (admission) => {
+        if (admission.kind === "refused") failed(admission.error);
+        else if (admission.kind === "write") this.#proposeTxn(call, message, admission.steps);
+        else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
+        else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
+        else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
+      },
+      failed,
     };
-    pacedWork.run(steps, waiter, { call, size });
+    pacedWork.run(admitTxn(this.#parts, call, message), waiter, { call, size: message.length });
   }
 
   /** The response to a physical compaction waits until the old revisions are deleted. */

@@ -270,8 +270,13 @@ class KeepAliveStream implements RequestStream, RenewWaiter {
       return;
     }
     if (!this.#busy && this.#queue === undefined) this.#renew(id);
-    else if (this.#queue === undefined) this.#queue = [id];
-    else this.#queue.push(id);
+    else {
+      this.#queue ??= [];
+      this.#queue.push(id);
+      // The renewal before it may be waiting for a revocation, and that for a stalled disk.
+      if (!this.#callers.needed || this.#mayRenew(id) === undefined)
+        this.#leases.keepUntilRenewed(id as never);
+    }
   }
 
   requestsEnded(): void {

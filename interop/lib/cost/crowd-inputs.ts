@@ -13,7 +13,7 @@ import {
   STORE_PREFIX,
   type Target,
 } from "./input.ts";
-import { putKeys } from "./setup.ts";
+import { callAs, putKeys } from "./setup.ts";
 
 const KV = "/etcdserverpb.KV";
 const text = (number: number, value: string): Buffer => bytesField(number, Buffer.from(value));
@@ -40,6 +40,7 @@ const SORTED_BY_VALUE = message(
   numberField(5, 1),
   numberField(6, 4),
 );
+const LEASE = 2 ** 41;
 const DELETED = `${SCRATCH_PREFIX}deleted/`;
 
 type Kind = readonly [name: string, sizeMax: number, method: string, fields: readonly Buffer[]];
@@ -66,6 +67,12 @@ const KINDS: Readonly<Record<string, readonly Kind[]>> = {
       [put(0), success(1, text(1, STORE_PREFIX), text(2, numbered(STORE_PREFIX, 4000)))],
     ],
     ["a delete of deleted keys", 8192, `${KV}/DeleteRange`, [keysOf(DELETED)]],
+    [
+      "the keys of a lease",
+      2048,
+      "/etcdserverpb.Lease/LeaseTimeToLive",
+      [numberField(1, LEASE), numberField(2, 1)],
+    ],
     ["a list", 256, `${KV}/Range`, [keysOf(STORE_PREFIX)]],
     ["a streamed list", 256, `${KV}/RangeStream`, [keysOf(STORE_PREFIX)]],
     ["one lock", 1024, "/v3lockpb.Lock/Lock", [text(1, `${SCRATCH_PREFIX}lock`)]],
@@ -84,6 +91,12 @@ function callInputs(dimension: string, [name, sizeMax, method, fields]: Kind): O
     sizeMax,
     async build(size, target) {
       if (method.endsWith("DeleteRange")) await putKeys(target, DELETED, STORE_KEYS);
+      if (method.endsWith("TimeToLive")) {
+        const grant = message(numberField(1, 1_000_000), numberField(2, LEASE));
+        // The lease may exist from an earlier size. If it is missing, the puts fail.
+        await callAs(target, "user", "/etcdserverpb.Lease/LeaseGrant", grant).catch(() => {});
+        await putKeys(target, `${SCRATCH_PREFIX}leased/`, STORE_KEYS, LEASE, "root");
+      }
       const count = Math.ceil(size / connections);
       return { ...http2(calls(target, method, message(...fields), count), count), connections };
     },

@@ -10,6 +10,7 @@ import {
   SortTarget,
   type TxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { NO_SLOT } from "../mvcc/contract.ts";
 import type { Store } from "../mvcc/store.ts";
 import { BYTES_PER_STEP, VALUE_STEPS, valueWanted } from "./compare.ts";
 import { LATER_KEYS_MIN } from "./later-range.ts";
@@ -55,6 +56,12 @@ function rangeSteps(store: Index, range: RangeRequest): number {
 /** Finding and ordering the rows of these ranges. */
 export function rangesSteps(store: Index, ranges: readonly RangeRequest[]): number {
   return sumOf(ranges, (range) => rangeSteps(store, range));
+}
+
+/** Reading the current value of a key, and encoding it in a response. */
+export function valueSteps(store: Store, key: Uint8Array): number {
+  const slot = store.find(key, store.currentRevision);
+  return slot === NO_SLOT ? 0 : (2 * store.valueLengthOf(slot)) / BYTES_PER_STEP;
 }
 
 export function deleteSteps(store: Index, request: KeyRange): number {

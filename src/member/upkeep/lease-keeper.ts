@@ -124,7 +124,7 @@ export class LeaseKeeper implements Job {
   timeToLive(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
     const { engine, network } = this.#replica;
     if (engine.isLeader) {
-      this.timeToLiveHere(id, withKeys, waiter);
+      this.timeToLiveHere(id, withKeys, waiter, abandoned);
       return;
     }
     callLeader(this.#replica, {
@@ -148,7 +148,7 @@ export class LeaseKeeper implements Job {
     );
   }
 
-  timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter): void {
+  timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned = () => false): void {
     const { lessor, clock } = this.#replica;
     this.#replica.whenCaughtUp({
       ready: () => {
@@ -161,11 +161,11 @@ export class LeaseKeeper implements Job {
           // Clients take a negative TTL for an expired lease.
           const ttl = lessor.isExpired(lease, this.#time.now()) ? seconds : Math.max(0, seconds);
           const { pacedWork } = this.#replica;
-          const keys = keysToBytes(withKeys ? [...lease.keys] : [], pacedWork.pace);
+          const keys = keysToBytes(withKeys ? lease.keys : new Set(), pacedWork.pace);
           pacedWork.run(
             keys,
             {
-              abandoned: () => false,
+              abandoned,
               done: (found) => waiter.found({ ttl, grantedTtl: lease.ttl, keys: found }),
               failed: (error) => waiter.failed(error),
             },
@@ -211,7 +211,7 @@ export class LeaseKeeper implements Job {
     else if (options.fastLeaseKeepAlive) this.#renewNow(id, waiter);
     // The revocation of the lease may be committed but not applied yet.
     else {
-      this.#keepUntilRenewed(id);
+      this.keepUntilRenewed(id);
       this.#replica.whenCaughtUp({
         ready: () => this.#renewNow(id, waiter),
         failed: (error) => waiter.failed(error),
@@ -220,14 +220,14 @@ export class LeaseKeeper implements Job {
   }
 
   /** A renewal that has arrived in time counts from now, although its response has to wait. */
-  #keepUntilRenewed(id: LeaseId): void {
+  keepUntilRenewed(id: LeaseId): void {
     const { lessor, clock } = this.#replica;
     const lease = lessor.lookup(id);
     if (lease !== undefined && !lessor.isExpired(lease, this.#time.now())) lessor.prolong(lease, clock.now());
   }
 
   #renewAfterProof(id: LeaseId, waiter: RenewWaiter): void {
-    this.#keepUntilRenewed(id);
+    this.keepUntilRenewed(id);
     this.#prove({
       ready: () => this.#renewNow(id, waiter),
       // Leadership could not be confirmed, so the client must try another member.
@@ -271,7 +271,7 @@ export class LeaseKeeper implements Job {
    */
   #clearCheckpoint(lease: Lease, waiter: RenewWaiter): void {
     const { id } = lease;
-    this.#keepUntilRenewed(id);
+    this.keepUntilRenewed(id);
     const body = encodeLeaseCheckpointRequest({ checkpoints: [{ id, remainingTtl: 0 }] });
     this.#replica.propose(RequestField.LeaseCheckpoint, body, {
       applied: () => this.#renewNow(id, waiter),
@@ -343,9 +343,12 @@ const SILENT = { applied(): void {}, failed(): void {} };
 const KEY_COST = 3;
 
 /** Converts the keys in slices, because a lease may have any number of them. */
-function* keysToBytes(keys: readonly Key[], pace: Pace): Steps<Uint8Array[]> {
+function* keysToBytes(keys: Iterable<Key> & { readonly size: number }, pace: Pace): Steps<Uint8Array[]> {
+  // Thousands of these calls may arrive in one turn, so even the list of a large lease is copied only in a later one.
+  pace.left -= keys.size;
+  if (pace.left <= 0) yield;
   const bytes: Uint8Array[] = [];
-  for (const key of keys) {
+  for (const key of [...keys]) {
     bytes.push(keyToBytes(key));
     pace.left -= KEY_COST;
     if (pace.left <= 0) yield;

@@ -4,10 +4,11 @@ import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { txnAlarm } from "../../core/apply/applier.ts";
+import { applySteps, plainSteps } from "../../core/apply/estimate.ts";
 import { mayRunTxn } from "../../core/apply/permitted.ts";
 import { costOfTxn } from "../../core/apply/quota.ts";
 import { isReadOnlyTxn } from "../../core/apply/txn.ts";
-import { checkTxnWork, mayCostMuch } from "../../core/apply/txn-cost.ts";
+import { checkResponseSize, checkTxnWork, mayCostMuch } from "../../core/apply/txn-cost.ts";
 import { isTxn } from "../../core/apply/txn-tree.ts";
 import type { Callers } from "../../member/callers.ts";
 import type { Replica } from "../../member/replica.ts";
@@ -26,7 +27,8 @@ export const SHORT_TXN_BYTES: number = 32 << 10;
 
 export type Admission =
   | { readonly kind: "read"; readonly request: TxnRequest }
-  | { readonly kind: "write"; readonly request: TxnRequest }
+  /** The decoded request can take fifty times the memory of its bytes, so only the cost of applying it is kept. */
+  | { readonly kind: "write"; readonly steps: number }
   | { readonly kind: "refused"; readonly error: EtcdError }
   /**
    * Applying the transaction on this member now would fail with `error`. The error is final if this member is up to
@@ -69,10 +71,14 @@ export function* admitTxn(
   if (isTooLarge(replica, message, caller)) return { kind: "refused", error: errors.requestTooLarge };
   const forbidden = mayRunTxn(applyContext, caller, request);
   if (forbidden !== undefined) return { kind: "forbidden", error: txnAlarm(applyContext, cost) ?? forbidden };
-  if (!mayCostMuch(request)) return { kind: "write", request };
+  if (!mayCostMuch(request)) return { kind: "write", steps: plainSteps(request) };
   if (passesAreLong) yield* endTurn(pace);
-  const error = yield* checkTxnWork(applyContext, request, options.txnOpsMax, pace);
-  return error === undefined ? { kind: "write", request } : { kind: "refused", error };
+  const error =
+    (yield* checkTxnWork(applyContext, request, options.txnOpsMax, pace)) ??
+    (yield* checkResponseSize(applyContext, request, pace));
+  return error === undefined
+    ? { kind: "write", steps: applySteps(applyContext.store, request) }
+    : { kind: "refused", error };
 }
 
 /** Repeats the size check of `Replica.propose`, because etcd checks the size before the permissions. */

@@ -158,3 +158,20 @@ test("a lease expires on a member that stalls again and again", async () => {
   }
   assert.equal(has(serving, 1n), false);
 });
+
+test("a renewal counts while it waits on its stream behind that of an expired lease, on a stalled disk", async () => {
+  const serving = await withLeases(1n, 2n);
+  const { requests } = serving.open("Lease/LeaseKeepAlive");
+  // A member that has seen slow fsyncs makes the next ones in the background.
+  serving.machine.diskMillis.flush = 50;
+  for (let i = 0; i < 10; i++) await serving.put("k", "v");
+  serving.machine.diskMillis.flush = 10_000;
+  for (let second = 0; second < 30; second++) {
+    if (second === 5) requests.message(encodeLeaseKeepAliveRequest({ id: 2n }));
+    if (second === 6) serving.machine.diskMillis.flush = 1;
+    if (second === 12) assert.ok(has(serving, 2n), "the revocation waits for the disk");
+    requests.message(encodeLeaseKeepAliveRequest({ id: 1n }));
+    await serving.pass(1000);
+  }
+  assert.deepEqual([has(serving, 1n), has(serving, 2n)], [true, false]);
+});
