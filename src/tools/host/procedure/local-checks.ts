@@ -61,8 +61,18 @@ export async function requireSameDirectory(local: LocalMember): Promise<void> {
       `${local.name} (process ${pid}) has ${now}, but its next start would use ${next}. Correct its settings, or stop it with "cairn member stop" if that change is intended`,
     );
   const open = filesOpenForWriting(pid).find(({ path }) => MAIN_FILES.includes(basename(path)));
-  if (open !== undefined && !(await useOf(local)).pids.includes(pid))
+  // That etcd has its files in the --wal-dir open says nothing about its --data-dir.
+  const place = open?.path.endsWith("/db") ? { ...local, walDirectory: "" } : local;
+  if (open !== undefined && !(await useOf(place)).pids.includes(pid))
     throw refusal(`${open.path} open`, local.dataDirectory);
+  // With a --wal-dir, Cairn has no file of its --data-dir open.
+  const data = flags["data-dir"] ?? "";
+  if (
+    local.walDirectory !== "" &&
+    data !== (nextFlags["data-dir"] ?? "") &&
+    !isSamePath(local.settings.hostPath(data), local.dataDirectory)
+  )
+    throw refusal(`its data in ${data}`, local.dataDirectory);
   // etcd takes a missing log for a first start, and then skips as many writes as its database has applied.
   const logOf = (wal = ""): string =>
     wal === "" ? join(local.dataDirectory, "member/wal") : local.settings.hostPath(wal);
