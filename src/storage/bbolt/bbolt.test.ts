@@ -233,3 +233,12 @@ test("the whole-file check finds pages that are lost, or both free and in use", 
   assert.deepEqual(check(withFreelist(longer, [lost, lost])), [`page ${lost}: already freed`]);
   assert.deepEqual(check(withFreelist(longer, [lost, 999])), [`page 999: out of bounds: ${lost + 2}`]);
 });
+
+test("a branch without children is not taken for an empty tree", () => {
+  const file = Buffer.from(
+    writeContent(new Map([["key", [{ key: Uint8Array.of(1), value: Uint8Array.of(2) }]]])),
+  );
+  const root = Number(file.readBigUInt64LE(32)) * PAGE_SIZE;
+  file.writeUInt32LE(PageFlag.Branch, root + 8);
+  assert.throws(() => read(file), /branch without children/);
+});

@@ -80,6 +80,7 @@ function readPageHeader(
   if (PAGE_HEADER_BYTES + count * ELEMENT_BYTES > bytes.length - at) {
     malformed(offset, `${what} has an element count of ${count}, which exceeds its size`);
   }
+  if (flags === PageFlag.Branch && count === 0) malformed(offset, `${what} is a branch without children`);
   return { leaf: flags === PageFlag.Leaf, count };
 }
 
