@@ -43,7 +43,7 @@ export async function joinJournal(journal: Journal, data: string, world: World):
   const layout = await layoutOf(disk, data, "");
   if (file === undefined && layout.format !== undefined)
     throw refusal(`${data} contains the data of a member of a Raft cluster`, [
-      "give the replica an empty --data-dir",
+      "give the replica an empty --data-dir, also if this is a replica that has lost its file member/journal",
       "to move that cluster's data into the journal: etcdctl snapshot save FILE, then cairn journal import FILE",
     ]);
   const hasData = (): Promise<boolean> =>
