@@ -304,7 +304,10 @@ export function startSteps(
         if (peer.status === undefined && !(await isRunning(local))) stoppedMillis += waited - last;
         last = waited;
         if (stoppedMillis > EXITED_MILLIS)
-          throw new Refusal(`${name} exits after its start`, doctorOn(name), again());
+          throw new Refusal(
+            `${name} exits after its start. Once the cause is resolved, repeat "${again().command}"`,
+            doctorOn(name),
+          );
         return await obstacle(peer);
       },
       START_SECONDS,
