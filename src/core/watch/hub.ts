@@ -111,6 +111,8 @@ const WATCHERS_PER_FLUSH = 1 << 15;
  */
 const FEW = 16;
 type Budget = { matches: number; watchers: number };
+/** One of many overlapping ranges counts as this many watchers, to leave time for deferring the others. */
+const OVERLAPPING_GROUP_WEIGHT = 8;
 /** Beyond this many matches with overlapping ranges, even finding the groups of a batch would block the event loop. */
 const OVERLAPS_PER_FLUSH = 1 << 20;
 /** The number of watchers that are made unsynced in one turn. */
@@ -368,7 +370,7 @@ export class WatchHub {
         continue;
       }
       if (pending === undefined) {
-        budget.watchers -= size + 1;
+        budget.watchers -= size + (groups.length <= FEW ? 1 : OVERLAPPING_GROUP_WEIGHT);
         pending = { group, events: [event], forms: formsOf(group), budget, unreadable: false };
         this.#pending.set(group, pending);
       } else pending.events.push(event);

@@ -345,8 +345,7 @@ const KEY_COST = 3;
 /** Converts the keys in slices, because a lease may have any number of them. */
 function* keysToBytes(keys: Iterable<Key> & { readonly size: number }, pace: Pace): Steps<Uint8Array[]> {
   // Thousands of these calls may arrive in one turn, so even the list of a large lease is copied only in a later one.
-  pace.left -= keys.size;
-  if (pace.left <= 0) yield;
+  if (keys.size > pace.left) yield;
   const bytes: Uint8Array[] = [];
   for (const key of [...keys]) {
     bytes.push(keyToBytes(key));

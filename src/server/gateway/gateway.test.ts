@@ -363,7 +363,8 @@ test("a client that does not read one large value is closed at the limit for unr
   const kvs = [{ ...createKeyValue(), value: new Uint8Array(10 << 20) }];
   const response = encodeRangeResponse({ ...createRangeResponse(), kvs });
   handle = (call) => {
-    call.send(response);
+    // As in a list, whose parts are whole rows.
+    call.sendFrom({ totalBytes: response.length, next: () => response, release() {} });
     call.end();
   };
   const limit = new Promise((resolve) => t.mock.method(memory, "onLimit", resolve));

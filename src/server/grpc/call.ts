@@ -62,6 +62,8 @@ const FLAG_WITHOUT_ENCODING = internal("grpc: compressed flag set with identity 
 
 /** The timeout of an admitted message starts again with each step of this size, so a slow link is no stall. */
 const PROGRESS_BYTES = 128 << 10;
+/** One read can hold thousands of requests of a stream. After this many, other input may come first. */
+const MESSAGES_PER_TURN = 64;
 
 export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
   readonly route: Route;
@@ -171,6 +173,7 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
       this.#holdBack(buffer, at, end, last);
       return;
     }
+    let messages = 0;
     while (end - at >= PREFIX_BYTES && !this.#finished) {
       const length = buffer.readUInt32BE(at + 1);
       if (length > this.#host.maxReceiveBytes) {
@@ -182,7 +185,8 @@ export class GrpcCall implements ServerCall, StreamOwner, Deadlined, Upload {
       const requests = this.#requests;
       const isBusy =
         requests !== undefined && (this.#stream.queuedBytes > UNREAD_BYTES_MAX || requests.busy === true);
-      if (isBusy || (buffer[at] !== 0 && this.#waitsForTurn())) {
+      const isCostly = buffer[at] !== 0 || this.#turn !== "none" || ++messages % MESSAGES_PER_TURN === 0;
+      if (isBusy || (isCostly && this.#waitsForTurn())) {
         this.#holdBack(buffer, at, end, last);
         return;
       }
