@@ -17,12 +17,3 @@ export function finish<T>(steps: Steps<T>): T {
   assert(result.done === true, "an unpaced calculation does not pause");
   return result.value;
 }
-
-/** Runs a computation that needs no pace, because it yields after each slice, and lets other work run in between. */
-export async function finishInTurns<T>(steps: Steps<T>, clock: { yield(): Promise<void> }): Promise<T> {
-  for (;;) {
-    const result = steps.next();
-    if (result.done === true) return result.value;
-    await clock.yield();
-  }
-}

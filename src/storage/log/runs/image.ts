@@ -2,7 +2,7 @@
 // small tables, the chunks of the key index, and an end record with the number of chunks. It is written in
 // small steps while the member serves requests, and read once, at start.
 import { concatBytes, copyBytes } from "../../../base/bytes.ts";
-import { finishInTurns } from "../../../base/pace.ts";
+import type { Steps } from "../../../base/pace.ts";
 import { TimeBudget } from "../../../base/time-budget.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
@@ -229,5 +229,14 @@ export async function* readImageChunks(
     }
   } finally {
     await file.close();
+  }
+}
+
+/** Runs a computation that needs no pace, because it yields after each slice, and lets other work run in between. */
+async function finishInTurns<T>(steps: Steps<T>, clock: Clock): Promise<T> {
+  for (;;) {
+    const result = steps.next();
+    if (result.done === true) return result.value;
+    await clock.yield();
   }
 }
