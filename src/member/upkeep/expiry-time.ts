@@ -27,12 +27,14 @@ export class ExpiryTime {
     this.#tickedAt = clock.now();
   }
 
-  /** Call every `tickMillis`. */
-  tick(): void {
+  /** Call every `tickMillis`. Input that has waited for long is a stall too, although the timers run. */
+  tick(inputWaitsSince: number): void {
     const now = this.#clock.now();
     if (++this.#ticks === this.#stalls[0]?.untilTick) this.#stalls.shift();
     const untilTick = this.#ticks + Math.ceil(GRACE_MILLIS / this.#tickMillis);
-    if (this.#isOverdue(now)) this.#stalls.push({ since: this.#tickedAt, untilTick });
+    const isInputLate = this.#clock.jumps !== true && now - inputWaitsSince > STALL_MILLIS;
+    if (this.#isOverdue(now) || isInputLate)
+      this.#stalls.push({ since: Math.min(this.#tickedAt, inputWaitsSince), untilTick });
     this.#tickedAt = now;
   }
 

@@ -40,6 +40,8 @@ const CHECKPOINT_BATCHES_PER_INTERVAL = 500;
 const NO_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] };
 
 export class LeaseKeeper implements Job {
+  /** The server that receives the renewals sets this. */
+  input: { readonly inputWaitsSince: number } = { inputWaitsSince: Number.POSITIVE_INFINITY };
   readonly #replica: Replica;
   readonly #time: ExpiryTime;
   #timer: Timer | undefined;
@@ -55,7 +57,7 @@ export class LeaseKeeper implements Job {
 
   /** Call once per heartbeat interval. */
   tick(): void {
-    this.#time.tick();
+    this.#time.tick(this.input.inputWaitsSince);
   }
 
   start(): void {

@@ -26,6 +26,7 @@ export class InputQueue {
   readonly #turn: TurnTime;
   /** In the order of arrival. */
   readonly #waiting: WaitingInput[] = [];
+  readonly #arrivals: number[] = [];
 
   /** If `memory` is given, input is also throttled while running requests use most of that budget. */
   constructor(clock: TurnClock, memory?: HeldMemory) {
@@ -41,7 +42,14 @@ export class InputQueue {
 
   add(input: WaitingInput): void {
     this.#waiting.push(input);
+    this.#arrivals.push(this.#clock.now());
+    this.#reportOldest();
     if (this.#waiting.length === 1) this.#schedule();
+  }
+
+  #reportOldest(): void {
+    if (this.#memory !== undefined)
+      this.#memory.inputWaitsSince = this.#arrivals[0] ?? Number.POSITIVE_INFINITY;
   }
 
   /** Incomplete requests are not counted, because they can only finish if more input is read. */
@@ -70,6 +78,8 @@ export class InputQueue {
     do this.#waiting[handled++]!.proceed();
     while (handled < this.#waiting.length && !this.#isShortOfMemory && this.#clock.now() < ends);
     this.#waiting.splice(0, handled);
+    this.#arrivals.splice(0, handled);
+    this.#reportOldest();
     if (this.#waiting.length > 0) this.#schedule();
   };
 }

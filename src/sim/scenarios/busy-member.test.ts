@@ -175,3 +175,15 @@ test("a renewal counts while it waits on its stream behind that of an expired le
   }
   assert.deepEqual([has(serving, 1n), has(serving, 2n)], [true, false]);
 });
+
+test("no lease expires while older input waits to be read", async () => {
+  const serving = await withLeases(1n);
+  const { leases, replica } = serving.machine.member;
+  const input = { inputWaitsSince: replica.clock.now() as number };
+  leases.input = input;
+  await serving.pass(10_000);
+  assert.ok(has(serving, 1n));
+  input.inputWaitsSince = Number.POSITIVE_INFINITY;
+  await serving.pass(2000);
+  assert.ok(!has(serving, 1n));
+});
