@@ -117,7 +117,7 @@ export class RaftEngine implements Engine {
   /** Committed entries that did not fit into their turn. Raft hands out no more while APPLY_BYTES_MAX are here. */
   readonly #unapplied: { entries: readonly Entry[]; readonly responses: readonly Message[] }[] = [];
   #receivedBytes = 0;
-  readonly #run = (): void => this.#work(true);
+  readonly #run = (): void => this.#work({ isDue: true });
 
   constructor(options: RaftEngineOptions, events: EngineEvents) {
     this.#options = options;
@@ -206,7 +206,8 @@ export class RaftEngine implements Engine {
   start(transport: Transport, snapshots: SnapshotHandler): void {
     this.#transport = transport;
     this.#snapshots = snapshots;
-    this.#work();
+    // No client is served yet, and the initial corruption check covers only what has been applied before it.
+    this.#work({ wholeBatches: true });
     if (this.#isSoleVoter) {
       this.#node.campaign();
       this.#work();
@@ -415,7 +416,7 @@ export class RaftEngine implements Engine {
    * Processes raft's Ready batches until the turn's time budget is used up. `isDue` is true for the call that #wake
    * scheduled, and clears the "scheduled" flag.
    */
-  #work(isDue = false): void {
+  #work({ isDue = false, wholeBatches = false } = {}): void {
     if (isDue) this.#scheduled = false;
     if (this.#stopped || this.#working) return;
     this.#working = true;
@@ -433,7 +434,7 @@ export class RaftEngine implements Engine {
       if (ready.softState !== undefined) this.#roleChanged();
       for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
       this.#dispatch(ready.messages, ready.mustSync);
-      this.#applyUntil(turnEnds);
+      this.#applyUntil(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
       this.#log.flush(unserved);
     }
     this.#applyUntil(turnEnds);
