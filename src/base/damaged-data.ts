@@ -4,8 +4,7 @@ export class DamagedDataError extends Error {
   override readonly name: string = "DamagedDataError";
 }
 
-/** Returns the caught error if it is a DamagedDataError, and rethrows any other error. */
-export function damageIn(error: unknown): DamagedDataError {
-  if (error instanceof DamagedDataError) return error;
-  throw error;
+/** Rethrows a caught error unless it is a DamagedDataError. */
+export function rethrowUnlessDamage(error: unknown): void {
+  if (!(error instanceof DamagedDataError)) throw error;
 }

@@ -374,6 +374,12 @@ const TRACING = section("Distributed tracing", [
 
 const FEATURES = section("Features", [
   [
+    "scrub-interval",
+    "duration",
+    "24h0m0s",
+    "How often the member reads all its data to find and repair damage. 0 disables it. Cairn only.",
+  ],
+  [
     "corrupt-check-time",
     "duration",
     "0s",

@@ -48,6 +48,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
       corrupt: isCorruptCheckGiven ? 0 : CORRUPT_CHECK_MILLIS_IMPLIED,
       compactHash: gates.isSet("CompactHashCheck") ? 0 : hashCheckMillis,
     },
+    scrubMillis: values.millis("scrub-interval"),
     autoCompaction: retention.ok ? retention.value : undefined,
     compactionBatchLimit: batchLimit > 0 ? batchLimit : COMPACTION_BATCH_DEFAULT,
     compactionSleepMillis: values.millis("compaction-sleep-interval"),

@@ -70,7 +70,10 @@ export class ApplyLoop {
       if (this.#halted) return entries.length;
       if (entry.type !== EntryType.Normal) this.#applyMemberChange(entry);
       else if (entry.data[0] === V2_TAG) this.#applyEntry(convertV2Entry(entry), now);
-      else if (entry.data.length > 0) this.#applyEntry(entry, now);
+      else if (entry.data.length > 0 && !this.#applyEntry(entry, now)) {
+        count--;
+        break;
+      }
       if (this.#replyBytes > REPLY_BYTES_MAX) {
         this.#flushEvents(clock.now());
         this.#sendReplies(clock.now());
@@ -92,28 +95,29 @@ export class ApplyLoop {
     if (events > 0) timings.watched(events, clock.now() - started);
   }
 
-  #applyEntry(entry: Entry, now: Millis): void {
+  /** Returns false, and changes nothing, if the entry compares a value that is being repaired. */
+  #applyEntry(entry: Entry, now: Millis): boolean {
     if (!isPut(entry)) this.#timer.separate();
     const replica = this.#replica;
     const { file, offset } = replica.log.writer.placeOf(entry.index);
     const atHand: EntryAtHand = { term: entry.term, index: entry.index, data: entry.data, file, offset, now };
     const result = this.#tryEntry(entry, atHand);
-    if (result === undefined) return;
+    if (result === undefined || result === "later") return result === undefined;
     const { changed, budget } = replica.applyContext;
     if (changed.length > 0) replica.hub.notify(changed);
-    if (budget.damage !== undefined) replica.foundCorruption(budget.damage);
     this.#count(result);
     const { error } = result;
     const success = error === undefined || error === errors.compacted;
     this.#timer.applied(entry, result, success);
     if (!success) replica.slowLog.refused(entry, error, replica.clock.now() - now);
     const pending = this.#replica.proposals.take(result.id);
-    if (pending === undefined) return;
+    if (pending === undefined) return true;
     this.#replyBytes += budget.bytes;
     this.#replies.push({
       pending,
       result: budget.refused === undefined ? result : oversizedReply(result, budget.refused),
     });
+    return true;
   }
 
   #tryMemberChange(entry: Entry): AppliedChange | undefined {
@@ -129,11 +133,14 @@ export class ApplyLoop {
   }
 
   /** Returns undefined if the entry cannot be applied: either it is skipped, or the process is exiting. */
-  #tryEntry(entry: Entry, atHand: EntryAtHand): Applied | undefined {
+  #tryEntry(entry: Entry, atHand: EntryAtHand): Applied | "later" | undefined {
     try {
       return this.#applier.apply(atHand);
     } catch (error) {
       if (!(error instanceof InapplicableError) && !(error instanceof CorruptionError)) throw error;
+      const { engine, damageWaits } = this.#replica;
+      if (error instanceof CorruptionError && !engine.hasJournal && damageWaits.outlookOf(error) !== "lost")
+        return "later";
       this.#halted = !mayBeSkipped(this.#replica, this.#parts.skippedEntries, entry, error);
       return undefined;
     }

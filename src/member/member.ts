@@ -1,5 +1,6 @@
 // One member: creates the jobs and services around a replica, starts and stops them, and forwards the engine's events
 // to them. This class has no data logic. Services and jobs receive the components that they need, never the member.
+
 import { assert, must } from "../base/assert.ts";
 import type { MemberId } from "../base/brand.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
@@ -28,6 +29,9 @@ import { LeaderWatch } from "./network/leader-watch.ts";
 import type { Network } from "./network/network.ts";
 import { Peers } from "./network/peers.ts";
 import { stalledMillis } from "./problems.ts";
+import type { RepairHistory } from "./repair/history.ts";
+import { Repairer } from "./repair/repairer.ts";
+import { Scrubber } from "./repair/scrubber.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import type { SkippedEntry } from "./skipped-entries.ts";
 import { AlarmRaiser } from "./upkeep/alarm-raiser.ts";
@@ -40,9 +44,10 @@ import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper } from "./upkeep/lease-keeper.ts";
 import { WatchPacer } from "./watch-pacer.ts";
 
-export type MemberParts = Omit<ReplicaParts, "onCorruption"> & {
-  /** By default, raises the CORRUPT alarm. */
-  readonly onCorruption?: (error: Error) => void;
+export type MemberParts = ReplicaParts & {
+  /** Replaces all data of this member, when it cannot be repaired value by value. */
+  readonly takeCopy: (why: string) => void;
+  readonly repairHistory: RepairHistory;
   readonly digest: Digest;
   readonly random: (bound: number) => number;
   readonly lineage: { readonly file: LineageFile; readonly known: Lineage } | undefined;
@@ -74,6 +79,8 @@ export class Member implements EngineEvents {
   readonly alarms: AlarmRaiser;
   readonly compaction: Compaction;
   readonly housekeeping: Housekeeping;
+  readonly repairer: Repairer;
+  readonly scrubber: Scrubber;
   readonly leases: LeaseKeeper;
   readonly leaderWatch: LeaderWatch;
   readonly corruptionCheck: CorruptionCheck;
@@ -104,7 +111,6 @@ export class Member implements EngineEvents {
   constructor(parts: MemberParts) {
     const replica = new Replica({
       ...parts,
-      onCorruption: parts.onCorruption ?? (() => this.alarms.raise(AlarmType.Corrupt)),
       onFatal: (error) => {
         if (!this.#departure.ignores(error)) parts.onFatal(error);
       },
@@ -129,12 +135,24 @@ export class Member implements EngineEvents {
       raiseCorrupt: (id) => this.alarms.raiseCorrupt(id),
     });
     this.housekeeping = new Housekeeping(replica);
+    this.repairer = new Repairer(replica, {
+      digest: parts.digest,
+      source: this.housekeeping.source,
+      history: parts.repairHistory,
+      takeCopy: parts.takeCopy,
+      onFound: () => this.scrubber.damageFound(),
+    });
+    this.scrubber = new Scrubber(replica, options.scrubMillis, (error) =>
+      this.repairer.checkpointDamaged(error),
+    );
     this.watchPacer = new WatchPacer(replica, options.watchProgressMillis, parts.random);
     const { autoCompaction } = options;
     this.#jobs = [
       this.#versions,
       this.#newSweep(),
       this.housekeeping,
+      this.repairer,
+      this.scrubber,
       this.leases,
       this.corruptionCheck,
       ...(autoCompaction === undefined ? [] : [new AutoCompactor(replica, autoCompaction)]),
@@ -220,7 +238,7 @@ export class Member implements EngineEvents {
     const { appliedWaits, hub } = this.replica;
     const count = this.#applyLoop.run(entries, until);
     this.batchReplied.emit();
-    appliedWaits.reached(entries[count - 1]!.index);
+    if (count > 0) appliedWaits.reached(entries[count - 1]!.index);
     if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
     return count;
   }

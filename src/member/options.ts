@@ -58,6 +58,8 @@ export type MemberOptions = {
    * disables the defaults.
    */
   readonly impliedCheckMillis?: { readonly corrupt: number; readonly compactHash: number } | undefined;
+  /** How often the member reads all its files to find damage; 0 means never. */
+  readonly scrubMillis: number;
   readonly autoCompaction: AutoCompaction | undefined;
   /** Rows that a compaction deletes between two pauses. */
   readonly compactionBatchLimit: number;

@@ -1,15 +1,17 @@
 // Goal: long calculations together use a bounded part of each turn, short calculations do not wait for long ones, and
 // only a few calculations collect rows at a time. Method: calculations that only count, on a simulated clock.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
 import { SimClock } from "../sim/clock.ts";
 import { type PacedOptions, PacedWork } from "./paced-work.ts";
+import { DamageWaits } from "./repair/damage-waits.ts";
 
 class Work {
   readonly clock = new SimClock();
-  readonly paced = new PacedWork(this.clock, () => {});
+  readonly paced = new PacedWork(this.clock, new DamageWaits(this.clock, () => []));
   readonly ended: string[] = [];
   readonly begun = new Set<string>();
   stepsMade = 0;
@@ -22,7 +24,7 @@ class Work {
       done: () => void this.ended.push(name),
       failed: ({ message }: { message: string }) => void this.ended.push(`${name}: ${message}`),
     };
-    this.paced.run(this.#count(name, steps), waiter, options);
+    this.paced.run(() => this.#count(name, steps), waiter, options);
     return caller;
   }
 
@@ -93,7 +95,7 @@ test("a waiting calculation is dropped soon after its caller has left", () => {
     }
   }
   work.paced.run(
-    pinning(),
+    () => pinning(),
     { abandoned: () => hasLeft, done: () => assert.fail(), failed: () => assert.fail() },
     { size: 1e9 },
   );

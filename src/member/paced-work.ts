@@ -6,7 +6,7 @@ import type { Pace, Steps } from "../base/pace.ts";
 import { RoundRobin } from "../base/round-robin.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
-import { CorruptionError } from "../storage/log/errors.ts";
+import type { DamageWaits } from "./repair/damage-waits.ts";
 
 /**
  * Step budgets: the first is for a new calculation to use immediately, the second is shared in each turn by all young
@@ -39,6 +39,8 @@ export interface PacedWaiter<T> {
 }
 
 type Job = Work & {
+  readonly start: () => Steps<unknown>;
+  readonly options: PacedOptions;
   readonly steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
   slices: number;
@@ -49,7 +51,7 @@ export class PacedWork {
   /** The step budget for the calculations that are passed to `run`. */
   readonly pace: Pace = { left: 0 };
   readonly #clock: Clock;
-  readonly #foundCorruption: (error: Error) => void;
+  readonly #damageWaits: Pick<DamageWaits, "retryLater">;
   readonly #young = new RoundRobin<Job>();
   readonly #old = new RoundRobin<Job>();
   readonly #lanes = new Lanes<Job>(LANE_BUDGET);
@@ -57,13 +59,24 @@ export class PacedWork {
   readonly #waiting = new Set<Job>();
   #scheduled = false;
 
-  constructor(clock: Clock, foundCorruption: (error: Error) => void) {
+  constructor(clock: Clock, damageWaits: Pick<DamageWaits, "retryLater">) {
     this.#clock = clock;
-    this.#foundCorruption = foundCorruption;
+    this.#damageWaits = damageWaits;
   }
 
-  run<T>(steps: Steps<T>, waiter: PacedWaiter<T>, { call, size = 0 }: PacedOptions = {}): void {
-    const job: Job = { steps, waiter, size, owner: call?.peer, slices: 0, busyMillis: 0 };
+  /** If the calculation meets damaged data, `start` is called again after the repair. */
+  run<T>(start: () => Steps<T>, waiter: PacedWaiter<T>, options: PacedOptions = {}): void {
+    const { call, size = 0 } = options;
+    const job: Job = {
+      start,
+      options,
+      steps: start(),
+      waiter,
+      size,
+      owner: call?.peer,
+      slices: 0,
+      busyMillis: 0,
+    };
     this.pace.left = FIRST_STEPS;
     if (this.#advance(job)) return;
     if (size < LANE_SIZE_MIN || this.#lanes.enter(job)) this.#enqueue(job);
@@ -140,9 +153,8 @@ export class PacedWork {
     try {
       result = steps.next();
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      this.#foundCorruption(error);
-      waiter.failed(errors.corrupt);
+      const refusal = this.#damageWaits.retryLater(error, () => this.run(job.start, waiter, job.options));
+      if (refusal !== undefined) waiter.failed(refusal);
       return true;
     }
     job.busyMillis += this.#clock.now() - started;

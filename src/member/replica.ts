@@ -15,7 +15,6 @@ import type { Caller } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
-import { CorruptionError } from "../storage/log/errors.ts";
 import type { Log } from "../storage/log/log.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
 import type { Engine } from "./consensus/engine.ts";
@@ -27,6 +26,7 @@ import { Timings } from "./observe/timings.ts";
 import { type MemberOptions, requestTimeoutMillis } from "./options.ts";
 import { PacedWork } from "./paced-work.ts";
 import { Proposals, type Waiter } from "./proposals.ts";
+import { DamageWaits } from "./repair/damage-waits.ts";
 import { encodeRequest, type RequestField, requestName } from "./request.ts";
 
 export type ReplicaParts = {
@@ -44,8 +44,6 @@ export type ReplicaParts = {
   readonly firstRequestId: bigint;
   /** Exits the process, because continuing could break a guarantee. */
   readonly onFatal: (error: Error) => void;
-  /** Called when data read from disk differs from what was written. */
-  readonly onCorruption: (error: Error) => void;
 };
 
 /**
@@ -79,6 +77,7 @@ export class Replica {
   readonly slowLog: SlowLog;
   /** Runs long reads in slices. */
   readonly pacedWork: PacedWork;
+  readonly damageWaits: DamageWaits;
   readonly proposals = new Proposals();
   readonly appliedWaits = new AppliedWaits();
   /** Emitted after a snapshot has replaced the state. */
@@ -90,7 +89,6 @@ export class Replica {
   settled = true;
   #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
-  readonly #onCorruption: (error: Error) => void;
   /** True while the device of this member's log is full. */
   deviceFull = false;
   #engine: Engine | undefined;
@@ -109,11 +107,11 @@ export class Replica {
     this.applyContext = parts.applyContext;
     this.applyContext.budget.onTooLarge = () => this.counters.onLimit("answer-size");
     this.#onFatal = parts.onFatal;
-    this.#onCorruption = parts.onCorruption;
     this.timings = new Timings(parts.metrics);
     this.rangeTimer = new RangeTimer(parts.clock, this.timings);
     this.slowLog = new SlowLog(parts.options.warningApplyMillis, parts.logger, this.counters);
-    this.pacedWork = new PacedWork(parts.clock, (error) => this.foundCorruption(error));
+    this.damageWaits = new DamageWaits(parts.clock, () => parts.log.repair.files);
+    this.pacedWork = new PacedWork(parts.clock, this.damageWaits);
     this.#lastRequestId = parts.firstRequestId;
   }
 
@@ -127,6 +125,7 @@ export class Replica {
   stop(): void {
     this.#stopped = true;
     this.appliedWaits.failAll(errors.stopped);
+    this.damageWaits.stop();
     this.pacedWork.stop();
     this.#engine?.stop();
     this.proposals.failAll(errors.stopped);
@@ -198,21 +197,17 @@ export class Replica {
     proposals.add({ id, waiter, type: requestName(field), bytes: data.length, started, deadline });
   }
 
-  /** Calls `ready` when a read of the local state is linearizable. */
+  /** Calls `ready` when a read of the local state is linearizable, and again after a repair if it meets damaged data. */
   read(waiter: ReadWaiter): void {
-    this.engine.barrier(
-      () => {
-        try {
-          waiter.ready();
-        } catch (error) {
-          // The read continues here, outside the handler that would catch this for an immediate read.
-          if (!(error instanceof CorruptionError)) throw error;
-          this.foundCorruption(error);
-          waiter.failed(errors.corrupt);
-        }
-      },
-      (error) => waiter.failed(error),
-    );
+    const ready = (): void => {
+      try {
+        waiter.ready();
+      } catch (error) {
+        const refusal = this.damageWaits.retryLater(error, ready);
+        if (refusal !== undefined) waiter.failed(refusal);
+      }
+    };
+    this.engine.barrier(ready, (error) => waiter.failed(error));
   }
 
   /**
@@ -223,12 +218,6 @@ export class Replica {
     const index = engine.committedIndex;
     if (engine.appliedIndex >= index) waiter.ready();
     else this.appliedWaits.add(index, this.clock.now() + APPLY_TIMEOUT_MILLIS, waiter);
-  }
-
-  /** Call this when data read from disk fails its checksum. Such data must not be served. */
-  foundCorruption(error: Error): void {
-    this.logger.error("found corrupt data", { error: error.message });
-    this.#onCorruption(error);
   }
 
   fatal(error: unknown): void {

@@ -12,7 +12,7 @@ import { mayDelete } from "../core/apply/permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
 import { isReadOnlyTxn, isSerializableTxn, readTxn } from "../core/apply/txn.ts";
-import { mayCostMuch } from "../core/apply/txn-cost.ts";
+import { mayCostMuch, readCompared } from "../core/apply/txn-cost.ts";
 import type { Store } from "../core/mvcc/store.ts";
 import type { ReadWaiter } from "../member/applied-waits.ts";
 import type { Callers } from "../member/callers.ts";
@@ -136,7 +136,8 @@ export class KvService {
       this.#refuse(call, refused);
       return;
     }
-    const waiter = new PutWaiter(call, this.#headers, this.#scratch);
+    const replier = new PutWaiter(call, this.#headers, this.#scratch);
+    const waiter = request.prevKv ? new LaterRowsWaiter(this.#replica, call, replier) : replier;
     const steps = request.prevKv ? valueSteps(this.#replica.store, request.key) : 0;
     this.#writes.propose({ call, field: RequestField.Put, message, waiter }, steps);
   }
@@ -179,6 +180,7 @@ export class KvService {
     else if (isReadOnlyTxn(request)) this.#readTxn(call, message, request);
     else if (mayCostMuch(request)) this.#txnInSteps(call, copyBytes(message), false);
     else {
+      readCompared(this.#replica.applyContext, request);
       const noSpace = this.#quota(costOfTxn(request), request);
       if (noSpace === undefined) this.#proposeTxn(call, message, plainSteps(request));
       else this.#refuse(call, noSpace);
@@ -216,7 +218,7 @@ export class KvService {
       },
       failed,
     };
-    pacedWork.run(admitTxn(this.#parts, call, message), waiter, { call, size: message.length });
+    pacedWork.run(() => admitTxn(this.#parts, call, message), waiter, { call, size: message.length });
   }
 
   /** The response to a physical compaction waits until the old revisions are deleted. */
@@ -245,6 +247,7 @@ export class KvService {
     const replica = this.#replica;
     const started = replica.clock.now();
     const respond = (request: TxnRequest, isKept: boolean): void => {
+      if (call.done) return;
       const forbidden = this.#callers.mayReadTxn(call, request);
       if (forbidden !== undefined) {
         this.#observeTxn(request, replica.clock.now() - started, forbidden);
@@ -270,8 +273,6 @@ export class KvService {
   #serveTxn(call: ServerCall, request: TxnRequest, started: number): void {
     const { applyContext, clock } = this.#replica;
     const response = readTxn(applyContext, request);
-    const { damage } = applyContext.budget;
-    if (damage !== undefined) this.#replica.foundCorruption(damage);
     this.#observeTxn(request, clock.now() - started, isEtcdError(response) ? response : undefined);
     if (isEtcdError(response)) {
       call.fail(response);
@@ -403,6 +404,7 @@ class RangeWaiter implements ReadWaiter {
   }
 
   ready(): void {
+    if (this.#call.done) return;
     const { key, rangeEnd } = this.#request;
     const forbidden = this.#ranges.callers.mayRead(this.#call, key, rangeEnd);
     if (forbidden === undefined) serveWaitedRange(this.#ranges, this.#call, this.#request, this.#started);

@@ -148,7 +148,7 @@ export class LeaseService {
       },
       failed: (error) => call.fail(error),
     };
-    this.#replica.pacedWork.run(this.#list(call), waiter, {
+    this.#replica.pacedWork.run(() => this.#list(call), waiter, {
       call,
       size: LEASE_STEPS * this.#replica.lessor.size,
     });

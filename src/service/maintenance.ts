@@ -110,7 +110,7 @@ export class MaintenanceService {
       pacedWork.pace.left = 0;
     }
     pacedWork.run(
-      steps(),
+      steps,
       { abandoned: () => call.done, done: () => {}, failed: (error) => call.fail(error) },
       { call },
     );

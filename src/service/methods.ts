@@ -15,6 +15,7 @@ import type { Passwords } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
 import { LOAD_PATH } from "../wire/load.ts";
 import { identifying } from "./admission/caller-gate.ts";
+import { awaitingRepair } from "./admission/damage-gate.ts";
 import { FairQueue } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
 import { LoadCounter } from "./admission/load.ts";
@@ -24,7 +25,6 @@ import { AuthService } from "./auth.ts";
 import { ClusterService } from "./cluster.ts";
 import { electionMethods } from "./concurrency/election.ts";
 import { lockMethods } from "./concurrency/lock.ts";
-import { reportingCorruption } from "./corruption.ts";
 import { Headers } from "./headers.ts";
 import type { HealthService } from "./health.ts";
 import { KvService } from "./kv.ts";
@@ -72,7 +72,10 @@ export function methodTable(
   const reasons = new TimeoutReasons(replica);
   const guarded = [
     ...methods.map(([path, method]) =>
-      identifying(parts.callers, reasons.guard(reportingCorruption(replica, gate.guard(path, method)))),
+      identifying(
+        parts.callers,
+        reasons.guard(awaitingRepair(replica.damageWaits, gate.guard(path, method))),
+      ),
     ),
     ...health.methods().map(([path, method]) => gate.guard(path, method)),
     identifying(parts.callers, [LOAD_PATH, load.method(parts.callers)]),

@@ -4,14 +4,13 @@
 import { millis } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { CopyArea } from "../base/copy-area.ts";
-import { Code, errors, etcdError } from "../base/errors.ts";
+import { Code, etcdError } from "../base/errors.ts";
 import { goDuration } from "../base/go/duration.ts";
 import { humanBytes } from "../base/go/human-bytes.ts";
 import type { Replica } from "../member/replica.ts";
 import { type Backup, openBackup } from "../member/snapshot/backup.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
-import { CorruptionError } from "../storage/log/errors.ts";
 import { ValueWindow, WINDOW_BYTES } from "../storage/log/read/value-window.ts";
 import { encodeSnapshotResponse } from "../wire/generated/etcdserverpb.ts";
 import { writeUint64Number, writeVarint32 } from "../wire/writer.ts";
@@ -71,6 +70,8 @@ class SnapshotStream {
   #waiting = false;
   #ended = false;
   #sent = 0;
+  /** After a repair the file is generated again, and this many of its bytes have already been sent. */
+  #repeated = 0;
 
   constructor({ replica, digest }: BackupParts, call: ServerCall, backup: Backup, memory: Uint8Array) {
     this.#replica = replica;
@@ -102,13 +103,20 @@ class SnapshotStream {
       else if (this.#backup.writer.nextChunkBytes() === 0) this.#finish();
       else this.#chunk();
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      this.#replica.foundCorruption(error);
-      this.#call.fail(errors.corrupt);
-      this.#end();
-      return;
+      this.#awaitRepair(error);
     }
     this.#continue();
+  }
+
+  #awaitRepair(error: unknown): void {
+    const refusal = this.#replica.damageWaits.retryLater(error, this.#next);
+    this.#waiting = true;
+    this.#backup.rewind();
+    this.#planned = false;
+    this.#repeated = this.#sent;
+    if (refusal === undefined) return;
+    this.#call.fail(refusal);
+    this.#end();
   }
 
   #continue(): void {
@@ -124,7 +132,7 @@ class SnapshotStream {
       this.#planned = this.#backup.writer.plan(ROWS_PER_STEP);
       if (clock.now() - began >= TURN_MILLIS) break;
     }
-    if (!this.#planned) return;
+    if (!this.#planned || this.#sent > 0) return;
     this.#replica.logger.info("sending database snapshot to client", this.#fields());
   }
 
@@ -137,9 +145,12 @@ class SnapshotStream {
       return;
     }
     const length = this.#fill(chunk);
-    this.#digest.update(chunk.subarray(0, length));
+    const from = Math.min(length, this.#repeated);
+    this.#repeated -= from;
+    if (from === length) return;
+    this.#digest.update(chunk.subarray(from, length));
     let given = 0;
-    for (let at = 0; at < length; at += MESSAGE_BYTES) {
+    for (let at = from; at < length; at += MESSAGE_BYTES) {
       const blob = chunk.subarray(at, Math.min(at + MESSAGE_BYTES, length));
       this.#sent += blob.length;
       const head = this.#head(writer.fileBytes - this.#sent, blob.length);

@@ -78,6 +78,7 @@ class WatchStream implements RequestStream, WatchSink {
   readonly #doubtful: Entry[] = [];
   readonly #head = new Uint8Array(64);
   #nextId = 0n;
+  #awaitsRepair = false;
   #progressTimer: Timer | undefined;
 
   constructor({ replica, callers, watchPacer }: WatchParts, headers: Headers, call: ServerCall) {
@@ -92,7 +93,7 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   get full(): boolean {
-    return this.#call.bufferedBytes > BUFFERED_BYTES_MAX;
+    return this.#awaitsRepair || this.#call.bufferedBytes > BUFFERED_BYTES_MAX;
   }
 
   message(bytes: Uint8Array): void {
@@ -156,16 +157,26 @@ class WatchStream implements RequestStream, WatchSink {
     });
   }
 
-  unreadable(watcher: Watcher, error: Error): void {
-    this.#replica.foundCorruption(error);
-    if (this.#call.done) return;
-    this.#send({
-      header: this.#headers.at(0),
-      watchId: watcher.id,
-      canceled: true,
-      cancelReason: errors.corrupt.message,
-    });
+  unreadable(watcher: Watcher, error: Error): boolean {
+    if (this.#call.done) return false;
+    const refusal = this.#replica.damageWaits.retryLater(error, this.#resume);
+    if (refusal === undefined) this.#awaitsRepair = true;
+    // If the other members have compacted the event, this one is about to.
+    else if (refusal === errors.timeout) this.compacted(watcher, this.#replica.store.currentRevision);
+    else
+      this.#send({
+        header: this.#headers.at(0),
+        watchId: watcher.id,
+        canceled: true,
+        cancelReason: refusal.message,
+      });
+    return refusal === undefined;
   }
+
+  readonly #resume = (): void => {
+    this.#awaitsRepair = false;
+    this.#pacer.wake();
+  };
 
   #create(request: WatchCreateRequest): void {
     if (request.startRevision < 0) {
@@ -305,7 +316,7 @@ class WatchStream implements RequestStream, WatchSink {
       }
     }
     pacedWork.run(
-      visitAll(pacedWork.pace),
+      () => visitAll(pacedWork.pace),
       { abandoned: () => false, done: (_, busyMillis) => done(busyMillis), failed: () => {} },
       { call: this.#call },
     );

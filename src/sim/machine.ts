@@ -61,6 +61,7 @@ export const SIM_MEMBER_OPTIONS: MemberOptions = {
   downgradeCheckMillis: 5000,
   corruptCheckMillis: 0,
   compactHashCheckMillis: 0,
+  scrubMillis: 0,
   autoCompaction: undefined,
   compactionBatchLimit: 1000,
   compactionSleepMillis: 0,

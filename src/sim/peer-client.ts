@@ -38,6 +38,9 @@ export function simPeerClient(ask: Ask, reportsCopies: boolean): PeerClient {
       ask(urls, timeout, ({ service }) => service.leaseTimeToLive(id, withKeys)),
     hashKv: (urls, revision, timeout) => ask(urls, timeout, ({ service }) => service.hashKv(revision)),
     downgradeEnabled: (urls, timeout) => ask(urls, timeout, ({ service }) => service.downgradeEnabled()),
+    copies: (urls, request, timeout) => ask(urls, timeout, ({ service }) => service.copies(request)),
+    // Simulated members have no gateway.
+    value: () => Promise.reject(NO_RESPONSE),
   };
 }
 

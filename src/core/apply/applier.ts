@@ -29,7 +29,7 @@ import { type AuthResponse, applyAuth } from "./auth.ts";
 import type { ApplyContext, EntryAtHand } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
-import { withLater } from "./later-range.ts";
+import { type Reads, withLater } from "./later-range.ts";
 import { mayDelete, mayPut, mayRunTxn, mayUseLease } from "./permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
 import { applyTxn } from "./txn.ts";
@@ -56,6 +56,9 @@ export type Applied = {
 };
 
 type Outcome = Response | EtcdError;
+
+/** Shared by all puts without `prev_kv`, which read nothing. */
+const NO_READS: Reads = { later: [], keysRead: 0 };
 
 export class Applier {
   readonly context: ApplyContext;
@@ -163,10 +166,11 @@ export class Applier {
     if (failed !== undefined) return failed;
     const counted = context.counts.total;
     const txn = context.store.write();
-    const response = put(context, txn, request);
+    const reads = request.prevKv ? { later: [], keysRead: 0 } : NO_READS;
+    const response = put(context, txn, request, reads);
     txn.end();
     context.counts.ended(counted);
-    return response;
+    return withLater(context, response, reads);
   }
 
   #deleteRange(request: DeleteRangeRequest): Outcome {

@@ -3,6 +3,7 @@
 import type { LeaseId, Revision } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { IdMap } from "../../base/client-maps.ts";
+import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { isSingleKey, keyFromBytes, keyToBytes, type RangeEnd } from "../../base/key.ts";
 import {
@@ -41,20 +42,21 @@ export function checkPut(context: ApplyContext, request: PutRequest, at: Revisio
 }
 
 /** Applies a checked put. The response header contains only the revision. */
-export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest): PutResponse {
+export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest, reads: Reads): PutResponse {
   const { store, lessor, entry, counts } = context;
   counts.puts++;
   counts.putBytes += request.key.length + request.value.length;
   // etcd reads the previous value in these cases, and counts that as a range.
   if (request.prevKv || request.ignoreValue || request.ignoreLease) counts.ranges++;
   const previous = store.find(request.key, txn.readRevision);
-  let prevKv: KeyValue | undefined;
+  const response: PutResponse = { header: headerOf(txn.mainRevision), prevKv: undefined };
   let file = request.value.length === 0 ? NO_FILE : entry.file;
   let offset = request.value.length === 0 ? 0 : offsetInFile(entry, request.value);
   let length = request.value.length;
   let lease = request.lease;
   if (previous !== NO_SLOT) {
-    if (request.prevKv) prevKv = previousOf(context, previous);
+    if (request.prevKv && !readPrevious(context, previous, response))
+      reads.later.push(laterPrevious(txn, request, response));
     if (request.ignoreValue) {
       file = store.fileOf(previous);
       offset = store.offsetOf(previous);
@@ -68,7 +70,7 @@ export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest): 
   // The lease still exists: it was checked before, and no earlier op of a txn can revoke it.
   if (lease !== 0n) lessor.attach(lease as never, keyFromBytes(request.key));
   pushSlot(context.changed, txn.put(request.key, lease as never, file, offset, length));
-  return { header: headerOf(txn.mainRevision), prevKv };
+  return response;
 }
 
 /** Applies a delete. The response header contains the revision after the delete. */
@@ -143,11 +145,31 @@ export function deleteLeased(context: ApplyContext, txn: WriteTxn, lease: LeaseI
   for (const key of [...keys].sort()) txn.delete(keyToBytes(key), EMPTY, changed);
 }
 
-function previousOf(context: ApplyContext, slot: Slot): KeyValue | undefined {
+/** Returns false if the value is damaged. */
+function readPrevious(context: ApplyContext, slot: Slot, response: PutResponse): boolean {
   const { scratch } = context;
   scratch.length = 0;
   pushSlot(scratch, slot);
-  return keyValuesOf(context, scratch, KeyValueForm.Full)[0];
+  const rows = soundRows(context, scratch);
+  response.prevKv = rows?.[0];
+  return rows !== undefined;
+}
+
+function laterPrevious(txn: WriteTxn, { key }: PutRequest, response: PutResponse): LaterRange {
+  const fill: LaterRange["fill"] = ({ kvs }) => {
+    response.prevKv = kvs[0];
+  };
+  return laterRange({ ...createRangeRequest(), key }, fill, txn.readRevision, txn.changes || undefined);
+}
+
+/** Returns undefined if a value is damaged. */
+function soundRows(context: ApplyContext, rows: SlotList): KeyValue[] | undefined {
+  try {
+    return keyValuesOf(context, rows, KeyValueForm.Full);
+  } catch (error) {
+    rethrowUnlessDamage(error);
+    return undefined;
+  }
 }
 
 /** A long list is returned empty, and is filled when its deferred range has been read. */
@@ -159,17 +181,19 @@ function deletedRows(
 ): KeyValue[] {
   const { store, scratch } = context;
   const range = { ...createRangeRequest(), key: request.key, rangeEnd: request.rangeEnd };
-  if (mustDefer(reads, keysLookedAt(store, range, true))) {
-    const rows: KeyValue[] = [];
-    const fill: LaterRange["fill"] = ({ kvs }) => {
-      for (const row of kvs) rows.push(row);
-    };
-    reads.later.push(laterRange(range, fill, txn.readRevision, txn.changes || undefined));
-    return rows;
+  if (!mustDefer(reads, keysLookedAt(store, range, true))) {
+    scratch.length = 0;
+    store.range(request.key, request.rangeEnd, txn.readRevision, Number.MAX_SAFE_INTEGER, scratch);
+    const found = soundRows(context, scratch);
+    if (found !== undefined) return found;
   }
-  scratch.length = 0;
-  store.range(request.key, request.rangeEnd, txn.readRevision, Number.MAX_SAFE_INTEGER, scratch);
-  return keyValuesOf(context, scratch, KeyValueForm.Full);
+  const rows: KeyValue[] = [];
+  const fill: LaterRange["fill"] = ({ kvs }) => {
+    rows.length = 0;
+    for (const row of kvs) rows.push(row);
+  };
+  reads.later.push(laterRange(range, fill, txn.readRevision, txn.changes || undefined));
+  return rows;
 }
 
 /** Returns an error if the delete's response would be too large in the current state. Such a delete is not proposed. */

@@ -1,5 +1,6 @@
 // Deferred ranges and `prev_kv` lists, whose rows are read after their write has been applied. Only the member with the
 // waiting client reads the rows. If it read them during apply, a long read would make it fall behind the others.
+// A read that meets damaged data is deferred too, so that the write does not wait for the repair.
 import type { Revision } from "../../base/brand.ts";
 import { copyBytes } from "../../base/bytes.ts";
 import { isSingleKey } from "../../base/key.ts";
@@ -79,7 +80,7 @@ export function withLater<T extends object>(
     pins.push(store.pin(at));
     if (changes !== undefined) pins.push(store.pin((at - 1) as Revision));
   }
-  return { ...response, later: { ranges: later, bytes: budget.bytes } };
+  return Object.assign(response, { later: { ranges: later, bytes: budget.bytes } });
 }
 
 export function releaseLater({ ranges }: LaterRanges): void {

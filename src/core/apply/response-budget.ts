@@ -1,7 +1,6 @@
 // Limits the size of responses before they are built, using the row sizes in the index. A rejection affects only the
 // caller: the entry is applied in the same way on every member.
-import type { DamagedDataError } from "../../base/damaged-data.ts";
-import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
+import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 
 /**
  * The limit for one response, and for all unread responses combined. It allows 128 values of the default maximum size.
@@ -25,14 +24,12 @@ export class ResponseBudget {
   #refused: EtcdError | undefined;
   /** Called for each reply that is rejected because of its size. */
   onTooLarge: () => void = () => {};
-  #damage: DamagedDataError | undefined;
 
   /** Starts a new response. `wanted` is true if a client of this member is waiting for it. */
   begin(wanted: boolean): void {
     this.#wanted = wanted;
     this.#bytes = 0;
     this.#refused = undefined;
-    this.#damage = undefined;
   }
 
   /** Whether rows should be read for this reply. */
@@ -42,17 +39,6 @@ export class ResponseBudget {
 
   get bytes(): number {
     return this.#bytes;
-  }
-
-  /** Set if data for this response is damaged on this member's disk. */
-  get damage(): DamagedDataError | undefined {
-    return this.#damage;
-  }
-
-  /** Rejects the response because its data is unreadable on this member. The entry itself is still applied. */
-  rejectDamaged(error: DamagedDataError): void {
-    this.#damage = error;
-    this.#refused = errors.corrupt;
   }
 
   /** The error with which the response was rejected, if any. */

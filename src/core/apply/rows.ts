@@ -1,7 +1,6 @@
 // Builds the KeyValue messages of a reply. All bytes of a list are copied into one allocation, after the size
 // limit has been checked.
 import { allocate, EMPTY } from "../../base/bytes.ts";
-import { damageIn } from "../../base/damaged-data.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import type { Slot, SlotList } from "../mvcc/contract.ts";
 import { KeyValueForm } from "../mvcc/key-value.ts";
@@ -18,17 +17,12 @@ export function rowBytes({ store }: Pick<ApplyContext, "store">, rows: SlotList,
   return bytes;
 }
 
-/** Returns no rows when they do not all fit into the reply, or when a value is damaged. */
+/** Returns no rows when they do not all fit into the reply. Throws a DamagedDataError if a value is unreadable. */
 export function keyValuesOf(context: ApplyContext, rows: SlotList, form: KeyValueForm): KeyValue[] {
   const { budget } = context;
   const bytes = rowBytes(context, rows, form);
   if (!budget.admits(rows.length, bytes)) return [];
-  try {
-    return readKeyValues(context, rows, form, bytes);
-  } catch (error) {
-    budget.rejectDamaged(damageIn(error));
-    return [];
-  }
+  return readKeyValues(context, rows, form, bytes);
 }
 
 /** `bytes` is the result of `rowBytes`. Throws a DamagedDataError if a value is unreadable. */

@@ -15,7 +15,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { Slot } from "../mvcc/contract.ts";
 import { KeyValueForm } from "../mvcc/key-value.ts";
-import { BYTES_PER_STEP, holdsInSteps, VALUE_STEPS, valueWanted } from "./compare.ts";
+import { BYTES_PER_STEP, holds, holdsInSteps, VALUE_STEPS, valueWanted } from "./compare.ts";
 import type { ApplyContext } from "./context.ts";
 import type { RowSource } from "./pick-rows.ts";
 import { formOf, isWanted, readRevision } from "./range.ts";
@@ -46,6 +46,19 @@ const ALL_KEYS: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }
 /** Returns false for a typical txn, which uses only single keys and needs neither of the checks in this file. */
 export function mayCostMuch({ compare, success, failure }: TxnRequest): boolean {
   return compare.some(isOverRange) || success.some(mayUseMany) || failure.some(mayUseMany);
+}
+
+/**
+ * Reads the values that a txn of single keys compares, and throws a DamagedDataError if one is unreadable. If that were
+ * found only after the txn is committed, a member without a sound copy could apply no further entry.
+ */
+export function readCompared({ store, reader, scratch }: ApplyContext, { compare }: TxnRequest): void {
+  for (const each of compare)
+    if (isOfValue(each)) holds({ view: store, reader, at: store.currentRevision }, each, scratch);
+}
+
+function isOfValue({ target }: Compare): boolean {
+  return target === CompareTarget.VALUE;
 }
 
 function isOverRange({ rangeEnd }: KeyRange): boolean {
@@ -142,13 +155,17 @@ function* isTooMuch({ store }: ApplyContext, work: Work, pace: Pace): Steps<bool
   return false;
 }
 
-/** Rejects a txn whose response would be too large in the current state. */
+/**
+ * Rejects a txn whose response would be too large in the current state. Throws a DamagedDataError if a compared value is
+ * unreadable; see `readCompared`.
+ */
 export function* checkResponseSize(
   context: ApplyContext,
   request: TxnRequest,
   pace: Pace,
 ): Steps<EtcdError | undefined> {
-  if (!request.success.some(mayReadMany) && !request.failure.some(mayReadMany)) return undefined;
+  const { compare, success, failure } = request;
+  if (!success.some(mayReadMany) && !failure.some(mayReadMany) && !compare.some(isOfValue)) return undefined;
   const { budget, store, reader } = context;
   const source = { view: store, reader, at: store.currentRevision };
   const pin = store.pin(source.at);

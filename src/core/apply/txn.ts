@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
-import { damageIn } from "../../base/damaged-data.ts";
+import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { newKeyCover } from "../../base/key-cover.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
@@ -56,7 +56,7 @@ export function applyTxn(context: ApplyContext, request: TxnRequest): WithLater<
 }
 
 /**
- * Executes a read-only txn on the current state. If a value is unreadable, context.budget.damage is set.
+ * Executes a read-only txn on the current state. Throws a DamagedDataError if a value is unreadable.
  */
 export function readTxn(context: ApplyContext, request: TxnRequest): TxnResponse | EtcdError {
   context.budget.begin(true);
@@ -203,7 +203,7 @@ function runOp(context: ApplyContext, { request: op }: RequestOp, target: Target
     case "requestRange":
       return { case: "responseRange", value: runRange(context, op.value, target) };
     case "requestPut":
-      return { case: "responsePut", value: put(context, target.write!, op.value) };
+      return { case: "responsePut", value: put(context, target.write!, op.value, target) };
     case "requestDeleteRange":
       return { case: "responseDeleteRange", value: deleteRange(context, target.write!, op.value, target) };
     default:
@@ -221,22 +221,21 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   const requested = readRevision(store, request.revision, current);
   assert(!isEtcdError(requested), "the revision of a range was checked");
   const { write } = target;
-  if (write !== undefined && mustDefer(target, keysLookedAt(store, request, requested === current))) {
-    const response = { header, kvs: [], more: false, count: 0 };
-    // If the deferred read could see later writes of this txn, limit it to the changes made so far.
-    const isFinal = target.isWritten || write.changes === 0 || requested !== current;
-    const changes = isFinal ? undefined : write.changes;
-    target.later.push(laterRange(request, (rows) => Object.assign(response, rows), requested, changes));
-    return response;
+  if (write === undefined || !mustDefer(target, keysLookedAt(store, request, requested === current))) {
+    const at = write !== undefined && requested === current ? write.readRevision : requested;
+    scratch.length = 0;
+    try {
+      const { more, count } = pickRows({ view: store, reader, at }, request, scratch);
+      return { header, kvs: keyValuesOf(context, scratch, formOf(request)), more, count };
+    } catch (error) {
+      if (write === undefined) throw error;
+      rethrowUnlessDamage(error);
+    }
   }
-  const at = write !== undefined && requested === current ? write.readRevision : requested;
-  scratch.length = 0;
-  try {
-    const { more, count } = pickRows({ view: store, reader, at }, request, scratch);
-    return { header, kvs: keyValuesOf(context, scratch, formOf(request)), more, count };
-  } catch (error) {
-    // A value needed for sorting the rows is damaged.
-    budget.rejectDamaged(damageIn(error));
-    return { header, kvs: [], more: false, count: 0 };
-  }
+  const response = { header, kvs: [], more: false, count: 0 };
+  // If the deferred read could see later writes of this txn, limit it to the changes made so far.
+  const isFinal = target.isWritten || write.changes === 0 || requested !== current;
+  const changes = isFinal ? undefined : write.changes;
+  target.later.push(laterRange(request, (rows) => Object.assign(response, rows), requested, changes));
+  return response;
 }

@@ -55,6 +55,8 @@ export interface RangeCursor {
    * in this turn.
    */
   goBackTo(slot: Slot): void;
+  /** The same, but the row itself is also returned again. */
+  goBackBefore(slot: Slot): void;
 }
 
 /** Identifies a key across turns, unlike a Slot. Valid as long as the key exists at some pinned revision. */

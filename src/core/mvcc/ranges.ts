@@ -243,6 +243,11 @@ export class KeyCursor implements RangeCursor {
     this.#done = false;
   }
 
+  goBackBefore(slot: Slot): void {
+    this.goBackTo(slot);
+    this.#after = false;
+  }
+
   #continueAfter(key: KeyId): void {
     this.#key = copyBytes(this.#tables.arena.bytesOf(key));
     this.#after = true;

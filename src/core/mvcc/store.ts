@@ -318,6 +318,11 @@ export class Store implements ReadView {
     return isSingleKey(end) ? 1 : countIndexed(this.#tables, key, end, max);
   }
 
+  /** The row of this revision, or NO_SLOT. */
+  slotAt(main: number, sub: number): Slot {
+    return this.#tables.rows.slotAt(main, sub) as Slot;
+  }
+
   nameOf(slot: Slot): KeyName {
     return this.#tables.rows.word(slot, KEY) as KeyName;
   }

@@ -28,6 +28,8 @@ export class RaftLog {
    * until this index is applied.
    */
   #barrier = 0;
+  /** True if the next entry to apply is damaged. It is read again after `retryDamaged`. */
+  #isNextDamaged = false;
 
   constructor(storage: Storage, logger: RaftLogger, applyingBytesMax: number) {
     this.storage = storage;
@@ -179,7 +181,7 @@ export class RaftLog {
    */
   canApply(allowUnstable: boolean): boolean {
     const isFree = this.applied >= this.#barrier && this.unstable.snapshot === undefined;
-    return isFree && this.applying < this.#appliableIndex(allowUnstable);
+    return isFree && !this.#isNextDamaged && this.applying < this.#appliableIndex(allowUnstable);
   }
 
   /** Returns the next batch for the state machine, which acknowledges it with appliedTo(). */
@@ -189,11 +191,19 @@ export class RaftLog {
     const room = Math.max(0, this.applyingBytesMax - this.#applyingBytes);
     const batch = this.slice(this.applying + 1, end + 1, room);
     assert(batch !== "compacted", "only applied entries are compacted");
+    if (batch === "damaged") {
+      this.#isNextDamaged = true;
+      return NO_ENTRIES;
+    }
     const bytes = entriesSize(batch);
     this.applying += batch.length;
     this.#applyingBytes += bytes;
     if (this.applying < end || bytes >= room) this.#barrier = this.applying;
     return batch;
+  }
+
+  retryDamaged(): void {
+    this.#isNextDamaged = false;
   }
 
   #appliableIndex(allowUnstable: boolean): number {
@@ -214,7 +224,7 @@ export class RaftLog {
   }
 
   /** Returns the entries from `index` on that fit into `bytesMax`. The first entry is returned even if it is larger. */
-  entriesFrom(index: number, bytesMax: number): readonly Entry[] | "compacted" {
+  entriesFrom(index: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
     const last = this.lastIndex();
     return index > last ? NO_ENTRIES : this.slice(index, last + 1, bytesMax);
   }
@@ -223,14 +233,14 @@ export class RaftLog {
    * Returns the entries of [low, high) that fit into `bytesMax`, but at least one. Reads from Storage and the unstable
    * log.
    */
-  slice(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" {
+  slice(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
     assert(low <= high, "a log slice is not reversed");
     if (low < this.firstIndex()) return "compacted";
     assert(high <= this.lastIndex() + 1, "a log slice ends within the log");
     if (low === high) return NO_ENTRIES;
     const { offset, entries } = this.unstable;
     const stored = low < offset ? this.#stored(low, Math.min(high, offset), bytesMax) : NO_ENTRIES;
-    if (stored === "compacted" || high <= offset || low + stored.length < offset) return stored;
+    if (typeof stored === "string" || high <= offset || low + stored.length < offset) return stored;
     const result = stored.slice();
     let bytes = entriesSize(stored);
     while (low + result.length < high) {
@@ -242,7 +252,7 @@ export class RaftLog {
     return result;
   }
 
-  #stored(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" {
+  #stored(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
     const found =
       this.#recent.slice(low, high, bytesMax) ?? this.storage.entries(low as Index, high as Index, bytesMax);
     if (found === "unavailable") panic(this.#logger, `entries[${low}:${high}) is unavailable from storage`);
@@ -255,6 +265,8 @@ export class RaftLog {
     let low = this.applied + 1;
     while (low < high) {
       const page = this.slice(low, high, this.applyingBytesMax);
+      // A damaged entry may be a membership change.
+      if (page === "damaged") return true;
       if (page === "compacted" || page.length === 0) {
         panic(this.#logger, `error scanning unapplied entries [${low}, ${high})`);
       }

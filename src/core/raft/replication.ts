@@ -24,6 +24,8 @@ export function sendAppend(raft: Raft, to: Progress): boolean {
   const logTerm = log.term(to.next - 1);
   const entries = hasBacklog(raft, to) ? log.entriesFrom(to.next, raft.messageBytesMax) : NO_ENTRIES;
   if (logTerm === NO_TERM || entries === "compacted") return maybeSendSnapshot(raft, to);
+  // The next heartbeat response leads here again.
+  if (entries === "damaged") return false;
   const message = newMessage(MessageType.MsgApp, to.id);
   message.index = to.next - 1;
   message.logTerm = logTerm;

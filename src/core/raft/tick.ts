@@ -7,6 +7,7 @@ import { abortLeaderTransfer } from "./role.ts";
 import { checkQuorum } from "./step-leader/check-quorum.ts";
 
 export function tick(raft: Raft): void {
+  raft.log.retryDamaged();
   const leads = raft.state === StateType.Leader;
   const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout;
   if (++raft.electionElapsed >= timeout && (leads || promotable(raft))) {

@@ -66,8 +66,9 @@ class Sink implements WatchSink {
   compacted(_watcher: Watcher, compactedRevision: number): void {
     this.compactions.push(compactedRevision);
   }
-  unreadable(watcher: Watcher, error: Error): void {
+  unreadable(watcher: Watcher, error: Error): boolean {
     this.seen.push(`${watcher.id}:${error.message}`);
+    return false;
   }
 }
 

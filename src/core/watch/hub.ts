@@ -22,9 +22,10 @@ export interface WatchSink {
   /** The watcher's next revision has been compacted. The hub has already removed the watcher. */
   compacted(watcher: Watcher, compactedRevision: number): void;
   /**
-   * An event cannot be read from disk. The hub has removed the watcher, because it must not miss an event.
+   * An event cannot be read from disk. Returns true if the sink is full until the data may be repaired. Otherwise the
+   * hub removes the watcher, because it must not miss an event.
    */
-  unreadable(watcher: Watcher, error: Error): void;
+  unreadable(watcher: Watcher, error: Error): boolean;
 }
 
 /** Events for one watcher; a revision is never split. */
@@ -324,10 +325,8 @@ export class WatchHub {
       // A watcher may have been removed since the slice began.
       if (watcher.state === "gone" || slice.isPostponed(watcher)) continue;
       const result = slice.resultFor(watcher, this.#view.currentRevision);
-      if (result instanceof Error) {
-        this.remove(watcher);
-        watcher.sink.unreadable(watcher, result);
-      } else this.#advance(watcher, slice, result);
+      if (!(result instanceof Error)) this.#advance(watcher, slice, result);
+      else if (!watcher.sink.unreadable(watcher, result)) this.remove(watcher);
     }
     return true;
   }

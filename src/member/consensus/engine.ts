@@ -7,7 +7,8 @@ import type { Entry } from "../../storage/log/contract.ts";
 export interface EngineEvents {
   /**
    * Delivers committed entries in order. Applies at least one, and stops at the time `until`. Returns how many are
-   * applied, with their events and replies queued; the others must be delivered again.
+   * applied, with their events and replies queued; the others must be delivered again. Without a journal, it returns 0
+   * if the first entry waits for a repair.
    */
   committed(entries: readonly Entry[], until?: number): number;
   /** Called when this member gains or loses leadership, or the cluster's leader changes. */
@@ -50,6 +51,10 @@ export interface Engine {
   readonly isLeader: boolean;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */
   readonly isActive: boolean;
+  /** True if the log is in a journal. A row cannot be applied in part, so applying never waits for a repair. */
+  readonly hasJournal: boolean;
+  /** True while the next committed entry cannot be applied, because it needs damaged data. */
+  readonly isBlocked: boolean;
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;

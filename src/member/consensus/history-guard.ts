@@ -163,7 +163,13 @@ export class HistoryGuard {
     for (let index = start + 1; index <= last; index++) {
       const term = log.term(index);
       if (isComplete(terms, term)) index = log.findConflictByTerm(last, term);
-      else terms = this.#withEntry(terms, log.slice(index, index + 1, 0)[0] as Entry);
+      else {
+        const found = log.slice(index, index + 1, 0);
+        // Until a damaged entry is repaired, the summary ends before it.
+        if (typeof found === "string")
+          return { terms, last: index - 1, committed: Math.min(log.committed, index - 1) };
+        terms = this.#withEntry(terms, found[0]!);
+      }
     }
     return { terms, last, committed: log.committed };
   }

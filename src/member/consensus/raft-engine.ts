@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Index, MemberId } from "../../base/brand.ts";
+import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
@@ -30,6 +31,7 @@ import { confStateToBytes } from "../conf-state.ts";
 import type { Transport } from "../network/transport.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
+import { Blockage } from "./blockage.ts";
 import { elections } from "./elections.ts";
 import type { Engine, EngineEvents, MemberProgress } from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
@@ -87,6 +89,8 @@ export type RaftEngineOptions = {
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
 export class RaftEngine implements Engine {
+  readonly hasJournal = false;
+  readonly #blockage: Blockage;
   readonly #node: RawNode;
   readonly #options: RaftEngineOptions;
   readonly #events: EngineEvents;
@@ -104,6 +108,8 @@ export class RaftEngine implements Engine {
   #working = false;
   /** True if the current call of #work has applied an entry. */
   #hasApplied = false;
+  /** True from when an entry could not be applied until the next tick. */
+  #awaitsRepair = false;
   #stopped = false;
   /**
    * The term in which this member, as the leader, has applied an entry of that same term. Local reads are linearizable
@@ -150,6 +156,7 @@ export class RaftEngine implements Engine {
       onSlow: options.onReadSlow,
       onFailed: options.onReadFailed,
     });
+    this.#blockage = new Blockage(options.electionTicks);
     this.#leaderLog = new LeaderLog(options.id, options.logger);
     this.#ticker = new Ticker({
       clock,
@@ -178,7 +185,7 @@ export class RaftEngine implements Engine {
         firstIndex: () => storage.firstIndex(),
         lastIndex: () => storage.lastIndex(),
         term: (index) => storage.term(index),
-        entries: (low, high, bytesMax) => storage.entries(low, high, bytesMax),
+        entries: (low, high, bytesMax) => this.#storedEntries(low, high, bytesMax),
         snapshot: () => this.#snapshots?.current() ?? "temporarilyUnavailable",
       },
       logger: options.logger,
@@ -385,7 +392,26 @@ export class RaftEngine implements Engine {
     return this.#ticker.isActive;
   }
 
+  get isBlocked(): boolean {
+    return this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex;
+  }
+
+  #storedEntries(low: Index, high: Index, bytesMax: number): ReturnType<RaftStorage["entries"]> | "damaged" {
+    try {
+      return this.#options.storage.entries(low, high, bytesMax);
+    } catch (error) {
+      rethrowUnlessDamage(error);
+      // The repair drops applied entries, and a member that needs them then gets a snapshot.
+      if (low > this.#appliedIndex) this.#blockage.note();
+      return "damaged";
+    }
+  }
+
   #ticked(canWork: boolean): void {
+    this.#awaitsRepair = false;
+    const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
+    if (duty === "transfer") this.#transferLeadership();
+    else if (duty === "step down") this.#node.stepDown();
     if (canWork) this.#node.tick();
     this.#proposals.expire(this.#options.clock.now());
     this.#reads.tick();
@@ -438,7 +464,7 @@ export class RaftEngine implements Engine {
       this.#log.flush(unserved);
     }
     this.#applyUntil(turnEnds);
-    if (this.#node.hasReady() || this.#unapplied.length > 0) this.#wake();
+    if (this.#node.hasReady() || (this.#unapplied.length > 0 && !this.#awaitsRepair)) this.#wake();
     this.#send();
     if (!this.#log.busy) this.#receivedBytes = 0;
     this.#working = false;
@@ -470,7 +496,7 @@ export class RaftEngine implements Engine {
       // A snapshot has these entries, and an old membership change must not be applied to its configuration.
       const isReplaced = this.pendingSnapshotIndex > 0 || batch.entries[0]!.index <= this.#appliedIndex;
       if (!isReplaced) {
-        if (this.#hasApplied && this.#options.clock.now() > turnEnds) return;
+        if (this.#awaitsRepair || (this.#hasApplied && this.#options.clock.now() > turnEnds)) return;
         this.#hasApplied = true;
         batch.entries = batch.entries.slice(this.#apply(batch.entries, turnEnds));
         if (batch.entries.length > 0) return;
@@ -531,7 +557,12 @@ export class RaftEngine implements Engine {
     const started = this.#options.clock.now();
     const entries = committed.slice(0, this.#events.committed(committed, turnEnds));
     this.#ticker.applied(this.#options.clock.now() - started);
-    const last = entries[entries.length - 1]!;
+    const last = entries.at(-1);
+    if (last === undefined) {
+      this.#awaitsRepair = true;
+      this.#blockage.note();
+      return 0;
+    }
     this.#appliedIndex = last.index;
     this.#appliedTerm = last.term;
     this.#history.applied(entries);

@@ -1,5 +1,6 @@
 // Keeps the journal short. When the rows since the last snapshot are larger than the data, the leader uploads a new
 // snapshot and trims old rows. A replica that needs trimmed rows installs a snapshot instead.
+
 import type { Index, Millis, Term } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { errors } from "../../base/errors.ts";
@@ -9,6 +10,7 @@ import { EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import { sleep } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalSnapshot, type SnapshotStore } from "../../ports/journal.ts";
 import type { BoltWriter } from "../../storage/bbolt/writer.ts";
+import { CorruptionError } from "../../storage/log/errors.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Replica } from "../replica.ts";
 import { openBackup } from "../snapshot/backup.ts";
@@ -60,7 +62,13 @@ export class JournalSnapshots {
       },
       (error: unknown) => {
         if (replica.stopped) return;
-        if (!(error instanceof JournalError || error instanceof BadSnapshotError))
+        if (
+          !(
+            error instanceof JournalError ||
+            error instanceof BadSnapshotError ||
+            error instanceof CorruptionError
+          )
+        )
           return replica.fatal(error);
         logger.warn("failed to save a snapshot in the journal; retrying later", { error: error.message });
         this.#notBefore = clock.now() + RETRY_ELECTIONS * options.electionMillis;

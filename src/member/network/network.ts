@@ -31,5 +31,7 @@ export const LONE_NETWORK: Network = {
     leaseTimeToLive: unreachable,
     hashKv: unreachable,
     downgradeEnabled: unreachable,
+    copies: unreachable,
+    value: unreachable,
   },
 };

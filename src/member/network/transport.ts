@@ -110,7 +110,34 @@ export interface PeerService {
   hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash>;
   /** GET /downgrade/enabled, after a linearizable read. */
   downgradeEnabled(): Promise<boolean>;
+  /** POST /cairn/copies: one result for each wanted item. Rejects if the two members have different histories. */
+  copies(request: CopyRequest): Promise<Copy[]>;
 }
+
+/** A value, or the data of a log entry, that a member cannot read from its own disk. */
+export type Wanted = { readonly length: number } & (
+  | { readonly kind: "value"; readonly main: number; readonly sub: number; readonly keyCrc: number }
+  | { readonly kind: "entry"; readonly index: number; readonly term: number; readonly type: number }
+);
+
+/** `history` is the encoded summary of the entries that the sender has applied; empty on a journal. */
+export type CopyRequest = { readonly history: Uint8Array; readonly wanted: readonly Wanted[] };
+
+/** The limits of a CopyRequest. A single item may be larger. */
+export const WANTED_MAX = 256;
+export const WANTED_BYTES_MAX: number = 1 << 20;
+
+/**
+ * What another member has of a wanted item. "damaged" comes with its unverified bytes, if it can read any. "behind" means
+ * that it may get the item later, and "compacted" that it will not.
+ */
+export type Copy = {
+  readonly state: "sound" | "damaged" | "behind" | "compacted";
+  readonly bytes: Uint8Array;
+};
+
+/** The value that `key` got in revision `main`, read at `revision`. */
+export type ValueQuery = { readonly key: Uint8Array; readonly main: number; readonly revision: number };
 
 /** `ttl` is -1 if the lease does not exist; `keys` are in ascending order. */
 export type LeaseTimeToLive = {
@@ -169,6 +196,14 @@ export interface PeerClient {
   ): Promise<LeaseTimeToLive>;
   hashKv(peerUrls: readonly string[], revision: number, timeoutMillis: number): Promise<PeerHash>;
   downgradeEnabled(peerUrls: readonly string[], timeoutMillis: number): Promise<boolean>;
+  /** Resolves to undefined if the member does not know this request, because it runs etcd or an older Cairn. */
+  copies(
+    peerUrls: readonly string[],
+    request: CopyRequest,
+    timeoutMillis: number,
+  ): Promise<Copy[] | undefined>;
+  /** Reads a value as a client does, through the JSON gateway and with this member's peer certificate. */
+  value(clientUrls: readonly string[], query: ValueQuery, timeoutMillis: number): Promise<Copy>;
 }
 
 /** The response to GET /members of a running cluster. A joining member takes the cluster id and member ids from it. */

@@ -48,6 +48,13 @@ export async function openOnLog(
     digest,
     logger,
     expected: undefined,
+    // A replica is rebuilt from its journal instead.
+    tolerates:
+      world.journal !== undefined
+        ? undefined
+        : options.forceNewCluster === true
+          ? "applied entries"
+          : "all entries",
     limits: { ...(world.logLimits ?? LOG_LIMITS), ...entryLimits(options) },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),
@@ -68,7 +75,14 @@ export async function openOnLog(
 
 type GivenParts = Pick<
   MemberParts,
-  "options" | "log" | "lineage" | "skippedEntries" | "firstRequestId" | "onFatal" | "onCorruption"
+  | "options"
+  | "log"
+  | "lineage"
+  | "skippedEntries"
+  | "firstRequestId"
+  | "onFatal"
+  | "takeCopy"
+  | "repairHistory"
 >;
 
 export function newMember(state: RecoveredState, world: World, given: GivenParts): Member {

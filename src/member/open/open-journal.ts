@@ -1,4 +1,5 @@
 // Opens a member as a replica of a journal. A damaged directory is rebuilt instead of rejected.
+
 import { type ClusterId, type MemberId, memberId } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -27,6 +28,7 @@ import { advice, CannotContinueError } from "../membership/advice.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import type { TransportReceiver } from "../network/transport.ts";
 import type { MemberOptions } from "../options.ts";
+import { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
 import { readSkipped } from "../skipped-entries.ts";
 import { stampStart } from "../start-stamp.ts";
@@ -87,7 +89,8 @@ async function start(
     // Use random request ids. etcd derives them from 16 bits of the member id and the time, and two processes can share
     // both.
     firstRequestId: random64(random) >> 1n,
-    onCorruption,
+    takeCopy: (why) => onCorruption(new Error(why)),
+    repairHistory: await RepairHistory.read(options.dataDirectory, world.disk, world.clock),
     onFatal: (error) => {
       const cause = error.cause ?? error;
       if (cause instanceof CorruptionError) onCorruption(cause);

@@ -23,6 +23,7 @@ import { Reconfiguration } from "../membership/reconfiguration.ts";
 import { refuseSecondCluster } from "../membership/second-cluster.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
+import { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
 import { etcdRequestId } from "../request.ts";
 import { moveOldSkipFile, readSkipped } from "../skipped-entries.ts";
@@ -94,6 +95,8 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     skippedEntries,
     firstRequestId,
     onFatal: world.onFatal,
+    takeCopy: (why) => world.onFatal(new Error(why)),
+    repairHistory: await RepairHistory.read(options.dataDirectory, world.disk, world.clock),
   });
   const { replica } = member;
   const engine = newEngine(member, state, options, world);

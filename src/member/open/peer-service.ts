@@ -1,5 +1,6 @@
 // Serves requests of other members on the peer port, as etcd's handlers do: from local state, without contacting
 // further members, except for promotions, which the leader decides.
+
 import type { LeaseId, MemberId } from "../../base/brand.ts";
 import { CAIRN_VERSION } from "../../base/version.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
@@ -8,7 +9,15 @@ import type { Callers } from "../callers.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Reconfiguration } from "../membership/reconfiguration.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
-import type { CairnTraits, LeaseTimeToLive, PeerHash, PeerService } from "../network/transport.ts";
+import type {
+  CairnTraits,
+  Copy,
+  CopyRequest,
+  LeaseTimeToLive,
+  PeerHash,
+  PeerService,
+} from "../network/transport.ts";
+import { serveCopies } from "../repair/serve-copies.ts";
 import type { Replica } from "../replica.ts";
 import { COPY_FORMAT } from "../snapshot/copy-format.ts";
 import type { FullDevice } from "../upkeep/full-device.ts";
@@ -70,6 +79,10 @@ export class MemberPeerService implements PeerService {
       const waiter = { found: resolve, failed: rejecting(reject) };
       this.#parts.leases.timeToLiveHere(id, withKeys, waiter);
     });
+  }
+
+  copies(request: CopyRequest): Promise<Copy[]> {
+    return serveCopies(this.#replica, request);
   }
 
   hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash> {

@@ -18,7 +18,9 @@ import type { Replica } from "../replica.ts";
 import type { Tables } from "../tables.ts";
 
 export type Backup = {
-  readonly writer: BoltWriter;
+  writer: BoltWriter;
+  /** Replaces `writer` by one that generates the same file from the start. A writer that has thrown is unusable. */
+  rewind(): void;
   /** `X.Y.0`, for every message of the Snapshot RPC. */
   readonly storageVersion: string;
   release(): void;
@@ -35,6 +37,9 @@ export function openBackup(replica: Replica, chunkBytes: number, reader = replic
   );
   return {
     writer: new BoltWriter(buckets, { chunkBytes }),
+    rewind() {
+      this.writer = new BoltWriter(buckets, { chunkBytes });
+    },
     storageVersion: storageVersionOf(replica) ?? "",
     release: () => hold.release(),
   };

@@ -16,7 +16,7 @@
 import { latin1ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import type { Digest } from "../../ports/digest.ts";
-import { PAGE_BYTES } from "../../storage/log/files/log-file.ts";
+import { PAGE_BYTES } from "../../storage/log/files/format.ts";
 
 /** The applied index, before the small tables. */
 export const INDEX_BYTES = 8;

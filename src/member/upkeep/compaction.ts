@@ -141,7 +141,6 @@ export class Compaction {
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       this.#isCorrupt = true;
-      this.#replica.foundCorruption(error);
       return false;
     }
   }

@@ -1,5 +1,5 @@
-// Hashes the key space in slices, for HashKV and the corruption checks. Damaged data aborts the hash with etcd's
-// DataLoss error and raises the CORRUPT alarm.
+// Hashes the key space in slices, for HashKV and the corruption checks. A hash that meets damaged data
+// continues after the repair.
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
@@ -63,7 +63,7 @@ export function runHash(
       waiter.failed(error);
     },
   };
-  pacedWork.run(steps(), paced);
+  pacedWork.run(steps, paced);
 }
 
 /** Hashes this member's key space at a revision; 0 means the current one. */

@@ -17,18 +17,18 @@ const INTERVAL_MILLIS = 1000;
 
 export class Housekeeping implements Job {
   readonly #replica: Replica;
-  readonly #source: LogSource;
+  readonly source: LogSource;
   #timer: Timer | undefined;
   #running: Promise<void> = Promise.resolve();
   /**
-   * True once a damaged value was found. Reclaim then stops and leaves all values in place. Checkpoints continue,
-   * because they read no values.
+   * True once reclaim has met a value that its file does not have, which no repair mends. Reclaim then stops and leaves
+   * all values in place. Checkpoints continue, because they read no values.
    */
   #isCorrupt = false;
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#source = {
+    this.source = {
       get store() {
         return reclaimStore(replica.store);
       },
@@ -58,8 +58,8 @@ export class Housekeeping implements Job {
   async checkpointNow(): Promise<void> {
     const { log, logger } = this.#replica;
     // The checkpoint contains the state at its start; entries are applied while it is written.
-    const { appliedIndex } = this.#source;
-    await log.checkpoint(this.#source);
+    const { appliedIndex } = this.source;
+    await log.checkpoint(this.source);
     logger.info("saved snapshot to disk", { "snapshot-index": appliedIndex });
   }
 
@@ -80,20 +80,20 @@ export class Housekeeping implements Job {
   /** Rejects with etcd's DataLoss when it finds damaged data. */
   async #reclaim(forced: boolean): Promise<void> {
     try {
-      await this.#replica.log.reclaim(this.#source, forced, () => this.#replica.stopped);
+      await this.#replica.log.reclaim(this.source, forced, () => this.#replica.stopped);
     } catch (error) {
       if (forced && error instanceof DiskError)
         throw new EtcdFault(etcdError(Code.Unknown, `${error.message}. ${diskStep(error)}`));
       if (!(error instanceof CorruptionError)) throw error;
       this.#isCorrupt = true;
-      this.#replica.foundCorruption(error);
+      this.#replica.logger.error("found corrupt data", { error: error.message });
       throw new EtcdFault(errors.corrupt);
     }
   }
 
   #runWhatIsDue(): Promise<void> {
     const { log, timings } = this.#replica;
-    if (!this.#isCorrupt && log.reclaimDue(this.#source))
+    if (!this.#isCorrupt && log.reclaimDue(this.source))
       this.#running = this.#timed(this.#reclaim(false), timings.reclaim);
     else if (log.checkpointDue) this.#running = this.#timed(this.checkpointNow(), timings.checkpoint);
     return this.#running;

@@ -163,7 +163,7 @@ export class LeaseKeeper implements Job {
           // Clients take a negative TTL for an expired lease.
           const ttl = lessor.isExpired(lease, this.#time.now()) ? seconds : Math.max(0, seconds);
           const { pacedWork } = this.#replica;
-          const keys = keysToBytes(withKeys ? lease.keys : new Set(), pacedWork.pace);
+          const keys = () => keysToBytes(withKeys ? lease.keys : new Set(), pacedWork.pace);
           pacedWork.run(
             keys,
             {

@@ -33,6 +33,8 @@ function peers(remote: Remote | undefined): PeerClient {
     renewLease: unused,
     leaseTimeToLive: unused,
     hashKv: unused,
+    copies: unused,
+    value: unused,
   };
 }
 

@@ -28,6 +28,7 @@ export function registerMember(metrics: MetricsRegistry, member: Member): void {
   registerPromotions(metrics, member.replica);
   registerVersion2(metrics);
   registerDevice(metrics, member);
+  registerRepairs(metrics, member);
   const { access } = member.replica.applyContext;
   gauge("etcd_debugging_auth_revision", () => access.store.revision);
 }
@@ -165,4 +166,25 @@ export function registerTransport(
 ): void {
   metrics.observed("counter", "etcd_network_client_grpc_received_bytes_total", "", () => stats.bytesReceived);
   metrics.observed("counter", "etcd_network_client_grpc_sent_bytes_total", "", () => stats.bytesSent);
+}
+
+function registerRepairs(metrics: MetricsRegistry, { repairer, scrubber, replica }: Member): void {
+  const gauge = (name: string, help: string, read: () => number): void =>
+    metrics.observed("gauge", name, help, read);
+  const repairs =
+    "Damaged files that were replaced, and whole copies. Starts at the number of the last 24 hours.";
+  metrics.observed("counter", "cairn_repairs_total", repairs, () => repairer.filesRepaired, { kind: "file" });
+  metrics.observed("counter", "cairn_repairs_total", repairs, () => repairer.copiesTaken, { kind: "copy" });
+  gauge("cairn_damaged_files", "Damaged files that have not been replaced yet.", () => repairer.damagedFiles);
+  gauge("cairn_lost_values", "Damaged values for which no sound copy was found.", () => repairer.lostValues);
+  gauge(
+    "cairn_scrub_last_finished_timestamp_seconds",
+    "When the scrubber last finished reading all data; 0 before the first time.",
+    () => Math.floor(scrubber.finishedAt / 1000),
+  );
+  gauge(
+    "cairn_scrub_interval_seconds",
+    "The value of --scrub-interval.",
+    () => replica.options.scrubMillis / 1000,
+  );
 }

@@ -12,11 +12,14 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { EtcdFault } from "../../member/fault.ts";
 import type {
+  Copy,
+  CopyRequest,
   LeaseTimeToLive,
   PeerClient,
   PeerHash,
   PeerMembers,
   PeerVersions,
+  ValueQuery,
 } from "../../member/network/transport.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { memberFromJson } from "../../storage/etcdfile/member-json.ts";
@@ -34,8 +37,9 @@ import {
   headerText,
   idFromHex,
 } from "./compatibility.ts";
+import { COPIES_PATH, decodeCopies, decodeRange, encodeRange, encodeRequest } from "./copies.ts";
 import { type Dialer, readBody } from "./dialer.ts";
-import { LEASE_RESPONSE_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "./limits.ts";
+import { BODIES_BYTES_MAX, LEASE_RESPONSE_BYTES_MAX, SMALL_BODY_BYTES_MAX } from "./limits.ts";
 import { PeerTexts } from "./service-handlers.ts";
 
 type PeerRequest = {
@@ -63,6 +67,7 @@ type Outcome<T> =
   | { readonly kind: "final"; readonly error: EtcdError }
   | { readonly kind: "failed"; readonly text: string };
 
+const JSON_TYPE = { "Content-Type": "application/json" };
 const PROTOBUF = { "Content-Type": "application/protobuf" };
 
 export class HttpPeerClient implements PeerClient {
@@ -195,6 +200,28 @@ export class HttpPeerClient implements PeerClient {
       const isEnabled = parseBool(text);
       return isEnabled === undefined ? failed(strconvError("ParseBool", text)) : value(isEnabled);
     });
+  }
+
+  copies(
+    peerUrls: readonly string[],
+    request: CopyRequest,
+    timeoutMillis: number,
+  ): Promise<Copy[] | undefined> {
+    const headers = { ...JSON_TYPE, "X-Etcd-Cluster-ID": hexId(this.clusterId ?? 0n) };
+    const peerRequest = post(COPIES_PATH, encodeRequest(request), headers, BODIES_BYTES_MAX);
+    return this.#request<Copy[] | undefined>(peerUrls, timeoutMillis, peerRequest, ({ status, body }) => {
+      if (status === 404) return value(undefined);
+      return status === 200
+        ? value(decodeCopies(body, request.wanted.length))
+        : failed(body.toString().trim());
+    });
+  }
+
+  value(clientUrls: readonly string[], query: ValueQuery, timeoutMillis: number): Promise<Copy> {
+    const peerRequest = post("/v3/kv/range", encodeRange(query), JSON_TYPE, BODIES_BYTES_MAX);
+    return this.#request(clientUrls, timeoutMillis, peerRequest, ({ body }) =>
+      value(decodeRange(body, query, this.clusterId)),
+    );
   }
 
   async #request<T>(

@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { RequestHandler } from "../../node/http1/server.ts";
 import { exceptionHandlerOf } from "../../node/net/containment.ts";
 import { cleanPath, sendError, sendNotFound, sendRedirect } from "../../node/net/http-reply.ts";
+import { COPIES_PATH, CopiesHandler } from "./copies.ts";
 import type { PeerHost } from "./peer-host.ts";
 import { handleOffer, handlePipeline, handleProbing, handleStream } from "./raft-handlers.ts";
 import {
@@ -24,6 +25,7 @@ const STREAM_PREFIX = "/raft/stream/";
 
 export function createPeerHandler(host: PeerHost): RequestHandler {
   const snapshots = new SnapshotReceiver(host);
+  const copies = new CopiesHandler(host);
   const exact = new Map<string, Handler>([
     ["/raft", (request, response) => handlePipeline(host, request, response)],
     ["/raft/snapshot", (request, response) => snapshots.handle(request, response)],
@@ -33,6 +35,7 @@ export function createPeerHandler(host: PeerHost): RequestHandler {
     ["/leases", (request, response) => handleLease(host, request, response, false)],
     ["/leases/internal", (request, response) => handleLease(host, request, response, true)],
     ["/downgrade/enabled", (request, response) => handleDowngradeEnabled(host, request, response)],
+    [COPIES_PATH, (request, response) => copies.handle(request, response)],
     ["/version", (request, response) => handleVersion(host, request, response)],
   ]);
   const stream: Handler = (request, response, path) => handleStream(host, request, response, path);

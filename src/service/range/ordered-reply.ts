@@ -18,7 +18,6 @@ import { describeRange } from "../../member/observe/describe-request.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { MessageSource } from "../../ports/call.ts";
-import { CorruptionError } from "../../storage/log/errors.ts";
 import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import { logWait, type Reply, rangeTailSize, recordReply, writeRangeTail, writeRows } from "./parts.ts";
@@ -45,7 +44,7 @@ export function serveOrdered(reply: Reply): void {
   const { pacedWork } = replica;
   const ordered = new OrderedReply({ ...reply, request: kept });
   const size = kept.countOnly ? 0 : rangesSteps(replica.store, [kept]);
-  pacedWork.run(prepare(ordered.source, kept, pacedWork.pace), ordered, { call: reply.call, size });
+  pacedWork.run(() => prepare(ordered.source, kept, pacedWork.pace), ordered, { call: reply.call, size });
   ordered.wait();
 }
 
@@ -132,7 +131,12 @@ class OrderedReply implements PacedWaiter<Prepared> {
 
   #sendWhole(rows: OrderedSource): void {
     const { call } = this.#reply;
-    const out = rows.next();
+    const out = rows.next(CHUNK_BYTES, () => {});
+    // The rows wait for a repair, which the call's sender can do.
+    if (out === undefined) {
+      call.sendFrom(rows);
+      return;
+    }
     rows.release();
     if (out instanceof Uint8Array) call.send(out);
     else call.fail(out);
@@ -176,17 +180,17 @@ export class OrderedSource implements MessageSource {
   }
 
   /**
-   * The first chunk starts with the head, and the last one ends with `more` and `count`. Corrupt data ends
-   * the stream.
+   * The first chunk starts with the head, and the last one ends with `more` and `count`. A chunk with damaged data
+   * is encoded again after the repair.
    */
-  next(): Uint8Array | EtcdError {
+  next(_bytesMax: number, wake: () => void): Uint8Array | EtcdError | undefined {
     if ((this.#rows.view as Store).retired) return errors.compacted;
+    const [row, head] = [this.#row, this.#head];
     try {
       return this.#next();
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      this.#replica.foundCorruption(error);
-      return errors.corrupt;
+      [this.#row, this.#head] = [row, head];
+      return this.#replica.damageWaits.retryLater(error, wake);
     }
   }
 

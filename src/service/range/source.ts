@@ -14,7 +14,6 @@ import type { Store } from "../../core/mvcc/store.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { MessageSource } from "../../ports/call.ts";
-import { CorruptionError } from "../../storage/log/errors.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import type { Headers } from "../headers.ts";
 import { logWait, type Reply, rangeTailSize, writeRangeTail, writeRows } from "./parts.ts";
@@ -48,7 +47,7 @@ export function streamRange(reply: Reply): void {
   const list = new List(reply, store, shape, () => store.cursor(key, end, at));
   // Fast if `at` is the current revision. Rows of an old revision are counted during the first pass.
   const counted = store.countIfFast(key, end, at);
-  pacedWork.run(measure(store, store.cursor(key, end, at), shape, counted, pacedWork.pace), list, {
+  pacedWork.run(() => measure(store, store.cursor(key, end, at), shape, counted, pacedWork.pace), list, {
     call: reply.call,
   });
   logWait(reply);
@@ -192,11 +191,21 @@ class ListSource implements MessageSource {
   next(_bytesMax: number, wake: () => void): Uint8Array | EtcdError | undefined {
     const { clock } = this.#replica;
     const started = clock.now();
-    const chunk = this.#next();
-    this.#busyMillis += clock.now() - started;
-    // All visited keys were deleted at that revision: continue in the next turn.
-    if (chunk === undefined) clock.endOfTurn(wake);
-    return chunk;
+    try {
+      const chunk = this.#next();
+      // All visited keys were deleted at that revision: continue in the next turn.
+      if (chunk === undefined) clock.endOfTurn(wake);
+      return chunk;
+    } catch (error) {
+      const refusal = this.#replica.damageWaits.retryLater(error, wake);
+      // The rows of this step are read again after the repair.
+      this.#cursor.goBackBefore(scratch.slots[0]! as Slot);
+      this.#encoded.length = 0;
+      this.#aligned = false;
+      return refusal;
+    } finally {
+      this.#busyMillis += clock.now() - started;
+    }
   }
 
   #next(): Uint8Array | EtcdError | undefined {
@@ -209,7 +218,7 @@ class ListSource implements MessageSource {
     }
     const made = this.#encoded.pop();
     if (made !== undefined) return made;
-    if (this.#stage === "rows") return this.#readRows();
+    if (this.#stage === "rows") return this.#rows();
     const { count } = this.#measured;
     const more = isCut(this.#measured);
     const out = allocate(rangeTailSize(more, count));
@@ -220,17 +229,6 @@ class ListSource implements MessageSource {
   release(): void {
     this.#replica.rangeTimer.endStreamed(this.#busyMillis);
     this.#pin.release();
-  }
-
-  /** Corrupt data ends the stream, because the announced length can no longer be reached. */
-  #readRows(): Uint8Array | EtcdError | undefined {
-    try {
-      return this.#rows();
-    } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      this.#replica.foundCorruption(error);
-      return errors.corrupt;
-    }
   }
 
   #rows(): Uint8Array | EtcdError | undefined {

@@ -67,7 +67,7 @@ function count(
   done: (count: number) => void,
 ): void {
   const pin = store.pin(at);
-  const steps = countRows({ view: store, reader, at }, key, rangeEnd, pacedWork.pace);
+  const steps = () => countRows({ view: store, reader, at }, key, rangeEnd, pacedWork.pace);
   const waiter: PacedWaiter<number> = {
     abandoned: () => {
       if (call.done) pin.release();
@@ -144,7 +144,7 @@ class ChunkStream {
       },
       failed: (error) => call.fail(error),
     };
-    pacedWork.run(this.#chunks(pacedWork.pace), waiter, { call });
+    pacedWork.run(() => this.#chunks(pacedWork.pace), waiter, { call });
   }
 
   get #maySend(): boolean {
@@ -201,17 +201,17 @@ class ChunkStream {
       this.#countBeyond(nextKey);
       return;
     }
+    const rows = scratch.length;
+    const isLast = !more || rows === this.#left;
+    const ending = { revision: this.#revision, more, count: this.#delivered + rows + (this.#beyond ?? 0) };
+    // Nothing has changed up to here, so a chunk that meets damaged data can be repeated.
+    const size = sendChunk(this.#replica, this.#headers, this.#call, request, isLast ? ending : undefined);
     countRange(this.#replica, began, true);
-    this.#delivered += scratch.length;
-    this.#left -= scratch.length;
-    this.#ended = !more || this.#left === 0;
-    let ending: Ending | undefined;
-    if (this.#ended) {
-      // etcd runs a further range for the rows beyond the limit.
-      if (nextKey !== undefined) countRange(this.#replica, began, true);
-      ending = { revision: this.#revision, more, count: this.#delivered + (this.#beyond ?? 0) };
-    }
-    const size = sendChunk(this.#replica, this.#headers, this.#call, request, ending);
+    // etcd runs a further range for the rows beyond the limit.
+    if (isLast && nextKey !== undefined) countRange(this.#replica, began, true);
+    this.#delivered += rows;
+    this.#left -= rows;
+    this.#ended = isLast;
     pace.left = Math.max(0, pace.left - ROW_COST * scratch.length - size / BYTES_PER_COST);
     if (nextKey === undefined || this.#ended) {
       this.#call.end();

@@ -75,7 +75,7 @@ export class LaterRowsWaiter implements Waiter {
       store,
       later.ranges.map(({ request }) => request),
     );
-    pacedWork.run(fillAll(applyContext, later, pacedWork.pace), waiter, { call: this.#call, size });
+    pacedWork.run(() => fillAll(applyContext, later, pacedWork.pace), waiter, { call: this.#call, size });
   }
 }
 

@@ -8,7 +8,7 @@ import { applySteps, plainSteps } from "../../core/apply/estimate.ts";
 import { mayRunTxn } from "../../core/apply/permitted.ts";
 import { costOfTxn } from "../../core/apply/quota.ts";
 import { isReadOnlyTxn } from "../../core/apply/txn.ts";
-import { checkResponseSize, checkTxnWork, mayCostMuch } from "../../core/apply/txn-cost.ts";
+import { checkResponseSize, checkTxnWork, mayCostMuch, readCompared } from "../../core/apply/txn-cost.ts";
 import { isTxn } from "../../core/apply/txn-tree.ts";
 import type { Callers } from "../../member/callers.ts";
 import type { Replica } from "../../member/replica.ts";
@@ -71,7 +71,10 @@ export function* admitTxn(
   if (isTooLarge(replica, message, caller)) return { kind: "refused", error: errors.requestTooLarge };
   const forbidden = mayRunTxn(applyContext, caller, request);
   if (forbidden !== undefined) return { kind: "forbidden", error: txnAlarm(applyContext, cost) ?? forbidden };
-  if (!mayCostMuch(request)) return { kind: "write", steps: plainSteps(request) };
+  if (!mayCostMuch(request)) {
+    readCompared(applyContext, request);
+    return { kind: "write", steps: plainSteps(request) };
+  }
   if (passesAreLong) yield* endTurn(pace);
   const error =
     (yield* checkTxnWork(applyContext, request, options.txnOpsMax, pace)) ??

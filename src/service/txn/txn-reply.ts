@@ -146,7 +146,7 @@ export function serveLongTxn(
       call.fail(error);
     },
   };
-  pacedWork.run(read(pacedWork.pace), waiter, { call, size: readSteps(store, request) });
+  pacedWork.run(() => read(pacedWork.pace), waiter, { call, size: readSteps(store, request) });
 }
 
 /** Concatenates the responses of all ranges, each in its ResponseOp. */
@@ -166,12 +166,12 @@ class TxnSource implements MessageSource {
     this.totalBytes = bytes;
   }
 
-  next(): Uint8Array | EtcdError {
+  next(bytesMax: number, wake: () => void): Uint8Array | EtcdError | undefined {
     const head = this.#head;
     this.#head = undefined;
     if (head !== undefined && head.length > 0) return head;
     if (this.#left === 0) return this.#beginRange();
-    const chunk = this.#ranges[this.#at]!.next();
+    const chunk = this.#ranges[this.#at]!.next(bytesMax, wake);
     if (chunk instanceof Uint8Array) this.#left -= chunk.length;
     return chunk;
   }

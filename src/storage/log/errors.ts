@@ -1,5 +1,5 @@
 // Errors of the log's files. Each one names the file, the offset, the cause and what the operator can do.
-// They must never be swallowed: an unreadable value stops the member.
+// Bytes that have caused such an error must never be served.
 
 import { DamagedDataError } from "../../base/damaged-data.ts";
 

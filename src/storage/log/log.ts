@@ -22,7 +22,7 @@ import type {
 } from "./contract.ts";
 import { describeLog } from "./describe.ts";
 import { type DiskBudget, diskBudget, type LogLimits } from "./disk-budget.ts";
-import { diskStep, isDiskErrorCode } from "./errors.ts";
+import { CorruptionError, diskStep, isDiskErrorCode } from "./errors.ts";
 import { BlockCache } from "./files/block-cache.ts";
 import type { EntryTable } from "./files/entry-table.ts";
 import { FileSet } from "./files/file-set.ts";
@@ -30,8 +30,10 @@ import type { LogFile } from "./files/log-file.ts";
 import { JobQueue } from "./job-queue.ts";
 import { RaftView } from "./read/raft-view.ts";
 import { ValueCopier } from "./read/value-copier.ts";
+import type { Tolerance } from "./recovery/gaps.ts";
 import { asOpenError, lockDirectory } from "./recovery/open-error.ts";
 import { type Recovered, recover, syncRecovered } from "./recovery/recover.ts";
+import { LogRepair } from "./repair/log-repair.ts";
 import { Checkpointer, type SnapshotPoint } from "./runs/checkpointer.ts";
 import { readImageChunks } from "./runs/image.ts";
 import { ImageDraft } from "./runs/image-draft.ts";
@@ -54,6 +56,8 @@ export type LogOptions = {
   /** The expected member and cluster, if configured. A directory of another cluster is rejected. */
   readonly expected: Identity | undefined;
   readonly limits: LogLimits;
+  /** Which damaged records the log opens with, for the member to repair. By default, none. */
+  readonly tolerates?: Tolerance | undefined;
   /** Called when a flush fails. It is then unknown which bytes are on disk, so the process must exit. */
   readonly onFatal: (error: Error) => void;
   /** Called when the disk becomes full (true) or has free space again (false). The member updates its NOSPACE alarm. */
@@ -79,7 +83,13 @@ export async function openLog(options: LogOptions, prepare?: () => Promise<void>
   const lock = await lockDirectory(disk, directory);
   try {
     if (prepare !== undefined) await prepare();
-    const recovered = await recover({ directory, disk, digest, expected: options.expected });
+    const recovered = await recover({
+      directory,
+      disk,
+      digest,
+      expected: options.expected,
+      tolerates: options.tolerates,
+    });
     return new Log(options, lock, recovered);
   } catch (error) {
     await lock.unlock();
@@ -93,6 +103,7 @@ type Running = {
   readonly space: Space;
   readonly checkpointer: Checkpointer;
   readonly mark: FlushMark;
+  readonly repair: LogRepair;
 };
 
 export class Log {
@@ -167,6 +178,11 @@ export class Log {
     return this.#run.appender;
   }
 
+  /** Available only after start(). */
+  get repair(): LogRepair {
+    return this.#run.repair;
+  }
+
   /** Reads the index image of checkpointMeta. Each chunk is valid until the next one is requested. */
   async *imageChunks(): AsyncGenerator<Uint8Array> {
     const image = must(this.#recovered.image, "a checkpoint exists");
@@ -226,7 +242,23 @@ export class Log {
     const mark = await FlushMark.open(this.#options, this.#recovered.flushMark, file.number);
     const appender = this.#makeAppender(file, spares, space, identity, mark);
     const checkpointer = this.#makeCheckpointer(appender, must(appender.identity, "the log has an identity"));
-    this.#running = { appender, spares, space, checkpointer, mark };
+    const repair = new LogRepair({
+      ...this.#options,
+      cache: this.#cache,
+      table: this.#table,
+      files: this.#files,
+      jobs: this.#jobs,
+      appender,
+      checkpointer,
+      reclaimOptions: () => this.#reclaimOptions(),
+      checkpoint: (source) => this.#checkpoint(source),
+    });
+    this.#running = { appender, spares, space, checkpointer, mark, repair };
+    if (file.damage !== undefined) {
+      // New records must not share a page with a damaged one.
+      if (!spares.ready) await spares.prepare();
+      if (!appender.rotate(file.damage.badPages)) throw this.#spareFailure;
+    }
     space.start();
   }
 
@@ -257,7 +289,13 @@ export class Log {
       if (victims.length === 0 && !forced) return;
       do {
         const round = takeRound(victims, source.store, this.#budget.roundBytes);
-        await copyLive(round, source.store, { ...this.#reclaimOptions(), stopped });
+        try {
+          await copyLive(round, source.store, { ...this.#reclaimOptions(), stopped });
+        } catch (error) {
+          const sound = round.filter(isSound);
+          if (!(error instanceof CorruptionError) || sound.length === round.length) throw error;
+          victims.unshift(...sound);
+        }
         await this.#checkpoint(source);
       } while (victims.length > 0 && !stopped());
     }, forced);
@@ -358,7 +396,7 @@ export class Log {
     const files = this.#files.files.filter(
       (file) => file.sealed && !file.adopted && (file.kind === "run" || file.lastIndex <= retained),
     );
-    return chooseVictims(files, source.store, this.#budget.slackBytes, forced);
+    return chooseVictims(files.filter(isSound), source.store, this.#budget.slackBytes, forced);
   }
 
   /** Recomputes the disk budget from the current size of the live values. */
@@ -376,7 +414,7 @@ export class Log {
       clock,
       runBytesMax: limits.segmentBytesMax,
       nextNumber: () => this.#nextNumber(),
-      values: new ValueCopier(this.#cache, digest),
+      values: new ValueCopier(this.#cache),
       addFile: (file) => this.#files.add(file),
     };
   }
@@ -513,4 +551,9 @@ export class Log {
       appender.flush(resolve);
     });
   }
+}
+
+/** Reclaim leaves a damaged file to its repair. */
+function isSound(file: LogFile): boolean {
+  return file.damage === undefined;
 }

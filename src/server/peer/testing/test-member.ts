@@ -10,6 +10,8 @@ import { type Message, MessageType, newEntry, newMessage } from "../../../core/r
 import { EtcdFault } from "../../../member/fault.ts";
 import type {
   CairnTraits,
+  Copy,
+  CopyRequest,
   LeaseTimeToLive,
   PeerHash,
   PeerService,
@@ -192,6 +194,10 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
   async downgradeEnabled(): Promise<boolean> {
     if (this.downgrade instanceof EtcdFault) throw this.downgrade;
     return this.downgrade;
+  }
+
+  async copies({ wanted }: CopyRequest): Promise<Copy[]> {
+    return wanted.map(({ length }) => ({ state: "sound", bytes: new Uint8Array(length).fill(0xfe) }));
   }
 
   // --- Logger, and waiting for events

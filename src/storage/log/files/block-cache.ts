@@ -2,22 +2,19 @@
 // it is read from disk; unverified bytes are never returned. The first access to a block reads only the
 // needed pages; the second access, or an access to the next block, reads the whole block. The appender
 // stages records directly in blocks of this cache, so the newest values are always in memory. A returned
-// view is valid until the next call.
+// view is valid until the next call. Every failed read of a segment or run is recorded here (`report`).
+
 import { assert } from "../../../base/assert.ts";
 import { EMPTY } from "../../../base/bytes.ts";
+import { Signal } from "../../../base/signal.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { CorruptionError } from "../errors.ts";
 import { CacheSize } from "./cache-size.ts";
-import {
-  BLOCK_BYTES,
-  BLOCK_SHIFT,
-  type LogFile,
-  PAGE_BYTES,
-  PAGE_SHIFT,
-  PAGES_PER_BLOCK,
-} from "./log-file.ts";
+import { FileDamage, pageParts } from "./file-damage.ts";
+import { PAGE_BYTES, PAGE_SHIFT } from "./format.ts";
+import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "./log-file.ts";
 import { PageSums } from "./page-sums.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
@@ -30,7 +27,13 @@ function pagesOf(from: number, to: number): number {
   return ((2 << last) - 1) & ~((1 << first) - 1);
 }
 
+export function checksumMismatch(file: LogFile, offset: number, length: number): CorruptionError {
+  return new CorruptionError(file.disk.path, offset, `checksum mismatch in a range of ${length} bytes`);
+}
+
 export class BlockCache implements ValueReader {
+  /** Emitted when a read finds damage that was not known. */
+  readonly damaged = new Signal();
   readonly #digest: Digest;
   readonly #files = new Map<number, LogFile>();
   /** The capacity of the cache. Pinned blocks can exceed it temporarily. */
@@ -95,6 +98,21 @@ export class BlockCache implements ValueReader {
     return this.#files.get(number);
   }
 
+  /** Records damage in a file, and returns the error, so that the caller can throw it. Other errors are only returned. */
+  report(file: LogFile, error: unknown): unknown {
+    if (!(error instanceof CorruptionError)) return error;
+    file.damage ??= new FileDamage(error);
+    file.damage.isSurveyed = false;
+    this.damaged.emit();
+    return error;
+  }
+
+  /** Whether the appender still holds the block with this offset. The checksums of its pages are then not final. */
+  isPinned(file: LogFile, offset: number): boolean {
+    const slot = file.slots[offset >>> BLOCK_SHIFT]!;
+    return slot >= 0 && this.#pins[slot] !== 0;
+  }
+
   /** The current end of the file's records and values. */
   endOf(number: FileNumber): number {
     return this.#fileFor(number, 0, 0).dataEnd;
@@ -104,7 +122,7 @@ export class BlockCache implements ValueReader {
     if (length === 0) return EMPTY;
     const file = this.#fileFor(number, offset, length);
     const start = offset & BLOCK_MASK;
-    if (start + length <= BLOCK_BYTES) {
+    if (start + length <= BLOCK_BYTES && file.damage === undefined) {
       const slot = this.#slotFor(file, offset >>> BLOCK_SHIFT, start, start + length);
       return this.#buffers[slot]!.subarray(start, start + length);
     }
@@ -119,7 +137,7 @@ export class BlockCache implements ValueReader {
     if (length === 0) return;
     const file = this.#fileFor(number, offset, length);
     const start = offset & BLOCK_MASK;
-    if (start + length <= BLOCK_BYTES) {
+    if (start + length <= BLOCK_BYTES && file.damage === undefined) {
       const slot = this.#slotFor(file, offset >>> BLOCK_SHIFT, start, start + length);
       into.set(this.#buffers[slot]!.subarray(start, start + length), at);
     } else {
@@ -135,7 +153,8 @@ export class BlockCache implements ValueReader {
     const file = this.#fileFor(number, offset, length);
     const slot = file.slots[offset >>> BLOCK_SHIFT]!;
     const start = offset & BLOCK_MASK;
-    if (slot === -1 || start + length > BLOCK_BYTES) return undefined;
+    if (slot === -1 || start + length > BLOCK_BYTES || file.damage?.overlaps({ offset, length }))
+      return undefined;
     const needed = pagesOf(start, start + length);
     if ((this.#verified[slot]! & needed) !== needed) return undefined;
     return this.#buffers[slot]!.subarray(start, start + length);
@@ -143,7 +162,8 @@ export class BlockCache implements ValueReader {
 
   /**
    * Reads and verifies bytes from `position`, which must be the start of a page, into the caller's buffer.
-   * Returns the number of bytes, which excludes bytes that are not durable yet. Does not use the cache.
+   * Returns the number of bytes, which excludes bytes that are not durable yet. Does not use the cache, and
+   * reads nothing of a file that is known to be damaged.
    */
   readRange(number: FileNumber, position: number, into: Uint8Array): number {
     const file = this.#fileFor(number, position, 0);
@@ -154,8 +174,12 @@ export class BlockCache implements ValueReader {
 
   #readDurable(file: LogFile, position: number, into: Uint8Array): number {
     const bytes = Math.min(into.length, this.#durableEnd(file, position, position + into.length) - position);
-    if (bytes <= 0) return 0;
-    file.readSync(into.subarray(0, bytes), position);
+    if (bytes <= 0 || file.damage !== undefined) return 0;
+    try {
+      file.readSync(into.subarray(0, bytes), position);
+    } catch (error) {
+      throw this.report(file, error);
+    }
     return bytes;
   }
 
@@ -192,8 +216,7 @@ export class BlockCache implements ValueReader {
   #durableEnd(file: LogFile, from: number, to: number): number {
     const end = Math.min(to, file.dataEnd);
     for (let block = from >>> BLOCK_SHIFT; block * BLOCK_BYTES < end; block++) {
-      const slot = file.slots[block]!;
-      if (slot >= 0 && this.#pins[slot] !== 0) return block * BLOCK_BYTES;
+      if (this.isPinned(file, block * BLOCK_BYTES)) return block * BLOCK_BYTES;
     }
     return end;
   }
@@ -204,11 +227,7 @@ export class BlockCache implements ValueReader {
     if (page === -1) return;
     const at = page * PAGE_BYTES;
     const length = Math.min(PAGE_BYTES, bytes.length - at);
-    throw new CorruptionError(
-      file.disk.path,
-      position + at,
-      `checksum mismatch in a range of ${length} bytes`,
-    );
+    throw this.report(file, checksumMismatch(file, position + at, length));
   }
 
   /**
@@ -285,7 +304,8 @@ export class BlockCache implements ValueReader {
     if (cached >= 0 && (this.#loaded[cached]! & needed) === needed) return cached;
     this.#misses++;
     if (cached < 0) this.#size.noteMiss(file, block);
-    const whole = cached >= 0 || (block > 0 && file.slots[block - 1]! >= 0);
+    // In a damaged file, a page that is not needed could make the read fail.
+    const whole = file.damage === undefined && (cached >= 0 || (block > 0 && file.slots[block - 1]! >= 0));
     const slot = cached >= 0 ? cached : this.#claim(file, block);
     const from = whole ? 0 : first * PAGE_BYTES;
     const position = block * BLOCK_BYTES;
@@ -297,7 +317,7 @@ export class BlockCache implements ValueReader {
       file.readSync(this.#buffers[slot]!.subarray(from, to), position + from);
     } catch (error) {
       this.#release(slot);
-      throw error;
+      throw this.report(file, error);
     }
     return slot;
   }
@@ -312,7 +332,7 @@ export class BlockCache implements ValueReader {
       const crc = this.#digest.crc32(buffer.subarray(page * PAGE_BYTES, page * PAGE_BYTES + end));
       if (crc !== file.pageCrcs[block * PAGES_PER_BLOCK + page]) {
         this.#release(slot);
-        throw new CorruptionError(file.disk.path, position, `checksum mismatch in a range of ${end} bytes`);
+        throw this.report(file, checksumMismatch(file, position, end));
       }
       verified |= 1 << page;
     }
@@ -320,6 +340,18 @@ export class BlockCache implements ValueReader {
   }
 
   #copySpanning(file: LogFile, offset: number, length: number, into: Uint8Array, at: number): void {
+    const { damage } = file;
+    if (!damage?.overlaps({ offset, length })) {
+      this.#copyBlocks(file, offset, length, into, at);
+      return;
+    }
+    for (const part of pageParts({ offset, length })) {
+      if (damage.badPages.has(part.page)) into.set(damage.read(part), at + part.from);
+      else this.#copyBlocks(file, offset + part.from, part.length, into, at + part.from);
+    }
+  }
+
+  #copyBlocks(file: LogFile, offset: number, length: number, into: Uint8Array, at: number): void {
     for (let done = 0; done < length; ) {
       const position = offset + done;
       const start = position & BLOCK_MASK;

@@ -7,6 +7,7 @@ import type { Disk } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import type { BlockCache } from "./block-cache.ts";
 import type { LogFile } from "./log-file.ts";
+import { setFileAside } from "./set-aside.ts";
 
 export class FileSet {
   readonly #disk: Disk;
@@ -102,7 +103,8 @@ export class FileSet {
   async #delete(file: LogFile): Promise<void> {
     try {
       await file.disk.close();
-      await this.#disk.remove(file.disk.path);
+      if (file.damage === undefined) await this.#disk.remove(file.disk.path);
+      else await setFileAside(this.#disk, file.disk.path);
     } catch (error) {
       this.#logger.warn("could not delete a file", { path: file.disk.path, error: errorText(error) });
     }

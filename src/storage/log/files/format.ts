@@ -28,6 +28,12 @@ export const ENTRY_DATA_OFFSET: number = FRAME_BYTES + 17;
 /** Size of an entry's record without the data. */
 export const ENTRY_OVERHEAD_BYTES: number = ENTRY_DATA_OFFSET + 1;
 export const SECTOR_BYTES = 512;
+/**
+ * Size of a page, the unit of checksums. Small, so that reading a single value verifies one page and not a
+ * whole block.
+ */
+export const PAGE_SHIFT = 12;
+export const PAGE_BYTES = 1 << PAGE_SHIFT;
 
 export const RecordKind = { Metadata: 1, Entry: 2, HardState: 3, Seal: 4 } as const;
 export type RecordKind = (typeof RecordKind)[keyof typeof RecordKind];

@@ -1,19 +1,16 @@
 // An open segment or run, with its page checksums and the cache slots of its blocks. Only its writer may
 // change `dataEnd`.
+
 import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { DiskError, type DiskFile } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
+import type { FileDamage } from "./file-damage.ts";
+import { PAGE_BYTES } from "./format.ts";
 
 /** Size of a block, the unit of the cache. */
 export const BLOCK_SHIFT = 16;
 export const BLOCK_BYTES = 1 << BLOCK_SHIFT;
-/**
- * Size of a page, the unit of checksums. Small, so that reading a single value verifies one page and not a
- * whole block.
- */
-export const PAGE_SHIFT = 12;
-export const PAGE_BYTES = 1 << PAGE_SHIFT;
 export const PAGES_PER_BLOCK: number = BLOCK_BYTES / PAGE_BYTES;
 
 export type LogFileKind = "segment" | "run";
@@ -46,6 +43,8 @@ export class LogFile {
   pageCrcs: Uint32Array;
   /** Cache slot of each block, or -1. */
   slots: Int32Array;
+  /** Set once damage has been found. The file is then replaced. */
+  damage: FileDamage | undefined = undefined;
 
   constructor(
     number: FileNumber,

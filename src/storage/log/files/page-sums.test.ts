@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomFillSync } from "node:crypto";
 import { test } from "node:test";
 import { nodeDigest } from "../../../node/digest.ts";
-import { PAGE_BYTES } from "./log-file.ts";
+import { PAGE_BYTES } from "./format.ts";
 import { PageSums } from "./page-sums.ts";
 
 test("the checksum of several pages is computed from the checksum of each", () => {

@@ -2,7 +2,7 @@
 // call per page. It is just as reliable: once two checksums differ, appending the same page keeps them different.
 import { assert } from "../../../base/assert.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import { PAGE_BYTES } from "./log-file.ts";
+import { PAGE_BYTES } from "./format.ts";
 
 const WORD_BITS = 32;
 const BYTE_VALUES = 256;

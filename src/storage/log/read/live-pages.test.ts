@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import { SeededRandom } from "../../../sim/random.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
 import { LivePages } from "./live-pages.ts";
 
 const RANGE_PAGES_MAX = 10;

@@ -2,7 +2,7 @@
 // receiver unmarks each page as it arrives.
 import { assert } from "../../../base/assert.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
 
 const WORD_BITS = 32;
 const FIRST_WORDS = 512;

@@ -1,8 +1,10 @@
 // Implements Raft's storage interface. Terms come from the entry table. Data is read through the block cache, which
 // verifies checksums. Returned entries own their bytes.
+
 import type { Index, Term } from "../../../base/brand.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Entry, EntryType, RaftStorage } from "../contract.ts";
+import { CorruptionError } from "../errors.ts";
 import type { EntryTable } from "../files/entry-table.ts";
 
 function varintBytes(n: number): number {
@@ -41,7 +43,10 @@ export class RaftView implements RaftStorage {
     return table.termOf(index) as Term;
   }
 
-  /** Entries [low, high): at least one, then as many as fit into `bytesMax`. */
+  /**
+   * Entries [low, high): at least one, then as many as are readable and fit into `bytesMax`. Throws a CorruptionError if
+   * the first one is damaged.
+   */
   entries(low: Index, high: Index, bytesMax: number): Entry[] | "compacted" | "unavailable" {
     const table = this.#table;
     if (low <= table.startIndex) return "compacted";
@@ -58,7 +63,12 @@ export class RaftView implements RaftStorage {
     const entries: Entry[] = [];
     for (let index: number = low, at = 0; index < end; index++) {
       const length = table.lengthOf(index);
-      this.#values.copyValue(table.fileOf(index) as FileNumber, table.offsetOf(index), length, bytes, at);
+      try {
+        this.#values.copyValue(table.fileOf(index) as FileNumber, table.offsetOf(index), length, bytes, at);
+      } catch (error) {
+        if (index === low || !(error instanceof CorruptionError)) throw error;
+        break;
+      }
       entries.push({
         term: table.termOf(index) as Term,
         index: index as Index,

@@ -11,7 +11,7 @@ import { SeededRandom } from "../../../sim/random.ts";
 import type { EntryPlace } from "../contract.ts";
 import { LOG_LIMITS } from "../disk-budget.ts";
 import { CorruptionError } from "../errors.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
 import type { Log } from "../log.ts";
 import { openTestLog } from "../testing/open-test-log.ts";
 import { ValueWindow, WINDOW_BYTES } from "./value-window.ts";

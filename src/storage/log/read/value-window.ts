@@ -4,7 +4,7 @@
 import type { CopyArea } from "../../../base/copy-area.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { BlockCache } from "../files/block-cache.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
 
 /** Size of the read buffer (window), a multiple of the page size. A larger buffer would not fit in the CPU's cache. */
 export const WINDOW_BYTES = 128 << 10;

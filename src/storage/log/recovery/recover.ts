@@ -1,26 +1,29 @@
 // Reads a data directory at startup: the manifest, the footers of sealed files, and every record of the newest segment.
 // Nothing is written, so a directory with errors stays unchanged. Needed repairs (clearing a torn flush, deleting
 // leftover files) are returned for Log.start to perform.
+
 import type { Index, Term } from "../../../base/brand.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import type { HardState, Identity } from "../contract.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
 import { EntryTable } from "../files/entry-table.ts";
-import { openFile, readSeal } from "../files/footer.ts";
+import { openFile, readSeal, type SealPlace } from "../files/footer.ts";
 import {
   ENTRY_DATA_OFFSET,
   getBig,
   getU64,
   HEADER_BYTES,
+  PAGE_BYTES,
   RecordKind,
   TRAILER_BYTES,
 } from "../files/format.ts";
-import { BLOCK_SHIFT, type LogFile, PAGE_BYTES } from "../files/log-file.ts";
+import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 import { hexOfId, type Manifest, readManifest } from "../files/manifest.ts";
 import { FLUSH_MARK_NAME, filePath, parseName, TEMPORARY_SUFFIX } from "../files/paths.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";
 import { type FlushPlace, readFlushMark } from "../write/flush-mark.ts";
+import { Gaps, type Tolerance } from "./gaps.ts";
 import { type ScanResult, scanRecords } from "./scan.ts";
 import { classifyTail } from "./tail.ts";
 
@@ -29,6 +32,7 @@ export type RecoverOptions = {
   readonly disk: Disk;
   readonly digest: Digest;
   readonly expected: Identity | undefined;
+  readonly tolerates?: Tolerance | undefined;
 };
 
 export type Recovered = {
@@ -82,6 +86,7 @@ class Recovery {
   #untrimmed: { file: LogFile; size: number }[] = [];
   #leftovers: string[] = [];
   #nextFile = 1;
+  #gaps: Gaps | undefined;
 
   constructor(options: RecoverOptions) {
     this.#options = options;
@@ -113,7 +118,7 @@ class Recovery {
   }
 
   async #run(): Promise<void> {
-    const { directory, disk, digest, expected } = this.#options;
+    const { directory, disk, digest, expected, tolerates } = this.#options;
     const names = await disk.list(directory);
     const manifest = await readManifest(disk, directory, digest);
     this.#manifest = manifest;
@@ -122,6 +127,7 @@ class Recovery {
       this.#table = new EntryTable(manifest.startIndex, manifest.startTerm);
       this.#nextFile = manifest.nextFile;
     }
+    if (tolerates !== undefined) this.#gaps = new Gaps(this.#table, manifest, tolerates);
     if (names.includes(FLUSH_MARK_NAME)) this.#flushMark = await readFlushMark(disk, directory, digest);
     const segments = this.#sort(names, manifest);
     for (const { file, bytes } of manifest?.runs ?? []) await this.#openRun(file, bytes);
@@ -199,17 +205,31 @@ class Recovery {
     if (this.#successor !== 0 && number !== this.#successor) {
       throw new CorruptionError(filePath(directory, this.#successor, "segment"), 0, "the segment is missing");
     }
-    const result = await scanRecords(
-      handle,
-      number,
-      digest,
-      (kind, bytes, start, end, offset) => this.#visit(file, kind, bytes, start, end, offset),
-      trailer === undefined ? file.pageCrcs : undefined,
-    );
-    if (trailer !== undefined) {
-      if (result.sealOffset !== trailer.offset) throw this.#corrupt(file, result.end, "a record is invalid");
-      this.#closeSealed(file, trailer.next);
-    } else await this.#openTail(file, result);
+    await this.#replaySegment(file, trailer);
+  }
+
+  async #replaySegment(file: LogFile, trailer: SealPlace | undefined): Promise<void> {
+    for (let from = HEADER_BYTES; ; ) {
+      const result = await scanRecords(
+        file.disk,
+        file.number,
+        this.#options.digest,
+        (kind, bytes, start, end, offset) => this.#visit(file, kind, bytes, start, end, offset),
+        trailer === undefined ? file.pageCrcs : undefined,
+        from,
+      );
+      try {
+        if (trailer === undefined) await this.#openTail(file, result);
+        else if (result.sealOffset === trailer.offset) this.#closeSealed(file, trailer.next);
+        else throw this.#corrupt(file, result.end, "a record is invalid");
+        return;
+      } catch (error) {
+        const isBadRecord =
+          error instanceof CorruptionError && error.offset === result.end && result.sealOffset < 0;
+        if (!isBadRecord || this.#gaps === undefined) throw error;
+        from = await this.#gaps.skip(file, result.end, error);
+      }
+    }
   }
 
   async #openRun(number: number, size: number): Promise<void> {
@@ -353,6 +373,7 @@ class Recovery {
           vote: getBig(bytes, start + 8),
           commit: getU64(bytes, start + 16) as HardState["commit"],
         };
+        this.#gaps?.hardState(this.#hardState.term);
         break;
       case RecordKind.Seal:
         break;
@@ -394,6 +415,7 @@ class Recovery {
     if (manifest !== undefined && file.number === manifest.replayFile && offset < manifest.replayOffset)
       return;
     const table = this.#table;
+    this.#gaps?.entry(index, getU64(bytes, start + 1));
     if (index <= table.startIndex) return;
     if (index > table.lastIndex + 1) {
       throw this.#corrupt(file, offset, `entry ${index} follows entry ${table.lastIndex}`);
@@ -404,6 +426,9 @@ class Recovery {
 
   #checkEnd(manifest: Manifest | undefined): void {
     const { directory } = this.#options;
+    this.#gaps?.end(this.#hardState?.term);
+    const damage = [...this.#files, this.#active].find((file) => file?.damage !== undefined)?.damage;
+    if (damage !== undefined && this.#identity === undefined) throw damage.error;
     this.#hardState = raiseHardState(this.#hardState, this.#table.startIndex, this.#table.startTerm);
     const mark = this.#flushMark;
     if (this.#active === undefined && this.#successor === 0 && mark !== undefined) {

@@ -3,8 +3,15 @@
 import { assert } from "../../../base/assert.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
-import { FRAME_BYTES, frameLength, getU32, HEADER_BYTES, placeSeed, RecordKind } from "../files/format.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
+import {
+  FRAME_BYTES,
+  frameLength,
+  getU32,
+  HEADER_BYTES,
+  PAGE_BYTES,
+  placeSeed,
+  RecordKind,
+} from "../files/format.ts";
 
 /** Bytes per read, unless the file is smaller. The next read runs while the current bytes are processed. */
 const WINDOW_BYTES_MAX = 1 << 20;
@@ -87,13 +94,16 @@ class Window {
   }
 }
 
-/** Visits all records up to the first bad one. Also computes the page checksums if `pageCrcs` is given. */
+/**
+ * Visits the records from offset `from` up to the first bad one. Also computes the page checksums if `pageCrcs` is given.
+ */
 export async function scanRecords(
   file: DiskFile,
   number: number,
   digest: Digest,
   visit: RecordVisitor,
   pageCrcs: Uint32Array | undefined,
+  from: number = HEADER_BYTES,
 ): Promise<ScanResult> {
   const onChunk = (chunk: Uint8Array, offset: number): void => {
     if (pageCrcs === undefined) return;
@@ -102,9 +112,9 @@ export async function scanRecords(
       if (page < pageCrcs.length) pageCrcs[page] = digest.crc32(chunk.subarray(at, at + PAGE_BYTES));
     }
   };
-  const window = new Window(file, 0, onChunk);
+  const window = new Window(file, from - (from % PAGE_BYTES), onChunk);
   try {
-    return await scanWindow(window, number, digest, visit);
+    return await scanWindow(window, number, digest, visit, from);
   } finally {
     await window.settle();
   }
@@ -115,9 +125,10 @@ async function scanWindow(
   number: number,
   digest: Digest,
   visit: RecordVisitor,
+  from: number,
 ): Promise<ScanResult> {
-  let offset = HEADER_BYTES;
-  await window.ensure(0, offset);
+  let offset = from;
+  await window.ensure(window.base, offset - window.base);
   for (;;) {
     if (offset + FRAME_BYTES > window.base + window.length && !(await window.ensure(offset, FRAME_BYTES)))
       break;

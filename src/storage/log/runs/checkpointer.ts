@@ -15,6 +15,7 @@ import { ENTRY_DATA_OFFSET } from "../files/format.ts";
 import type { LogFile } from "../files/log-file.ts";
 import { type FileEntry, hexOfId, type Manifest, writeManifest } from "../files/manifest.ts";
 import { filePath } from "../files/paths.ts";
+import { setFileAside } from "../files/set-aside.ts";
 import type { LogPlace } from "../write/appender.ts";
 import { writeImage } from "./image.ts";
 
@@ -75,6 +76,8 @@ export type SnapshotPoint = { readonly index: Index; readonly term: Term };
 type Install = SnapshotPoint & { readonly installed: (() => void) | undefined };
 
 export class Checkpointer {
+  /** The number of an image that is set aside, instead of deleted, once it has been replaced. */
+  damagedImage = 0;
   readonly #options: CheckpointerOptions;
   #image: number;
   #imageBytes = 0;
@@ -96,6 +99,15 @@ export class Checkpointer {
     this.#sinceIndex = manifest?.appliedIndex ?? 0;
   }
 
+  /** The file number of the current image; 0 before the first checkpoint. */
+  get image(): number {
+    return this.#image;
+  }
+
+  get isDamaged(): boolean {
+    return this.#image !== 0 && this.#image === this.damagedImage;
+  }
+
   get imageBytes(): number {
     return this.#imageBytes;
   }
@@ -111,7 +123,7 @@ export class Checkpointer {
    */
   get due(): boolean {
     const bytes = this.bytesSince;
-    if (this.#options.table.startIndex < this.#droppedIndex) return true;
+    if (this.isDamaged || this.#options.table.startIndex < this.#droppedIndex) return true;
     const { table, checkpointEntries } = this.#options;
     const entries = table.lastIndex - this.#sinceIndex;
     const wanted = logBytesPerImage(this.#imageBytes, bytes / Math.max(1, entries));
@@ -182,7 +194,7 @@ export class Checkpointer {
   }
 
   dropUpTo(index: Index): void {
-    this.#droppedIndex = index;
+    this.#droppedIndex = Math.max(this.#droppedIndex, index);
   }
 
   /** See Log.keepEntriesAfter. */
@@ -263,7 +275,8 @@ export class Checkpointer {
   async #removeImage(number: number): Promise<void> {
     const path = filePath(this.#options.directory, number, "image");
     try {
-      await this.#options.disk.remove(path);
+      if (number === this.damagedImage) await setFileAside(this.#options.disk, path);
+      else await this.#options.disk.remove(path);
     } catch (error) {
       this.#options.logger.warn("could not delete a file", { path, error: errorText(error) });
     }

@@ -34,6 +34,8 @@ export type ReclaimOptions = RunOptions & {
   readonly addFile: (file: LogFile) => void;
   /** Returns true to stop copying early. Values that were already copied are still relocated. */
   readonly stopped?: () => boolean;
+  /** Returns true for a value that cannot be read, and must stay where it is. */
+  readonly skips?: (offset: number, length: number) => boolean;
 };
 
 export type Shares = { readonly liveBytes: number; readonly diskBytes: number };
@@ -163,6 +165,7 @@ async function fillRuns(
   let bytes = 0;
   let rows = 1;
   const visit = (main: Revision, sub: number, file: FileNumber, offset: number, length: number): void => {
+    if (options.skips?.(offset, length)) return;
     bytes += length;
     const place = writer.add(values.readValue(file, offset, length));
     const at = moves.next();

@@ -3,7 +3,8 @@
 // only after a manifest lists it.
 import { must } from "../../../base/assert.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
-import { BLOCK_SHIFT, type LogFile, PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
+import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 import { BufferPool } from "./buffer-pool.ts";
 import { type RunFileOptions, RunFiles, runHeader } from "./run-files.ts";
 

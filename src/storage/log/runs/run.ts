@@ -3,7 +3,8 @@
 import { must } from "../../../base/assert.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { EntryPlace } from "../contract.ts";
-import { BLOCK_SHIFT, type LogFile, PAGE_BYTES } from "../files/log-file.ts";
+import { PAGE_BYTES } from "../files/format.ts";
+import { BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 import { type RunFileOptions, RunFiles, runHeader } from "./run-files.ts";
 
 /** Size of one write; a multiple of the page size. */

@@ -22,6 +22,7 @@ import {
   HARD_STATE_BYTES,
   HEADER_BYTES,
   METADATA_BYTES,
+  PAGE_BYTES,
   placeSeed,
   putBig,
   putFrame,
@@ -32,7 +33,7 @@ import {
   SEGMENT_MAGIC,
   TRAILER_BYTES,
 } from "../files/format.ts";
-import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGE_BYTES, PAGES_PER_BLOCK } from "../files/log-file.ts";
+import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "../files/log-file.ts";
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
 import { chunksOf, completeBlocks, type FlushPart } from "./flush-part.ts";
@@ -222,12 +223,15 @@ export class Appender implements LogWriter {
     return { file: table.fileOf(index) as FileNumber, offset: table.offsetOf(index) };
   }
 
-  /** Seals the current segment if the next one is ready. */
-  rotate(): boolean {
+  /**
+   * Seals the current segment if the next one is ready. `badPages` were already damaged when their checksums were
+   * computed, so the seal gets checksums that do not match them.
+   */
+  rotate(badPages: Iterable<number> = []): boolean {
     if (this.#position === HEADER_BYTES) return false;
     const next = this.#options.takeSpare();
     if (next === undefined) return false;
-    this.#seal(next);
+    this.#seal(next, badPages);
     return true;
   }
 
@@ -506,10 +510,11 @@ export class Appender implements LogWriter {
   }
 
   /** Seals the current segment with its page checksums and continues in `next`. */
-  #seal(next: LogFile): void {
+  #seal(next: LogFile, badPages: Iterable<number>): void {
     const file = this.#file;
     const sealOffset = this.#position;
     this.#closePages(sealOffset - (sealOffset & BLOCK_MASK), sealOffset);
+    for (const page of badPages) file.pageCrcs[page] = ~file.pageCrcs[page]!;
     file.sealed = true;
     const pages = file.pageCount();
     const seal = encodeSeal({

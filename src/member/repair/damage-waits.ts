@@ -1,0 +1,80 @@
+// Decides what happens to work that has met damaged data: it is repeated when the repair has made progress, or fails if
+// the repair has given up. The block cache has already reported the damage by then.
+import { type EtcdError, errors } from "../../base/errors.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { CorruptionError } from "../../storage/log/errors.ts";
+import type { LogFile } from "../../storage/log/files/log-file.ts";
+
+/**
+ * Why bytes are still missing:
+ * - pending: another member may still supply them
+ * - unreachable: the same, but it is taking too long for clients to wait
+ * - compacted: the other members no longer keep them
+ * - lost: no member has a sound copy
+ */
+export type Outlook = "pending" | "unreachable" | "compacted" | "lost";
+
+const REFUSALS: Readonly<Record<Outlook, EtcdError | undefined>> = {
+  pending: undefined,
+  unreachable: errors.corrupt,
+  // A repeated request reads a newer revision, so it gets an error that clients retry.
+  compacted: errors.timeout,
+  lost: errors.corrupt,
+};
+
+/** A repeated read may take a few milliseconds. */
+const RETRIES_PER_TURN = 16;
+
+export class DamageWaits {
+  readonly #clock: Pick<Clock, "endOfTurn">;
+  readonly #files: () => readonly LogFile[];
+  readonly #outlooks = new WeakMap<LogFile, Outlook>();
+  /** Bounded by the limit on concurrent calls, because a retry whose call has ended does not wait again. */
+  readonly #waiting = new Set<() => void>();
+  #stopped = false;
+
+  constructor(clock: Pick<Clock, "endOfTurn">, files: () => readonly LogFile[]) {
+    this.#clock = clock;
+    this.#files = files;
+  }
+
+  /**
+   * Takes a caught error. Returns undefined if `retry` will be called, in a later turn; otherwise the error for the
+   * client. Rethrows an error that is not about damage.
+   */
+  retryLater(error: unknown, retry: () => void): EtcdError | undefined {
+    if (!(error instanceof CorruptionError)) throw error;
+    const refusal = this.#stopped ? errors.stopped : REFUSALS[this.outlookOf(error)];
+    if (refusal === undefined) this.#waiting.add(retry);
+    return refusal;
+  }
+
+  outlookOf({ path }: CorruptionError): Outlook {
+    const file = this.#files().find(({ disk }) => disk.path === path);
+    // A long read may still use a file that a snapshot has replaced.
+    if (file === undefined) return "compacted";
+    // The index refers to bytes that the file never had, so there is nothing to fetch.
+    if (file.damage === undefined) return "lost";
+    return file.damage.isSurveyed ? (this.#outlooks.get(file) ?? "pending") : "pending";
+  }
+
+  setOutlook(file: LogFile, outlook: Outlook): void {
+    this.#outlooks.set(file, outlook);
+  }
+
+  /** Repeats all work that is waiting. */
+  wake(): void {
+    const retries = [...this.#waiting];
+    const next = (): void => {
+      for (const retry of retries.splice(0, RETRIES_PER_TURN)) if (this.#waiting.delete(retry)) retry();
+      if (retries.length > 0) this.#clock.endOfTurn(next);
+    };
+    if (retries.length > 0) this.#clock.endOfTurn(next);
+  }
+
+  /** Repeats the waiting work for the last time, while the files are still open. */
+  stop(): void {
+    this.#stopped = true;
+    for (const retry of this.#waiting) if (this.#waiting.delete(retry)) retry();
+  }
+}

@@ -1,0 +1,135 @@
+// The HTTP form of a request for values and entries that a member has lost (decision 302), and of the Range with which it
+// asks an etcd member instead. Both are JSON. Decoders throw on anything unexpected.
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { ClusterId } from "../../base/brand.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { errorText } from "../../base/error-text.ts";
+import { errors } from "../../base/errors.ts";
+import { jsonObject, jsonRows, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import { EtcdFault } from "../../member/fault.ts";
+import {
+  type Copy,
+  type CopyRequest,
+  type ValueQuery,
+  WANTED_BYTES_MAX,
+  WANTED_MAX,
+  type Wanted,
+} from "../../member/network/transport.ts";
+import { sendError, sendJson } from "../../node/net/http-reply.ts";
+import { CLUSTER_ID_MISMATCH, headerText } from "./compatibility.ts";
+import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
+import type { PeerHost } from "./peer-host.ts";
+import { checkMethod } from "./raft-handlers.ts";
+import { wholeBody } from "./request-body.ts";
+
+export const COPIES_PATH = "/cairn/copies";
+/** Each member sends one request at a time. */
+const RESPONSES_MAX = 16;
+const RESPONSE_TIMEOUT_MILLIS = 30_000;
+const STATES: readonly Copy["state"][] = ["sound", "damaged", "behind", "compacted"];
+
+export class CopiesHandler {
+  readonly #host: PeerHost;
+  #responses = 0;
+
+  constructor(host: PeerHost) {
+    this.#host = host;
+  }
+
+  async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { introduction, timings, bodies, service } = this.#host;
+    if (!checkMethod("POST", request, response)) return;
+    if (headerText(request.headers, "x-etcd-cluster-id") !== hexId(introduction.clusterId))
+      return sendError(response, 412, CLUSTER_ID_MISMATCH);
+    let wanted: CopyRequest;
+    try {
+      wanted = decodeRequest(
+        await wholeBody(request, SERVICE_REQUEST_BYTES_MAX, timings.readTimeoutMillis, bodies),
+      );
+    } catch (error) {
+      return sendError(response, 400, errorText(error));
+    }
+    if (this.#responses >= RESPONSES_MAX) return sendError(response, 429, "too many requests");
+    this.#countUntilSent(response);
+    try {
+      const copies = await service.copies(wanted);
+      sendJson(
+        response,
+        200,
+        JSON.stringify(copies.map(({ state, bytes }) => ({ state, bytes: base64(bytes) }))),
+      );
+    } catch (error) {
+      if (!(error instanceof EtcdFault)) throw error;
+      sendError(response, 409, error.message);
+    }
+  }
+
+  #countUntilSent(response: ServerResponse): void {
+    this.#responses++;
+    const release = (): void => {
+      clearTimeout(timer);
+      response.off("close", release);
+      this.#responses--;
+    };
+    const timer = setTimeout(() => {
+      release();
+      response.destroy();
+    }, RESPONSE_TIMEOUT_MILLIS).unref();
+    response.on("close", release);
+  }
+}
+
+export function encodeRequest({ history, wanted }: CopyRequest): Buffer {
+  return Buffer.from(JSON.stringify({ history: base64(history), wanted }));
+}
+
+function decodeRequest(body: Buffer): CopyRequest {
+  const fields = jsonObject(parseBigJson(body.toString()), "the request");
+  const wanted = jsonRows(fields["wanted"]).map((row): Wanted => {
+    const item = jsonObject(row, "an item");
+    const number = (name: string): number => Number(jsonUint64(item[name], name));
+    const length = number("length");
+    return item["kind"] === "entry"
+      ? { kind: "entry", index: number("index"), term: number("term"), type: number("type"), length }
+      : { kind: "value", main: number("main"), sub: number("sub"), keyCrc: number("keyCrc"), length };
+  });
+  const bytes = wanted.reduce((sum, { length }) => sum + length, 0);
+  if (wanted.length > WANTED_MAX || (wanted.length > 1 && bytes > WANTED_BYTES_MAX))
+    throw new Error("the request asks for too much");
+  return { history: Buffer.from(jsonText(fields["history"], "history"), "base64"), wanted };
+}
+
+export function decodeCopies(body: Buffer, count: number): Copy[] {
+  const copies = jsonRows(JSON.parse(body.toString())).map((row): Copy => {
+    const fields = jsonObject(row, "a copy");
+    const state = STATES.find((each) => each === fields["state"]);
+    if (state === undefined) throw new Error("a copy has an unknown state");
+    return { state, bytes: Buffer.from(jsonText(fields["bytes"], "bytes"), "base64") };
+  });
+  if (copies.length !== count)
+    throw new Error(`the response has ${copies.length} copies instead of ${count}`);
+  return copies;
+}
+
+/** A past revision never changes, so the read need not be linearizable. */
+export function encodeRange({ key, revision }: ValueQuery): Buffer {
+  return Buffer.from(JSON.stringify({ key: base64(key), revision, serializable: true }));
+}
+
+export function decodeRange(body: Buffer, { main }: ValueQuery, cluster: ClusterId | undefined): Copy {
+  const { header, kvs, message } = jsonObject(JSON.parse(body.toString()), "the response");
+  if (message === errors.compacted.message) return { state: "compacted", bytes: EMPTY };
+  if (message === errors.futureRevision.message) return { state: "behind", bytes: EMPTY };
+  if (header === undefined) throw new Error(jsonText(message, "message"));
+  // A client URL such as localhost:2379 may lead to another cluster.
+  if (jsonObject(header, "the header")["cluster_id"] !== String(cluster))
+    throw new Error(CLUSTER_ID_MISMATCH);
+  const row = jsonObject(jsonRows(kvs)[0] ?? {}, "the key");
+  if (row["mod_revision"] !== String(main)) return { state: "compacted", bytes: EMPTY };
+  return { state: "sound", bytes: Buffer.from(jsonText(row["value"], "value"), "base64") };
+}
+
+function base64(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
+}
