@@ -8,14 +8,9 @@ const STEP_BYTES = 16;
  * would take longer.
  */
 const WIDE_BYTES_MIN = 48;
+const SCRATCH_BYTES = 8192;
 
-/** TABLES[256 * k + b]: the contribution of byte b when k more bytes follow it. */
-const TABLES = makeTables();
-
-/** Long inputs are copied into this buffer and read as words, which is faster than reading them byte by byte. */
-const SCRATCH = new Uint8Array(8192);
-const WORDS = new DataView(SCRATCH.buffer);
-
+/** Entry 256 * k + b is the contribution of byte b when k more bytes follow it. */
 function makeTables(): Int32Array {
   const tables = new Int32Array(256 * STEP_BYTES);
   for (let b = 0; b < 256; b++) {
@@ -38,38 +33,51 @@ export function crc32c(bytes: Uint8Array, seed = 0): number {
 }
 
 /** Returns the unsigned checksum of bytes[start, end), without creating a subarray per record. */
-export function crc32cRange(bytes: Uint8Array, start: number, end: number, seed = 0): number {
-  const t = TABLES;
-  let crc = ~seed;
-  let i = start;
-  while (end - i >= WIDE_BYTES_MIN) {
-    const length = Math.min(SCRATCH.length, end - i) & -STEP_BYTES;
-    SCRATCH.set(bytes.subarray(i, i + length));
-    i += length;
-    for (let at = 0; at < length; at += STEP_BYTES) {
-      const a = WORDS.getInt32(at, true) ^ crc;
-      const b = WORDS.getInt32(at + 4, true);
-      const c = WORDS.getInt32(at + 8, true);
-      const d = WORDS.getInt32(at + 12, true);
-      crc =
-        t[768 + (d & 0xff)]! ^
-        t[512 + ((d >>> 8) & 0xff)]! ^
-        t[256 + ((d >>> 16) & 0xff)]! ^
-        t[d >>> 24]! ^
-        t[1792 + (c & 0xff)]! ^
-        t[1536 + ((c >>> 8) & 0xff)]! ^
-        t[1280 + ((c >>> 16) & 0xff)]! ^
-        t[1024 + (c >>> 24)]! ^
-        t[2816 + (b & 0xff)]! ^
-        t[2560 + ((b >>> 8) & 0xff)]! ^
-        t[2304 + ((b >>> 16) & 0xff)]! ^
-        t[2048 + (b >>> 24)]! ^
-        t[3840 + (a & 0xff)]! ^
-        t[3584 + ((a >>> 8) & 0xff)]! ^
-        t[3328 + ((a >>> 16) & 0xff)]! ^
-        t[3072 + (a >>> 24)]!;
+export const crc32cRange: RangeChecksum = makeRangeChecksum();
+
+type RangeChecksum = (bytes: Uint8Array, start: number, end: number, seed?: number) => number;
+
+/**
+ * The arrays are constants of a closure, so that V8 compiles their addresses and lengths into the loop. The bundler
+ * turns a module's constants into variables, with which the loop takes 30% longer.
+ */
+function makeRangeChecksum(): RangeChecksum {
+  const t = makeTables();
+  // Long inputs are copied into this buffer and read as words, which is faster than reading them byte by byte.
+  const scratch = new Uint8Array(SCRATCH_BYTES);
+  const words = new DataView(scratch.buffer);
+  return (bytes, start, end, seed = 0) => {
+    let crc = ~seed;
+    let i = start;
+    while (end - i >= WIDE_BYTES_MIN) {
+      const length = Math.min(SCRATCH_BYTES, end - i) & -STEP_BYTES;
+      scratch.set(bytes.subarray(i, i + length));
+      i += length;
+      for (let at = 0; at < length; at += STEP_BYTES) {
+        const a = words.getInt32(at, true) ^ crc;
+        const b = words.getInt32(at + 4, true);
+        const c = words.getInt32(at + 8, true);
+        const d = words.getInt32(at + 12, true);
+        crc =
+          t[768 + (d & 0xff)]! ^
+          t[512 + ((d >>> 8) & 0xff)]! ^
+          t[256 + ((d >>> 16) & 0xff)]! ^
+          t[d >>> 24]! ^
+          t[1792 + (c & 0xff)]! ^
+          t[1536 + ((c >>> 8) & 0xff)]! ^
+          t[1280 + ((c >>> 16) & 0xff)]! ^
+          t[1024 + (c >>> 24)]! ^
+          t[2816 + (b & 0xff)]! ^
+          t[2560 + ((b >>> 8) & 0xff)]! ^
+          t[2304 + ((b >>> 16) & 0xff)]! ^
+          t[2048 + (b >>> 24)]! ^
+          t[3840 + (a & 0xff)]! ^
+          t[3584 + ((a >>> 8) & 0xff)]! ^
+          t[3328 + ((a >>> 16) & 0xff)]! ^
+          t[3072 + (a >>> 24)]!;
+      }
     }
-  }
-  for (; i < end; i++) crc = (crc >>> 8) ^ t[(crc ^ bytes[i]!) & 0xff]!;
-  return ~crc >>> 0;
+    for (; i < end; i++) crc = (crc >>> 8) ^ t[(crc ^ bytes[i]!) & 0xff]!;
+    return ~crc >>> 0;
+  };
 }
