@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
 import type { KeyId } from "./key-entry.ts";
-import { CompactionHashes, hashCost, KeyValueHasher } from "./key-value-hash.ts";
+import { CompactionHashes, KeyValueHasher } from "./key-value-hash.ts";
 import { Pins } from "./pins.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, ROW_WORDS } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
@@ -62,7 +62,9 @@ export class Compactor {
     const previous = this.compacted;
     this.compacted = revision;
     this.scheduled = revision;
-    const hasher = previousCompleted ? new KeyValueHasher(this.#view, previous, revision) : undefined;
+    const hasher = previousCompleted
+      ? new KeyValueHasher(this.#tables.rows, this.#view, previous, revision)
+      : undefined;
     this.#queue.push({ revision, compacts: true, hasher });
     return undefined;
   }
@@ -161,8 +163,7 @@ export class Compactor {
     let cost = 0;
     if (job.hasher !== undefined && values !== undefined) {
       // The hasher skips rows that survive only because of a pin, since etcd would have removed them.
-      job.hasher.write(slot, !gone, values);
-      cost = hashCost(rows.lengthOf(slot) + this.#view.keyLengthOf(slot));
+      cost = job.hasher.write(slot, !gone, values);
     }
     if (!gone) return cost;
     // A tombstone must stay as long as a pin holds older rows of its key, or the deleted key would reappear.

@@ -3,7 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Compactor } from "./compactor.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
-import { hashCost, type KeyValueHash, KeyValueHasher } from "./key-value-hash.ts";
+import { type KeyValueHash, KeyValueHasher } from "./key-value-hash.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, ROW_WORDS } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
 
@@ -30,6 +30,7 @@ export class KnownHash implements HashJob {
   cancel(): void {}
 }
 
+/** If a step throws because a value is unreadable, the next step continues with that value. */
 export class RunningHash implements HashJob {
   result: KeyValueHash | undefined = undefined;
   readonly #tables: Tables;
@@ -46,14 +47,14 @@ export class RunningHash implements HashJob {
     this.#compactor = compactor;
     this.#revision = revision;
     this.#compacted = compactor.compacted;
-    this.#hasher = new KeyValueHasher(view, compactor.compacted, revision);
+    this.#hasher = new KeyValueHasher(tables.rows, view, compactor.compacted, revision);
     compactor.holds++;
   }
 
   step(rowsMax: number, values: ValueReader): boolean {
     if (this.result !== undefined) return true;
     assert(this.#holding, "a cancelled hash job is not continued");
-    const { arena, rows } = this.#tables;
+    const { rows } = this.#tables;
     let left = rowsMax;
     while (left > 0) {
       const chunk = rows.order[this.#index];
@@ -65,8 +66,7 @@ export class RunningHash implements HashJob {
         const main = rows.mainOf(slot);
         if (main > this.#revision) return this.#finish();
         if (words[(slot & CHUNK_MASK) * ROW_WORDS + KEY] === 0) continue;
-        left -= hashCost(rows.lengthOf(slot) + arena.lengthOf(rows.word(slot, KEY)));
-        this.#visit(slot, main, values);
+        left -= this.#visit(slot, main, values);
       }
       if (this.#row < used) return false;
       this.#index++;
@@ -81,15 +81,16 @@ export class RunningHash implements HashJob {
     this.#compactor.holds--;
   }
 
-  #visit(slot: Slot, main: number, values: ValueReader): void {
+  /** Returns the extra cost, in rows. */
+  #visit(slot: Slot, main: number, values: ValueReader): number {
     const { rows } = this.#tables;
     const next = rows.word(slot, NEXT) as Slot;
     const nextMain = next === -1 ? Number.POSITIVE_INFINITY : rows.mainOf(next);
     const tombstone = rows.isTombstone(slot);
     const compacted = this.#compacted;
     // Skip rows that a running compaction will remove, or that are kept only because of a pin.
-    if (nextMain <= compacted || (tombstone && main < compacted)) return;
-    this.#hasher.write(slot, !tombstone && nextMain > this.#revision, values);
+    if (nextMain <= compacted || (tombstone && main < compacted)) return 0;
+    return this.#hasher.write(slot, !tombstone && nextMain > this.#revision, values);
   }
 
   #finish(): boolean {

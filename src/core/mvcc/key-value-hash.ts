@@ -1,9 +1,12 @@
 // The hashes that members compare to detect corruption, equal to etcd's: CRC-32C over the name of etcd's
 // bucket, and then over every revision as etcd's backend stores it (server/storage/mvcc/hash.go of 3.7.4).
+// A value is read only if its checksum is not cached yet, so a hash does not verify the disk (decision 182).
 import { writeUint64 } from "../../base/bytes.ts";
 import { crc32c, crc32cRange } from "../../base/crc32c.ts";
+import { combineCrc32c } from "../../base/crc32c-combine.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
 import { KEY_VALUE_OVERHEAD_MAX, KeyValueForm, writeKeyValueHead, writeKeyValueTail } from "./key-value.ts";
+import { NO_CHECKSUM, type RowTable } from "./row-table.ts";
 
 /** etcd's KeyValueHash. compactRevision is −1 before the first compaction, as in etcd. */
 export type KeyValueHash = {
@@ -28,12 +31,18 @@ export function hashCost(length: number): number {
   return length >>> 12;
 }
 
+/** Returns the cost of reading a value and computing its checksum, in rows whose checksum is cached. */
+function readCost(length: number): number {
+  return 2 + (length >>> 9);
+}
+
 /**
  * Hashes rows in revision order up to `revision`. etcd skips rows at or below `compactRevision` that are not in its set
  * of revisions to keep, unless that set is empty. Whether the set is empty is unknown until the first kept row appears.
  * Until then two checksums are computed: #strict omits the skipped rows, and #loose includes them.
  */
 export class KeyValueHasher {
+  readonly #rows: RowTable;
   readonly #view: SlotView;
   readonly #compactRevision: number;
   readonly #revision: number;
@@ -42,23 +51,30 @@ export class KeyValueHasher {
   #loose = this.#strict;
   #keeps = false;
 
-  constructor(view: SlotView, compactRevision: number, revision: number) {
+  constructor(rows: RowTable, view: SlotView, compactRevision: number, revision: number) {
+    this.#rows = rows;
     this.#view = view;
     this.#compactRevision = compactRevision;
     this.#revision = revision;
   }
 
-  /** Adds a row. `kept` is true if a compaction at `revision` would keep it. */
-  write(slot: Slot, kept: boolean, values: ValueReader): void {
-    if (kept) this.#keeps = true;
+  /**
+   * Adds a row, and returns the extra cost in rows. `kept` is true if a compaction at `revision` would keep it. If
+   * reading the value throws, nothing has changed, and the call can be repeated.
+   */
+  write(slot: Slot, kept: boolean, values: ValueReader): number {
     const main = this.#view.mainOf(slot);
     const tombstone = this.#view.isTombstone(slot);
     // etcd before 3.5.16 removed a tombstone at exactly the compacted revision, but newer versions keep it. Skipping
     // that tombstone gives the same hash in all versions.
-    if (tombstone && main === this.#compactRevision) return;
+    if (tombstone && main === this.#compactRevision) return 0;
     const strict = kept || main > this.#compactRevision;
-    if (strict) this.#strict = this.#add(slot, main, tombstone, values, this.#strict);
-    if (!this.#keeps) this.#loose = this.#add(slot, main, tombstone, values, this.#loose);
+    if (!strict && this.#keeps) return 0;
+    const cost = this.#cacheChecksum(slot, values) + hashCost(this.#view.keyLengthOf(slot));
+    if (kept) this.#keeps = true;
+    if (strict) this.#strict = this.#add(slot, main, tombstone, this.#strict);
+    if (!this.#keeps) this.#loose = this.#add(slot, main, tombstone, this.#loose);
+    return cost;
   }
 
   result(): KeyValueHash {
@@ -66,7 +82,16 @@ export class KeyValueHasher {
     return { hash, compactRevision: this.#compactRevision, revision: this.#revision };
   }
 
-  #add(slot: Slot, main: number, tombstone: boolean, values: ValueReader, seed: number): number {
+  /** Reads the row's value unless its checksum is cached. Returns the cost in rows. */
+  #cacheChecksum(slot: Slot, values: ValueReader): number {
+    const view = this.#view;
+    const length = view.valueLengthOf(slot);
+    if (length === 0 || this.#rows.checksumOf(slot) !== NO_CHECKSUM) return 0;
+    this.#rows.setChecksum(slot, crc32c(values.readValue(view.fileOf(slot), view.offsetOf(slot), length)));
+    return readCost(length);
+  }
+
+  #add(slot: Slot, main: number, tombstone: boolean, seed: number): number {
     const view = this.#view;
     const need = BUCKET_KEY_BYTES + 1 + view.keyLengthOf(slot) + KEY_VALUE_OVERHEAD_MAX;
     if (need > this.#scratch.length) this.#scratch = new Uint8Array(need * 2);
@@ -81,7 +106,7 @@ export class KeyValueHasher {
     let sum = seed;
     if (length > 0) {
       sum = crc32cRange(bytes, 0, at, sum);
-      sum = crc32c(values.readValue(view.fileOf(slot), view.offsetOf(slot), length), sum);
+      sum = combineCrc32c(sum, this.#rows.checksumOf(slot), length);
       at = 0;
     }
     at = writeKeyValueTail(view, slot, bytes, at);
