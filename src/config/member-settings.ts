@@ -15,7 +15,7 @@ export const BCRYPT_COST_MIN = 4;
 export const BCRYPT_COST_MAX = 31;
 export const BCRYPT_COST_DEFAULT = 10;
 /**
- * Default interval of the corruption check. Each check reads every value on every member. Four hours finds corruption
+ * Default interval of the corruption check. Each check hashes every row on every member. Four hours finds corruption
  * soon enough without noticeable load.
  */
 const CORRUPT_CHECK_MILLIS_IMPLIED = 4 * 3600_000;

@@ -7,7 +7,6 @@ import { TimeBudget } from "../../base/time-budget.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import type { Replica } from "../replica.ts";
-import { CHEAP_HASH_BYTES_MAX } from "./hash-run.ts";
 import { sizeFields } from "./size-fields.ts";
 
 /** How often to check whether the backup or hash that blocks a compaction has completed. */
@@ -21,18 +20,6 @@ const ROWS_MIN = 32;
  */
 const SHARE = 0.2;
 const SHARE_BEHIND = 0.5;
-/** On average, a large store hashes between one and two times this many bytes per revision written. */
-const HASHED_BYTES_PER_REVISION = 1024;
-
-/**
- * Whether the compaction from `previous` to `revision` computes a hash (decision 182). The number of revisions between
- * hashes is a power of two, so that members with different store sizes still hash some of the same revisions.
- */
-export function isHashDue(previous: number, revision: number, liveBytes: number): boolean {
-  if (liveBytes <= CHEAP_HASH_BYTES_MAX) return true;
-  const period = 2 ** Math.floor(Math.log2(liveBytes / HASHED_BYTES_PER_REVISION));
-  return Math.floor(revision / period) > Math.floor(previous / period);
-}
 
 export class Compaction {
   readonly #replica: Replica;
@@ -62,10 +49,9 @@ export class Compaction {
   /** Call after a Compact was applied. */
   begin(): void {
     if (this.#running) this.#budget = new TimeBudget(SHARE_BEHIND);
-    const { store, options, logger } = this.#replica;
+    const { store, logger } = this.#replica;
     const revision = store.scheduledCompaction;
-    if (options.compactHashCheckMillis > 0 || isHashDue(store.finishedCompaction, revision, store.liveBytes))
-      this.#hashedRevision = revision;
+    this.#hashedRevision = revision;
     logger.info("compact tree index", { revision });
     this.resume();
   }
@@ -125,7 +111,8 @@ export class Compaction {
       clock.endOfTurn(() => this.#slice());
       return;
     }
-    this.#batchLeft = options.compactionBatchLimit;
+    // The last slice may have deleted some rows of the next batch.
+    this.#batchLeft += options.compactionBatchLimit;
     clock.after(options.compactionSleepMillis as Millis, () => this.#slice());
   }
 

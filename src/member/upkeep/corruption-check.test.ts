@@ -9,7 +9,6 @@ import type { ReadWaiter } from "../applied-waits.ts";
 import { EtcdFault } from "../fault.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import type { PeerHash } from "../network/transport.ts";
-import { isHashDue } from "./compaction.ts";
 import { type CheckActions, type CheckedMember, CorruptionCheck } from "./corruption-check.ts";
 
 const id = (n: number): MemberId => memberId(BigInt(n));
@@ -197,19 +196,17 @@ test("a large store is hashed before it serves only if the operator requests it"
   const network = { ...member.network, peers: { ...member.network.peers, versions } };
   const checkOf = (liveBytes: number) =>
     new CorruptionCheck({ ...member, network, store: { ...member.store, liveBytes } }, actions);
-  assert.match((await checkOf(1e9).impliedInitial())!, /inconsistency/);
+  assert.match((await checkOf(2e9).impliedInitial())!, /inconsistency/);
   assert.equal(await checkOf(20e9).impliedInitial(), undefined);
   assert.match((await checkOf(20e9).initial())!, /inconsistency/);
 });
 
-test("compactions of a large store are hashed in proportion to the writes, the same ones on all members", () => {
-  const stride = 1_000_000;
-  const revisions = Array.from({ length: 100 }, (_, i) => (i + 1) * stride);
-  const hashed = (bytes: number) => revisions.filter((each) => isHashDue(each - stride, each, bytes));
-  assert.deepEqual(hashed(1e9), revisions);
-  assert.deepEqual(hashed(20e9), [17e6, 34e6, 51e6, 68e6, 84e6]);
-  assert.ok(hashed(20e9).every((each) => hashed(15e9).includes(each)));
-  assert.equal(isHashDue(5, 6, 1e9), true);
+test("the others get time to read every value, even if this member's hash took no time", async (t) => {
+  const { member, actions } = setup([space(7)], () => space(7));
+  t.mock.method(member.clock, "now", () => 0);
+  const { mock } = t.mock.method(member.network.peers, "hashKv");
+  await new CorruptionCheck({ ...member, store: { ...member.store, liveBytes: 20e9 } }, actions).periodic();
+  assert.ok(mock.calls[0]!.arguments[2] >= 120_000);
 });
 
 test("the others hash a large store one at a time", async (t) => {

@@ -9,12 +9,6 @@ import { EtcdFault } from "../fault.ts";
 import type { PeerHash } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 
-/**
- * Up to this store size, hash checks are enabled by default. A hash reads every value, which takes a few seconds at
- * this size.
- */
-export const CHEAP_HASH_BYTES_MAX: number = 2 ** 30;
-
 /** Slices are limited by time, because values that are not in the page cache take much longer to read. */
 const SLICE_MILLIS = 1;
 const ROWS_PER_STEP = 50;
