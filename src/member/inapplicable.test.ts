@@ -1,6 +1,7 @@
 // Goal: a committed entry that cannot be applied stops the member at every start until an operator skips the entry. The
 // member logs the index, the reason and instructions. Method: bypass the API to propose entries that no client can
 // create, and corrupt a value on disk that a transaction compares.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberId } from "../base/brand.ts";
@@ -22,6 +23,7 @@ import {
   encodeTxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import { CannotContinueError } from "./membership/advice.ts";
+import { encodeRequest, RequestField } from "./request.ts";
 import { skippedEntry, writeSkipped } from "./skipped-entries.ts";
 
 async function untilDead({ clock, machine }: Serving): Promise<void> {
@@ -176,19 +178,18 @@ function comparing(): Uint8Array {
   return encodeTxnRequest({ ...createTxnRequest(), compare: [compare], success });
 }
 
-test("a txn that compares a damaged value: the member stops and names the file, and continues without the txn", async () => {
+test("a txn that compares a lost value is not proposed, and the member continues", async () => {
   const serving = await startDamaged();
-  const { log, engine } = serving.machine.member.replica;
-  const index = (log.raft.lastIndex() + 1) as Entry["index"];
-  const term = engine.term as Entry["term"];
-  serving.begin("KV/Txn", comparing());
-  await new Promise((resolve) => setImmediate(resolve));
-  while (log.raft.lastIndex() < index) serving.clock.step();
-  const found = log.raft.entries(index, (index + 1) as Entry["index"], 1 << 20);
-  assert.ok(typeof found !== "string");
-  const entry = { index, term, type: EntryType.Normal, data: found[0]!.data.slice() };
+  assert.equal(await serving.fails("KV/Txn", comparing()), "15 etcdserver: corrupt cluster");
+  assert.equal(await serving.put("after", "1"), 43);
+});
+
+test("a committed txn that compares a lost value: the member stops and names the file, and continues without the txn", async () => {
+  const serving = await startDamaged();
+  const id = serving.machine.member.replica.nextRequestId();
+  const entry = propose(serving, encodeRequest(RequestField.Txn, comparing(), id, undefined));
   const why = /^it compares a value that is damaged on this member's disk: \S+ is corrupt at offset \d+/;
-  const steps = ["cairn member join", `${command("skip", entry)} --force`];
+  const steps = ["cairn restore", `${command("skip", entry)} --force`];
   await stopsUntilSkipped(serving, entry, why, steps);
   assert.equal(await serving.put("after", "1"), 43);
 });

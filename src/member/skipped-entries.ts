@@ -90,10 +90,9 @@ function damagedAdvice(options: Directories, entry: Entry, error: CorruptionErro
   const { path, offset, reason } = error;
   const why =
     `it compares a value that is damaged on this member's disk: ${path} is corrupt at offset ${offset}: ${reason}. ` +
-    "Members with the undamaged value have applied the entry. No further entry was applied here";
+    "No other member has a sound copy. No further entry was applied here";
   return advice(why, [
-    "in a cluster, copy the data of the other members: cairn member join",
-    "for a single member: restore the newest snapshot (cairn restore FILE)",
+    "restore the newest snapshot (cairn restore FILE)",
     `for a single member without a snapshot: ${skipCommand(options, entry)}; the transaction is then lost`,
   ]);
 }

@@ -158,6 +158,8 @@ export class BackendHash implements HashJob {
   readonly #buckets: readonly BucketSource[];
   readonly #revision: number;
   #cursor: RowCursor | undefined;
+  /** True if the value of the current row was damaged, so that the next step must read it again. */
+  #isOnRow = false;
   #bucket = 0;
   #crc = 0;
 
@@ -193,7 +195,7 @@ export class BackendHash implements HashJob {
       this.#crc = crc32c(bucket.name, this.#crc);
     }
     const cursor = this.#cursor;
-    if (!cursor.next()) {
+    if (!this.#isOnRow && !cursor.next()) {
       this.#cursor = undefined;
       this.#bucket++;
       return 0;
@@ -203,7 +205,9 @@ export class BackendHash implements HashJob {
     cursor.copyKey(room, 0);
     if (latin1FromBytes(bucket.name) === BucketName.Meta && isLocalMeta(bytes.subarray(0, cursor.keyLength)))
       return 0;
+    this.#isOnRow = true;
     cursor.copyValue(room, cursor.keyLength);
+    this.#isOnRow = false;
     this.#crc = crc32c(bytes, this.#crc);
     return bytes.length;
   }

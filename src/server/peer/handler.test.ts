@@ -355,6 +355,18 @@ test("the client turns each response into its value or error", async () => {
       member.hash = { hash: 4_000_000_000, revision: 7, hashRevision: 6, compactRevision: -1, ...ids };
       assert.deepEqual(await client.hashKv(urls, 6, 2000), member.hash);
       assert.equal(await client.downgradeEnabled(urls, 2000), false);
+      const copiesOf = (...lengths: number[]) => {
+        const wanted = lengths.map((length) => ({
+          kind: "value" as const,
+          main: 2,
+          sub: 0,
+          keyCrc: 7,
+          length,
+        }));
+        return client.copies(urls, { history: new Uint8Array(0), wanted }, 2000);
+      };
+      assert.deepEqual(await copiesOf(2), [{ state: "sound", bytes: Buffer.of(0xfe, 0xfe) }]);
+      await fails(copiesOf(1 << 20, 1), "the request asks for too much");
       await fails(
         client.versions(["http://127.0.0.1:1"], 2000),
         "dial tcp 127.0.0.1:1: connect: connection refused",

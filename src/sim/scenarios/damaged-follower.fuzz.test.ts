@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { Code } from "../../base/errors.ts";
-import { CorruptionError } from "../../storage/log/errors.ts";
 import { decodeRangeResponse, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { rangeRequest } from "../client.ts";
 import { fileKind } from "../file-kind.ts";
@@ -95,15 +94,4 @@ test("a flipped bit in a follower's files is harmless, or reported with the file
         `FUZZ_SEED=${seed} FUZZ_RUNS=1: ${error instanceof Error ? error.message : String(error)}`,
       );
     });
-});
-
-test("a linearizable read of a damaged value fails, and the follower keeps running", async (t) => {
-  const cluster = await started();
-  const [follower] = others(cluster, await cluster.leader()) as [Machine];
-  await cluster.put(follower, "k", "v");
-  t.mock.method(follower.member.replica.reader, "copyValue", () => {
-    throw new CorruptionError("file", 0, "a flipped bit");
-  });
-  const { code } = await cluster.fails(follower, "KV/Range", encodeRangeRequest(rangeRequest("k")));
-  assert.deepEqual([code, follower.up], [Code.DataLoss, true]);
 });

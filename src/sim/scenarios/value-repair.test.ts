@@ -1,0 +1,282 @@
+// Goal: no client notices a damaged value that has a sound copy, whichever way it reads it. Method: two simulated clusters
+// with the same history, of which one is damaged, must give the same response. Then the cases around a repair.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { utf8ToBytes } from "../../base/bytes.ts";
+import { errors } from "../../base/errors.ts";
+import type { MemberOptions } from "../../member/options.ts";
+import { REPAIRS_PER_DAY_MAX } from "../../member/repair/history.ts";
+import { logDirectory } from "../../storage/log/files/paths.ts";
+import {
+  AlarmAction,
+  AlarmType,
+  CompareResult,
+  CompareTarget,
+  createWatchCreateRequest,
+  decodeSnapshotResponse,
+  decodeWatchResponse,
+  encodeAlarmRequest,
+  encodeDeleteRangeRequest,
+  encodeHashKVRequest,
+  encodePutRequest,
+  encodeRangeRequest,
+  encodeTxnRequest,
+  encodeWatchRequest,
+  type RangeRequest,
+  type RequestOp,
+  SortOrder,
+  SortTarget,
+} from "../../wire/generated/etcdserverpb.ts";
+import { compare, deleteRequest, op, putRequest, rangeRequest } from "../client.ts";
+import { DATA_DIRECTORY, type Machine } from "../machine.ts";
+import { type Cluster, others, started } from "../testing/cluster.ts";
+
+const DIRECTORY = logDirectory(DATA_DIRECTORY, "");
+const NOTHING = new Uint8Array(0);
+const valueOfKey = (key: string): string => `value of ${key}`;
+
+type Filled = { readonly cluster: Cluster; readonly leader: Machine; readonly follower: Machine };
+
+/** The keys k1 to k3 share a page. The `large` values before them, and those after them, do not fit into the cache. */
+async function filled(members = 3, settings: Partial<MemberOptions> = {}, large = 1): Promise<Filled> {
+  const cluster = await started(members, settings);
+  const leader = await cluster.leader();
+  for (let n = 0; n < large; n++)
+    await cluster.put(leader, `j${n}`, "j".repeat(large === 1 ? 70_000 : 900_000));
+  for (const key of ["k1", "k2", "k3"]) await cluster.put(leader, key, valueOfKey(key));
+  await evict(cluster, leader);
+  return { cluster, leader, follower: others(cluster, leader)[0] ?? leader };
+}
+
+async function evict(cluster: Cluster, leader: Machine): Promise<void> {
+  for (let n = 0; n < 8; n++) await cluster.put(leader, `z${n}`, "z".repeat(70_000));
+  await cluster.pass(200);
+}
+
+/** Returns a function that flips a bit of the key's value, and returns the path of its file. */
+function flipper({ member, disk }: Machine, key: string): () => string {
+  const { store, log } = member.replica;
+  const slot = store.find(utf8ToBytes(key), store.currentRevision);
+  const [{ path }, offset] = [log.values.fileOf(store.fileOf(slot))!.disk, store.offsetOf(slot)];
+  return () => {
+    disk.flipBit(path, offset + 1, 2);
+    return path;
+  };
+}
+
+const flip = (machine: Machine, key: string): string => flipper(machine, key)();
+
+function repaired(cluster: Cluster, machine: Machine, files = 1): Promise<void> {
+  const { repairer } = machine.member;
+  return cluster.until("the repair", () => repairer.filesRepaired >= files && repairer.damagedFiles === 0);
+}
+
+async function responseOf(
+  { cluster, follower }: Filled,
+  method: string,
+  request: Uint8Array,
+): Promise<Buffer> {
+  const call = follower.call(`/etcdserverpb.${method}`, request, () => {})!;
+  await cluster.until(method, () => call.done);
+  assert.equal(call.error, undefined);
+  const isFile = method.endsWith("Snapshot");
+  return Buffer.concat(
+    call.messages.map((message) => (isFile ? decodeSnapshotResponse(message).blob : message)),
+  );
+}
+
+const range = (key: string, end = "", options: Partial<RangeRequest> = {}) =>
+  encodeRangeRequest(rangeRequest(key, end, options));
+const txn = (...success: RequestOp[]) => encodeTxnRequest({ compare: [], success, failure: [] });
+const COMPARING = encodeTxnRequest({
+  compare: [
+    compare("k2", CompareTarget.VALUE, CompareResult.EQUAL, {
+      case: "value",
+      value: utf8ToBytes(valueOfKey("k2")),
+    }),
+  ],
+  success: [op.put(putRequest("equal", "yes"))],
+  failure: [],
+});
+const OVERWRITE = putRequest("k2", "new", { prevKv: true });
+
+const READS: readonly [what: string, method: string, request: Uint8Array, large?: number][] = [
+  ["a linearizable read", "KV/Range", range("k2")],
+  ["a serializable read", "KV/Range", range("k2", "", { serializable: true })],
+  ["a streamed list", "KV/Range", range("j", "l"), 5],
+  ["a list in reverse", "KV/Range", range("k", "l", { sortOrder: SortOrder.DESCEND })],
+  [
+    "a list sorted by value",
+    "KV/Range",
+    range("j", "l", { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.VALUE }),
+  ],
+  ["a range stream", "KV/RangeStream", range("j", "zz")],
+  ["a read-only txn", "KV/Txn", txn(op.range(rangeRequest("k2")))],
+  ["a long read-only txn", "KV/Txn", txn(op.range(rangeRequest("j", "l", { revision: 5 })))],
+  ["a compare", "KV/Txn", COMPARING],
+  ["a put with prev_kv", "KV/Put", encodePutRequest(OVERWRITE)],
+  ["a delete with prev_kv", "KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("k", "l", true))],
+  [
+    "a txn that reads between its writes",
+    "KV/Txn",
+    txn(op.put(putRequest("k1", "new")), op.range(rangeRequest("k", "l")), op.put(OVERWRITE)),
+  ],
+  ["HashKV", "Maintenance/HashKV", encodeHashKVRequest({ revision: 0 })],
+  ["Hash", "Maintenance/Hash", NOTHING],
+  ["a snapshot", "Maintenance/Snapshot", NOTHING],
+];
+
+for (const [what, method, request, large] of READS) {
+  test(`${what} waits for a damaged value, and gets the same response`, async () => {
+    const expected = await responseOf(await filled(3, {}, large), method, request);
+    const damaged = await filled(3, {}, large);
+    const path = flip(damaged.follower, "k2");
+    assert.ok((await responseOf(damaged, method, request)).equals(expected));
+    await repaired(damaged.cluster, damaged.follower);
+    assert.ok(await damaged.follower.disk.exists(`${path}.damaged`));
+    assert.equal(damaged.follower.member.replica.store.readers, 0);
+  });
+}
+
+test("a watcher gets a damaged previous value", async () => {
+  const { cluster, leader, follower } = await filled();
+  flip(follower, "k2");
+  const { call, requests } = follower.open("/etcdserverpb.Watch/Watch", {}, () => {})!;
+  const value = { ...createWatchCreateRequest(), key: utf8ToBytes("k2"), prevKv: true };
+  requests.message(encodeWatchRequest({ requestUnion: { case: "createRequest", value } }));
+  await cluster.put(leader, "k2", "new");
+  await cluster.until("the event", () => call.messages.length === 2);
+  assert.equal(
+    Buffer.from(decodeWatchResponse(call.messages[1]!).events[0]!.prevKv!.value).toString(),
+    valueOfKey("k2"),
+  );
+  await repaired(cluster, follower);
+});
+
+test("a leader that cannot apply a compare hands over, and applies it once the value has arrived", async (t) => {
+  const { cluster, leader, follower } = await filled();
+  flip(leader, "k2");
+  const behind = t.mock.method(leader.member.replica.network.peers, "copies", async () =>
+    Array.from({ length: 10 }, () => ({ state: "behind" as const, bytes: NOTHING })),
+  );
+  assert.equal(await cluster.errorOf(follower, "KV/Txn", COMPARING), undefined);
+  await cluster.until("another leader", () => leader.leadsTerm === 0);
+  assert.notEqual(await cluster.leader(), leader);
+  behind.mock.restore();
+  assert.equal(await cluster.get(leader, "equal"), "yes");
+});
+
+for (const how of ["running", "stopped", "killed", "in a run"]) {
+  test(`every member has lost another value of the same page: ${how}`, async () => {
+    const { cluster, leader } = await filled();
+    const { machines } = cluster;
+    if (how === "in a run") {
+      for (const machine of machines) {
+        flip(machine, "k1");
+        await cluster.get(machine, "k1");
+        await repaired(cluster, machine);
+        await evict(cluster, leader);
+      }
+    }
+    const flips = machines.map((machine, n) => flipper(machine, `k${n + 1}`));
+    for (const machine of machines) {
+      if (how === "stopped") await cluster.finish("a stop", machine.stop());
+      if (how === "killed") machine.kill();
+    }
+    for (const each of flips) assert.equal(each().endsWith(".run"), how === "in a run");
+    await cluster.start();
+    for (const machine of machines)
+      for (const key of ["k1", "k2", "k3"]) assert.equal(await cluster.get(machine, key), valueOfKey(key));
+    for (const machine of machines) await repaired(cluster, machine, how === "in a run" ? 2 : 1);
+    assert.equal(new Set(await cluster.hashes()).size, 1);
+  });
+}
+
+test("a value with the same damage on all members is lost, and nothing else is", async () => {
+  const { cluster, leader } = await filled();
+  for (const machine of cluster.machines) flip(machine, "k2");
+  assert.equal(await cluster.fails(leader, "KV/Range", range("k2")), errors.corrupt);
+  assert.equal(await cluster.get(leader, "k1"), valueOfKey("k1"));
+  await cluster.put(leader, "k2", "new");
+  assert.equal(await cluster.get(leader, "k2"), "new");
+});
+
+test("a single member serves what is sound, also after restarts", async () => {
+  const { cluster, leader } = await filled(1);
+  const damage = flipper(leader, "k2");
+  await cluster.finish("a stop", leader.stop());
+  damage();
+  for (let start = 0; start < 2; start++) {
+    await cluster.start();
+    assert.equal(await cluster.fails(leader, "KV/Range", range("k2")), errors.corrupt);
+    assert.equal(await cluster.get(leader, "k3"), valueOfKey("k3"));
+    await cluster.put(leader, "after", "x");
+    await cluster.pass(3000);
+    assert.equal(leader.member.repairer.lostValues, 1);
+    leader.kill();
+  }
+  assert.equal(cluster.lines.filter((line) => line.endsWith("damaged values have no sound copy")).length, 2);
+});
+
+test("nothing is fetched while the CORRUPT alarm is raised", async () => {
+  const { cluster, leader, follower } = await filled(3, { scrubMillis: 1000 });
+  const alarm = (action: AlarmAction) =>
+    cluster.errorOf(
+      leader,
+      "Maintenance/Alarm",
+      encodeAlarmRequest({ action, memberId: leader.id, alarm: AlarmType.CORRUPT }),
+    );
+  await alarm(AlarmAction.ACTIVATE);
+  await cluster.pass(200);
+  flip(follower, "k2");
+  await cluster.pass(5000);
+  assert.equal(follower.member.repairer.damagedFiles, 1);
+  await alarm(AlarmAction.DEACTIVATE);
+  await repaired(cluster, follower);
+});
+
+test("the scrubber finds damage in every file that a start needs, and few damaged files are kept", async () => {
+  const { cluster, follower } = await filled(3, { scrubMillis: 1000 });
+  const { disk, member } = follower;
+  const { repair } = member.replica.log;
+  const sealed = () => repair.files.find((file) => file.sealed)!;
+  const faults = [
+    () => disk.flipBit(sealed().disk.path, 9, 0),
+    () => disk.flipBit(sealed().disk.path, sealed().sealedBytes - 20, 0),
+    () => disk.remove(sealed().disk.path),
+    () => disk.flipBit(repair.files.find((file) => !file.sealed)!.disk.path, 70, 0),
+    () => disk.flipBit(`${DIRECTORY}/MANIFEST`, 40, 0),
+    async () =>
+      disk.flipBit(
+        `${DIRECTORY}/${(await disk.list(DIRECTORY)).find((name) => name.endsWith(".image"))}`,
+        90,
+        0,
+      ),
+    () => flip(follower, "k2"),
+  ];
+  for (const [n, fault] of faults.entries()) {
+    await fault();
+    await repaired(cluster, follower, n + 1);
+  }
+  assert.ok(member.scrubber.finishedAt > 0);
+  assert.equal((await disk.list(DIRECTORY)).filter((name) => name.endsWith(".damaged")).length, 4);
+  follower.powerLoss();
+  await cluster.start();
+  assert.equal(new Set(await cluster.hashes()).size, 1);
+  assert.deepEqual(
+    [follower.member.repairer.filesRepaired, follower.member.repairer.copiesTaken],
+    [faults.length, 0],
+  );
+});
+
+test("a member that has made too many repairs stops at the next damage", async () => {
+  const { cluster, leader, follower } = await filled(3, { scrubMillis: 1000 });
+  await cluster.finish("a stop", follower.stop());
+  const record = `${Math.floor(cluster.clock.wall())} file\n`.repeat(REPAIRS_PER_DAY_MAX.file);
+  follower.disk.place(`${DATA_DIRECTORY}/set-aside/repairs`, utf8ToBytes(record));
+  await cluster.start();
+  flip(follower, "k2");
+  await cluster.until("the exit", () => !follower.on);
+  assert.match(follower.fatal!.message, /damaged again and again/);
+  await cluster.put(leader, "after", "x");
+});
