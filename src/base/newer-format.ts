@@ -8,3 +8,11 @@ export function newerFormatText(what: string, found: number, known: number, olde
     "Use that version or a later one; see docs/upgrading.md for how to downgrade"
   );
 }
+
+/**
+ * Whether one flipped bit turns the digit 1 into this version. Text files whose checksum does not cover their version
+ * never use these numbers, so that such damage is repaired instead of being taken for a newer format.
+ */
+export function isFlippedVersion(version: number | undefined): boolean {
+  return version === 3 || version === 5 || version === 9;
+}

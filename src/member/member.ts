@@ -65,6 +65,8 @@ export type Replication = {
   readonly requests: MemberRequests;
   /** The peers to connect to until the log provides the membership. */
   readonly initial: readonly ClusterMember[];
+  /** A background job that only this engine needs. */
+  readonly job?: Job;
   /** Peer URLs that lead back to this process, although other members may advertise them too. */
   readonly skippedUrls?: readonly string[];
 };
@@ -79,6 +81,7 @@ export class Member implements EngineEvents {
   readonly alarms: AlarmRaiser;
   readonly compaction: Compaction;
   readonly housekeeping: Housekeeping;
+  readonly takeCopy: MemberParts["takeCopy"];
   readonly repairer: Repairer;
   readonly scrubber: Scrubber;
   readonly leases: LeaseKeeper;
@@ -100,7 +103,7 @@ export class Member implements EngineEvents {
   readonly #departure: Departure;
   readonly #versions: VersionMonitor;
   /** Started and stopped in this order. */
-  readonly #jobs: readonly Job[];
+  readonly #jobs: Job[];
   readonly #applyLoop: ApplyLoop;
   #peers: Peers | undefined;
   /** When the current leader was elected. */
@@ -120,6 +123,7 @@ export class Member implements EngineEvents {
     this.digest = parts.digest;
     this.passwords = parts.passwords;
     this.signedTokens = parts.signedTokens;
+    this.takeCopy = parts.takeCopy;
     this.random = parts.random;
     this.callers = new Callers({ replica, digest: parts.digest, signedTokens: parts.signedTokens });
     this.#departure = new Departure(replica, () => this.wasRemoved.emit());
@@ -184,7 +188,10 @@ export class Member implements EngineEvents {
       "local-server-version": options.serverVersion,
       "cluster-version": membership.version ?? "to_be_decided",
     });
-    this.#peers.sync(initial);
+    if (replica.isRebuilding) this.#peers.pin(initial);
+    else this.#peers.sync(initial);
+    replica.rebuilt.add(() => this.#peers?.pin([]));
+    if (replication.job !== undefined) this.#jobs.push(replication.job);
     logRecoveredMembership(replica);
     replication.startEngine();
     for (const job of this.#jobs) job.start();
@@ -217,13 +224,15 @@ export class Member implements EngineEvents {
    * shortens the next start.
    */
   async close(): Promise<void> {
+    // A member that has stopped by itself has given up its data.
+    const wasRunning = !this.replica.stopped;
     // A removed member cannot transfer leadership, because the other members ignore it.
-    if (!this.#departure.begun) await transferBeforeStop(this.replica, () => this.successor());
+    if (wasRunning && !this.#departure.begun) await transferBeforeStop(this.replica, () => this.successor());
     const stopped = this.#stop();
     await this.replica.network.transport.close();
     await stopped;
     await this.lineage?.saved;
-    await this.#departure.close(() => this.housekeeping.checkpointNow());
+    if (wasRunning) await this.#departure.close(() => this.housekeeping.checkpointNow());
     await this.#departure.close(() => this.replica.log.close());
   }
 

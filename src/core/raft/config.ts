@@ -1,6 +1,7 @@
 // The configuration of a raft node, its defaults and its validation. The error messages are etcd's.
 import type { MemberId } from "../../base/brand.ts";
 import type { RaftLogger } from "./errors.ts";
+import type { LogEnd } from "./lost-log.ts";
 import { isLocalTarget, NONE } from "./message.ts";
 import { NO_LIMIT } from "./sizes.ts";
 import type { Storage } from "./storage.ts";
@@ -29,6 +30,8 @@ export type Config = {
   readonly random: (bound: number) => number;
   /** The last applied index, when restarting. */
   readonly applied?: number;
+  /** The end of the log that this member had before it lost it; see lost-log.ts. */
+  readonly lostLog?: LogEnd | undefined;
   /** Storage work is sent as MsgStorageAppend and MsgStorageApply in Ready.messages, without advance(). */
   readonly asyncStorageWrites?: boolean;
   /** Maximum encoded bytes of entries per MsgApp. 0 sends one entry per message, Infinity means no limit. */

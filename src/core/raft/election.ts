@@ -1,6 +1,7 @@
 // Elections: campaigning, requesting votes, voting and counting (Raft, section 5.2; pre-vote: thesis 9.6).
 import { EMPTY, equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { describeMessageType } from "./describe.ts";
+import { coversLostLog } from "./lost-log.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
 import { VoteResult } from "./quorum/majority.ts";
 import { type Raft, StateType } from "./raft.ts";
@@ -36,8 +37,9 @@ export function isTransferRequest(message: Message): boolean {
   return equalBytes(message.context, TRANSFER.context);
 }
 
-/** Whether this member may become leader: it is a voter, and no received snapshot is waiting to be stored. */
+/** Whether this member may become leader: it is a voter that has its log, and no snapshot is waiting to be stored. */
 export function promotable(raft: Raft): boolean {
+  if (raft.lostLog !== undefined) return false;
   const own = raft.tracker.progress.get(raft.id);
   return own !== undefined && !own.isLearner && raft.log.unstable.snapshot === undefined;
 }
@@ -102,7 +104,7 @@ function respondToVote(raft: Raft, { type, from, term }: Message, grants: boolea
 export function handleVoteRequest(raft: Raft, message: Message): void {
   // No candidate campaigns for term 0, so a request without a term is ignored.
   if (message.term === 0) return;
-  const grants = hasVoteFor(raft, message) && raft.log.isUpToDate(message.index, message.logTerm);
+  const grants = hasVoteFor(raft, message) && hasAllEntries(raft, message);
   raft.logger.info(
     describeVoteDecision(raft, message, grants ? "cast" : "rejected", grants ? "for" : "from"),
   );
@@ -111,6 +113,10 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
     raft.electionElapsed = 0;
   }
   respondToVote(raft, message, grants);
+}
+
+function hasAllEntries({ log, lostLog }: Raft, { index, logTerm: term }: Message): boolean {
+  return log.isUpToDate(index, term) && (lostLog === undefined || coversLostLog({ term, index }, lostLog));
 }
 
 /** A member votes once per term, and never in a past term or a term that already has a leader. */

@@ -2,6 +2,7 @@
 // they are stable: send() holds the response back until then.
 
 import { ReadOnlyOption } from "./config.ts";
+import { LOST_LOG_CONTEXT } from "./lost-log.ts";
 import { type Entry, type Message, MessageType, NONE, newMessage } from "./message.ts";
 import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
@@ -34,10 +35,16 @@ export function handleAppendEntries(raft: Raft, message: Message): void {
   // The hint lets the leader skip all of this follower's entries whose term is higher than the leader's term at the
   // rejected index.
   const hint = log.findConflictByTerm(Math.min(message.index, log.lastIndex()), message.logTerm);
-  response.index = message.index;
+  reject(raft, message, message.index, hint);
+}
+
+function reject(raft: Raft, { from }: Message, index: number, hint: number): void {
+  const response = newMessage(MessageType.MsgAppResp, from);
+  response.index = index;
   response.reject = true;
   response.rejectHint = hint;
-  response.logTerm = log.termOrZero(hint);
+  response.logTerm = raft.log.termOrZero(hint);
+  if (raft.lostLog !== undefined) response.context = LOST_LOG_CONTEXT;
   send(raft, response);
 }
 
@@ -57,7 +64,10 @@ function isLogSlice(message: Message): boolean {
 }
 
 export function handleHeartbeat(raft: Raft, message: Message): void {
-  raft.log.commitTo(message.commit);
+  const { log } = raft;
+  if (raft.lostLog !== undefined && message.commit > log.lastIndex())
+    reject(raft, message, message.commit, log.lastIndex());
+  else log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
   send(raft, response);

@@ -3,6 +3,7 @@
 import type { MemberId } from "../../base/brand.ts";
 import { type Config, orNoLimit, ReadOnlyOption } from "./config.ts";
 import type { RaftLogger } from "./errors.ts";
+import type { LogEnd } from "./lost-log.ts";
 import { type HardState, type Message, NONE, newHardState } from "./message.ts";
 import { RaftLog } from "./raft-log.ts";
 import { ReadQueue, type ReadState } from "./read-queue.ts";
@@ -32,6 +33,8 @@ export class Raft {
   state: StateType = StateType.Follower;
   lead: MemberId = NONE;
   isLearner = false;
+  /** Set until the member has regained the log that it lost. */
+  lostLog: LogEnd | undefined;
   readonly log: RaftLog;
   readonly tracker: ProgressTracker;
 
@@ -88,6 +91,7 @@ export class Raft {
     this.name = config.id.toString(16);
     this.logger = config.logger;
     this.reads = new ReadQueue(config.id);
+    this.lostLog = config.lostLog;
     this.random = config.random;
     this.log = new RaftLog(
       config.storage,

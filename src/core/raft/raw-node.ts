@@ -176,6 +176,16 @@ export class RawNode {
     if (this.#raft.state === StateType.Leader) becomeFollower(this.#raft, this.#raft.term, NONE);
   }
 
+  /** Moves to the next term without campaigning. The leader steps down when it learns of that term. */
+  leaveTerm(): void {
+    becomeFollower(this.#raft, this.#raft.term + 1, NONE);
+  }
+
+  /** Lifts the restrictions of Config.lostLog. The stored log must again have all entries that a leader may count on. */
+  logRegained(): void {
+    this.#raft.lostLog = undefined;
+  }
+
   status(): Status {
     return statusOf(this.#raft);
   }

@@ -14,7 +14,15 @@ import type { Clock } from "../../ports/clock.ts";
 import type { LogWriter } from "../../storage/log/contract.ts";
 import { covers } from "./acknowledgements.ts";
 
+/** A second place for the term and the vote, beside the log. */
+export interface VoteStore {
+  /** Returns true if responses must wait for `flush`. */
+  stage(state: HardState): boolean;
+  flush(done: () => void): void;
+}
+
 export type LogThreadOptions = {
+  readonly votes?: VoteStore | undefined;
   readonly writer: LogWriter;
   readonly clock: Clock;
   /** Handles responses whose writes are durable, by stepping them into raft or sending them. */
@@ -37,6 +45,7 @@ export class LogThread {
   #staged: Message[] = [];
   #inFlight: Message[] = [];
   #mustSync = false;
+  #hasStagedVote = false;
   /** When the fsync in progress started; undefined if there is none. */
   #since: number | undefined;
   /**
@@ -81,7 +90,7 @@ export class LogThread {
 
   /**
    * Starts an fsync if one is due and none is in progress. If `inline` is set, the fsync is synchronous, however slow
-   * the disk is.
+   * the disk is, unless a vote has to be stored too.
    */
   flush(inline: boolean): void {
     if (!this.#mustSync || this.#since !== undefined || this.#blocked || this.#stopped) return;
@@ -92,6 +101,7 @@ export class LogThread {
     const state = hardStateOf(message);
     if (message.entries.length > 0 || state !== undefined)
       this.#options.writer.append(message.entries, state);
+    if (state !== undefined && this.#options.votes?.stage(state) === true) this.#hasStagedVote = true;
     if (mustSync) this.#mustSync = true;
     // Responses without a write of their own wait only for earlier writes.
     if (this.#mustSync) join(this.#staged, message.responses);
@@ -105,7 +115,9 @@ export class LogThread {
     this.#staged = [];
     this.#mustSync = false;
     const started = clock.now();
-    if (inline) {
+    const votes = this.#hasStagedVote ? this.#options.votes : undefined;
+    this.#hasStagedVote = false;
+    if (inline && votes === undefined) {
       try {
         writer.flushSync();
       } catch (error) {
@@ -120,7 +132,12 @@ export class LogThread {
     }
     this.#since = started;
     this.#inFlight = responses;
-    writer.flush(() => this.#ended(started));
+    let running = votes === undefined ? 1 : 2;
+    const done = (): void => {
+      if (--running === 0) this.#ended(started);
+    };
+    writer.flush(done);
+    votes?.flush(done);
   }
 
   #ended(started: number): void {

@@ -8,6 +8,7 @@ import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
+import type { LogEnd } from "../../core/raft/lost-log.ts";
 import {
   type ConfState,
   EMPTY_CONF_STATE,
@@ -36,10 +37,11 @@ import { elections } from "./elections.ts";
 import type { Engine, EngineEvents, MemberProgress } from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { LeaderLog } from "./leader-log.ts";
-import { LogThread } from "./log-thread.ts";
+import { LogThread, type VoteStore } from "./log-thread.ts";
 import { removes } from "./own-removal.ts";
 import { ProposalBatch } from "./proposal-batch.ts";
 import { ReadRounds } from "./read-rounds.ts";
+import { StaleProgress } from "./stale-progress.ts";
 import { Ticker } from "./ticker.ts";
 
 /**
@@ -69,6 +71,9 @@ export type RaftEngineOptions = {
   readonly hardState: HardState | undefined;
   readonly confState: ConfState;
   readonly applied: Index;
+  readonly votes?: VoteStore;
+  /** Set during a rebuild: the end of the log that this member has given up, and the voters at that time. */
+  readonly lost?: { readonly end: LogEnd; readonly voters: readonly MemberId[] } | undefined;
   readonly history: HistoryGuardOptions;
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
@@ -101,6 +106,7 @@ export class RaftEngine implements Engine {
   readonly #leaderLog: LeaderLog;
   readonly #ticker: Ticker;
   readonly #history: HistoryGuard;
+  #staleProgress: StaleProgress | undefined;
   #transport: Transport | undefined;
   #snapshots: SnapshotHandler | undefined;
   #confState: ConfState;
@@ -135,6 +141,7 @@ export class RaftEngine implements Engine {
     if (typeof term === "number") this.#appliedTerm = term;
     this.#log = new LogThread({
       writer: options.writer,
+      votes: options.votes,
       clock,
       deliver: (responses) => this.#deliver(responses),
       install: (snapshot, done) => this.#install(snapshot, done),
@@ -191,6 +198,7 @@ export class RaftEngine implements Engine {
       logger: options.logger,
       random: options.random,
       applied: options.applied,
+      lostLog: options.lost?.end,
       asyncStorageWrites: true,
       readIndexCountsAsAck: true,
       maxSizePerMsg: BATCH_BYTES_MAX,
@@ -198,6 +206,7 @@ export class RaftEngine implements Engine {
       maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,
       maxInflightMsgs: INFLIGHT_MESSAGES_MAX,
     });
+    this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
     this.#history.restored(this.#appliedIndex, this.#appliedTerm);
   }
@@ -271,6 +280,7 @@ export class RaftEngine implements Engine {
       }
       this.#receivedBytes += bytes;
     }
+    this.#staleProgress?.received(message);
     if (message.type === MessageType.MsgProp) this.#transferIfRemoved(message.entries);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
     // until there is a leader.
@@ -311,6 +321,12 @@ export class RaftEngine implements Engine {
     if (this.#stopped) return;
     this.#node.transferLeader(to);
     this.#wake();
+  }
+
+  /** See RawNode. */
+  logRegained(): void {
+    this.#staleProgress = undefined;
+    this.#node.logRegained();
   }
 
   get confState(): ConfState {
@@ -413,6 +429,7 @@ export class RaftEngine implements Engine {
     if (duty === "transfer") this.#transferLeadership();
     else if (duty === "step down") this.#node.stepDown();
     if (canWork) this.#node.tick();
+    this.#staleProgress?.tick();
     this.#proposals.expire(this.#options.clock.now());
     this.#reads.tick();
     this.#wake();

@@ -9,6 +9,7 @@ import type { Log } from "../../storage/log/log.ts";
 import { recover } from "../../storage/log/recovery/recover.ts";
 import { namesIn, SET_ASIDE } from "../layout.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";
+import { RepairHistory } from "../repair/history.ts";
 import { layoutOf } from "../start-check.ts";
 import type { World } from "../world.ts";
 import { backoffMillis } from "./backoff.ts";
@@ -108,9 +109,13 @@ export async function resetDirectory(
   data: string,
   identity: JournalIdentity,
   why: SetAsideReason,
-  { disk, logger }: World,
+  { disk, clock, logger }: World,
 ): Promise<void> {
+  const history = why === "damaged" ? await RepairHistory.read(data, disk, clock) : undefined;
+  const refused = history?.refusal("copy");
+  if (refused !== undefined) throw refused;
   const path = await setAside(disk, data, why);
+  await history?.add("copy");
   logger.warn("moved the local data aside; rebuilding from the journal", {
     why,
     path,

@@ -14,6 +14,9 @@ export class CannotContinueError extends Error {
   }
 }
 
+/** The member has stopped and marked its data as damaged. It replaces that data when it is opened again. */
+export class ReopenError extends CannotContinueError {}
+
 export type Rejoining = {
   /** Client URLs of running members; may be empty. */
   readonly endpoints: readonly string[];

@@ -21,6 +21,7 @@ import type { Disk } from "../../ports/disk.ts";
 import type { Random } from "../../ports/random.ts";
 import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
 import type { Log } from "../../storage/log/log.ts";
+import { unlessDamaged } from "../../storage/log/recovery/salvage.ts";
 import { authJson } from "../auth-json.ts";
 import type { Tables } from "../tables.ts";
 
@@ -42,8 +43,9 @@ export class LineageFile {
 
   /** Undefined when there is no file. */
   async read(): Promise<Lineage | undefined> {
-    const bytes = await readWholeFile(this.#disk, `${this.#directory}/${LINEAGE_NAME}`);
-    if (bytes === undefined) return undefined;
+    const path = `${this.#directory}/${LINEAGE_NAME}`;
+    const bytes = await unlessDamaged(readWholeFile(this.#disk, path));
+    if (bytes === undefined) return (await this.#disk.exists(path)) ? newLineage(Origin.Unknown) : undefined;
     const [, checksum, text = ""] = RECORD.exec(utf8FromBytes(bytes)) ?? [];
     return (checksum === this.#checksum(text) ? parseLineage(text) : undefined) ?? newLineage(Origin.Unknown);
   }

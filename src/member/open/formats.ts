@@ -2,7 +2,7 @@
 // 193). This check runs first, because the other checks would mistake a newer format for corruption. It never writes,
 // and does not detect corruption.
 import { latin1FromBytes } from "../../base/bytes.ts";
-import { newerFormatText } from "../../base/newer-format.ts";
+import { isFlippedVersion, newerFormatText } from "../../base/newer-format.ts";
 import { VERSION as CHECKPOINT_FORMAT } from "../../core/mvcc/checkpoint-format.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -16,6 +16,7 @@ import { MARK_BYTES } from "../../storage/log/write/flush-mark.ts";
 import { JOURNAL_FILE_FORMAT } from "../journal/directory.ts";
 import { JOURNAL_FILE, namesIn } from "../layout.ts";
 import { LINEAGE_FORMAT, LINEAGE_NAME } from "../membership/lineage-file.ts";
+import { VOTE_FORMAT, VOTE_NAMES } from "../rebuild/vote-file.ts";
 import { SKIP_FILE_FORMAT, SKIP_FILE_NAME } from "../skipped-entries.ts";
 import { ETCD_RECORD_FORMAT, ETCD_RECORD_NAME, etcdRecordVersion } from "../snapshot/etcd-claim.ts";
 import { TABLES_FORMAT } from "../tables.ts";
@@ -31,6 +32,7 @@ export const DIRECTORY_FORMATS = {
   tables: TABLES_FORMAT,
   checkpoint: CHECKPOINT_FORMAT,
   lineage: LINEAGE_FORMAT,
+  "vote file": VOTE_FORMAT,
   "import record": ETCD_RECORD_FORMAT,
   "skip file": SKIP_FILE_FORMAT,
   "heal marker": HEAL_MARKER_FORMAT,
@@ -72,7 +74,8 @@ export async function* formatsIn(
       } catch (error) {
         // A running member deletes files, and an image may be half written.
         const isGone = isDiskErrorCode(error, "ENOENT") || isDiskErrorCode(error, "EISDIR");
-        if (!isGone && !(error instanceof CorruptionError)) throw error;
+        const isDamaged = error instanceof CorruptionError || isDiskErrorCode(error, "EIO");
+        if (!isGone && !isDamaged) throw error;
       }
     }
   }
@@ -87,8 +90,9 @@ async function* formatsOf(path: string, name: string, reader: Reader): AsyncGene
   if (numbered !== undefined) yield* found(numbered.kind, await headerVersion(path, HEADER_BYTES, reader));
   else if (name === FLUSH_MARK_NAME)
     yield* found("flush mark", await headerVersion(path, MARK_BYTES, reader));
-  else if (name === MANIFEST_NAME) yield* found("manifest", versionIn(await text(), FIRST_LINE));
-  else if (name === LINEAGE_NAME) yield* found("lineage", versionIn(await text(), FIRST_LINE));
+  else if (name === MANIFEST_NAME) yield* found("manifest", firstLineVersion(await text()));
+  else if (name === LINEAGE_NAME) yield* found("lineage", firstLineVersion(await text()));
+  else if (VOTE_NAMES.includes(name)) yield* found("vote file", firstLineVersion(await text()));
   else if (name === ETCD_RECORD_NAME) yield* found("import record", etcdRecordVersion(await text(), digest));
   else if (name === SKIP_FILE_NAME) yield* found("skip file", versionIn(await text(), JSON_FORMAT));
   else if (name === HEAL_MARKER_NAME) yield* found("heal marker", versionIn(await text(), JSON_FORMAT));
@@ -99,6 +103,11 @@ async function* formatsOf(path: string, name: string, reader: Reader): AsyncGene
   yield* found("tables", versionIn(latin1FromBytes(head.tables.subarray(0, TEXT_HEAD_BYTES)), JSON_FORMAT));
   for await (const block of readImageChunks(disk, head, digest))
     return yield* found("checkpoint", getU32(block, 8));
+}
+
+function firstLineVersion(text: string): number | undefined {
+  const version = versionIn(text, FIRST_LINE);
+  return isFlippedVersion(version) ? undefined : version;
 }
 
 function versionIn(text: string, pattern: RegExp): number | undefined {

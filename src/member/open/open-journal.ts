@@ -24,11 +24,12 @@ import { Registry, replicaRequests } from "../journal/registry.ts";
 import { shortHash } from "../journal/row.ts";
 import { JournalSnapshots } from "../journal/snapshots.ts";
 import type { Member } from "../member.ts";
-import { advice, CannotContinueError } from "../membership/advice.ts";
+import { advice, CannotContinueError, ReopenError } from "../membership/advice.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import type { TransportReceiver } from "../network/transport.ts";
 import type { MemberOptions } from "../options.ts";
 import { RepairHistory } from "../repair/history.ts";
+import { isDamage } from "../rebuild/damaged-log.ts";
 import type { Replica } from "../replica.ts";
 import { readSkipped } from "../skipped-entries.ts";
 import { stampStart } from "../start-stamp.ts";
@@ -51,7 +52,7 @@ export async function openJournalMember(
   try {
     return await open();
   } catch (error) {
-    const isDamaged = error instanceof LogOpenError && error.kind === "corrupt";
+    const isDamaged = error instanceof LogOpenError && (await isDamage(error, world.disk));
     if (isDamaged) world.logger.warn("found corrupt data", { path: error.path });
     else if (!(error instanceof UnverifiedError)) throw error;
     await resetDirectory(options.dataDirectory, identity, isDamaged ? "damaged" : "unverified", world);
@@ -131,7 +132,7 @@ async function start(
   return member;
 }
 
-/** Damage on one replica's disk raises no cluster alarm, because the replica rebuilds its data at the next start. */
+/** Damage on one replica's disk raises no cluster alarm, because the replica rebuilds its data when it is reopened. */
 function endDamaged(
   member: Member,
   identity: JournalIdentity,
@@ -145,13 +146,12 @@ function endDamaged(
     error instanceof CorruptionError
       ? `${error.path}, offset ${error.offset}: ${error.reason}`
       : error.message;
-  const end = (step: string): void =>
-    clock.endOfTurn(() =>
-      onFatal(new CannotContinueError("this replica's local data is damaged", advice(why, [step]))),
-    );
+  const end = (Kind: typeof CannotContinueError, step: string): void =>
+    clock.endOfTurn(() => onFatal(new Kind("this replica's local data is damaged", advice(why, [step]))));
   writeJournalFile(disk, options.dataDirectory, { ...identity, isDamaged: true }).then(
-    () => end("restart the replica: it rebuilds from the journal"),
-    () => end("start the replica with an empty --data-dir: it rebuilds from the journal"),
+    () => end(ReopenError, "restart the replica: it rebuilds from the journal"),
+    () =>
+      end(CannotContinueError, "start the replica with an empty --data-dir: it rebuilds from the journal"),
   );
 }
 

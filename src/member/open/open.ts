@@ -1,5 +1,5 @@
 // Opens a member on its data directory: from the newest checkpoint and the log after it, or as a first start. Invalid
-// directories are rejected before anything in them is changed.
+// directories are rejected before anything in them is changed. A member of a cluster rebuilds a damaged log instead.
 
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -8,8 +8,10 @@ import { type ClusterMember, Membership } from "../../core/cluster/membership.ts
 import type { Digest } from "../../ports/digest.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { encodeMember } from "../../storage/etcdfile/member-json.ts";
+import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
+import { asOpenError } from "../../storage/log/recovery/open-error.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
 import { rootToken } from "../grant-token.ts";
@@ -24,6 +26,17 @@ import { refuseSecondCluster } from "../membership/second-cluster.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
 import { RepairHistory } from "../repair/history.ts";
+import {
+  giveUpLog,
+  isDamage,
+  isOwner,
+  logFiles,
+  refuseUnrecordedRebuild,
+  resumeRebuild,
+} from "../rebuild/damaged-log.ts";
+import { Rebuilder } from "../rebuild/rebuilder.ts";
+import { VoteFile } from "../rebuild/vote-file.ts";
+import { type FoundVotes, keepVotes, type VoteKeeper } from "../rebuild/vote-keeper.ts";
 import type { Replica } from "../replica.ts";
 import { etcdRequestId } from "../request.ts";
 import { moveOldSkipFile, readSkipped } from "../skipped-entries.ts";
@@ -56,7 +69,31 @@ export async function openMember(options: MemberOptions, world: World): Promise<
       path: directory,
     });
   await importEtcdDirectory(directory, options, world);
-  return openOnLog(options, world, (log) => openOn(log, directory, options, world));
+  const open = async (): Promise<Member> => {
+    await resumeRebuild(options, world);
+    return openOnLog(options, world, (log) => openOn(log, directory, options, world));
+  };
+  try {
+    return await open();
+  } catch (error) {
+    if (!(error instanceof LogOpenError && (await isDamage(error, world.disk)))) throw error;
+    await giveUpLog(error, options, world);
+    return open();
+  }
+}
+
+function isEmpty(log: Log): boolean {
+  return log.hardState === undefined && log.checkpointMeta === undefined;
+}
+
+/** Ignores the vote file of an interrupted first start, and that of another member. */
+async function findVotes(log: Log, options: MemberOptions, world: World): Promise<FoundVotes> {
+  const file = new VoteFile(logFiles(options, world));
+  const stored = await file.read();
+  if (stored?.lost !== undefined) return { file, stored };
+  await refuseUnrecordedRebuild(logFiles(options, world));
+  const isOwn = stored !== undefined && !isEmpty(log) && isOwner(stored, log.identity ?? stored);
+  return { file, stored: isOwn ? stored : undefined };
 }
 
 async function openOn(log: Log, directory: string, options: MemberOptions, world: World): Promise<Member> {
@@ -64,8 +101,11 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   await moveOldSkipFile(world.disk, options.dataDirectory);
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const initial = initialCluster(options, digest);
-  const identity = log.identity ?? { memberId: initial.localId, clusterId: initial.clusterId };
-  const fresh = log.hardState === undefined && log.checkpointMeta === undefined;
+  const found = await findVotes(log, options, world);
+  const rebuilding = found.stored?.lost === undefined ? undefined : found.stored;
+  const expected = rebuilding?.members ?? initial.members;
+  const identity = log.identity ?? rebuilding ?? { memberId: initial.localId, clusterId: initial.clusterId };
+  const fresh = isEmpty(log) && rebuilding === undefined;
   if (fresh && options.initialCluster === undefined && options.mayBeginAlone === false) {
     throw new NoDataError(`${directory} contains no data yet`);
   }
@@ -75,18 +115,22 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     options,
     world,
   );
-  if (fresh) {
-    log.dropEntriesWithoutHardState();
-    state.membership.expect(initial.members);
-  }
+  if (isEmpty(log)) log.dropEntriesWithoutHardState();
+  if (fresh || rebuilding !== undefined) state.membership.expect(expected);
   await log.start(identity);
+  const votes = await keepVotes(found, log, state.membership, logger).catch((error: unknown) => {
+    throw asOpenError(error, directory);
+  });
   await stampStart(directory, options, world);
   const lineage = await checkHistory(
-    { log, directory, state, start: fresh ? initial.kind : "restart" },
+    { log, directory, state, start: fresh ? initial.kind : rebuilding === undefined ? "restart" : "join" },
     options,
     world,
   );
   if (!fresh) prepareRestart(log, state, options, directory, logger);
+  if (!fresh && options.forceNewCluster === true)
+    await votes.update({ members: [], membersIndex: log.raft.lastIndex() });
+  const repairHistory = await RepairHistory.read(options.dataDirectory, world.disk, clock);
   const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
   const member = newMember(state, world, {
     options,
@@ -95,11 +139,19 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     skippedEntries,
     firstRequestId,
     onFatal: world.onFatal,
-    takeCopy: (why) => world.onFatal(new Error(why)),
-    repairHistory: await RepairHistory.read(options.dataDirectory, world.disk, world.clock),
+    takeCopy: (why) => rebuilder.takeCopy(why),
+    repairHistory,
   });
   const { replica } = member;
-  const engine = newEngine(member, state, options, world);
+  replica.isRebuilding = rebuilding !== undefined;
+  votes.onFailure = (error) => replica.fatal(error);
+  const engine = newEngine(member, state, votes, world);
+  const rebuilder: Rebuilder = new Rebuilder(member, {
+    engine,
+    votes,
+    history: repairHistory,
+    disk: world.disk,
+  });
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(replica, engine, directory, world);
   const receiver = newReceiver(replica, engine, snapshots, member.lineage);
@@ -115,7 +167,8 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     network,
     changes: raftChanges(replica, engine),
     requests,
-    initial: initial.members,
+    initial: expected,
+    job: rebuilder,
   });
   return member;
 }
@@ -170,9 +223,10 @@ function prepareRestart(
   });
 }
 
-function newEngine(member: Member, state: RecoveredState, options: MemberOptions, world: World): RaftEngine {
+function newEngine(member: Member, state: RecoveredState, votes: VoteKeeper, world: World): RaftEngine {
   const { replica } = member;
-  const { log, counters } = replica;
+  const { log, counters, options } = replica;
+  const { lost, members } = votes.record;
   return new RaftEngine(
     {
       id: replica.localId,
@@ -184,6 +238,8 @@ function newEngine(member: Member, state: RecoveredState, options: MemberOptions
       hardState: log.hardState,
       confState: state.confState,
       applied: state.applied,
+      votes,
+      lost: lost && { end: lost, voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id) },
       history: {
         state: replica.membership,
         crc32: (bytes) => world.digest.crc32(bytes),

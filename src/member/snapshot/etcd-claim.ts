@@ -11,6 +11,7 @@ import { type EtcdData, EtcdDataError, readEtcdDataDir } from "../../storage/etc
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { readWholeFile, removeIfPresent, replaceFile } from "../../storage/log/files/replace-file.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
+import { unlessDamaged } from "../../storage/log/recovery/salvage.ts";
 import {
   DATABASE,
   FROZEN_DATABASE,
@@ -54,9 +55,11 @@ function placeOf(log: string, options: Directories): Place {
 export async function claimFromEtcd(log: string, options: MemberOptions, world: World): Promise<void> {
   const place = placeOf(log, options);
   try {
-    const recorded = await readRecord(world, log);
     const { disk } = world;
-    if (await disk.exists(databasePath(place))) {
+    const hasDatabase = await disk.exists(databasePath(place));
+    // Without a database the record decides nothing, so an unreadable one is replaced.
+    const recorded = await (hasDatabase ? readRecord(world, log) : unlessDamaged(readRecord(world, log)));
+    if (hasDatabase) {
       if (!(await isImported(place, recorded, world))) throw twoHistories(place);
       await freezeDatabase(place, world);
     }
@@ -208,7 +211,7 @@ async function mark(disk: Disk, { data, log }: Place): Promise<void> {
   }
   await removeIfPresent(disk, `${data}/${NOTICE_NAME}`);
   const text = noticeText(data, log);
-  const present = await readWholeFile(disk, `${marker}/${NOTICE_NAME}`);
+  const present = await unlessDamaged(readWholeFile(disk, `${marker}/${NOTICE_NAME}`));
   if (present !== undefined && utf8FromBytes(present) === text) return;
   await replaceFile(disk, marker, NOTICE_NAME, utf8ToBytes(text)).catch((error: unknown) => {
     // Ignore ENOSPC: a member must start on a full disk, and the marker directory works without the notice file.

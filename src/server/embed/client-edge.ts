@@ -134,7 +134,9 @@ export class ClientEdge {
    * and starts to serve clients.
    */
   async publish(): Promise<void> {
-    await publish(this.#options.member.replica, this.advertisedUrls);
+    const { replica } = this.#options.member;
+    if (replica.isRebuilding) await new Promise<void>((resolve) => replica.rebuilt.add(resolve));
+    await publish(replica, this.advertisedUrls);
     for (const { listener } of this.#clientListeners) listener.release();
   }
 
@@ -166,8 +168,9 @@ export class ClientEdge {
   async #listenOn(target: ListenTarget, traffic: Traffic, http: HttpServer): Promise<Listener> {
     const { tls, logger, member } = this.#options;
     // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
-    // (decision 135).
-    const hasJoined = (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
+    // (decision 135). A member that is rebuilding has nothing to serve either.
+    const hasJoined =
+      !member.replica.isRebuilding && (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
     const listener = await Listener.open({
       address: target.address,
       tls: target.secure ? tls : undefined,

@@ -44,12 +44,13 @@ export async function embed(flags: readonly string[]): Promise<Server & AsyncDis
   const logger = createLogger(config.logging, "server/embed/embed.ts");
   try {
     const server = await startServer(config, logger, args);
+    const closeServer = server.close;
     const close = async () => {
-      await server.close();
+      await closeServer();
       await logger.flush();
       logger.close();
     };
-    return { ...server, close, [Symbol.asyncDispose]: close };
+    return Object.assign(server, { close, [Symbol.asyncDispose]: close });
   } catch (error) {
     logger.flushSync();
     logger.close();

@@ -7,11 +7,11 @@ import type { Journal } from "../../ports/journal.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStartFor } from "./start-error.ts";
 
-export async function withJournal(
+export async function withJournal<Started extends Server>(
   config: Config,
   logger: NodeLogger,
-  start: (journal: Journal | undefined) => Promise<Server>,
-): Promise<Server> {
+  start: (journal: Journal | undefined) => Promise<Started>,
+): Promise<Started> {
   if (config.journal === undefined) return start(undefined);
   const options = { ...config.journal, logger: logger.named("node/postgres/database.ts") };
   const journal = await openPostgresJournal(options).catch((error: unknown) =>
@@ -19,7 +19,12 @@ export async function withJournal(
   );
   try {
     const server = await start(journal);
-    return { ...server, close: () => server.close().finally(() => journal.close()) };
+    let closing: Promise<void> | undefined;
+    const close = (): Promise<void> => {
+      closing ??= server.close().finally(() => journal.close());
+      return closing;
+    };
+    return { ...server, close };
   } catch (error) {
     await journal.close();
     throw error;

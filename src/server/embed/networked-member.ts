@@ -65,7 +65,7 @@ export async function openNetworkedMember(
       if (!(error instanceof NoDataError)) throw error;
       return open(config, await firstCluster(config, logger, network.client, here), world);
     });
-    if (known) await checkCorruption(member, config, logger);
+    if (known && !member.replica.isRebuilding) await checkCorruption(member, config, logger);
     return member;
   } catch (error) {
     await network.close();
@@ -150,7 +150,8 @@ async function checkCorruption(member: Member, config: Config, logger: NodeLogge
   // If the check runs only by default, and was not explicitly enabled, a failure to complete it does not keep the
   // member from serving.
   const problem = await check.catch((error: unknown) => (isRequested ? errorText(error) : undefined));
-  if (problem === undefined) return;
+  // A member that has stopped during the check is about to replace its data.
+  if (problem === undefined || member.replica.stopped) return;
   logger.error("checkInitialHashKV failed", { error: problem });
   await member.close();
   const why = "this member's data differs from the others'";

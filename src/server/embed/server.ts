@@ -12,6 +12,7 @@ import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Member } from "../../member/member.ts";
+import { ReopenError } from "../../member/membership/advice.ts";
 import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
@@ -37,6 +38,7 @@ import { serveDashboard } from "./dashboard-edge.ts";
 import { withJournal } from "./journal.ts";
 import { healIfRequested, openNetworkedMember } from "./networked-member.ts";
 import { openPeers } from "./peers.ts";
+import { keepOpen, type OpenServer } from "./reopening.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStart, cannotStartFor, StartError } from "./start-error.ts";
 import { openTracing } from "./tracing.ts";
@@ -50,8 +52,17 @@ export function startServer(
   openDashboard?: OpenDashboard,
 ): Promise<Server> {
   const named = { ...config, name: replicaName(config, hostname()) };
-  return withJournal(config, logger, (journal) =>
-    startParts(named, logger, { args: hidePasswords(args), openDashboard, journal }),
+  // --force-new-cluster has had its effect at the first start.
+  const again = { ...named, member: { ...named.member, forceNewCluster: false } };
+  return keepOpen(
+    (isFirst) =>
+      withJournal(config, logger, (journal) =>
+        startParts(isFirst ? named : again, logger, { args: hidePasswords(args), openDashboard, journal }),
+      ),
+    (error) => {
+      if (!(error instanceof StartError)) throw error;
+      logger.fatal(error.message, error.fields);
+    },
   );
 }
 
@@ -65,7 +76,7 @@ async function startParts(
   given: Config,
   logger: NodeLogger,
   { args, openDashboard, journal }: Extras,
-): Promise<Server> {
+): Promise<OpenServer> {
   if (given.listenDashboardUrls.length > 0 && openDashboard === undefined)
     cannotStart(
       new Error("an embedded server does not support --listen-dashboard-url: run cairn dashboard separately"),
@@ -89,9 +100,18 @@ async function startParts(
     cannotStart(error);
   });
   const journalMetrics = journal && new JournalMetrics(journal, metrics);
+  let onDamaged = (): void => {};
+  const damaged = new Promise<void>((resolve) => {
+    onDamaged = resolve;
+  });
   const member = await openNetworkedMember(peers, config, logger, {
     ...world,
     journal: journalMetrics?.measured,
+    onFatal: (error) => {
+      if (!(error instanceof ReopenError)) return world.onFatal(error);
+      logger.warn("reopening this member to replace its damaged data", { why: error.fields["why"] });
+      onDamaged();
+    },
   });
   removal.watch(member);
   registerMember(metrics, member);
@@ -108,9 +128,9 @@ async function startParts(
   member.batchReplied.add(() => world.passwords.keepReady(member.replica.applyContext.access.enabled));
   if (journal === undefined)
     void healIfRequested(member, world).catch((error: unknown) => member.replica.fatal(error));
-  await Promise.race([edge.publish(), removal.promise]);
-  await probed;
-  announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts"));
+  const ready = Promise.all([Promise.race([edge.publish(), removal.promise]), probed]).then(() =>
+    announce(config, member.replica.localId, edge, logger.named("server/embed/server.ts")),
+  );
   const close = async (): Promise<void> => {
     const fields = {
       name: config.name,
@@ -134,6 +154,8 @@ async function startParts(
   return {
     member,
     metrics,
+    ready,
+    damaged,
     removed: removal.promise,
     clientPorts: edge.clientPorts,
     // close() may be called twice: by a signal, and by the removal of the member.

@@ -1,7 +1,7 @@
 // Checks that run before every method, in the order of etcd's interceptors: the cluster version supports this API, the
-// member is not a learner, and the member has a leader (only for callers that set `hasleader`). On a voting member with
-// a leader this costs a few comparisons per call. Metadata is read only when a stream opens or while there is no
-// leader.
+// member is neither rebuilding nor a learner, and it has a leader (only for callers that set `hasleader`). On a voting
+// member with a leader this costs a few comparisons per call. Metadata is read only when a stream opens or while there
+// is no leader.
 import type { Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Method, RequestStream, ServerCall } from "../../ports/call.ts";
@@ -20,6 +20,7 @@ export interface GateMember {
   readonly clock: { after(delay: Millis, callback: () => void): Timer };
   readonly options: { readonly electionMillis: number };
   readonly stopped: boolean;
+  readonly isRebuilding?: boolean;
 }
 
 /**
@@ -67,6 +68,7 @@ export class Gate {
 
   get #isOpen(): boolean {
     const { engine, membership } = this.#member;
+    if (this.#member.isRebuilding === true) return false;
     if (engine.leader === 0n || membership.local?.isLearner === true) return false;
     return membership.version === this.#version ? this.#capable : this.#isCapable();
   }
@@ -79,6 +81,8 @@ export class Gate {
   }
 
   #refuseUnary(path: string, call: ServerCall, message: Uint8Array): EtcdError | undefined {
+    // Clients retry this error on another member.
+    if (this.#member.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { engine, membership } = this.#member;
     if (membership.local?.isLearner === true && !isForLearners(path, message))
@@ -94,6 +98,7 @@ export class Gate {
   }
 
   #refuseStream(path: string, call: ServerCall): EtcdError | undefined {
+    if (this.#member.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { engine, membership } = this.#member;
     if (membership.local?.isLearner === true && traitsOf(path).learner !== "always")

@@ -1,6 +1,8 @@
 // Handles MsgAppResp on the leader: a member, or the leader's own disk, has stored or rejected entries.
 // Advances the commit index and continues replication to that member. A hot path: it runs once per
 // acknowledgement.
+
+import { reportsLostLog } from "../lost-log.ts";
 import type { Message } from "../message.ts";
 import type { Raft } from "../raft.ts";
 import { resumeReads } from "../read-index.ts";
@@ -20,6 +22,14 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
     logger.debug(
       `${name} received MsgAppResp(rejected, hint: (index ${message.rejectHint}, term ${message.logTerm})) from ${from} for index ${message.index}`,
     );
+  }
+  if (reportsLostLog(message) && message.rejectHint < progress.match) {
+    // A lower match is always safe, so a delayed report only costs a probe.
+    logger.info(`${name} resets the progress of ${from}, which has lost its log`);
+    progress.match = 0;
+    if (progress.state !== ProgressState.Snapshot) progress.probeAt(message.rejectHint);
+    sendAppend(raft, progress);
+    return;
   }
   if (!progress.awaitsResponseAt(message.index)) return;
   // In state Replicate, a rejection means that a message was lost, not that the logs diverge.

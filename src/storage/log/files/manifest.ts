@@ -3,7 +3,7 @@
 // is JSON.
 
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
-import { newerFormatText } from "../../../base/newer-format.ts";
+import { isFlippedVersion, newerFormatText } from "../../../base/newer-format.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
@@ -56,7 +56,7 @@ export function decodeManifest(path: string, bytes: Uint8Array, digest: Digest):
   const newline = bytes.indexOf(10);
   const head = utf8FromBytes(bytes.subarray(0, Math.max(0, newline)));
   const match = /^cairn-manifest (\d+) ([0-9a-f]{8})$/.exec(head);
-  if (newline < 0 || match === null)
+  if (newline < 0 || match === null || isFlippedVersion(Number(match[1])))
     throw new CorruptionError(path, 0, "the first line is not a manifest header");
   const body = bytes.subarray(newline + 1);
   if (hex8(digest.crc32(body)) !== match[2]) {

@@ -1,0 +1,195 @@
+// The part of a rebuild that a running Raft member does (decision 304): it records the members in the vote file, gives
+// up its log on request, and ends the rebuild once it has caught up. The voting rule is never lifted before the new log
+// is durable.
+
+import type { MemberId } from "../../base/brand.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import { coversLostLog, type LogEnd, UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
+import type { Timer } from "../../ports/clock.ts";
+import type { Disk } from "../../ports/disk.ts";
+import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
+import { transferBeforeStop } from "../consensus/leadership.ts";
+import type { RaftEngine } from "../consensus/raft-engine.ts";
+import { every, type Job } from "../job.ts";
+import { advice, ReopenError } from "../membership/advice.ts";
+import type { RepairHistory } from "../repair/history.ts";
+import type { Replica } from "../replica.ts";
+import { RequestField } from "../request.ts";
+import { cleanUpRebuild, planMove, setAsidePath } from "./set-aside.ts";
+import { hasOtherVoters, type LostLog } from "./vote-file.ts";
+import type { VoteKeeper } from "./vote-keeper.ts";
+
+/** A rebuild without a leader is reported after the first time, and then at the second interval. */
+const FIRST_REPORT_MILLIS = 10_000;
+const REPORT_MILLIS = 60_000;
+/** A request that changes nothing, and that etcd also sends through its log. */
+const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, alarm: 0 });
+
+type RebuiltMember = { readonly replica: Replica; successor(): MemberId | undefined; stop(): void };
+
+export type RebuilderParts = {
+  readonly engine: RaftEngine;
+  readonly votes: VoteKeeper;
+  readonly history: RepairHistory;
+  readonly disk: Disk;
+};
+
+export class Rebuilder implements Job {
+  readonly #member: RebuiltMember;
+  readonly #replica: Replica;
+  readonly #parts: RebuilderParts;
+  #timer: Timer | undefined;
+  #probe: "none" | "proposed" | "applied" = "none";
+  #isFinishing = false;
+  #finishing: Promise<void> | undefined;
+  #isGivingUp = false;
+  #reportAt: number;
+
+  constructor(member: RebuiltMember, parts: RebuilderParts) {
+    this.#member = member;
+    this.#replica = member.replica;
+    this.#parts = parts;
+    this.#reportAt = member.replica.clock.now() + FIRST_REPORT_MILLIS;
+  }
+
+  start(): void {
+    const { clock, options } = this.#replica;
+    this.#timer = every(clock, options.heartbeatMillis, () => this.#poll(), this.#fail);
+  }
+
+  async stop(): Promise<void> {
+    this.#timer?.cancel();
+    await this.#finishing;
+    await this.#parts.votes.settled();
+  }
+
+  /** Stops the member with a ReopenError. When it is opened again, it takes a whole copy from the leader. */
+  takeCopy(why: string): void {
+    if (this.#isGivingUp || this.#replica.stopped) return;
+    this.#isGivingUp = true;
+    this.#replica.clock.endOfTurn(() => void this.#giveUp(why).catch(this.#fail));
+  }
+
+  readonly #fail = (error: unknown): void => this.#replica.fatal(error);
+
+  async #giveUp(why: string): Promise<void> {
+    const replica = this.#replica;
+    const { votes, history, disk } = this.#parts;
+    if (replica.stopped) return;
+    if (!replica.isRebuilding) this.#recordMembers();
+    if (!hasOtherVoters(votes.record)) {
+      replica.logger.error("the only voter cannot replace its data with a copy", { why });
+      this.#isGivingUp = false;
+      return;
+    }
+    await transferBeforeStop(replica, () => this.#member.successor());
+    if (replica.stopped) return;
+    this.#member.stop();
+    const mark = async (): Promise<Error> => {
+      const refusal = history.refusal("copy");
+      if (refusal !== undefined) return refusal;
+      await votes.update({ lost: await planMove(disk, replica.options, this.#logEnd(), votes.record.lost) });
+      await history.add("copy");
+      return new ReopenError(
+        "this member's local data is damaged",
+        advice(why, ["restart the member: it rebuilds from the leader"]),
+      );
+    };
+    this.#finishing = Promise.resolve(this.#finishing).then(mark).then(this.#fail, this.#fail);
+  }
+
+  #poll(): void {
+    const { lost } = this.#parts.votes.record;
+    if (lost === undefined) this.#recordMembers();
+    else if (this.#hasCaughtUp(lost)) this.#finish(lost);
+    else if (this.#replica.engine.leader === 0n) this.#reportWait(lost);
+    else this.#propose();
+  }
+
+  #recordMembers(): void {
+    const { votes, engine } = this.#parts;
+    const known = votes.record;
+    // A restart replays older memberships.
+    if (engine.appliedIndex < known.membersIndex) return;
+    const members = this.#replica.membership.members();
+    if (members.length === known.members.length && members.every((each, at) => each === known.members[at]))
+      return;
+    votes.update({ members, membersIndex: engine.appliedIndex }).catch(this.#fail);
+  }
+
+  #logEnd(): LogEnd {
+    const { raft } = this.#replica.log;
+    return { term: Number(raft.term(raft.lastIndex())), index: raft.lastIndex() };
+  }
+
+  #hasCaughtUp(lost: LostLog): boolean {
+    if (this.#probe === "applied") return true;
+    const { appliedIndex, committedIndex } = this.#parts.engine;
+    return appliedIndex > 0 && appliedIndex >= committedIndex && coversLostLog(this.#logEnd(), lost);
+  }
+
+  /**
+   * The leader appends this process's proposal after every entry that it may have counted this member for. Applying it
+   * therefore ends a rebuild whose lost log has an unknown length, without a new term.
+   */
+  #propose(): void {
+    this.#reportAt = this.#replica.clock.now() + FIRST_REPORT_MILLIS;
+    if (this.#probe !== "none" || this.#parts.engine.appliedIndex === 0) return;
+    this.#probe = "proposed";
+    const waiter = {
+      ready: () => this.#replica.propose(RequestField.Alarm, LIST_ALARMS, waiter),
+      applied: () => {
+        this.#probe = "applied";
+      },
+      failed: () => {
+        this.#probe = "none";
+      },
+    };
+    // Catch up first: if the clock was set back, an old entry may have the same request id.
+    this.#replica.read(waiter);
+  }
+
+  #finish({ slot }: LostLog): void {
+    if (this.#isFinishing) return;
+    this.#isFinishing = true;
+    const replica = this.#replica;
+    const { votes, engine, disk } = this.#parts;
+    const finish = async (): Promise<void> => {
+      await cleanUpRebuild(disk, replica.options, slot);
+      await votes.update({ lost: undefined });
+      if (replica.stopped) return;
+      engine.logRegained();
+      replica.isRebuilding = false;
+      replica.logger.warn("rebuilt this member's data from the leader", {
+        "applied-index": engine.appliedIndex,
+        "damaged-log": setAsidePath(replica.options, slot),
+      });
+      replica.rebuilt.emit();
+    };
+    replica.log.writer.flush(() => {
+      if (!replica.stopped) this.#finishing = finish().catch(this.#fail);
+    });
+  }
+
+  #reportWait({ term, index, slot }: LostLog): void {
+    const { clock, logger, options, localId } = this.#replica;
+    if (clock.now() < this.#reportAt) return;
+    this.#reportAt = clock.now() + REPORT_MILLIS;
+    const needed =
+      index === UNKNOWN_INDEX
+        ? `has an entry of a term after ${term}`
+        : `reaches entry ${index} of term ${term}`;
+    const path = setAsidePath(options, slot);
+    logger.error("this member is waiting for a leader to rebuild its data", {
+      "local-member-id": hexId(localId),
+      ...advice(
+        `its log was damaged, so it cannot be elected, and votes only for a member whose log ${needed}`,
+        [
+          "start the other members, and check the network between them",
+          `keep ${path}: it may have the only copy of the newest writes`,
+          'if all members run and there is still no leader, run "cairn doctor" on each to find the best copy for "cairn restore"',
+        ],
+      ),
+    });
+  }
+}
