@@ -75,8 +75,18 @@ export async function giveUpLog(damage: LogOpenError, options: MemberOptions, wo
   });
 }
 
+/** Whether a start would begin or continue a rebuild of this damaged log. Changes nothing. */
+export async function canRebuild(place: Place, world: Pick<World, "disk" | "digest" | "clock">): Promise<boolean> {
+  const files = logFiles(place, world);
+  const stored = await new VoteFile(files).read();
+  if (stored?.lost !== undefined) return true;
+  if (await world.disk.exists(`${files.directory}/${REBUILDING_NAME}`)) return false;
+  const history = await RepairHistory.read(place.dataDirectory, world.disk, world.clock);
+  return history.refusal("copy") === undefined && (await salvageRecord(files, stored, world)) !== undefined;
+}
+
 /** Returns undefined if the member must keep its log. */
-export async function salvageRecord(
+async function salvageRecord(
   files: LogFiles,
   stored: VoteRecord | undefined,
   world: Pick<World, "clock">,

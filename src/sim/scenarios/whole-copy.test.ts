@@ -128,7 +128,7 @@ test("two damaged members elect the sound third, and get a snapshot into --wal-d
 test("a leader that ignores the loss, as etcd does, is asked for a new term", async () => {
   for (const canTransfer of [true, false]) {
     const { cluster, leader, victim, third } = await prepared();
-    const engine = raftOf(leader.member);
+    const engine = raftOf(leader.member.replica.engine);
     const [receive, term] = [engine.receive.bind(engine), engine.term];
     engine.receive = (message) => receive(message.reject ? { ...message, context: new Uint8Array(0) } : message);
     await flipImage(victim);

@@ -1,5 +1,8 @@
 // Reads a Cairn log as a starting member would, throwing the same errors. Also verifies the stored values' checksums.
 import { clusterId, type Index, type Millis, memberId, revision } from "../../../base/brand.ts";
+import { REBUILDING_NAME, setAsidePath } from "../../../member/rebuild/set-aside.ts";
+import { VoteFile } from "../../../member/rebuild/vote-file.ts";
+import { salvageLog, unlessDamaged } from "../../../storage/log/recovery/salvage.ts";
 import { copyBytes } from "../../../base/bytes.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
 import type { Slot } from "../../../core/mvcc/contract.ts";
@@ -18,7 +21,7 @@ import { silentLogger } from "../../../ports/logger.ts";
 import { LOG_LIMITS } from "../../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../../storage/log/errors.ts";
 import { MANIFEST_NAME, readManifest } from "../../../storage/log/files/manifest.ts";
-import { filePath } from "../../../storage/log/files/paths.ts";
+import { filePath, logDirectory } from "../../../storage/log/files/paths.ts";
 import { type Log, openLog } from "../../../storage/log/log.ts";
 import { readImageChunks, readImageHead } from "../../../storage/log/runs/image.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
@@ -48,12 +51,45 @@ export function openLogForReading(directory: string): Promise<Log> {
   });
 }
 
-/** If the log is intact, `use` is called with its state while the values are still readable. */
+/**
+ * If the log is intact, `use` is called with its state while the values are still readable. An unfinished
+ * rebuild counts as damage.
+ */
 export async function readCairn(
   directory: string,
   reading: Reading,
   use?: (state: StoppedState) => unknown,
 ): Promise<"whole" | "empty"> {
+  const files = { directory, disk: readOnlyDisk(), digest: nodeDigest() };
+  const record = await new VoteFile(files).read();
+  const lost = record?.lost;
+  // A log that was given up is complete until its move begins.
+  if ((lost === undefined || lost.movesTo === lost.slot) && !(await files.disk.exists(`${directory}/${REBUILDING_NAME}`))) return readLog(directory, reading, use);
+  const aside = lost && setAsidePath(reading, lost.slot);
+  await readFurthest(aside === undefined ? [directory] : [logDirectory(aside, ""), directory], reading);
+  if (record !== undefined) {
+    const { clusterId, memberId, members, term } = record;
+    reading.note({ clusterId, memberId, members, term });
+  }
+  throw new LogOpenError("corrupt", directory, `${directory} is being rebuilt from the leader, and the damaged log that it replaces is in ${aside ?? "set-aside"}`);
+}
+
+/** Reports the log with the highest commit index, but never as the member's complete history. */
+async function readFurthest(directories: readonly string[], reading: Reading): Promise<void> {
+  let best = { directory: "", commitIndex: -1 };
+  for (const directory of directories) {
+    const found = await unlessDamaged(salvageLog({ directory, disk: readOnlyDisk(), digest: nodeDigest() }));
+    const commitIndex = found?.hardState?.commit ?? 0;
+    if (commitIndex > best.commitIndex) best = { directory, commitIndex };
+  }
+  // The new log of a rebuild without progress says nothing about the member's data.
+  if (best.commitIndex === 0 && best.directory === directories.at(-1)) return;
+  const { onKeys } = reading;
+  await readLog(best.directory, { ...reading, onKeys: onKeys && ((keys) => onKeys({ ...keys, isComplete: false })) }).catch(() => undefined);
+  if (best.commitIndex > 0) reading.note({ commitIndex: best.commitIndex });
+}
+
+async function readLog(directory: string, reading: Reading, use?: (state: StoppedState) => unknown): Promise<"whole" | "empty"> {
   const log = await openLogForReading(directory).catch(async (error: unknown) => {
     await salvage(directory, reading).catch(() => undefined);
     throw error;

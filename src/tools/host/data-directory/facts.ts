@@ -11,7 +11,7 @@ export type DataPlace = { readonly dataDirectory: string; readonly walDirectory:
  * - empty: it has no data of a member.
  * - whole: everything that a start needs was read.
  * - incomplete: a part is missing, or lies elsewhere.
- * - damaged: a part has invalid content.
+ * - damaged: a part has invalid content, or the member has not finished replacing such a part.
  * - unreadable: this user, this version or the device cannot read it. It may hold the best copy.
  * - busy: its running member changed the files while they were read. Nothing is known about their condition.
  */
@@ -60,6 +60,8 @@ export type DirectoryFacts = DataPlace &
     readonly isMisplaced?: boolean;
     /** True if a newer version of Cairn wrote the directory. It then counts as unreadable, never as damaged. */
     readonly isNewer?: boolean;
+    /** True if the directory is damaged, and its member replaces the data by itself when it runs and has a leader. */
+    readonly canRebuild?: boolean;
     /** True if a `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
     /** True if the files or settings show that this is a replica's local copy of a journal in PostgreSQL. */

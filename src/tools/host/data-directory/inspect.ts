@@ -2,6 +2,8 @@
 // problems with the directory instead of throwing.
 
 import { existsSync, statSync } from "node:fs";
+import { canRebuild } from "../../../member/rebuild/damaged-log.ts";
+import { nodeClock } from "../../../node/clock.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { DATABASE, JOURNAL_FILE, RESTORE_FENCE } from "../../../member/layout.ts";
 import { refuseNewerFormats } from "../../../member/open/formats.ts";
@@ -110,6 +112,10 @@ async function read(
   } catch (error) {
     if (error instanceof LogOpenError && error.kind === "newer-version")
       note({ format: "cairn", isNewer: true });
+    if (error instanceof LogOpenError && error.kind === "corrupt") {
+      const world = { disk: readOnlyDisk(), digest: nodeDigest(), clock: nodeClock() };
+      if (await canRebuild(found, world).catch(() => false)) note({ canRebuild: true });
+    }
     note({
       condition: conditionOf(error),
       problem: errorText(error).replace(/\. Nothing was changed.*/s, ""),
