@@ -41,6 +41,7 @@ import { membershipCases } from "./cases/cluster/membership.ts";
 import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
+import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases } from "./cases/kubernetes/apiserver.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
@@ -154,6 +155,7 @@ const all: readonly Case[] = [
   ...patroniCases,
   ...inspectCases,
   ...memberRecoveryCases,
+  ...wholeCopyCases,
   ...membershipCases,
   ...operatorErrorCases,
   ...planCases,

@@ -28,8 +28,8 @@ import { advice, CannotContinueError, ReopenError } from "../membership/advice.t
 import { LONE_NETWORK } from "../network/network.ts";
 import type { TransportReceiver } from "../network/transport.ts";
 import type { MemberOptions } from "../options.ts";
-import { RepairHistory } from "../repair/history.ts";
 import { isDamage } from "../rebuild/damaged-log.ts";
+import { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
 import { readSkipped } from "../skipped-entries.ts";
 import { stampStart } from "../start-stamp.ts";

@@ -25,7 +25,6 @@ import { Reconfiguration } from "../membership/reconfiguration.ts";
 import { refuseSecondCluster } from "../membership/second-cluster.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
-import { RepairHistory } from "../repair/history.ts";
 import {
   giveUpLog,
   isDamage,
@@ -37,6 +36,7 @@ import {
 import { Rebuilder } from "../rebuild/rebuilder.ts";
 import { VoteFile } from "../rebuild/vote-file.ts";
 import { type FoundVotes, keepVotes, type VoteKeeper } from "../rebuild/vote-keeper.ts";
+import { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
 import { etcdRequestId } from "../request.ts";
 import { moveOldSkipFile, readSkipped } from "../skipped-entries.ts";

@@ -76,7 +76,10 @@ export async function giveUpLog(damage: LogOpenError, options: MemberOptions, wo
 }
 
 /** Whether a start would begin or continue a rebuild of this damaged log. Changes nothing. */
-export async function canRebuild(place: Place, world: Pick<World, "disk" | "digest" | "clock">): Promise<boolean> {
+export async function canRebuild(
+  place: Place,
+  world: Pick<World, "disk" | "digest" | "clock">,
+): Promise<boolean> {
   const files = logFiles(place, world);
   const stored = await new VoteFile(files).read();
   if (stored?.lost !== undefined) return true;

@@ -11,7 +11,7 @@ import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserver
 import { transferBeforeStop } from "../consensus/leadership.ts";
 import type { RaftEngine } from "../consensus/raft-engine.ts";
 import { every, type Job } from "../job.ts";
-import { advice, ReopenError } from "../membership/advice.ts";
+import { advice, CannotContinueError, ReopenError } from "../membership/advice.ts";
 import type { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
@@ -78,9 +78,10 @@ export class Rebuilder implements Job {
     if (replica.stopped) return;
     if (!replica.isRebuilding) this.#recordMembers();
     if (!hasOtherVoters(votes.record)) {
-      replica.logger.error("the only voter cannot replace its data with a copy", { why });
-      this.#isGivingUp = false;
-      return;
+      throw new CannotContinueError(
+        "the only voter cannot replace its damaged data with a copy",
+        advice(why, ['run "cairn doctor" on each member to find the best copy']),
+      );
     }
     await transferBeforeStop(replica, () => this.#member.successor());
     if (replica.stopped) return;

@@ -6,7 +6,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { LogEnd } from "../../core/raft/lost-log.ts";
 import type { Identity } from "../../storage/log/contract.ts";
-import { PAGE_BYTES } from "../../storage/log/files/log-file.ts";
+import { PAGE_BYTES } from "../../storage/log/files/format.ts";
 import { readWholeFile, removeIfPresent } from "../../storage/log/files/replace-file.ts";
 import { type LogFiles, unlessDamaged } from "../../storage/log/recovery/salvage.ts";
 

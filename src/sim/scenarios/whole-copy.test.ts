@@ -18,9 +18,12 @@ import type { Machine } from "../machine.ts";
 import { raftOf } from "../raft-of.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
 
-const logOf = ({ memberOptions }: Machine) => logDirectory(memberOptions.dataDirectory, memberOptions.walDirectory);
-const asideOf = ({ memberOptions }: Machine, slot: number) => logDirectory(setAsidePath(memberOptions, slot), "");
-const recordOf = (machine: Machine) => new VoteFile({ directory: logOf(machine), disk: machine.disk, digest: nodeDigest() }).read();
+const logOf = ({ memberOptions }: Machine) =>
+  logDirectory(memberOptions.dataDirectory, memberOptions.walDirectory);
+const asideOf = ({ memberOptions }: Machine, slot: number) =>
+  logDirectory(setAsidePath(memberOptions, slot), "");
+const recordOf = (machine: Machine) =>
+  new VoteFile({ directory: logOf(machine), disk: machine.disk, digest: nodeDigest() }).read();
 
 async function pathOf(machine: Machine, part: string): Promise<string> {
   return `${logOf(machine)}/${(await machine.disk.list(logOf(machine))).find((name) => name.includes(part))}`;
@@ -57,21 +60,48 @@ async function prepared(settings: Partial<MemberOptions> = {}) {
 
 async function rebuilt(cluster: Cluster): Promise<void> {
   await cluster.start();
-  await cluster.until("the rebuild ends", () => cluster.machines.every(({ member }) => !member.replica.isRebuilding));
+  await cluster.until("the rebuild ends", () =>
+    cluster.machines.every(({ member }) => !member.replica.isRebuilding),
+  );
   assert.equal(new Set(await cluster.hashes()).size, 1);
 }
 
 const DAMAGES: readonly [string, "exact" | "unknown", (machine: Machine) => Promise<unknown>][] = [
   ["a flipped bit in the image", "exact", flipImage],
-  ["a flipped bit in the manifest's version", "exact", async (machine) => machine.disk.flipBit(`${logOf(machine)}/MANIFEST`, 15, 1)],
-  ["a zeroed start of the log", "exact", (machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 0, 512))],
-  ["a zeroed end of the log", "unknown", (machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 1024))],
+  [
+    "a flipped bit in the manifest's version",
+    "exact",
+    async (machine) => machine.disk.flipBit(`${logOf(machine)}/MANIFEST`, 15, 1),
+  ],
+  [
+    "a zeroed start of the log",
+    "exact",
+    (machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 0, 512)),
+  ],
+  [
+    "a zeroed end of the log",
+    "unknown",
+    (machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 1024)),
+  ],
   ["a truncated log", "unknown", (machine) => rewriteSegment(machine, (bytes) => bytes.subarray(0, 1024))],
-  ["a missing log and one damaged vote file", "unknown", (machine) => loseSegment(machine).then(() => machine.disk.flipBit(`${logOf(machine)}/VOTE`, 40, 0))],
-  ["a damaged image and no vote file", "exact", (machine) => flipImage(machine).then(() => dropVoteFile(machine))],
-  ["EIO in the manifest and the small files", "exact", async (machine) => {
-    machine.fault = (kind, path) => (kind === "read" && /(MANIFEST|ETCD|VOTE)$/.test(path) ? { code: "EIO" } : undefined);
-  }],
+  [
+    "a missing log and one damaged vote file",
+    "unknown",
+    (machine) => loseSegment(machine).then(() => machine.disk.flipBit(`${logOf(machine)}/VOTE`, 40, 0)),
+  ],
+  [
+    "a damaged image and no vote file",
+    "exact",
+    (machine) => flipImage(machine).then(() => dropVoteFile(machine)),
+  ],
+  [
+    "EIO in the manifest and the small files",
+    "exact",
+    async (machine) => {
+      machine.fault = (kind, path) =>
+        kind === "read" && /(MANIFEST|ETCD|VOTE)$/.test(path) ? { code: "EIO" } : undefined;
+    },
+  ],
 ];
 
 for (const [name, end, damage] of DAMAGES) {
@@ -101,11 +131,15 @@ for (const damage of [flipImage, loseSegment]) {
     leader.kill();
     await cluster.finish("a stop", victim.stop());
     await damage(victim);
+    // The last messages of the leader are lost.
+    await cluster.pass(500);
     for (const machine of [victim, third]) await cluster.finish("a start", machine.start());
     await cluster.pass(5000);
     victim.powerLoss();
     await cluster.finish("a start", victim.start());
-    await cluster.until("it reports the wait", () => cluster.lines.some((line) => line.includes("waiting for a leader to rebuild")));
+    await cluster.until("it reports the wait", () =>
+      cluster.lines.some((line) => line.includes("waiting for a leader to rebuild")),
+    );
     assert.equal(third.member.replica.counters.leaderChanges, 0);
     const range = encodeRangeRequest({ ...rangeRequest("k0"), serializable: true });
     assert.equal(await cluster.fails(victim, "KV/Range", range), errors.noLeader);
@@ -130,7 +164,8 @@ test("a leader that ignores the loss, as etcd does, is asked for a new term", as
     const { cluster, leader, victim, third } = await prepared();
     const engine = raftOf(leader.member.replica.engine);
     const [receive, term] = [engine.receive.bind(engine), engine.term];
-    engine.receive = (message) => receive(message.reject ? { ...message, context: new Uint8Array(0) } : message);
+    engine.receive = (message) =>
+      receive(message.reject ? { ...message, context: new Uint8Array(0) } : message);
     await flipImage(victim);
     await cluster.finish("a start", victim.start());
     if (!canTransfer) third.kill();
@@ -157,7 +192,8 @@ test("a power loss at any step of a rebuild loses neither the damaged log nor th
     assert.ok(isRebuilding || log.raft.lastIndex() >= lastIndex, `step ${step}`);
     await rebuilt(cluster);
     for (const [path, bytes] of volume)
-      if (/segment|image|MANIFEST/.test(path)) assert.deepEqual(victim.disk.bytesOf(path.replace(logOf(victim), asideOf(victim, 1))), bytes);
+      if (/segment|image|MANIFEST/.test(path))
+        assert.deepEqual(victim.disk.bytesOf(path.replace(logOf(victim), asideOf(victim, 1))), bytes);
   }
 });
 
@@ -203,7 +239,10 @@ test("an unfinished rebuild survives more damage, and is never forced or continu
   const { cluster, leader, victim, third } = await prepared();
   for (const machine of [leader, third]) machine.kill();
   const losses = [];
-  for (const damage of [flipImage, (machine: Machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 0, 8))]) {
+  for (const damage of [
+    flipImage,
+    (machine: Machine) => rewriteSegment(machine, (bytes) => bytes.fill(0, 0, 8)),
+  ]) {
     await damage(victim);
     await cluster.finish("a start", victim.start());
     await cluster.finish("a stop", victim.stop());

@@ -20,5 +20,5 @@ export async function startTestServer(
     ...clientUrlFlags(ANY_PORT),
   ];
   const server = await embed(["--data-dir", dataDirectory, ...defaults, ...flags]);
-  return { ...server, endpoint: `127.0.0.1:${server.clientPorts[0]}` };
+  return Object.assign(server, { endpoint: `127.0.0.1:${server.clientPorts[0]}` });
 }

@@ -13,10 +13,10 @@ import {
   getU32,
   getU64,
   HEADER_BYTES,
+  PAGE_BYTES,
   placeSeed,
   RecordKind,
 } from "../files/format.ts";
-import { PAGE_BYTES } from "../files/log-file.ts";
 import { MANIFEST_NAME, readManifest } from "../files/manifest.ts";
 import { filePath, type NumberedKind, parseName } from "../files/paths.ts";
 import { type ImageHead, readImageHead } from "../runs/image.ts";

@@ -1,14 +1,13 @@
 // Reads a Cairn log as a starting member would, throwing the same errors. Also verifies the stored values' checksums.
 import { clusterId, type Index, type Millis, memberId, revision } from "../../../base/brand.ts";
-import { REBUILDING_NAME, setAsidePath } from "../../../member/rebuild/set-aside.ts";
-import { VoteFile } from "../../../member/rebuild/vote-file.ts";
-import { salvageLog, unlessDamaged } from "../../../storage/log/recovery/salvage.ts";
 import { copyBytes } from "../../../base/bytes.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
 import type { Slot } from "../../../core/mvcc/contract.ts";
 import { Restorer } from "../../../core/mvcc/restorer.ts";
 import { newSlotList } from "../../../core/mvcc/slot-list.ts";
 import { Store } from "../../../core/mvcc/store.ts";
+import { REBUILDING_NAME, setAsidePath } from "../../../member/rebuild/set-aside.ts";
+import { VoteFile } from "../../../member/rebuild/vote-file.ts";
 import { isSkipped, readSkipped } from "../../../member/skipped-entries.ts";
 import type { StoppedState } from "../../../member/snapshot/backup.ts";
 import { attachLeases, newSmallTables } from "../../../member/snapshot/small-tables.ts";
@@ -23,6 +22,7 @@ import { LogOpenError } from "../../../storage/log/errors.ts";
 import { MANIFEST_NAME, readManifest } from "../../../storage/log/files/manifest.ts";
 import { filePath, logDirectory } from "../../../storage/log/files/paths.ts";
 import { type Log, openLog } from "../../../storage/log/log.ts";
+import { salvageLog, unlessDamaged } from "../../../storage/log/recovery/salvage.ts";
 import { readImageChunks, readImageHead } from "../../../storage/log/runs/image.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
 import {
@@ -64,14 +64,22 @@ export async function readCairn(
   const record = await new VoteFile(files).read();
   const lost = record?.lost;
   // A log that was given up is complete until its move begins.
-  if ((lost === undefined || lost.movesTo === lost.slot) && !(await files.disk.exists(`${directory}/${REBUILDING_NAME}`))) return readLog(directory, reading, use);
+  if (
+    (lost === undefined || lost.movesTo === lost.slot) &&
+    !(await files.disk.exists(`${directory}/${REBUILDING_NAME}`))
+  )
+    return readLog(directory, reading, use);
   const aside = lost && setAsidePath(reading, lost.slot);
   await readFurthest(aside === undefined ? [directory] : [logDirectory(aside, ""), directory], reading);
   if (record !== undefined) {
     const { clusterId, memberId, members, term } = record;
     reading.note({ clusterId, memberId, members, term });
   }
-  throw new LogOpenError("corrupt", directory, `${directory} is being rebuilt from the leader, and the damaged log that it replaces is in ${aside ?? "set-aside"}`);
+  throw new LogOpenError(
+    "corrupt",
+    directory,
+    `${directory} is being rebuilt from the leader, and the damaged log that it replaces is in ${aside ?? "set-aside"}`,
+  );
 }
 
 /** Reports the log with the highest commit index, but never as the member's complete history. */
@@ -85,11 +93,18 @@ async function readFurthest(directories: readonly string[], reading: Reading): P
   // The new log of a rebuild without progress says nothing about the member's data.
   if (best.commitIndex === 0 && best.directory === directories.at(-1)) return;
   const { onKeys } = reading;
-  await readLog(best.directory, { ...reading, onKeys: onKeys && ((keys) => onKeys({ ...keys, isComplete: false })) }).catch(() => undefined);
+  await readLog(best.directory, {
+    ...reading,
+    onKeys: onKeys && ((keys) => onKeys({ ...keys, isComplete: false })),
+  }).catch(() => undefined);
   if (best.commitIndex > 0) reading.note({ commitIndex: best.commitIndex });
 }
 
-async function readLog(directory: string, reading: Reading, use?: (state: StoppedState) => unknown): Promise<"whole" | "empty"> {
+async function readLog(
+  directory: string,
+  reading: Reading,
+  use?: (state: StoppedState) => unknown,
+): Promise<"whole" | "empty"> {
   const log = await openLogForReading(directory).catch(async (error: unknown) => {
     await salvage(directory, reading).catch(() => undefined);
     throw error;

@@ -2,14 +2,14 @@
 // problems with the directory instead of throwing.
 
 import { existsSync, statSync } from "node:fs";
-import { canRebuild } from "../../../member/rebuild/damaged-log.ts";
-import { nodeClock } from "../../../node/clock.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { DATABASE, JOURNAL_FILE, RESTORE_FENCE } from "../../../member/layout.ts";
 import { refuseNewerFormats } from "../../../member/open/formats.ts";
+import { canRebuild } from "../../../member/rebuild/damaged-log.ts";
 import { refuseTwoHistories } from "../../../member/snapshot/etcd-claim.ts";
 import { type Layout, layoutOf } from "../../../member/start-check.ts";
 import { findHealMarker } from "../../../member/upkeep/heal-marker.ts";
+import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import { EtcdDataError } from "../../../storage/etcdfile/import.ts";
