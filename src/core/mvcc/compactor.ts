@@ -63,7 +63,7 @@ export class Compactor {
     this.compacted = revision;
     this.scheduled = revision;
     const hasher = previousCompleted
-      ? new KeyValueHasher(this.#tables.rows, this.#view, previous, revision)
+      ? new KeyValueHasher(this.#tables.checksums, this.#view, previous, revision)
       : undefined;
     this.#queue.push({ revision, compacts: true, hasher });
     return undefined;

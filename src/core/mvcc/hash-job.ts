@@ -47,7 +47,7 @@ export class RunningHash implements HashJob {
     this.#compactor = compactor;
     this.#revision = revision;
     this.#compacted = compactor.compacted;
-    this.#hasher = new KeyValueHasher(tables.rows, view, compactor.compacted, revision);
+    this.#hasher = new KeyValueHasher(tables.checksums, view, compactor.compacted, revision);
     compactor.holds++;
   }
 

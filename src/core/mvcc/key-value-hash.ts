@@ -6,7 +6,7 @@ import { crc32c, crc32cRange } from "../../base/crc32c.ts";
 import { combineCrc32c } from "../../base/crc32c-combine.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
 import { KEY_VALUE_OVERHEAD_MAX, KeyValueForm, writeKeyValueHead, writeKeyValueTail } from "./key-value.ts";
-import { NO_CHECKSUM, type RowTable } from "./row-table.ts";
+import { NO_CHECKSUM, type ValueChecksums } from "./value-checksums.ts";
 
 /** etcd's KeyValueHash. compactRevision is −1 before the first compaction, as in etcd. */
 export type KeyValueHash = {
@@ -42,7 +42,7 @@ function readCost(length: number): number {
  * Until then two checksums are computed: #strict omits the skipped rows, and #loose includes them.
  */
 export class KeyValueHasher {
-  readonly #rows: RowTable;
+  readonly #checksums: ValueChecksums;
   readonly #view: SlotView;
   readonly #compactRevision: number;
   readonly #revision: number;
@@ -51,8 +51,8 @@ export class KeyValueHasher {
   #loose = this.#strict;
   #keeps = false;
 
-  constructor(rows: RowTable, view: SlotView, compactRevision: number, revision: number) {
-    this.#rows = rows;
+  constructor(checksums: ValueChecksums, view: SlotView, compactRevision: number, revision: number) {
+    this.#checksums = checksums;
     this.#view = view;
     this.#compactRevision = compactRevision;
     this.#revision = revision;
@@ -86,8 +86,8 @@ export class KeyValueHasher {
   #cacheChecksum(slot: Slot, values: ValueReader): number {
     const view = this.#view;
     const length = view.valueLengthOf(slot);
-    if (length === 0 || this.#rows.checksumOf(slot) !== NO_CHECKSUM) return 0;
-    this.#rows.setChecksum(slot, crc32c(values.readValue(view.fileOf(slot), view.offsetOf(slot), length)));
+    if (length === 0 || this.#checksums.get(slot) !== NO_CHECKSUM) return 0;
+    this.#checksums.set(slot, crc32c(values.readValue(view.fileOf(slot), view.offsetOf(slot), length)));
     return readCost(length);
   }
 
@@ -106,7 +106,7 @@ export class KeyValueHasher {
     let sum = seed;
     if (length > 0) {
       sum = crc32cRange(bytes, 0, at, sum);
-      sum = combineCrc32c(sum, this.#rows.checksumOf(slot), length);
+      sum = combineCrc32c(sum, this.#checksums.get(slot), length);
       at = 0;
     }
     at = writeKeyValueTail(view, slot, bytes, at);

@@ -5,6 +5,7 @@ import { assert } from "../../base/assert.ts";
 import type { Slot } from "./contract.ts";
 import type { DeletedKeys } from "./key-arena.ts";
 import type { KeyId } from "./key-entry.ts";
+import { NO_CHECKSUM, type ValueChecksums } from "./value-checksums.ts";
 
 export const CHUNK_BITS = 12;
 export const CHUNK_ROWS = 1 << CHUNK_BITS;
@@ -27,8 +28,6 @@ export const ROW_WORDS = 11;
 export const TOMBSTONE = 0x8000_0000 | 0;
 export const SUB_MASK = 0x7fff_ffff;
 export const WIDE = -1;
-/** No checksum is cached. A value whose checksum happens to be this number is read by every hash. */
-export const NO_CHECKSUM = 0;
 const DELTA_MAX = 0xffff_fffe;
 const TWO_32 = 2 ** 32;
 const NO_ROWS = new Int32Array(0);
@@ -61,20 +60,20 @@ export class RowTable {
    * lists, so writes do no extra work. The lists are discarded when any row is removed or moved.
    */
   readonly #shortcuts = new Map<KeyId, Slot[]>();
-  /**
-   * The CRC-32C of each value that a hash has read, by chunk number and row (decision 182). A chunk's array is allocated
-   * on first use, and is not part of a checkpoint.
-   */
-  readonly #checksums: (Int32Array | undefined)[] = [];
-  #checksumBytes = 0;
+  readonly #checksums: ValueChecksums;
   #rows = 0;
+
+  /** The table updates `checksums` when rows or values move. */
+  constructor(checksums: ValueChecksums) {
+    this.#checksums = checksums;
+  }
 
   get rows(): number {
     return this.#rows;
   }
 
   get memoryBytes(): number {
-    return this.order.length * CHUNK_ROWS * ROW_WORDS * 4 + this.#checksumBytes;
+    return this.order.length * CHUNK_ROWS * ROW_WORDS * 4 + this.#checksums.memoryBytes;
   }
 
   /** Appends a row. The caller sets create revision, version, lease and value. */
@@ -131,7 +130,7 @@ export class RowTable {
       this.bases.push(base);
       this.used.push(0);
       this.live.push(0);
-      this.#checksums.push(undefined);
+      this.#checksums.clearChunk(chunk);
     } else {
       this.words[chunk] = words;
       this.bases[chunk] = base;
@@ -172,23 +171,7 @@ export class RowTable {
     words[at + OFFSET] = offset | 0;
     words[at + LENGTH] = length;
     // The next hash reads a relocated value again, so that a wrong copy shows as a difference between members.
-    this.setChecksum(slot, NO_CHECKSUM);
-  }
-
-  /** The cached CRC-32C of the row's value as a signed word, or NO_CHECKSUM. */
-  checksumOf(slot: Slot): number {
-    return this.#checksums[slot >>> CHUNK_BITS]?.[slot & CHUNK_MASK] ?? NO_CHECKSUM;
-  }
-
-  setChecksum(slot: Slot, checksum: number): void {
-    let checksums = this.#checksums[slot >>> CHUNK_BITS];
-    if (checksums === undefined) {
-      if (checksum === NO_CHECKSUM) return;
-      checksums = new Int32Array(CHUNK_ROWS);
-      this.#checksums[slot >>> CHUNK_BITS] = checksums;
-      this.#checksumBytes += checksums.byteLength;
-    }
-    checksums[slot & CHUNK_MASK] = checksum;
+    this.#checksums.set(slot, NO_CHECKSUM);
   }
 
   word(slot: Slot, word: number): number {
@@ -381,8 +364,7 @@ export class RowTable {
     this.#shortcuts.clear();
     this.order.splice(index, 1);
     this.words[chunk] = NO_ROWS;
-    this.#checksumBytes -= this.#checksums[chunk]?.byteLength ?? 0;
-    this.#checksums[chunk] = undefined;
+    this.#checksums.clearChunk(chunk);
     this.used[chunk] = 0;
     this.live[chunk] = 0;
     this.#freeNumbers.push(chunk);
@@ -406,7 +388,7 @@ export class RowTable {
         for (let i = 0; i < ROW_WORDS; i++) target[place + i] = source[at + i]!;
         target[place + MAIN] = (source[at + MAIN]! >>> 0) + shift;
         const slot = ((into << CHUNK_BITS) | to) as Slot;
-        this.setChecksum(slot, this.checksumOf(((from << CHUNK_BITS) | (at / ROW_WORDS)) as Slot));
+        this.#checksums.set(slot, this.#checksums.get(((from << CHUNK_BITS) | (at / ROW_WORDS)) as Slot));
         const previous = target[place + PREVIOUS]!;
         const next = target[place + NEXT]!;
         if (previous !== -1) this.setWord(previous as Slot, NEXT, slot);

@@ -8,13 +8,26 @@ import type { KeyId } from "./key-entry.ts";
 import { KeyHash } from "./key-hash.ts";
 import { KeyTree } from "./key-tree.ts";
 import { LeaseTable } from "./lease-table.ts";
-import { FILE, KEY, LEASE, LENGTH, NEXT, PREVIOUS, RowTable, SUB, TOMBSTONE } from "./row-table.ts";
+import {
+  CHUNK_BITS,
+  FILE,
+  KEY,
+  LEASE,
+  LENGTH,
+  NEXT,
+  PREVIOUS,
+  RowTable,
+  SUB,
+  TOMBSTONE,
+} from "./row-table.ts";
+import { ValueChecksums } from "./value-checksums.ts";
 
 export class Tables {
   readonly arena: KeyArena;
   readonly hash: KeyHash;
   readonly tree: KeyTree;
-  readonly rows = new RowTable();
+  readonly checksums: ValueChecksums = new ValueChecksums(CHUNK_BITS);
+  readonly rows: RowTable = new RowTable(this.checksums);
   readonly leases = new LeaseTable();
   readonly files = new FileTable();
   /** The current revision; an empty store has revision 1. */
