@@ -26,6 +26,7 @@ import type { Member } from "../../src/member/member.ts";
 import { LineageFile } from "../../src/member/membership/lineage-file.ts";
 import { DIRECTORY_FORMATS, type FileFormat, formatsIn } from "../../src/member/open/formats.ts";
 import { openMember } from "../../src/member/open/open.ts";
+import { VoteFile } from "../../src/member/rebuild/vote-file.ts";
 import { readSkipped } from "../../src/member/skipped-entries.ts";
 import { COPY_FORMAT, MAGIC } from "../../src/member/snapshot/copy-format.ts";
 import { etcdRecordVersion } from "../../src/member/snapshot/etcd-claim.ts";
@@ -69,6 +70,11 @@ const JOURNALS: Readonly<Record<string, string>> = {
   "journal-2": "2e0ecee3163a390965491032dff40bfd1f5b08a3c254d05203fc6a3828259519",
   "journal-3": "81c9b1682f4ffd0f1abb24b456969dd3409a106b6583d08fdeee5e58d0fd986d",
 };
+/** The vote file is newer than the newest release, so it is added to that release's marker files. It must never change. */
+const VOTE_FILE =
+  'cairn-vote 1 62b4fe2a {"memberId":"2","clusterId":"1",' +
+  '"members":[{"id":"3","peerUrls":["http://b:2380"],"isLearner":false,"name":"b","clientUrls":[]}]' +
+  ',"membersIndex":7,"term":4,"vote":"3","lost":{"term":4,"index":9,"slot":1}}\n';
 const NAMES = Object.keys(RELEASES);
 const NEWEST = NAMES.at(-1)!;
 const NEWEST_JOURNAL = Object.keys(JOURNALS).at(-1) ?? NEWEST;
@@ -84,6 +90,7 @@ const cairn = (...args: string[]) => runCommand([ownProgram("cairn"), ...args], 
 function unpacked(release: string, format: string): string {
   const directory = temporaryDirectory();
   unpackFixture(release, format, directory);
+  if (release === NEWEST && format === "directory") writeFileSync(`${directory}/notes/VOTE`, VOTE_FILE);
   return directory;
 }
 
@@ -269,6 +276,18 @@ test("each format that this version writes has a fixture", async () => {
   );
   const inCopies = [COPY_FORMAT, DIRECTORY_FORMATS.tables, DIRECTORY_FORMATS.checkpoint];
   assert.deepEqual(inCopies, [5, 1, 1], "a copy contains tables and checkpoint: raise COPY_FORMAT with them");
+});
+
+test("a vote file of format 1 is read", async () => {
+  const record = await new VoteFile({
+    directory: `${unpacked(NEWEST, "directory")}/notes`,
+    disk,
+    digest,
+  }).read();
+  assert.deepEqual(
+    [record?.memberId, record?.term, record?.vote, record?.members[0]?.id, record?.lost],
+    [2n, 4, 3n, 3n, { term: 4, index: 9, slot: 1 }],
+  );
 });
 
 for (const release of NAMES) {

@@ -38,7 +38,7 @@ function takesCopy(subject: ServerCommand, peer: ServerCommand): Promise<void> {
         "only etcd needs a new term",
       );
     },
-    { extra: ["--snapshot-count", "30", "--snapshot-catchup-entries", "5"] },
+    { extra: ["--log-level", "info", "--snapshot-count", "30", "--snapshot-catchup-entries", "5"] },
   );
 }
 

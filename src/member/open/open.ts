@@ -101,7 +101,10 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   await moveOldSkipFile(world.disk, options.dataDirectory);
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const initial = initialCluster(options, digest);
-  const found = await findVotes(log, options, world);
+  const cannotOpen = (error: unknown): never => {
+    throw asOpenError(error, directory);
+  };
+  const found = await findVotes(log, options, world).catch(cannotOpen);
   const rebuilding = found.stored?.lost === undefined ? undefined : found.stored;
   const expected = rebuilding?.members ?? initial.members;
   const identity = log.identity ?? rebuilding ?? { memberId: initial.localId, clusterId: initial.clusterId };
@@ -118,9 +121,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   if (isEmpty(log)) log.dropEntriesWithoutHardState();
   if (fresh || rebuilding !== undefined) state.membership.expect(expected);
   await log.start(identity);
-  const votes = await keepVotes(found, log, state.membership, logger).catch((error: unknown) => {
-    throw asOpenError(error, directory);
-  });
+  const votes = await keepVotes(found, log, state.membership, logger).catch(cannotOpen);
   await stampStart(directory, options, world);
   const lineage = await checkHistory(
     { log, directory, state, start: fresh ? initial.kind : rebuilding === undefined ? "restart" : "join" },
@@ -129,7 +130,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   );
   if (!fresh) prepareRestart(log, state, options, directory, logger);
   if (!fresh && options.forceNewCluster === true)
-    await votes.update({ members: [], membersIndex: log.raft.lastIndex() });
+    await votes.update({ members: [], membersIndex: log.raft.lastIndex() }).catch(cannotOpen);
   const repairHistory = await RepairHistory.read(options.dataDirectory, world.disk, clock);
   const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
   const member = newMember(state, world, {

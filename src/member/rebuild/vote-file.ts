@@ -60,6 +60,7 @@ export class VoteFile {
     const { disk, directory } = this.#files;
     let record: VoteRecord | undefined;
     for (const name of VOTE_NAMES) {
+      if (!(await disk.exists(`${directory}/${name}`))) continue;
       const bytes = await unlessDamaged(readWholeFile(disk, `${directory}/${name}`));
       const [, checksum, text = ""] = RECORD.exec(bytes === undefined ? "" : utf8FromBytes(bytes)) ?? [];
       if (checksum !== this.#checksum(text)) continue;

@@ -156,6 +156,8 @@ test("a directory is rebuilt whichever file is damaged", async () => {
   for (let n = 0; n < 6; n++) {
     await cluster.finish("a stop", leader.stop());
     const paths = (await files()).filter((path) => leader.disk.sizeOf(path) > 0);
+    // Lifts the limit of copies per day.
+    leader.disk.place(`${DATA_DIRECTORY}/set-aside/repairs`, new Uint8Array(0));
     leader.disk.flipBit(paths[n % paths.length]!, 0, 0);
     await converges(cluster);
     assert.equal(await cluster.get(leader, "k"), "old");
