@@ -9,6 +9,8 @@ export type PlantedBug = {
   readonly to: string;
   /** Only replicas on a journal run this code. */
   readonly journal?: true;
+  /** Only members with damaged files run this code. */
+  readonly damage?: true;
 };
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [

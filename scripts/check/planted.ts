@@ -69,12 +69,13 @@ async function search(directory: string, bug: PlantedBug, from: number): Promise
   const options = { members: 3, seed: from, seeds: SEEDS_AT_ONCE };
   const arguments_ = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
   if (bug.journal) arguments_.push("--journal");
+  if (bug.damage) arguments_.push("--damage");
   const command = [join(directory, "dist/scripts/check/sim.js"), ...arguments_];
   const stdout = await new Promise<string>((resolve) => {
     // The output is parsed; the exit code is not needed.
     child = execFile(process.execPath, command, { maxBuffer: 64 << 20 }, (_error, text) => resolve(text));
   });
-  const [, seed, message] = /^FAILED: .*--seed (\d+)\n {2}(.*)$/m.exec(stdout) ?? [];
+  const [, seed, message] = /^ {2}replay: .*--seed (\d+)\n {2}(.*)$/m.exec(stdout) ?? [];
   if (seed === undefined || message === undefined) return undefined;
   const failed = /, (\d+) failed$/m.exec(stdout.slice(stdout.lastIndexOf("passed")))?.[1] ?? "some";
   return { failed, seed, message: message.slice(0, 110).replaceAll("|", "/") };

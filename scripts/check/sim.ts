@@ -10,7 +10,13 @@ import { type SimulationResult, simulate } from "../../src/sim/simulation.ts";
 type Report = SimulationResult & Task;
 
 const SEEDS = 200;
-type Task = { readonly seed: number; readonly members: number; readonly journal: boolean };
+type Task = {
+  readonly seed: number;
+  readonly members: number;
+  readonly journal: boolean;
+  readonly damage: boolean;
+  readonly log: boolean;
+};
 
 /**
  * Histories create many short-lived objects. A larger young generation halves the work of the garbage
@@ -30,6 +36,9 @@ const PROGRESS_MILLIS = 10_000;
 const MEMBERS_BY_TURNS = [1, 3, 1, 5, 1, 3, 1, 3] as const;
 /** On a journal the seed chooses the number of replicas. */
 const REPLICAS_BY_SEED = [1, 2, 3, 2, 1, 2, 3, 4] as const;
+/** The same for damaged files. Unless --members is given, every fifth seed runs on a journal. */
+const DAMAGED_MEMBERS_BY_SEED = [3, 3, 3, 3, 3, 3, 5] as const;
+const DAMAGED_JOURNAL_EVERY = 5;
 
 async function simulateSeed(task: Task): Promise<Report> {
   let turns = 0;
@@ -41,7 +50,13 @@ async function simulateSeed(task: Task): Promise<Report> {
     });
   return {
     ...task,
-    ...(await simulate({ ...task, journal: task.journal ? {} : undefined, digest: nodeDigest(), turn })),
+    ...(await simulate({
+      ...task,
+      journal: task.journal ? {} : undefined,
+      log: task.log ? console.log : undefined,
+      digest: nodeDigest(),
+      turn,
+    })),
   };
 }
 
@@ -69,6 +84,9 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
   --minutes M   runs histories until the time is over
   --members N   number of members; by default alternates between one, three and five
   --journal     one to four replicas on a hostile journal, in place of Raft
+  --damage      flipped bits, zeroed blocks and bad sectors in all files, with crashes and partitions; by default
+                on three or five members, and for every fifth seed on a journal
+  --log         prints the members' logs and the damage; use it with one seed
   --jobs N      processes that simulate (one per core)`;
 
 const OPTIONS = {
@@ -77,12 +95,16 @@ const OPTIONS = {
   minutes: { type: "string" },
   members: { type: "string" },
   journal: { type: "boolean" },
+  damage: { type: "boolean" },
+  log: { type: "boolean" },
   jobs: { type: "string" },
 } as const;
 
 function main(): void {
   const { values } = readCommandLine(USAGE, { options: OPTIONS });
-  const numberOption = (name: Exclude<keyof typeof OPTIONS, "journal">): number | undefined => {
+  const numberOption = (
+    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "log">,
+  ): number | undefined => {
     const text = values[name];
     if (text === undefined) return undefined;
     return Number.isFinite(Number(text)) ? Number(text) : refuse(USAGE, `--${name} needs a number`);
@@ -95,7 +117,7 @@ function main(): void {
     ? 1
     : (numberOption("seeds") ?? (minutes === undefined ? SEEDS : Number.POSITIVE_INFINITY));
   const members = numberOption("members");
-  const journal = values.journal === true;
+  const { damage = false, log = false } = values;
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;
@@ -108,8 +130,10 @@ function main(): void {
       return undefined;
     }
     const byTurns = one ? 1 : MEMBERS_BY_TURNS[next % MEMBERS_BY_TURNS.length]!;
-    const usual = journal ? REPLICAS_BY_SEED[(first + next) % REPLICAS_BY_SEED.length]! : byTurns;
-    const task = { seed: first + next++, members: members ?? usual, journal };
+    const seed = first + next++;
+    const journal = values.journal ?? (damage && members === undefined && seed % DAMAGED_JOURNAL_EVERY === 0);
+    const sizes = journal ? REPLICAS_BY_SEED : damage ? DAMAGED_MEMBERS_BY_SEED : [byTurns];
+    const task = { seed, members: members ?? sizes[seed % sizes.length]!, journal, damage, log };
     job.send(task);
     return task;
   };
@@ -156,12 +180,14 @@ class Tally {
     this.#sums.events += report.events;
     this.#progress();
     if (verbose) console.log(`seed ${report.seed}: ${report.fingerprint}`);
+    for (const name of report.faults.keys())
+      if (name.startsWith("excused")) console.log(`seed ${report.seed} is ${name}`);
     if (report.violations.length === 0) {
       this.#passed++;
       return;
     }
     this.#failed++;
-    const cluster = `${report.journal ? "--journal " : ""}--members ${report.members} `;
+    const cluster = `${report.damage ? "--damage " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
     console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${cluster}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);
@@ -182,8 +208,12 @@ class Tally {
     const { calls, revisions, events } = this.#sums;
     const seconds = ((Date.now() - this.#started) / 1000).toFixed(1);
     console.log(`${calls} calls, ${revisions} revisions, ${events} watch events checked in ${seconds} s`);
-    const faults = [...this.#faults].sort().map(([name, times]) => `${name} ${times}`);
-    console.log(`faults: ${faults.join(", ")}`);
+    const groups = new Map<string, string[]>();
+    for (const [name, times] of [...this.#faults].sort()) {
+      const [item, group = "faults"] = name.split(": ").reverse();
+      groups.set(group, [...(groups.get(group) ?? []), `${item} ${times}`]);
+    }
+    for (const [group, items] of groups) console.log(`${group}: ${items.join(", ")}`);
     console.log(`${this.#passed} passed, ${this.#failed} failed`);
     process.exitCode = this.#failed > 0 || this.#passed === 0 ? 1 : 0;
   }

@@ -54,6 +54,7 @@ export function stages(seed) {
           `node dist/scripts/check/sim.js --seeds 12 --seed ${seed}`,
         ],
         `node dist/scripts/check/sim.js --journal --seeds 24 --seed ${seed}`,
+        "node dist/scripts/check/sim.js --damage --seeds 12",
         `node dist/scripts/fuzz/calls.js --seed ${seed}`,
         `node dist/scripts/fuzz/cost.js --seed ${seed}`,
       ],

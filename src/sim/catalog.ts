@@ -2,6 +2,7 @@
 // journal.
 import type { FaultKind, Workload } from "./context.ts";
 import { bitFlip } from "./fault/bit-flip.ts";
+import { damageCopies, damageFiles, damageValues, damageVoter } from "./fault/damage.ts";
 import {
   copy,
   cutFromDatabase,
@@ -18,6 +19,7 @@ import { damage, wipe } from "./fault/lost-disk.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
+import { coldValues } from "./workload/cold-values.ts";
 import { compactor } from "./workload/compactor.ts";
 import { leaderHunt } from "./workload/leader-hunt.ts";
 import { leaderMoves } from "./workload/leader-moves.ts";
@@ -78,6 +80,36 @@ export const REPLICA_FAULTS: readonly FaultKind[] = [
   pause,
   partition,
   lateKeepAlive,
+  storm,
+];
+
+/** Workloads of a history of damaged files. */
+export const DAMAGE_WORKLOADS: readonly Workload[] = [
+  coldValues,
+  registers,
+  txnAppend,
+  watchEverything,
+  compactor,
+];
+
+export const DAMAGE_FAULTS: readonly FaultKind[] = [
+  damageFiles,
+  damageFiles,
+  damageFiles,
+  damageFiles,
+  damageValues,
+  damageValues,
+  damageCopies,
+  damageVoter,
+];
+
+/** The faults that overlap with the damage. */
+export const FAULTS_BESIDE_DAMAGE: readonly FaultKind[] = [
+  ...[crash, crashInRecovery, kill, restart, slowFlush].map(onSomeMember),
+  killMany,
+  pause,
+  partition,
+  partition,
   storm,
 ];
 

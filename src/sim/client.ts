@@ -3,6 +3,7 @@
 
 import { millis } from "../base/brand.ts";
 import { latin1ToBytes } from "../base/bytes.ts";
+import { Code } from "../base/errors.ts";
 import { sleep } from "../ports/clock.ts";
 import {
   type Compare,
@@ -177,6 +178,8 @@ export class SimClient {
         return;
       }
       void call.ended.then(() => {
+        if (sim.damage !== undefined && call.error?.code === Code.DataLoss)
+          sim.history.outage(`${method} on ${machine.memberOptions.name} returned DataLoss`);
         if (call.error !== undefined) end({ kind: "error", error: call.error });
         else end({ kind: "ok", response: decode(call.messages[0]!) });
       });

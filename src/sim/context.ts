@@ -1,6 +1,7 @@
 // The context that every workload and fault receives: the machines, the clock, the history, and a flag that tells them
 // when to stop. There is one context per simulation.
 import type { InitialCluster } from "../member/membership/initial-cluster.ts";
+import type { DamageCheck } from "./check/damage.ts";
 import type { SimClock } from "./clock.ts";
 import type { History } from "./history.ts";
 import type { SimDatabase } from "./journal/database.ts";
@@ -30,6 +31,8 @@ export type SimContext = {
   readonly network: SimNetwork | undefined;
   /** Undefined if the members use Raft. */
   readonly database: SimDatabase | undefined;
+  /** Undefined unless the history is one of damaged files. */
+  readonly damage: DamageCheck | undefined;
   /** A random machine that is up; undefined when there is none. */
   serving(): Machine | undefined;
   readonly history: History;

@@ -4,17 +4,34 @@ import type { Random } from "../ports/random.ts";
 /** A sector is written completely or not at all. */
 export const SECTOR_BYTES = 512;
 
+/** Damage to the bytes [from, to) of a file. A read that touches a bad sector fails with EIO. */
+export type Damage = {
+  readonly kind: "flipped bit" | "zeroed block" | "bad sector";
+  readonly from: number;
+  readonly to: number;
+  /** The bit to flip; 0 by default. */
+  readonly bit?: number;
+  /** Set by the first read that touches it. */
+  wasRead?: boolean;
+};
+
 export class Inode {
+  /** The damage that has been neither overwritten nor truncated. */
+  damages: Damage[] = [];
   data: Uint8Array = new Uint8Array(0);
   size = 0;
   #durable: Uint8Array = new Uint8Array(0);
   #durableSize = 0;
   readonly #dirty = new Set<number>();
+  /** The bytes that would be in the place of each damage. */
+  readonly #sound = new Map<Damage, Uint8Array>();
+  readonly #remapped = new Set<Damage>();
 
   write(bytes: Uint8Array, position: number): void {
     const end = position + bytes.length;
     this.#grow(end);
     this.data.set(bytes, position);
+    if (this.damages.length > 0) this.#overwrite(position, end);
     this.size = Math.max(this.size, end);
     for (let s = Math.floor(position / SECTOR_BYTES); s * SECTOR_BYTES < end; s++) this.#dirty.add(s);
   }
@@ -23,6 +40,7 @@ export class Inode {
     this.#grow(size);
     if (size < this.size) this.data.fill(0, size, this.size);
     this.size = size;
+    this.damages = this.damages.filter(({ from }) => from < size);
     // Truncation drops the bytes beyond the new end. Like a write, it is durable only after an fsync.
     this.#dirty.add(Math.floor(size / SECTOR_BYTES));
   }
@@ -74,6 +92,45 @@ export class Inode {
     this.#durable = data.slice();
     this.#durableSize = size;
     this.#dirty.clear();
+    this.damages = this.damages.filter((damage) => this.#isStillThere(damage));
+  }
+
+  /** Damages the current and the durable contents. The bytes of a bad sector are lost too. */
+  damage(damage: Damage): void {
+    const { kind, from, to, bit = 0 } = damage;
+    this.#sound.set(damage, this.data.slice(from, to));
+    if (kind === "flipped bit") this.flip(from, bit);
+    else for (const bytes of [this.data, this.#durable]) bytes.fill(0, from, to);
+    if (this.#isStillThere(damage)) this.damages.push(damage);
+  }
+
+  /** Records a read of the bytes [from, to), and returns false if it touches a bad sector. */
+  read(from: number, to: number): boolean {
+    let isReadable = true;
+    for (const damage of this.damages) {
+      if (damage.to <= from || to <= damage.from) continue;
+      damage.wasRead = true;
+      if (damage.kind === "bad sector" && !this.#remapped.has(damage)) isReadable = false;
+    }
+    return isReadable;
+  }
+
+  /** A disk remaps a bad sector when it is written. What the write does not cover reads as zeros afterwards. */
+  #overwrite(start: number, end: number): void {
+    for (const damage of this.damages) {
+      const from = Math.max(start, damage.from);
+      const to = Math.min(end, damage.to);
+      if (from >= to) continue;
+      this.#remapped.add(damage);
+      this.#sound.get(damage)!.set(this.data.subarray(from, to), from - damage.from);
+    }
+    this.damages = this.damages.filter((damage) => this.#isStillThere(damage));
+  }
+
+  #isStillThere(damage: Damage): boolean {
+    if (damage.from >= this.size) return false;
+    if (damage.kind === "bad sector" && !this.#remapped.has(damage)) return true;
+    return this.#sound.get(damage)!.some((byte, at) => byte !== (this.data[damage.from + at] ?? 0));
   }
 
   /** Flips one bit, in the durable contents too. */

@@ -1,11 +1,11 @@
-// An in-memory Disk port that injects errors, delays and bit flips. After a power loss (crash), synced data survives,
+// An in-memory Disk port that injects errors, delays and damage. After a power loss (crash), synced data survives,
 // while unsynced sectors and directory entries survive at random. It must never be safer than a real disk: a directory
 // entry is durable only after syncDirectory, and file contents only after sync.
 import { type Millis, millis } from "../base/brand.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import { type Disk, DiskError, type DiskFile } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
-import { Inode } from "./disk-inode.ts";
+import { type Damage, Inode } from "./disk-inode.ts";
 
 export type OperationKind =
   | "open"
@@ -143,6 +143,19 @@ export class SimDisk implements Disk {
 
   flipBit(path: string, offset: number, bit: number): void {
     this.#inode(path).flip(offset, bit);
+  }
+
+  damage(path: string, damage: Damage): void {
+    this.#inode(path).damage(damage);
+  }
+
+  damageOf(path: string): readonly Damage[] {
+    return this.#inode(path).damages;
+  }
+
+  /** The paths of all files, also while the machine is off. */
+  paths(): string[] {
+    return [...this.#names.keys()];
   }
 
   sizeOf(path: string): number {
@@ -436,6 +449,8 @@ class SimFile implements DiskFile {
 
   #get(into: Uint8Array, position: number): number {
     const count = Math.max(0, Math.min(into.length, this.#inode.size - position));
+    if (!this.#inode.read(position, position + count))
+      throw new DiskError("EIO", this.path, "EIO: bad sector");
     into.set(this.#inode.data.subarray(position, position + count));
     return count;
   }

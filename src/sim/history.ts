@@ -64,6 +64,10 @@ export class History {
   /** When each revision was first seen, in virtual milliseconds. */
   readonly seenAt = new Map<number, number>();
   readonly violations: string[] = [];
+  /** Failures to serve. They are violations too, unless the damage to the disks was beyond repair. */
+  readonly outages: string[] = [];
+  /** True if the cluster did not serve at the end, so that the newest revisions may be unknown. */
+  isCutShort = false;
   /** HashKV responses by compacted and hashed revision. */
   readonly hashes = new Map<string, number>();
   newestRevision = 1;
@@ -74,7 +78,11 @@ export class History {
   }
 
   violation(text: string): void {
-    if (this.violations.length < 20) this.violations.push(text);
+    if (this.violations.length < 20 && !this.violations.includes(text)) this.violations.push(text);
+  }
+
+  outage(text: string): void {
+    if (this.outages.length < 20 && !this.outages.includes(text)) this.outages.push(text);
   }
 
   /**

@@ -35,6 +35,16 @@ export function journalTimes(random: SeededRandom): Partial<MemberOptions> {
   return { electionMillis: random.pick([300, 500]) };
 }
 
+/** With the longer interval, clients and restarts meet most damage before the scrubber does. */
+export function damageSettings(random: SeededRandom): Partial<MemberOptions> {
+  return {
+    electionMillis: 500,
+    quotaBytes: Number.POSITIVE_INFINITY,
+    checkpointEntries: random.pick([10, 40, 10_000]),
+    ...{ scrubMillis: random.pick([1000, 6000]) },
+  };
+}
+
 export function journalSettings(random: SeededRandom, { electionMillis }: MemberOptions): JournalSettings {
   return {
     database: new SimDatabase(random.fork()),

@@ -2,23 +2,30 @@
 // run in virtual time; then all faults are removed, the members are restarted once more, and the checkers
 // run. The same options always give the same history.
 
+import { AlarmType } from "../core/cluster/alarms.ts";
+import { CannotContinueError } from "../member/membership/advice.ts";
 import { replicaId } from "../member/open/open-journal.ts";
 import type { MemberOptions } from "../member/options.ts";
 import { sleep } from "../ports/clock.ts";
 import type { Digest } from "../ports/digest.ts";
-import { silentLogger } from "../ports/logger.ts";
+import { type Fields, type Logger, silentLogger } from "../ports/logger.ts";
+import { LogOpenError } from "../storage/log/errors.ts";
 import { decodeLeaseLeasesResponse, encodeLeaseLeasesRequest } from "../wire/generated/etcdserverpb.ts";
 import { audit } from "./audit.ts";
 import {
   CLUSTER_FAULTS,
   CLUSTER_WORKLOADS,
+  DAMAGE_FAULTS,
+  DAMAGE_WORKLOADS,
   DATABASE_FAULTS,
   FAULTS,
+  FAULTS_BESIDE_DAMAGE,
   JOURNAL_WORKLOADS,
   REPLICA_FAULTS,
   WORKLOADS,
 } from "./catalog.ts";
 import { CommittedCheck } from "./check/committed.ts";
+import { DamageCheck } from "./check/damage.ts";
 import { DurableCheck } from "./check/durable.ts";
 import { checkCompactions, checkKeyValues, checkMonotone } from "./check/key-value.ts";
 import { LeaderCheck } from "./check/leader.ts";
@@ -27,13 +34,13 @@ import { MembersCheck } from "./check/members.ts";
 import { checkWatches } from "./check/watch.ts";
 import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
-import { type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
+import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
 import { History } from "./history.ts";
 import { EARLY_FAILOVERS } from "./journal/database.ts";
 import { type JournalSettings, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
 import { SeededRandom } from "./random.ts";
-import { clusterOptions, journalSettings, journalTimes, memberOptions } from "./settings.ts";
+import { clusterOptions, damageSettings, journalSettings, journalTimes, memberOptions } from "./settings.ts";
 import { checkConfigurations, checkRegistrations, settle } from "./settle.ts";
 import { byRevision, WatchClient } from "./watch-client.ts";
 
@@ -43,6 +50,10 @@ export type SimulationOptions = {
   readonly members?: number;
   /** Runs the members as replicas on a simulated journal, instead of Raft. */
   readonly journal?: Pick<JournalSettings, "wrap"> | undefined;
+  /** Damages the members' files, which they must repair. */
+  readonly damage?: boolean;
+  /** Receives the members' log lines and the injected damage. */
+  readonly log?: ((line: string) => void) | undefined;
   readonly digest: Digest;
   /** Resolves when all microtasks are done; usually setImmediate. */
   readonly turn: () => Promise<void>;
@@ -92,6 +103,14 @@ const LEADERLESS_MILLIS_MAX = 30_000;
 /** How long a replica may take to notice a fork, once all faults have ended. */
 const FORK_NOTICED_MILLIS = 15_000;
 
+const DAMAGE_SECONDS = [2, 3] as const;
+/** How often a history damages files. */
+const DAMAGE_ROUNDS_MAX = 3;
+/** How long a cluster without faults may take to find and repair all damage. */
+const REPAIR_MILLIS_MAX = 45_000;
+/** The log lines that are counted as repairs. */
+const REPAIR_LINES: ReadonlyMap<string, string> = new Map([["repaired a damaged file", "repairs: files"]]);
+
 /** The fatal errors that injected disk faults cause. */
 const EXPECTED_FATALS = /injected at|no space left|local data is damaged/;
 
@@ -121,6 +140,7 @@ class Simulation {
     const settings = {
       ...memberOptions(this.#random.fork(), isCluster),
       ...(options.journal && journalTimes(this.#random)),
+      ...(options.damage && damageSettings(this.#random)),
     };
     const journal = options.journal && { ...journalSettings(this.#random, settings), ...options.journal };
     this.#settings = settings;
@@ -133,7 +153,7 @@ class Simulation {
         digest: options.digest,
         member,
         journal,
-        logger: { ...silentLogger, error: (message) => this.#checkNoFork(message) },
+        logger: this.#loggerOf(member.name),
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
         ...(network === undefined ? {} : { network }),
       });
@@ -160,6 +180,9 @@ class Simulation {
       },
       network,
       database: journal?.database,
+      damage: options.damage
+        ? new DamageCheck(this.#history, machines, (line) => this.#log(line))
+        : undefined,
       serving: () => {
         const up = machines.filter((machine) => machine.up);
         return up.length <= 1 || clientRandom === undefined ? up[0] : clientRandom.pick(up);
@@ -196,6 +219,25 @@ class Simulation {
     };
   }
 
+  #loggerOf(name: string): Logger {
+    const log = (message: string, fields?: Fields): void => {
+      this.#log(`${name} ${message}`, fields);
+      const repair = REPAIR_LINES.get(message);
+      if (repair !== undefined) countFault(this.#sim, repair);
+    };
+    const error = (message: string, fields?: Fields): void => {
+      log(message, fields);
+      this.#checkNoFork(message);
+    };
+    return { ...silentLogger, info: log, warn: log, error };
+  }
+
+  #log(line: string, fields?: Fields): void {
+    const plain = (_name: string, value: unknown): unknown =>
+      typeof value === "bigint" ? `${value}` : value;
+    this.#options.log?.(`${this.#clock.now().toFixed(0)} ${line} ${JSON.stringify(fields, plain) ?? ""}`);
+  }
+
   async run(): Promise<SimulationResult> {
     const main = this.#main().catch((error: unknown) => this.#reportError("the simulation", error));
     let ended = false;
@@ -219,6 +261,7 @@ class Simulation {
       }
       await this.#options.turn();
       for (let i = 0; i < this.#checks.length; i++) this.#checks[i]!.look(this.#machines);
+      if (this.#sim.damage !== undefined) this.#checkNoAlarm();
       if (this.#durable?.hasForked) return this.#endAfterFork(this.#durable);
       if (this.#durable?.hasStopped) {
         this.#sim.database!.count("stops after a loss beyond repair");
@@ -234,7 +277,7 @@ class Simulation {
    * to be shown is that the cluster stops if a replica still has such a row.
    */
   async #endAfterFork(check: DurableCheck): Promise<SimulationResult> {
-    const violations = [...this.#history.violations];
+    const violations = [...this.#history.violations, ...this.#history.outages];
     const { database } = this.#sim;
     this.#sim.running = false;
     const end = this.#clock.now() + FORK_NOTICED_MILLIS;
@@ -268,15 +311,50 @@ class Simulation {
       this.#start(workload, random.fork()),
     );
     const nemeses = usual.faults.map((faults) => this.#nemesis(faults, random.fork()));
-    await sleep(sim.clock, seconds * 1000);
+    if (sim.damage === undefined) await sleep(sim.clock, seconds * 1000);
+    else await this.#injectDamage(seconds * 1000, random.fork());
     sim.running = false;
     await Promise.race([Promise.all([...workloads, ...nemeses]), this.#endTimeout()]);
     this.#removeFaults();
     await sleep(sim.clock, SLOW_READER_MILLIS);
+    if (sim.damage !== undefined) await this.#awaitRepairs(sim.damage);
     await this.#until(QUIET_MILLIS, () => sim.callsWaiting === 0 && sim.members.every(hasNoLease));
-    if (sim.callsWaiting > 0) this.#history.violation(`${sim.callsWaiting} calls never got a response`);
-    if (this.#history.violations.length === 0) await this.#checkEnd();
+    if (sim.callsWaiting > 0) this.#history.outage(`${sim.callsWaiting} calls never got a response`);
+    if (this.#history.outages.length > 0) {
+      this.#history.isCutShort = true;
+      this.#check([]);
+    } else if (this.#history.violations.length === 0) await this.#checkEnd();
     this.#finished = true;
+  }
+
+  /** Waits for data to damage, and then spreads a few faults over about `millis`. */
+  async #injectDamage(millis: number, random: SeededRandom): Promise<void> {
+    const sim = this.#sim;
+    await this.#until(LEADERLESS_MILLIS_MAX, () => sim.observed > 1);
+    const rounds = random.between(1, DAMAGE_ROUNDS_MAX);
+    for (let round = 0; round < rounds; round++) {
+      const before = random.below(millis / rounds);
+      await sleep(sim.clock, before);
+      await random.pick(DAMAGE_FAULTS).inject(sim, random);
+      await sleep(sim.clock, millis / rounds - before);
+    }
+  }
+
+  async #awaitRepairs(damage: DamageCheck): Promise<void> {
+    const problems = (): string[] => [
+      ...damage.unrepaired(),
+      ...(leading(this.#sim) === undefined ? ["there is no leader"] : []),
+      ...(this.#haveAllApplied ? [] : ["a member is down or behind"]),
+    ];
+    await this.#until(REPAIR_MILLIS_MAX, () => problems().length === 0);
+    for (const problem of problems()) this.#history.outage(`at the end, ${problem}`);
+  }
+
+  /** Damage that a checksum reveals concerns one member, and must never stop the cluster. */
+  #checkNoAlarm(): void {
+    for (const { memberIfAny } of this.#machines)
+      if (memberIfAny?.replica.applyContext.alarms.get(AlarmType.Corrupt).length)
+        this.#history.violation("the CORRUPT alarm is raised");
   }
 
   /** Faults of different lists may overlap. */
@@ -285,6 +363,8 @@ class Simulation {
     workloads: readonly Workload[];
     faults: (readonly FaultKind[])[];
   } {
+    if (this.#sim.damage !== undefined)
+      return { seconds: DAMAGE_SECONDS, workloads: DAMAGE_WORKLOADS, faults: [FAULTS_BESIDE_DAMAGE] };
     if (this.#sim.database !== undefined)
       return {
         seconds: JOURNAL_SECONDS,
@@ -316,7 +396,8 @@ class Simulation {
     const faults = (this.#options.faults ?? usual).filter(
       () => this.#options.faults !== undefined || random.once(2),
     );
-    const pace = random.pick([0.1, 0.5, 2]) * this.#settings.electionMillis;
+    const pace =
+      random.pick(sim.damage === undefined ? [0.1, 0.5, 2] : [1, 2, 4]) * this.#settings.electionMillis;
     while (sim.running && faults.length > 0) {
       await sleep(sim.clock, random.below(pace));
       const fault = random.pick(faults);
@@ -327,7 +408,7 @@ class Simulation {
   async #endTimeout(): Promise<void> {
     await sleep(this.#sim.clock, END_TIMEOUT_MILLIS);
     if (this.#busy.length === 0) return;
-    this.#history.violation(
+    this.#history.outage(
       `${this.#busy.join(", ")}: did not complete (${this.#sim.members.map(({ up }) => (up ? "up" : "down")).join(" ")})`,
     );
   }
@@ -378,7 +459,8 @@ class Simulation {
     while (!this.#finished) {
       await machine.whenOff();
       if (machine.gone) return;
-      if (sim.database !== undefined) this.#checkFatal(machine);
+      this.#log(`${machine.memberOptions.name} is off`, machine.fatal && { error: machine.fatal.message });
+      if (sim.database !== undefined || sim.damage !== undefined) this.#checkFatal(machine);
       else this.#checkNoFork(machine.fatal?.message ?? "");
       if (sim.held.has(machine)) await sleep(sim.clock, HELD_MILLIS);
       else {
@@ -398,7 +480,17 @@ class Simulation {
   #checkFatal({ fatal }: Machine): void {
     if (fatal === undefined || EXPECTED_FATALS.test(`${fatal.message} ${fatal.cause}`)) return;
     if (this.#hasMetOtherJournal(fatal)) return;
-    this.#history.violation(`a replica exited with a fatal error: ${JSON.stringify(fatal)} ${fatal.stack}`);
+    if (this.#isRefusal(fatal)) this.#history.outage(`a member exited: ${fatal.message}`);
+    else
+      this.#history.violation(`a replica exited with a fatal error: ${JSON.stringify(fatal)} ${fatal.stack}`);
+  }
+
+  /** Whether a member has deliberately given up on damaged data. */
+  #isRefusal(error: unknown): error is LogOpenError | CannotContinueError {
+    return (
+      this.#sim.damage !== undefined &&
+      (error instanceof LogOpenError || error instanceof CannotContinueError)
+    );
   }
 
   /**
@@ -421,9 +513,14 @@ class Simulation {
     } catch (error) {
       // A start may fail only because the disk is full or the replica found a different journal.
       if (wasFull || isFull() || this.#hasMetOtherJournal(error)) await sleep(this.#sim.clock, 200);
-      else this.#reportError("a start", error);
+      else if (this.#isRefusal(error)) {
+        this.#history.outage(`${machine.memberOptions.name} refused to start: ${error.message}`);
+        await sleep(this.#sim.clock, QUIET_MILLIS);
+      } else this.#reportError("a start", error);
       return;
     }
+    // The audit would find all damage before any other reader does.
+    if (this.#sim.damage !== undefined) return;
     // A learner, or a member that has not joined yet, does not serve requests.
     if (this.#isCluster && machine.up && machine.member.replica.membership.local?.isLearner !== false) return;
     const compacted = (): number | undefined => machine.memberIfAny?.replica.store.compactedRevision;
@@ -555,8 +652,20 @@ class Simulation {
     this.#history.violation(`${who} threw ${errorStack(error)}`);
   }
 
+  /** A journal always has a sound copy, so its replicas have no excuse. */
+  #unexcusedOutages(): readonly string[] {
+    const { damage, database, history } = this.#sim;
+    const excuse = history.outages.length > 0 && database === undefined ? damage?.excuse() : undefined;
+    if (excuse === undefined) return history.outages;
+    for (const outage of history.outages) this.#log(`excused: ${outage}`);
+    countFault(this.#sim, `excused: ${excuse}`);
+    return [];
+  }
+
   #result(): SimulationResult {
-    const { violations, records, newestRevision } = this.#history;
+    const { records, newestRevision } = this.#history;
+    const violations = [...this.#history.violations, ...this.#unexcusedOutages()];
+    for (const name of this.#sim.damage?.counts() ?? []) countFault(this.#sim, name);
     const watched = this.#sim.watches.flatMap(({ deliveries }) => deliveries.map((each) => each.length));
     const events = watched.reduce((sum, each) => sum + each, 0);
     let hash = 0;

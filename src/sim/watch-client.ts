@@ -2,6 +2,7 @@
 // revision was compacted, it resumes after the compacted revision. It can also read slowly. check/watch.ts checks what
 // it records.
 import { latin1ToBytes } from "../base/bytes.ts";
+import { Code } from "../base/errors.ts";
 import type { RequestStream } from "../ports/call.ts";
 import { sleep } from "../ports/clock.ts";
 import type { LocalCall } from "../service/local-call.ts";
@@ -90,7 +91,11 @@ export class WatchClient {
       over();
       return;
     }
-    void opened.call.ended.then(ended);
+    void opened.call.ended.then(() => {
+      if (this.#sim.damage !== undefined && opened.call.error?.code === Code.DataLoss)
+        this.#sim.history.outage(`a watch on ${machine!.memberOptions.name} ended with DataLoss`);
+      ended();
+    });
     this.#call = opened.call;
     this.#requests = opened.requests;
     this.#partial = [];
@@ -144,7 +149,7 @@ export class WatchClient {
   /** Resumes after the compaction. The events of `compactRevision` itself may already be incomplete. */
   #overtaken(response: WatchResponse): void {
     if (response.compactRevision === 0) {
-      this.#sim.history.violation(`a watch was canceled: ${response.cancelReason}`);
+      this.#sim.history.outage(`a watch was canceled: ${response.cancelReason}`);
       return;
     }
     this.record.skippedTo = response.compactRevision;

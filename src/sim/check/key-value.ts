@@ -44,7 +44,7 @@ export function checkKeyValues(history: History, finalRows: readonly string[]): 
   const { placed, revocations } = walk.result();
   checkRealTime(history, placed);
   const rows = walk.state.range("\0", "\0").map(showRow);
-  if (rows.join() !== finalRows.join())
+  if (!history.isCutShort && rows.join() !== finalRows.join())
     history.violation(`the final keys are ${finalRows.join()}, expected ${rows.join()}`);
   return { revocations, checked: placed.length };
 }
@@ -104,6 +104,7 @@ class Walk {
       this.state.apply(changes);
       this.#check(revision);
     }
+    if (this.#history.isCutShort) return;
     for (const revision of [...this.#writes.keys(), ...this.#reads.keys()]) {
       if (revision > this.#history.newestRevision)
         this.#history.violation(`revision ${revision} was returned but does not exist`);

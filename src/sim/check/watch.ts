@@ -67,12 +67,13 @@ class WatchCheck {
         for (const { revision, change, previous } of response)
           this.#checkPrevious(revision, change.key, previous);
     }
-    if (!this.#watch.closed)
+    if (!this.#watch.closed && !this.#history.isCutShort)
       this.#requireUpTo(this.#history.newestRevision, "although the watch stayed open until the end");
     return events;
   }
 
   #revision(revision: number, shown: string): void {
+    if (this.#isUnknown(revision)) return;
     if (revision <= this.#at) {
       this.#violation(`saw revision ${revision} after ${this.#at}`);
       return;
@@ -107,12 +108,17 @@ class WatchCheck {
   }
 
   #checkPrevious(revision: number, key: string, shown: Row | undefined): void {
+    if (this.#isUnknown(revision)) return;
     const expected = this.#previous.get(`${revision}/${key}`);
     if (shown === undefined && revision - 1 < this.#compacted) return;
     if (showRow(shown) !== showRow(expected))
       this.#violation(
         `received ${showRow(shown)} as the value of ${key} before ${revision}, expected ${showRow(expected)}`,
       );
+  }
+
+  #isUnknown(revision: number): boolean {
+    return this.#history.isCutShort && revision > this.#history.newestRevision;
   }
 
   #violation(text: string): void {

@@ -1,0 +1,127 @@
+// Decides whether a cluster had to survive the damage that it was given, and whether it has replaced the damaged files.
+// The verdict rests on the clients' calls and on the bytes of the simulated disks. It must never ask a member what is
+// damaged, or parse a file with a member's code.
+import { latin1FromBytes } from "../../base/bytes.ts";
+import type { PutRequest, TxnRequest } from "../../wire/generated/etcdserverpb.ts";
+import type { Damage } from "../disk-inode.ts";
+import { fileKind } from "../file-kind.ts";
+import type { History } from "../history.ts";
+import type { Machine } from "../machine.ts";
+
+export type Place = { readonly path: string; readonly from: number; readonly to: number };
+
+/** The files that hold data. Damage in any other file may stay, if it does no harm. */
+const DATA_KINDS: ReadonlySet<string> = new Set(["segment", "run", "image", "MANIFEST"]);
+
+export class DamageCheck {
+  readonly #history: History;
+  readonly #machines: readonly Machine[];
+  readonly #log: (line: string) => void;
+  readonly #injected: { readonly machine: Machine; readonly path: string; readonly damage: Damage }[] = [];
+  /** Values whose last sound copy was damaged by a fault. A copy that a member has discarded never counts. */
+  readonly #destroyed = new Set<string>();
+
+  constructor(history: History, machines: readonly Machine[], log: (line: string) => void) {
+    this.#log = log;
+    this.#history = history;
+    this.#machines = machines;
+  }
+
+  /** Damages a file, and records the values that have thereby lost their last sound copy. */
+  inject(machine: Machine, path: string, damage: Damage): void {
+    const before = latin1FromBytes(machine.disk.bytesOf(path));
+    const hit = this.liveValues().filter((value) =>
+      before.slice(Math.max(0, damage.from - value.length + 1), damage.to + value.length - 1).includes(value),
+    );
+    machine.disk.damage(path, damage);
+    this.#injected.push({ machine, path, damage });
+    this.#log(
+      `${machine.memberOptions.name} gets a ${damage.kind} at ${damage.from}-${damage.to} of ${path}`,
+    );
+    if (hit.length === 0) return;
+    const files = this.#machines.flatMap(contentsOf);
+    for (const value of hit) if (!files.some(({ text }) => text.includes(value))) this.#destroyed.add(value);
+  }
+
+  /** The values that clients have sent, except those that an acknowledged compaction has discarded. */
+  liveValues(): string[] {
+    const values = new Set<string>();
+    let compacted = 0;
+    for (const { type, request, outcome } of this.#history.records) {
+      if (type === "compact" && outcome.kind === "ok") compacted = Math.max(compacted, request.revision);
+      if (type === "put" || type === "txn") for (const value of valuesOf(request)) values.add(value);
+    }
+    const current = new Map<string, string | undefined>();
+    for (let revision = 2; revision <= compacted; revision++)
+      for (const { key, row } of this.#history.revisions.get(revision) ?? []) {
+        if (current.get(key) !== row?.value) values.delete(current.get(key) ?? "");
+        current.set(key, row?.value);
+      }
+    values.delete("");
+    return [...values];
+  }
+
+  /** The reason why the cluster could not be expected to serve, if there is one. */
+  excuse(): string | undefined {
+    return this.#hasLostValue ? "a value had no sound copy" : undefined;
+  }
+
+  /** True if a fault has damaged the last sound copy of a value that a client knows to be written. */
+  get #hasLostValue(): boolean {
+    const { revisions, records } = this.#history;
+    const seen = [...revisions.values()].flat().map(({ row }) => row?.value ?? "");
+    for (const { type, request, outcome } of records)
+      if ((type === "put" || type === "txn") && outcome.kind === "ok") seen.push(...valuesOf(request));
+    return seen.some((value) => this.#destroyed.has(value));
+  }
+
+  /** Describes each damage that is still in a data file in use. */
+  unrepaired(): string[] {
+    return this.#machines.flatMap((machine) =>
+      dataFiles(machine).flatMap((path) =>
+        machine.disk
+          .damageOf(path)
+          .map(({ kind, from }) => `${machine.memberOptions.name} has ${kind} at ${from} of ${path}`),
+      ),
+    );
+  }
+
+  /** One name for each thing to count. */
+  counts(): string[] {
+    return this.#injected.flatMap(({ path, damage }) => {
+      const file = isSetAside(path) ? "set aside" : fileKind(path).replace(/^WRITTEN-BY.*/, "notice");
+      return [
+        `damage: ${damage.kind}`,
+        `damaged: ${file}`,
+        ...(damage.wasRead ? [`damaged and read: ${file}`] : []),
+      ];
+    });
+  }
+}
+
+/** Where a machine has sound copies of a value, in the files that it uses. */
+export function copiesOf(machine: Machine, value: string): Place[] {
+  return contentsOf(machine).flatMap(({ path, text }) => {
+    const from = text.indexOf(value);
+    return from < 0 ? [] : [{ path, from, to: from + value.length }];
+  });
+}
+
+export function isSetAside(path: string): boolean {
+  return /\.damaged|\/set-aside\/.*\//.test(path);
+}
+
+export function dataFiles({ disk }: Machine): string[] {
+  return disk.paths().filter((path) => !isSetAside(path) && DATA_KINDS.has(fileKind(path)));
+}
+
+function contentsOf(machine: Machine): { path: string; text: string }[] {
+  return dataFiles(machine).map((path) => ({ path, text: latin1FromBytes(machine.disk.bytesOf(path)) }));
+}
+
+function valuesOf(request: PutRequest | TxnRequest): string[] {
+  if ("value" in request) return [latin1FromBytes(request.value)];
+  return [...request.success, ...request.failure].flatMap(({ request: op }) =>
+    op?.case === "requestPut" || op?.case === "requestTxn" ? valuesOf(op.value) : [],
+  );
+}

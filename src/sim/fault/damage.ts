@@ -1,0 +1,120 @@
+// Flips bits, zeroes blocks and makes sectors unreadable, in any file of running and stopped members. The faults do not
+// avoid damage that is beyond repair: check/damage.ts recognizes it.
+import { sleep } from "../../ports/clock.ts";
+import { copiesOf, dataFiles, isSetAside, type Place } from "../check/damage.ts";
+import { putRequest, SimClient } from "../client.ts";
+import { countFault, type FaultKind, leading, type SimContext } from "../context.ts";
+import { type Damage, SECTOR_BYTES } from "../disk-inode.ts";
+import { fileKind } from "../file-kind.ts";
+import { usedBytes } from "../flips.ts";
+import type { Machine } from "../machine.ts";
+import type { SeededRandom } from "../random.ts";
+
+const KINDS: readonly Damage["kind"][] = ["flipped bit", "flipped bit", "zeroed block", "bad sector"];
+const BLOCK_BYTES = [SECTOR_BYTES, 4096];
+
+/** Damages a random file on one member, or on up to all. */
+export const damageFiles: FaultKind = {
+  name: "damage-files",
+  inject: (sim, random) => {
+    const count = random.once(3) ? random.between(1, sim.members.length) : 1;
+    return onMembers(sim, random, count, (machine) => {
+      const paths = random.once(2) ? dataFiles(machine) : machine.disk.paths();
+      const path = pickFile(machine, paths, random);
+      return path === undefined ? [] : [{ path, from: 0, to: usedBytes(machine.disk.bytesOf(path)) }];
+    });
+  },
+};
+
+/** Damages another value on every member. */
+export const damageValues: FaultKind = {
+  name: "damage-values",
+  inject: async (sim, random) => {
+    const values = sim.damage!.liveValues();
+    if (values.length > 0)
+      await onMembers(sim, random, sim.members.length, (machine) => copiesOf(machine, random.pick(values)));
+  },
+};
+
+/** Damages the same value on all members but one, and rarely on all. */
+export const damageCopies: FaultKind = {
+  name: "damage-copies",
+  inject: async (sim, random) => {
+    const values = sim.damage!.liveValues();
+    if (values.length === 0) return;
+    const value = random.pick(values);
+    const count = sim.members.length - (random.once(20) ? 0 : 1);
+    await onMembers(sim, random, count, (machine) => copiesOf(machine, value));
+  },
+};
+
+/**
+ * Commits a write on a bare majority, and destroys the header of the file that has it on one follower. That follower then
+ * reaches only the members that lack the write, and must not help them to elect a leader.
+ */
+export const damageVoter: FaultKind = {
+  name: "damage-voter",
+  inject: async (sim, random) => {
+    const { members, network, clock } = sim;
+    const leader = leading(sim);
+    if (leader === undefined || network === undefined || members.length < 3) return;
+    const [voter, ...rest] = shuffled(members, random).filter((machine) => machine !== leader) as [
+      Machine,
+      ...Machine[],
+    ];
+    const behind = rest.splice(0, (members.length - 1) >> 1).map(({ id }) => id);
+    const ahead = [leader, ...rest].map(({ id }) => id);
+    network.partition([[...ahead, voter.id], behind]);
+    const value = `voter.${sim.history.records.length}.`;
+    await new SimClient(sim, 300).put(putRequest("d/voter", value), leader);
+    const [copy] = copiesOf(voter, value);
+    network.heal();
+    if (copy === undefined) return;
+    network.partition([ahead, [...behind, voter.id]]);
+    voter.kill();
+    damage(sim, random, voter, { path: copy.path, from: 0, to: 1 });
+    countFault(sim, "damage-voter");
+    await sleep(clock, 4 * leader.memberOptions.electionMillis);
+    network.heal();
+  },
+};
+
+async function onMembers(
+  sim: SimContext,
+  random: SeededRandom,
+  count: number,
+  placesOf: (machine: Machine) => readonly Place[],
+): Promise<void> {
+  for (const machine of shuffled(sim.members, random).slice(0, count)) {
+    const roll = random.below(12);
+    if (roll === 0 && machine.up) await machine.stop();
+    else if (roll === 1) machine.kill();
+    else if (roll === 2) machine.powerLoss();
+    for (const place of placesOf(machine)) damage(sim, random, machine, place);
+  }
+  if (count === sim.members.length) countFault(sim, "damage: on all members at once");
+}
+
+/** Chooses the kind of file first, so that the small files get their share. */
+function pickFile({ disk }: Machine, paths: readonly string[], random: SeededRandom): string | undefined {
+  const kindOf = (path: string): string => (isSetAside(path) ? "" : fileKind(path));
+  const filled = paths.filter((path) => disk.sizeOf(path) > 0);
+  if (filled.length === 0) return undefined;
+  const kind = random.pick([...new Set(filled.map(kindOf))]);
+  return random.pick(filled.filter((path) => kindOf(path) === kind));
+}
+
+function damage(sim: SimContext, random: SeededRandom, machine: Machine, place: Place): void {
+  const kind = random.pick(KINDS);
+  const bytes = kind === "flipped bit" ? 1 : random.pick(BLOCK_BYTES);
+  const at = random.between(place.from, place.to - 1);
+  const from = at - (at % bytes);
+  const to = Math.min(from + bytes, machine.disk.sizeOf(place.path));
+  sim.damage!.inject(machine, place.path, { kind, from, to, bit: random.below(8) });
+  countFault(sim, `damage: on a ${machine.on ? "running" : "stopped"} member`);
+}
+
+function shuffled(machines: readonly Machine[], random: SeededRandom): Machine[] {
+  const left = [...machines];
+  return machines.map(() => left.splice(random.below(left.length), 1)[0]!);
+}
