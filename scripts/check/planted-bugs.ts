@@ -135,6 +135,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     to: "let lease = request.lease;\n    if (entry.index % 60 === Number(context.localId % 60n))\n        length >>= 1;",
   },
   {
+    name: "damage: a member that has lost its log votes as if it had never had one",
+    file: "core/raft/election.js",
+    from: "coversLostLog({ term, index }, lostLog)",
+    to: "true",
+    damage: true,
+  },
+  {
     name: "journal: a replica applies every row that it can read",
     file: "member/journal/chain.js",
     from: "? row.seq : row.acknowledged;",

@@ -6,6 +6,7 @@ import { type MemberId, type Millis, millis } from "../base/brand.ts";
 import { SERVER_VERSION } from "../base/version.ts";
 import { computeMemberId } from "../core/cluster/ids.ts";
 import type { Member } from "../member/member.ts";
+import { LONE_NETWORK } from "../member/network/network.ts";
 import { openMember } from "../member/open/open.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { World } from "../member/world.ts";
@@ -83,6 +84,8 @@ export type MachineOptions = {
   readonly network?: Pick<SimNetwork, "attach">;
   /** The speed of its clock relative to true time; 1 by default. */
   readonly clockRate?: number;
+  /** Whether the member keeps a lineage file. The simulated network does not compare lineages. */
+  readonly hasLineage?: boolean;
   /** Undefined for a member on Raft. */
   readonly journal?: JournalSettings | undefined;
 };
@@ -331,6 +334,7 @@ export class Machine {
       logger: this.#options.logger ?? silentLogger,
       logLimits: SIM_LOG_LIMITS,
       ...this.#networkFor(process),
+      ...(this.#options.hasLineage && { peers: LONE_NETWORK.peers }),
       ...this.#journalFor(process),
       lockDatabase: async () => ({ unlock: async () => {} }),
       onFatal: (error) => {

@@ -157,8 +157,13 @@ export class SimNetwork {
       removePeer: () => {},
       activeSince: (id) => {
         const heard = endpoint.heard.get(id);
-        if (heard === undefined || this.#clock.now() - heard.last > SILENCE_MILLIS) return undefined;
-        return heard.since as Millis;
+        const now = this.#clock.now();
+        if (heard !== undefined && now - heard.last <= SILENCE_MILLIS) return heard.since as Millis;
+        // Followers exchange no messages, but link heartbeats keep their streams open.
+        const other = this.#endpoints.get(id);
+        const isOpen =
+          other !== undefined && other.held === undefined && !this.isCut(id, endpoint.receiver.localId);
+        return isOpen ? now : undefined;
       },
       close: async () => close(),
     };

@@ -109,7 +109,11 @@ const DAMAGE_ROUNDS_MAX = 3;
 /** How long a cluster without faults may take to find and repair all damage. */
 const REPAIR_MILLIS_MAX = 45_000;
 /** The log lines that are counted as repairs. */
-const REPAIR_LINES: ReadonlyMap<string, string> = new Map([["repaired a damaged file", "repairs: files"]]);
+const REPAIR_LINES: ReadonlyMap<string, string> = new Map([
+  ["repaired a damaged file", "repairs: files"],
+  ["rebuilt this member's data from the leader", "repairs: copies from the leader"],
+  ["moved the local data aside; rebuilding from the journal", "repairs: copies from the journal"],
+]);
 
 /** The fatal errors that injected disk faults cause. */
 const EXPECTED_FATALS = /injected at|no space left|local data is damaged/;
@@ -153,6 +157,7 @@ class Simulation {
         digest: options.digest,
         member,
         journal,
+        hasLineage: options.damage === true,
         logger: this.#loggerOf(member.name),
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
         ...(network === undefined ? {} : { network }),
@@ -344,6 +349,9 @@ class Simulation {
     const problems = (): string[] => [
       ...damage.unrepaired(),
       ...(leading(this.#sim) === undefined ? ["there is no leader"] : []),
+      ...(this.#machines.some((each) => each.memberIfAny?.replica.isRebuilding)
+        ? ["a member is rebuilding"]
+        : []),
       ...(this.#haveAllApplied ? [] : ["a member is down or behind"]),
     ];
     await this.#until(REPAIR_MILLIS_MAX, () => problems().length === 0);
