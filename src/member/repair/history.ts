@@ -18,6 +18,11 @@ const DAY_MILLIS = 24 * 60 * 60 * 1000;
 
 type Repair = { readonly at: number; readonly kind: RepairKind };
 
+/** Deleting this file while the member is stopped resets its count. */
+export function historyPath(dataDirectory: string): string {
+  return `${dataDirectory}/${SET_ASIDE}/${NAME}`;
+}
+
 export class RepairHistory {
   readonly #disk: Disk;
   readonly #clock: Pick<Clock, "wall">;
@@ -43,6 +48,11 @@ export class RepairHistory {
   /** The number of repairs in the last 24 hours. */
   count(kind: RepairKind): number {
     return this.#recent().filter((repair) => repair.kind === kind).length;
+  }
+
+  /** The wall clock time of the last repair; 0 if none is recorded. */
+  get lastAt(): number {
+    return this.#repairs.at(-1)?.at || 0;
   }
 
   /** Returns the error with which the member must stop, if it may not make another repair of this kind. */

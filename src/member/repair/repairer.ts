@@ -77,6 +77,10 @@ export class Repairer implements Job {
     return this.#repairs.size + (this.#checkpointDamage === undefined ? 0 : 1);
   }
 
+  get lastRepairAt(): number {
+    return this.#parts.history.lastAt;
+  }
+
   get lostValues(): number {
     return [...this.#repairs.values()].reduce((sum, { lost }) => sum + lost, 0);
   }
@@ -257,14 +261,13 @@ export class Repairer implements Job {
   ): void {
     const { store, logger, engine } = this.#replica;
     const { path } = file.disk;
-    const keys = new Map<string, Uint8Array>();
+    const keys = new Set<string>();
     let values = 0;
     for (const { wanted, span } of missing) {
       if (wanted.kind === "value") {
         const slot = store.slotAt(wanted.main, wanted.sub);
         values++;
-        if (slot !== NO_SLOT && keys.size < KEYS_LOGGED_MAX)
-          keys.set(goQuoteBytes(store.keyOf(slot)), store.keyOf(slot));
+        if (slot !== NO_SLOT && keys.size < KEYS_LOGGED_MAX) keys.add(goQuoteBytes(store.keyOf(slot)));
       } else if (verdict === "lost" && wanted.index <= engine.committedIndex) {
         const why = `${path} is corrupt at offset ${span.offset}, and no member has a sound copy of the entry`;
         const steps = ["keep the data directory, and restore the newest backup with cairn restore"];
@@ -280,12 +283,12 @@ export class Repairer implements Job {
       verdict === "lost"
         ? advice(
             "requests that need these values fail, and all others are served",
-            lostValueSteps([...keys.values()]),
+            lostValueSteps(this.#replica.options.clientUrls),
           )
         : advice("the members that may have a sound copy cannot be asked for it", [
             'run "cairn doctor"; the repair continues by itself once they are connected and there is no CORRUPT alarm',
           ]);
-    logger.error("damaged values have no sound copy", { path, values, keys: [...keys.keys()], ...steps });
+    logger.error("damaged values have no sound copy", { path, values, keys: [...keys], ...steps });
   }
 
   #exit(error: CannotContinueError): void {

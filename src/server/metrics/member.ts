@@ -175,6 +175,11 @@ function registerRepairs(metrics: MetricsRegistry, { repairer, scrubber, replica
     "Damaged files that were replaced, and whole copies. Starts at the number of the last 24 hours.";
   metrics.observed("counter", "cairn_repairs_total", repairs, () => repairer.filesRepaired, { kind: "file" });
   metrics.observed("counter", "cairn_repairs_total", repairs, () => repairer.copiesTaken, { kind: "copy" });
+  gauge(
+    "cairn_last_repair_timestamp_seconds",
+    "When damaged data was last repaired, also before a restart; 0 if never.",
+    () => Math.floor(repairer.lastRepairAt / 1000),
+  );
   gauge("cairn_damaged_files", "Damaged files that have not been replaced yet.", () => repairer.damagedFiles);
   gauge("cairn_lost_values", "Damaged values for which no sound copy was found.", () => repairer.lostValues);
   gauge(
