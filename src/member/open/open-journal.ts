@@ -53,7 +53,7 @@ export async function openJournalMember(
     return await open();
   } catch (error) {
     const isDamaged = error instanceof LogOpenError && (await isDamage(error, world.disk));
-    if (isDamaged) world.logger.warn("found corrupt data", { path: error.path });
+    if (isDamaged) world.logger.warn("found damaged data", { path: error.path, reason: error.message });
     else if (!(error instanceof UnverifiedError)) throw error;
     await resetDirectory(options.dataDirectory, identity, isDamaged ? "damaged" : "unverified", world);
     return open();
