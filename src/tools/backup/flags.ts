@@ -13,11 +13,12 @@ import { Repository } from "./repository.ts";
 import type { Retention } from "./retention.ts";
 import { openStore } from "./store/open.ts";
 
-export type Task = Invocation & {
-  readonly repository: Repository;
+export type PlainTask = Invocation & {
   readonly work: Work;
   print(line: string): void;
 };
+
+export type Task = PlainTask & { readonly repository: Repository };
 
 export function count(name: string, usage: string, value = 0): FlagSpec {
   return { name, kind: "uint", usage, value: BigInt(value) };
@@ -66,16 +67,23 @@ export async function openRepository(url: string, flags: FlagSet): Promise<Repos
 
 /** Opens the repository for a command, and turns its errors into exit code 1. */
 export function withRepository(run: (task: Task) => Promise<void>): Run {
+  return withTask(async (task) => {
+    const repository = await openRepository(task.flags.string("store"), task.flags);
+    await run({ ...task, repository }).finally(() => repository.store.close());
+  });
+}
+
+/** The same for a command that needs no repository. */
+export function withTask(run: (task: PlainTask) => Promise<void>): Run {
   return async (invocation) => {
-    const { flags, output } = invocation;
+    const { output } = invocation;
     const work = {
       signal: new AbortController().signal,
       progress: progressLines((line) => output.err(`${line}\n`)),
     };
     const print = (line: string): void => output.out(`${line}\n`);
     try {
-      const repository = await openRepository(flags.string("store"), flags);
-      await run({ ...invocation, repository, work, print }).finally(() => repository.store.close());
+      await run({ ...invocation, work, print });
     } catch (error) {
       throw isExpected(error) ? new ExitError(Exit.Error, withAdvice(error)) : error;
     }

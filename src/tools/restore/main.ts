@@ -23,6 +23,7 @@ import { Refusal } from "../host/procedure/plan.ts";
 import { ACCEPT_LOSS, APPLY, CONNECTION_FLAGS, GONE, withLocalMember } from "../host/procedure/procedure.ts";
 import { backupSource, pointOf, withCatalog } from "./backup-source.ts";
 import { describePoint } from "./describe-point.ts";
+import { restoreLostFromFile, restoreLostFromStore } from "./partial/lost.ts";
 import { PART_FLAGS, restorePart } from "./partial/part.ts";
 import { restoreCluster } from "./restore.ts";
 import { fileSource, OWN_DATA } from "./source.ts";
@@ -64,11 +65,16 @@ For replicas on PostgreSQL, write a file with --snapshot-out and load it with ca
 
 With --prefix or --namespace, only those keys of the backup are written, to the running cluster at
 --endpoints (default 127.0.0.1:2379). Existing keys are changed only with --overwrite. By default a
-namespace is restored from just before its deletion.`,
+namespace is restored from just before its deletion.
+
+With --lost-values, only the keys whose value is damaged on disk and has no sound copy are written
+to the running cluster, from FILE or --store. If the backup has an older value of such a key, or
+none, the key is set to that value or deleted only with --accept-loss.`,
   example: `  cairn restore snapshot.db
   cairn restore --store /backup --time 2026-03-01T09:30:00Z
   cairn restore --from-member --gone cp2,cp3
   cairn restore --store /backup --namespace shop --endpoints 127.0.0.1:2379 --apply
+  cairn restore snapshot.db --lost-values --endpoints 127.0.0.1:2379
   cairn restore --store /backup --revision 4711 --snapshot-out old.db`,
   args: args.atMost(1),
   flags: [
@@ -77,6 +83,7 @@ namespace is restored from just before its deletion.`,
     ...STORE_FLAGS,
     ...POINT_FLAGS,
     ...PART_FLAGS,
+    bool("lost-values", "restore the values that are damaged on disk into the running cluster"),
     ...CONNECTION_FLAGS,
     string("snapshot-out", "write a snapshot file for etcdutl instead, with the original revisions"),
     count("compact-revision", "with --snapshot-out: omit the history before this revision"),
@@ -99,6 +106,10 @@ async function run(invocation: Invocation): Promise<void> {
   const { flags, args: files } = invocation;
   const wish = wishOf(flags);
   const kind = kindOf(invocation);
+  if (kind === "lost")
+    return files[0] === undefined
+      ? withCatalog(invocation, (task, catalog) => restoreLostFromStore(task, catalog, wish))
+      : restoreLostFromFile(invocation, files[0]);
   if (kind === "part") return withCatalog(invocation, (task, catalog) => restorePart(task, catalog, wish));
   if (kind === "snapshot-out")
     return withCatalog(invocation, (task, catalog) => writeSnapshotFile(task, catalog, wish));
@@ -132,7 +143,7 @@ function wishOf(flags: FlagSet): Wish {
 }
 
 /** A flag that belongs to another kind of restore indicates a mistake, and must not be ignored. */
-function kindOf({ flags, args: files }: Invocation): "cluster" | "part" | "snapshot-out" {
+function kindOf({ flags, args: files }: Invocation): "cluster" | "part" | "lost" | "snapshot-out" {
   const given = (names: readonly string[]): string | undefined => names.find((name) => flags.changed(name));
   const namesOf = (specs: readonly FlagSpec[]): string[] => specs.map(({ name }) => name);
   if (files.length + Number(flags.changed("store")) + Number(flags.bool("from-member")) !== 1)
@@ -146,6 +157,13 @@ function kindOf({ flags, args: files }: Invocation): "cluster" | "part" | "snaps
   if (!flags.changed("store") && ofStore !== undefined) refuse(`--${ofStore} needs --store`);
   if (flags.changed("compact-revision") && !flags.changed("snapshot-out"))
     refuse("--compact-revision needs --snapshot-out");
+  if (flags.bool("lost-values")) {
+    const allowed = ["accept-loss", "skip-hash-check", "adopt"];
+    const others = namesOf([...CLUSTER_FLAGS, ...PART_FLAGS]).filter((name) => !allowed.includes(name));
+    const wrong = given([...others, "snapshot-out"]);
+    if (wrong !== undefined) refuse(`--${wrong} and --lost-values are mutually exclusive`);
+    return "lost";
+  }
   const ofCluster = given(namesOf(CLUSTER_FLAGS));
   if (given(["prefix", "namespace"]) !== undefined) {
     const wrong = ofCluster ?? given(["snapshot-out"]);

@@ -57,22 +57,29 @@ export function fileSource(typed: string, skipsHashCheck: boolean, { dataDirecto
   return {
     name: path,
     id: `file ${path} ${stats?.size} ${stats?.mtimeMs}`,
-    async open(use) {
-      let advice = "";
-      try {
-        verifySnapshot(path, skipsHashCheck, (text) => {
-          advice = `. ${text}`;
-        });
-      } catch (error) {
-        throw error instanceof ExitError ? new Refusal(`${path}: ${error.message}${advice}`) : error;
-      }
-      await withDatabase(await openDatabase(path, "shared", 0, Exit.Error), ({ file, source }) => {
-        const [problem] = checkFile(file, source);
-        if (problem !== undefined) throw new Refusal(`${path} is damaged: ${problem}. Use another snapshot`);
-        return use({ bytes: source });
-      });
-    },
+    open: (use) => withSnapshotFile(path, skipsHashCheck, use),
   };
+}
+
+/** Rejects with a Refusal if the file is damaged. */
+export async function withSnapshotFile(
+  path: string,
+  skipsHashCheck: boolean,
+  use: (snapshot: Snapshot) => Promise<void>,
+): Promise<void> {
+  let advice = "";
+  try {
+    verifySnapshot(path, skipsHashCheck, (text) => {
+      advice = `. ${text}`;
+    });
+  } catch (error) {
+    throw error instanceof ExitError ? new Refusal(`${path}: ${error.message}${advice}`) : error;
+  }
+  await withDatabase(await openDatabase(path, "shared", 0, Exit.Error), ({ file, source }) => {
+    const [problem] = checkFile(file, source);
+    if (problem !== undefined) throw new Refusal(`${path} is damaged: ${problem}. Use another snapshot`);
+    return use({ bytes: source });
+  });
 }
 
 /** Calls `use` with the state of a stopped member after the last entry of its log, committed or not. */

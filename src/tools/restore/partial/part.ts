@@ -4,13 +4,9 @@
 import { latin1FromBytes, latin1ToBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
 import { goQuoteBytes } from "../../../base/go/quote.ts";
-import { openContext } from "../../../cli/connection/context.ts";
-import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import { bool, string } from "../../../cli/specs.ts";
-import { RpcError } from "../../../client/errors.ts";
-import { ServiceClient } from "../../../client/services/service-client.ts";
-import { hexId } from "../../../core/cluster/ids.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { BoltFile, bytesSource } from "../../../storage/bbolt/reader.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
@@ -25,6 +21,7 @@ import { ScratchFile } from "../../backup/scratch-file.ts";
 import { describePoint } from "../describe-point.ts";
 import { inWritingOrder, metadataOf, Registry } from "./kubernetes.ts";
 import { batches, type ComparedKey, compareKey, type PastKey, pastKeys, writeBatch } from "./part-keys.ts";
+import { checkBackupIsOf, withRunningCluster } from "./running-cluster.ts";
 
 export const PART_FLAGS: readonly FlagSpec[] = [
   {
@@ -68,22 +65,7 @@ export async function restorePart(task: Task, catalog: Catalog, wish: Wish): Pro
     throw new BackupError(
       "--prefix or --namespace is empty: name one, or omit the flag to restore everything",
     );
-  const { options, timeoutMillis } = await openContext(
-    task,
-    GLOBAL_FLAGS.map(({ name }) => flags.lookup(name)!),
-  );
-  const endpoints = options.endpoints.some(Boolean) ? options.endpoints : ["127.0.0.1:2379"];
-  const client = new ServiceClient({ ...options, endpoints, timeoutMillis, plainErrors: true });
-  try {
-    await new PartialRestore(task, catalog, client).run(wish);
-  } catch (error) {
-    if (!(error instanceof RpcError)) throw error;
-    throw new BackupError(
-      `${error.message}. The restore is not complete: check the cluster at --endpoints and your permissions, and run it again`,
-    );
-  } finally {
-    client.close();
-  }
+  await withRunningCluster(task, (client) => new PartialRestore(task, catalog, client).run(wish));
 }
 
 class PartialRestore {
@@ -137,16 +119,7 @@ class PartialRestore {
 
   async #checkCluster(): Promise<void> {
     const { header } = await this.#client.kv.get(latin1ToBytes(this.#prefixes[0] ?? this.#namespaces[0]!));
-    const id = hexId(header!.clusterId);
-    const { timelines, restores } = this.#catalog.records;
-    if (
-      this.#task.flags.bool("adopt") ||
-      [...timelines, ...restores].some(({ clusterId }) => clusterId === id)
-    )
-      return;
-    throw new BackupError(
-      `this backup is not from cluster ${id}: check --endpoints and --store, or add --adopt to copy the keys there`,
-    );
+    if (!this.#task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, this.#catalog);
   }
 
   /**

@@ -1,0 +1,174 @@
+// `cairn restore --lost-values`: writes values that are damaged on disk from a backup into the running cluster. It never
+// changes a key that can be read. A value that the backup lacks is given up only with --accept-loss, and only if every
+// member confirms that it has no sound copy.
+import { countOf } from "../../../base/count-of.ts";
+import { goQuoteBytes } from "../../../base/go/quote.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
+import type { Invocation } from "../../../cli/command.ts";
+import { RpcError } from "../../../client/errors.ts";
+import { ZERO_BYTE } from "../../../client/keys.ts";
+import { compare, op } from "../../../client/services/kv.ts";
+import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { hexId } from "../../../core/cluster/ids.ts";
+import { BoltFile } from "../../../storage/bbolt/reader.ts";
+import { readTables } from "../../../storage/etcdfile/backend.ts";
+import { AlarmType } from "../../../wire/generated/etcdserverpb.ts";
+import type { Catalog } from "../../backup/catalog.ts";
+import { BackupError } from "../../backup/errors.ts";
+import { type PlainTask, type Task, withTask } from "../../backup/flags.ts";
+import { findPoint, type Wish } from "../../backup/point.ts";
+import { rebuild } from "../../backup/rebuild.ts";
+import { Refusal } from "../../host/procedure/plan.ts";
+import { describePoint } from "../describe-point.ts";
+import { withSnapshotFile } from "../source.ts";
+import { findLostKeys, hasLostValue, isSaved, type LostKey, withSavedValues } from "./lost-keys.ts";
+import { type Connect, checkBackupIsOf, withRunningCluster } from "./running-cluster.ts";
+
+export function restoreLostFromStore(task: Task, catalog: Catalog, wish: Wish): Promise<void> {
+  return withRunningCluster(task, async (client, connect) => {
+    const { header } = await client.cluster.memberList();
+    if (!task.flags.bool("adopt")) checkBackupIsOf(header!.clusterId, catalog);
+    const point = await findPoint(catalog, wish);
+    await rebuild(catalog, { ...point, compactRevision: point.revision }, task.work, async (rebuilt) => {
+      task.print(await describePoint(catalog, point, rebuilt, wish));
+      await restoreLost(task, client, connect, new BoltFile(rebuilt.snapshot));
+    });
+  });
+}
+
+export async function restoreLostFromFile(invocation: Invocation, path: string): Promise<void> {
+  const { flags } = invocation;
+  await withTask((task) =>
+    withRunningCluster(task, (client, connect) =>
+      withSnapshotFile(path, flags.bool("skip-hash-check"), async ({ bytes }) => {
+        const file = new BoltFile(bytes);
+        if (!flags.bool("adopt")) await checkSnapshotIsOf(client, file);
+        await restoreLost(task, client, connect, file);
+      }),
+    ).catch((error: unknown) => {
+      throw error instanceof Refusal ? new BackupError(error.message) : error;
+    }),
+  )(invocation);
+}
+
+/** A snapshot file records its members, but not its cluster. */
+async function checkSnapshotIsOf({ cluster }: ServiceClient, file: BoltFile): Promise<void> {
+  const { members } = await cluster.memberList();
+  if (readTables(file).members.some((saved) => members.some(({ id }) => id === saved.id))) return;
+  throw new BackupError(
+    "this snapshot lists no member of the cluster: check --endpoints and the file, or add --adopt to use it anyway",
+  );
+}
+
+async function restoreLost(
+  task: PlainTask,
+  client: ServiceClient,
+  connect: Connect,
+  backup: BoltFile,
+): Promise<void> {
+  const { flags, print, work } = task;
+  // The alarm causes the same error as a lost value.
+  if ((await client.maintenance.alarmList()).alarms.some(({ alarm }) => alarm === AlarmType.CORRUPT))
+    throw new BackupError(
+      "the cluster has a CORRUPT alarm, which this restore cannot repair: run cairn doctor",
+    );
+  const lost = withSavedValues(await findLostKeys(client, work), backup);
+  if (lost.length === 0) {
+    print("The current value of every key can be read.");
+    return printCompaction(task, client);
+  }
+  for (const each of lost) print(planLine(each));
+  const unsaved = lost.filter((each) => !isSaved(each));
+  const lack = `the backup lacks the newest value of ${countOf(unsaved.length, "key")}`;
+  const choice = "Use a newer backup, or add --accept-loss to continue as listed";
+  if (!flags.bool("apply")) {
+    print(unsaved.length === 0 ? "Nothing will be lost." : `Lost: ${lack}. ${choice}.`);
+    return print("This was a dry run. To write the keys, run this command again with --apply.");
+  }
+  const givenUp = flags.bool("accept-loss") ? unsaved : [];
+  await checkLostEverywhere(givenUp, client, connect);
+  await write(task, client, [...lost.filter(isSaved), ...givenUp]);
+  if (givenUp.length < unsaved.length) throw new BackupError(`${lack}. ${choice}`);
+  await printCompaction(task, client);
+}
+
+function planLine(lost: LostKey): string {
+  const { now, saved } = lost;
+  const key = `${goQuoteBytes(now.key)}: revision ${now.modRevision} is damaged`;
+  if (saved === undefined) return `  delete   ${key}, and the backup does not have the key`;
+  if (isSaved(lost)) return `  restore  ${key}, and the backup has that value`;
+  const which = saved.modRevision < now.modRevision ? "an older value" : "a value from a different history";
+  return `  replace  ${key}, and the backup has ${which}, of revision ${saved.modRevision}`;
+}
+
+/** A member also reports a value as lost while it cannot reach the member that has a sound copy. */
+async function checkLostEverywhere(
+  keys: readonly LostKey[],
+  client: ServiceClient,
+  connect: Connect,
+): Promise<void> {
+  const { members } = await client.cluster.memberList();
+  if (keys.length === 0 || members.length === 1) return;
+  // A member without client URLs has never started.
+  for (const { id, name, clientUrls } of members.filter((each) => each.clientUrls.length > 0)) {
+    const refusal = (why: string): BackupError =>
+      new BackupError(
+        `nothing was written, because ${name} may have a sound copy (${why}). Run cairn doctor; if that member is gone for good, remove it first`,
+      );
+    const member = connect(clientUrls);
+    try {
+      const { memberId } = (await member.maintenance.status()).header!;
+      if (memberId !== id) throw refusal(`member ${hexId(memberId)} responds at its client URL`);
+      for (const { now } of keys)
+        if (!(await hasLostValue(member, [now]))) throw refusal(`it can read ${goQuoteBytes(now.key)}`);
+    } catch (error) {
+      throw error instanceof RpcError ? refusal(error.message) : error;
+    }
+  }
+}
+
+async function write(
+  { print, work }: PlainTask,
+  { kv }: ServiceClient,
+  keys: readonly LostKey[],
+): Promise<void> {
+  let [restored, deleted] = [0, 0];
+  for (const [at, { now, saved }] of keys.entries()) {
+    work.progress("writing keys", at, keys.length);
+    const { succeeded } = await kv.txn({
+      compare: [compare.modRevision(now.key, "=", now.modRevision)],
+      success: [
+        saved === undefined ? op.delete(now.key) : op.put(now.key, saved.value, { ignoreLease: true }),
+      ],
+    });
+    if (!succeeded) print(`  skipped  ${goQuoteBytes(now.key)}: a client has changed it meanwhile`);
+    else if (saved === undefined) deleted++;
+    else restored++;
+  }
+  print(`Restored ${countOf(restored, "key")}${deleted === 0 ? "" : `, and deleted ${deleted}`}.`);
+}
+
+/** The compaction is left to the operator, because it discards the history of all keys. */
+async function printCompaction({ flags, print }: PlainTask, { kv }: ServiceClient): Promise<void> {
+  const { header } = await kv.get(ZERO_BYTE, { countOnly: true });
+  print(
+    "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history.",
+  );
+  print(
+    `Next: ${["etcdctl", ...connectionFlags(flags), "compact", "--physical", header!.revision].join(" ")}`,
+  );
+}
+
+/** Omits the password, and flags that come from variables, because etcdctl refuses a flag that is given twice. */
+function connectionFlags(flags: Invocation["flags"]): string[] {
+  const values = {
+    endpoints: flags.strings("endpoints").join(","),
+    cacert: flags.string("cacert"),
+    cert: flags.string("cert"),
+    key: flags.string("key"),
+    user: flags.string("user").split(":")[0]!,
+  };
+  return Object.entries(values)
+    .filter(([name, value]) => value !== "" && !process.env[`ETCDCTL_${name.toUpperCase()}`])
+    .map(([name, value]) => shellQuote(`--${name}=${value}`));
+}
