@@ -404,7 +404,7 @@ export type ReasonId =
   | "mount" | "lease-lost" | "token" | "waiting" | "killed"
   | "stopped" | "manifest-invalid" | "manifest-twice" | "manifest-missing" | "manifest-aside"
   | "kubelet" | "absent" | "masked" | "volume" | "damaged"
-  | "unknown";
+  | "repairs" | "unknown";
 
 /** Why a member does not run. */
 export type StartFault = {

@@ -83,6 +83,10 @@ const CATALOG = {
 
   cairn_device_full: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
+  cairn_repairs_total: { labels: ["kind"], only: "cairn" },
+  cairn_last_repair_timestamp_seconds: { only: "cairn" },
+  cairn_damaged_files: { only: "cairn" },
+  cairn_lost_values: { only: "cairn" },
   cairn_node_internal_missing: { labels: ["feature"], only: "cairn" },
   cairn_requests_shed_total: { labels: ["client", "flow"], only: "cairn", after: "a refused request" },
   cairn_journal_info: { labels: ["durability"], only: "journal" },

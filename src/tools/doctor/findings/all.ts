@@ -7,6 +7,7 @@ import { apiLoadFindings } from "./api/load.ts";
 import { apiStorageFindings } from "./api/storage.ts";
 import { backupFindings } from "./backup/backup.ts";
 import { bottleneckFindings } from "./bottlenecks.ts";
+import { damageFindings } from "./data/damage.ts";
 import { dataFindings } from "./data/data.ts";
 import { quotaFindings } from "./db/quota.ts";
 import { upkeepFindings } from "./db/upkeep.ts";
@@ -43,6 +44,7 @@ export function allFindings(): readonly Finding[] {
     apiStorageFindings,
     backupFindings,
     bottleneckFindings,
+    damageFindings,
     dataFindings,
     quotaFindings,
     upkeepFindings,

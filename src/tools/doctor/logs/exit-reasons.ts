@@ -1,7 +1,7 @@
 // Why a member does not run. The texts are those of the fatal exits and panics of etcd 3.5.21, 3.6.17 and 3.7.4
 // (etcdmain, embed, config, bootstrap.go, wal, schema, membership, raft), of Cairn, systemd, kubelet and Linux.
 import type { ReasonId, StartFault } from "../observation.ts";
-import { SIGNATURES } from "./signatures.ts";
+import { HARDWARE, SIGNATURES } from "./signatures.ts";
 
 export type Reason = {
   /** Follows "NAME does not start: ". */
@@ -103,6 +103,11 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     says: "another process has its name or its peer URL",
     remedy: "give each replica its own --name and peer URL.",
     texts: /a newer process has replaced this replica/,
+  },
+  repairs: {
+    says: "it has needed too many repairs, so its disk or memory is failing",
+    remedy: `${HARDWARE} Then delete set-aside/repairs in its data directory, to allow further repairs.`,
+    texts: /data is damaged again and again/,
   },
   "replica-rebuild": {
     says: "it has exited to rebuild its directory",

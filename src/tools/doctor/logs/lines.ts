@@ -49,6 +49,7 @@ export function logEvidence({ counts, samples, lines }: LogView, id: string, nam
 export function redacted(line: string): string {
   return line
     .replace(/"(request|request[- ]content|key|range_end|value|detail)":"(?:[^"\\]|\\.)*"/g, '"$1":"…"')
+    .replace(/"keys": ?\[.*/, '"keys":"…"}')
     .replace(/(\bkey:\\{0,3}"?|range_end:\\{1,3}"|\/namespaces\/)[^"\\, ]+/g, "$1…")
     .replace(/(token|password)(["\\:=]+ ?)[^"\\, ]+/gi, "$1$2…");
 }

@@ -251,6 +251,17 @@ const PASTED: readonly (readonly [id: string, text: string, lines: readonly stri
       ),
     ],
   ],
+  ["data.damaged", "a file is damaged", [zap("found damaged data")]],
+  ["data.repaired", "has repaired", [zap("found damaged data"), zap("repaired a damaged file")]],
+  [
+    "data.values-lost",
+    "no sound copy",
+    [
+      zap("found damaged data"),
+      zap("damaged values have no sound copy", { keys: ['"/registry/pods/a"'] }, "error"),
+      zap("failed to send a snapshot", { error: "etcdserver: corrupt cluster" }),
+    ],
+  ],
   [
     "log.repeated-error",
     "failed to frobnicate: out of widgets",

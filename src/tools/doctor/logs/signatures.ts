@@ -64,6 +64,8 @@ const PAGES =
   "make that client read in pages (`limit`) or use a watch, and delete objects that are not needed.";
 const RENEW = "check the clock, then renew the certificate and restart what uses it.";
 const DEVICE = "read the kernel's messages (dmesg), and check how the volume is mounted.";
+export const HARDWARE =
+  "look for disk and memory errors (dmesg -T, smartctl -a, edac-util), and replace what is failing.";
 const KEEP = "keep every data directory, and do not disarm the alarm yet.";
 
 /** The ids are stored by `collect`. Of several signatures for one finding, the first is reported. */
@@ -382,8 +384,29 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
   "data-differs": {
     texts:
       /found data inconsistency with peers|corrupt cluster|ompaction hash mismatch|alarm[\\": ]{1,8}CORRUPT/,
-    report: critical("data.corrupt-alarm", "that the members' data differs", KEEP),
+    report: critical("data.corrupt-alarm", "that the members' data differs", KEEP, {
+      unless: ["values-lost"],
+    }),
   },
+  "values-lost": {
+    texts: /damaged values have no sound copy/,
+    report: critical(
+      "data.values-lost",
+      "that damaged values have no sound copy",
+      "keep every data directory, and check that all members run and are connected.",
+    ),
+  },
+  "damage-found": {
+    texts: /found damaged data/,
+    report: warning("data.damaged", "that a file is damaged", HARDWARE, {
+      unless: ["damage-repaired", "values-lost"],
+    }),
+  },
+  "damage-repaired": {
+    texts: /repaired a damaged file/,
+    report: warning("data.repaired", "that it has repaired a damaged file", HARDWARE),
+  },
+  // Data that is inconsistent although its checksums are right, which the member cannot repair.
   "data-corrupt": {
     texts: /found corrupt data/,
     report: critical("data.corrupt-alarm", "that a member's data is corrupt", KEEP),

@@ -76,7 +76,7 @@ const HASHES: readonly FindingCase[] = [
   },
   {
     finding: "data.corrupt-alarm",
-    when: "when a member of Cairn has found damage",
+    when: "when a member of Cairn has found what it cannot repair",
     observation: withLog(CAIRN, { "data-corrupt": 1 }),
     says: "critical",
     subject: "a",

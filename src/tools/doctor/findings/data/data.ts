@@ -30,7 +30,8 @@ export const dataFindings: readonly Finding[] = [
     id: "data.corrupt-alarm",
     title: "A member's data is corrupt",
     symptom: "Requests fail with `etcdserver: corrupt cluster`; `/health` says false.",
-    cause: "The data of one member differs from the others', or was damaged on its disk.",
+    cause:
+      "The data of one member differs from the others'. On Cairn its checksums are right, so it cannot repair itself.",
     effect:
       "etcd refuses requests until the alarm is disarmed. Clients of the member may have read wrong data.",
     layer: "origin",

@@ -1,0 +1,84 @@
+// Goal: damage on a member's disk is reported by how far its repair has come, and a backup is advised only if no member
+// may have a sound copy. Method: a table of small observations.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { logView } from "../../logs/log-view.ts";
+import type { Observation } from "../../observation.ts";
+import { findingOf, testFindings } from "../../testing/finding-cases.ts";
+import { healthy, TAKEN_AT, withDown, withMember, withMetrics, withNode } from "../../testing/observe.ts";
+
+const WELL = healthy("cairn");
+const FILES = 'cairn_repairs_total{kind="file"}';
+const LOST = { cairn_damaged_files: 1, cairn_lost_values: 2 };
+const onB = (values: Parameters<typeof withMetrics>[2]) => withMetrics(WELL, "b", values);
+const repaired = (hoursAgo: number) =>
+  onB({ [FILES]: 1, cairn_last_repair_timestamp_seconds: Date.parse(TAKEN_AT) / 1000 - 3600 * hoursAgo });
+const EXIT = JSON.stringify({
+  level: "fatal",
+  ts: TAKEN_AT,
+  msg: "this member's data is damaged again and again, so it has stopped repairing it",
+});
+
+testFindings([
+  {
+    finding: "data.repaired",
+    when: "without a repair",
+    observation: onB({ cairn_last_repair_timestamp_seconds: 0 }),
+    says: "fine",
+  },
+  {
+    finding: "data.repaired",
+    when: "within a day",
+    observation: repaired(23),
+    says: "warning",
+    subject: "b",
+  },
+  {
+    finding: "data.repaired",
+    when: "after a day",
+    observation: repaired(25),
+    says: "info",
+    text: "25 h ago",
+  },
+  {
+    finding: "data.damaged",
+    when: "if damage stays",
+    observation: onB({ cairn_damaged_files: 1 }),
+    says: "warning",
+  },
+  {
+    finding: "data.damaged",
+    when: "if it was just found",
+    observation: onB({ cairn_damaged_files: [0, 1] }),
+    says: "fine",
+  },
+  {
+    finding: "data.damaged",
+    when: "while repairs finish",
+    observation: onB({ cairn_damaged_files: 1, [FILES]: [1, 2] }),
+    says: "fine",
+  },
+  { finding: "data.damaged", when: "if values are lost", observation: onB(LOST), says: "fine" },
+  { finding: "data.values-lost", when: "with two", observation: onB(LOST), says: "critical", subject: "b" },
+  {
+    finding: "data.values-lost",
+    when: "without metrics",
+    observation: withMember(WELL, "b", { metrics: undefined }),
+    says: "missing",
+  },
+  {
+    finding: "member.cannot-start",
+    when: "after too many repairs",
+    observation: withNode(withDown(WELL, "a"), { log: logView([EXIT], Date.parse(TAKEN_AT), false) }),
+    says: "critical",
+    text: "its disk or memory is failing",
+  },
+]);
+
+test("a restore of lost values is not advised while a member that is down may have them", () => {
+  const advice = (seen: Observation) => JSON.stringify(findingOf("data.values-lost").check(seen));
+  const everywhere = withMetrics(WELL, "all", LOST);
+  assert.match(advice(everywhere), /cairn restore --lost-values/);
+  assert.match(advice(withDown(everywhere, "c")), /c may have a sound copy/);
+  assert.doesNotMatch(advice(withDown(everywhere, "c")), /cairn restore/);
+});

@@ -1,0 +1,119 @@
+// Findings about files that were damaged on the disk of a member of Cairn. The member repairs them by itself, so the
+// advice is about the hardware and about values without a sound copy. It must never give up a member's data, which may
+// be the only sound copy of other values.
+import { countOf } from "../../../../base/count-of.ts";
+import { logStep, showMetric } from "../../advice/member-commands.ts";
+import { evidence, overReadings, secondsText } from "../../evidence.ts";
+import { nameOf } from "../../facts/cluster-facts.ts";
+import { gauge, increase, lasting } from "../../facts/metrics-view.ts";
+import type { Finding } from "../../finding.ts";
+import { eachMember, type Judgement } from "../../judge.ts";
+import { HARDWARE } from "../../logs/signatures.ts";
+import type { MemberView, Observation } from "../../observation.ts";
+
+const REPAIRS = "cairn_repairs_total";
+const LAST_REPAIR = "cairn_last_repair_timestamp_seconds";
+const DAMAGED = "cairn_damaged_files";
+const LOST = "cairn_lost_values";
+/** As long as a repair counts towards the member's limit. */
+const RECENT_SECONDS = 86_400;
+
+export const damageFindings: readonly Finding[] = [
+  {
+    id: "data.repaired",
+    title: "A member has repaired damaged data",
+    symptom: "Clients notice nothing. The log of Cairn says `found damaged data`.",
+    cause: "The node's disk or memory is failing, or another program has written to the member's files.",
+    effect: "More damage is likely. A member that needs too many repairs in 24 hours stops.",
+    check: withMetrics(repaired),
+  },
+  {
+    id: "data.damaged",
+    title: "A member has damage that is not repaired yet",
+    symptom:
+      "Some requests wait. The log of Cairn says `found damaged data`, but not `repaired a damaged file`.",
+    cause:
+      "The repair is still running, or it is held up: by unreachable members, a CORRUPT alarm, or a full disk.",
+    effect:
+      "Some values have one copy fewer. Requests that need them fail after 30 seconds without a sound copy.",
+    check: withMetrics(damaged),
+  },
+  {
+    id: "data.values-lost",
+    title: "Damaged values have no sound copy",
+    symptom:
+      "Snapshots, hashes and reads of some keys fail with `etcdserver: corrupt cluster`, but there is no alarm.",
+    cause:
+      "Values were damaged on the disk of a member of Cairn. It is the only member, or the others are unreachable or have lost them too.",
+    effect: "Every list that includes such a key fails until `cairn restore --lost-values` has restored it.",
+    layer: "origin",
+    explains: ["outage", "api-outage"],
+    check: withMetrics(lost),
+  },
+];
+
+function withMetrics(judge: (observation: Observation, member: MemberView) => Judgement): Finding["check"] {
+  return (observation) =>
+    eachMember(observation, (member) =>
+      member.metrics === undefined ? `no metrics of ${nameOf(member)}` : judge(observation, member),
+    );
+}
+
+function repaired(observation: Observation, member: MemberView): Judgement {
+  const last = gauge(member.metrics, LAST_REPAIR);
+  if (!last) return undefined;
+  const name = nameOf(member);
+  const seconds = Math.max(1, Date.parse(observation.takenAt) / 1000 - last);
+  const counted = (what: string, kind: string) =>
+    evidence(what, `${gauge(member.metrics, REPAIRS, { kind }) ?? 0}`, "0", "since a day before its start");
+  return {
+    severity: seconds < RECENT_SECONDS ? "warning" : "info",
+    subject: name,
+    summary: `${name} repaired damaged data ${secondsText(seconds)} ago: its disk or memory may be failing`,
+    evidence: [counted("files replaced", "file"), counted("whole copies taken", "copy")],
+    fix: [logStep(observation, name, "see which files were damaged."), { text: HARDWARE, on: name }],
+    verify: `${showMetric(observation, member, REPAIRS)}   # no longer grows`,
+  };
+}
+
+function damaged(observation: Observation, member: MemberView): Judgement {
+  const { metrics } = member;
+  const files = lasting(metrics, DAMAGED);
+  if (!files || gauge(metrics, LOST) || increase(metrics, REPAIRS)) return undefined;
+  const name = nameOf(member);
+  return {
+    severity: "warning",
+    subject: name,
+    summary: `${name} has not yet replaced ${countOf(files, "damaged file")}`,
+    evidence: [evidence("damaged files", `${files}`, "0", overReadings(member))],
+    against: ["the repair of a large store can take a minute"],
+    fix: [
+      {
+        text: `fix unreachable members, alarms and a full disk. ${name} then finishes the repair by itself.`,
+      },
+      logStep(observation, name),
+      { text: HARDWARE, on: name },
+    ],
+    verify: `${showMetric(observation, member, DAMAGED)}   # 0`,
+  };
+}
+
+function lost(observation: Observation, member: MemberView): Judgement {
+  const values = gauge(member.metrics, LOST);
+  if (!values) return undefined;
+  const name = nameOf(member);
+  const others = observation.members.filter(({ metrics }) => !gauge(metrics, LOST)).map(nameOf);
+  const restore = ["cairn restore --lost-values", ...observation.target.etcdctlFlags].join(" ");
+  const text =
+    others.length > 0
+      ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`
+      : `run \`${restore}\` with your newest snapshot file or --store. It shows its plan, and then the compaction that ends the repair.`;
+  return {
+    severity: "critical",
+    subject: name,
+    summary: `${name} has found no sound copy of ${countOf(values, "damaged value")}`,
+    evidence: [evidence("lost values", `${values}`, "0")],
+    fix: [logStep(observation, name, "see which keys are affected."), { text }, { text: HARDWARE, on: name }],
+    verify: `${showMetric(observation, member, LOST)}   # 0`,
+  };
+}
