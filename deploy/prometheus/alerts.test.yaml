@@ -204,6 +204,98 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", server_id="1", severity="critical"}', value: 1 }
 
+  # The clock of a test starts at 0, so earlier times are negative.
+  - name: one member repairs a file, and another did so more than a day ago
+    interval: 1m
+    input_series:
+      - series: cairn_last_repair_timestamp_seconds{job="cairn", instance="a"}
+        values: -999999x9 600x50
+      - series: cairn_last_repair_timestamp_seconds{job="cairn", instance="b"}
+        values: -86400x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnDataRepaired, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDataRepaired", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: damage stays on one member, is repaired on another, and has cost values on a third
+    interval: 1m
+    input_series:
+      - series: cairn_damaged_files{job="cairn", instance="a"}
+        values: 1x60
+      - series: cairn_lost_values{job="cairn", instance="a"}
+        values: 0x60
+      - series: cairn_damaged_files{job="cairn", instance="b"}
+        values: 1x5 0x55
+      - series: cairn_damaged_files{job="cairn", instance="c"}
+        values: 1x60
+      - series: cairn_lost_values{job="cairn", instance="c"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnDamageNotRepaired, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 11m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnDamageNotRepaired", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+
+  - name: one member loses values
+    interval: 1m
+    input_series:
+      - series: cairn_lost_values{job="cairn", instance="a"}
+        values: 0x9 2x50
+      - series: cairn_lost_values{job="cairn", instance="b"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnValuesLost, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnValuesLost", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
+  - name: scrubbers that have stopped, never finished, work, are off, and have just started
+    interval: 1m
+    input_series:
+      - series: cairn_scrub_last_finished_timestamp_seconds{job="cairn", instance="a"}
+        values: 60x90
+      - series: cairn_scrub_interval_seconds{job="cairn", instance="a"}
+        values: 600x90
+      - series: cairn_scrub_last_finished_timestamp_seconds{job="cairn", instance="b"}
+        values: 0x90
+      - series: cairn_scrub_interval_seconds{job="cairn", instance="b"}
+        values: 600x90
+      - series: process_start_time_seconds{job="cairn", instance="b"}
+        values: 60x90
+      - series: cairn_scrub_last_finished_timestamp_seconds{job="cairn", instance="c"}
+        values: 0+60x90
+      - series: cairn_scrub_interval_seconds{job="cairn", instance="c"}
+        values: 600x90
+      - series: process_start_time_seconds{job="cairn", instance="c"}
+        values: 0x90
+      - series: cairn_scrub_last_finished_timestamp_seconds{job="cairn", instance="d"}
+        values: 0x90
+      - series: cairn_scrub_interval_seconds{job="cairn", instance="d"}
+        values: 0x90
+      - series: process_start_time_seconds{job="cairn", instance="d"}
+        values: 0x90
+      - series: cairn_scrub_last_finished_timestamp_seconds{job="cairn", instance="e"}
+        values: 0x90
+      - series: cairn_scrub_interval_seconds{job="cairn", instance="e"}
+        values: 600x90
+      - series: process_start_time_seconds{job="cairn", instance="e"}
+        values: 0x74 4500x15
+    alert_rule_test:
+      - { eval_time: 74m, alertname: CairnScrubOverdue, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 85m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnScrubOverdue", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="warning"}', value: 1 }
+          - { labels: '{job="cairn", instance="b", severity="warning"}', value: 1 }
+
   - name: the alarm stays in one cluster, and has cleared in another
     interval: 1m
     input_series:

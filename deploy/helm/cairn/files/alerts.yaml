@@ -163,6 +163,59 @@ groups:
           description: The cluster rejects writes. Keep every data directory, and run cairn doctor.
           runbook_url: docs/runbook.md#data-corrupt-alarm
 
+      - alert: CairnDataRepaired
+        expr: time() - cairn_last_repair_timestamp_seconds{job=~".*(cairn|etcd).*"} < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has repaired damaged data.
+          description: >-
+            Its disk or memory may be failing, and it stops if it needs too many repairs. Check dmesg and smartctl on
+            its node. This alert ends 24 hours after the last repair.
+          runbook_url: docs/runbook.md#data-repaired
+
+      - alert: CairnDamageNotRepaired
+        expr: |
+          (
+            cairn_damaged_files{job=~".*(cairn|etcd).*"}
+            unless cairn_lost_values{job=~".*(cairn|etcd).*"} > 0
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has had damaged files for 10 minutes.
+          description: A repair needs the other members and free disk space. Run cairn doctor.
+          runbook_url: docs/runbook.md#data-damaged
+
+      - alert: CairnValuesLost
+        expr: cairn_lost_values{job=~".*(cairn|etcd).*"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has damaged values without a sound copy.
+          description: >-
+            Snapshots fail, and so do reads of the keys that its log names. Start all members. If none has a sound
+            copy, run cairn restore --lost-values.
+          runbook_url: docs/recovery.md#restore-lost-values
+
+      # A pass may take a whole interval. The timestamp is 0 until the first pass of a process has finished.
+      - alert: CairnScrubOverdue
+        expr: |
+          time() - (
+            cairn_scrub_last_finished_timestamp_seconds{job=~".*(cairn|etcd).*"} > 0
+            or process_start_time_seconds{job=~".*(cairn|etcd).*"}
+          ) - 2 * (cairn_scrub_interval_seconds{job=~".*(cairn|etcd).*"} > 0) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} has not verified its files in time.
+          description: >-
+            Damage may stay unnoticed until no sound copy is left. Look for "failed to scrub" in its log, and check
+            that its disk can read all data within --scrub-interval.
+          runbook_url: docs/operations.md#damaged-files
+
       - alert: CairnNoSpace
         expr: |
           max by (cluster, namespace, job) (
