@@ -22,7 +22,7 @@ import { blocksOf } from "../release/examples.ts";
 
 const LIMIT_MILLIS = 300_000;
 /** One fault of each kind: processes, data directories, data and network. */
-const SHORT = ["quorum-lost", "member-wiped", "corrupt-data", "partition-leader", "one-way"];
+const SHORT = ["quorum-lost", "member-wiped", "corrupt-data", "partition-leader", "one-way", "flipped-bit"];
 /** conda-forge's Node loads libnode.so and its other libraries from its own prefix. */
 const SHARED_NODE: ClientProgram = {
   folder: "shared-node",

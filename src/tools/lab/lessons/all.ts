@@ -10,6 +10,7 @@ import { diskFull } from "./disk-full.ts";
 import { diskSlow } from "./disk-slow.ts";
 import { diskStalled } from "./disk-stalled.ts";
 import { eventFlood } from "./event-flood.ts";
+import { flippedBit } from "./flipped-bit.ts";
 import { fragmented } from "./fragmented.ts";
 import { learnerLeft } from "./learner-left.ts";
 import { leaseStorm } from "./lease-storm.ts";
@@ -76,6 +77,7 @@ export const LESSONS: readonly Lesson[] = [
   copiedFlags,
   unsafeFlags,
   otherCluster,
+  flippedBit,
   corruptData,
   restoreBackup,
   wrongRestore,

@@ -1,8 +1,9 @@
-// Some bytes of one member's database have changed while it was down, as after a disk error or a careless
-// copy.
-import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+// Some bytes of one member's database have changed, and no checksum shows it. On etcd a disk error is enough; on Cairn it
+// takes a bug, or a memory error before the checksum was computed.
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { MEMBER_NAMES, memberPaths } from "../../lab-state/layout.ts";
+import { forgeValue } from "../engine/data-faults.ts";
 import { fill } from "../engine/fill.ts";
 import type { Lab } from "../engine/lab.ts";
 import type { Lesson } from "../lesson.ts";
@@ -25,14 +26,15 @@ export const corruptData: Lesson = {
     "On b, give up its copy and get the data from the others: cairn member join --accept-loss --apply",
   ],
   verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",
-  takeaway: "etcd does not detect corrupt data unless its corruption checks are enabled.",
+  takeaway:
+    "Only a comparison of the members finds this, and etcd makes none by default. No checksum shows which copy is right, so a person decides.",
   node: "b",
   decision: "--keep a",
-  expected: ["data.hash-differs", "data.corrupt-alarm", "data.wal-broken"],
+  expected: ["data.hash-differs", "data.corrupt-alarm"],
   inject: async (lab) => {
     await lab.with((client) => fill(client, { prefix: PREFIX, values: 50, valueBytes: RIGHT.length }));
-    await lab.member("stop", "b");
-    damage(memberPaths(lab.directory, "b").data, lab);
+    await lab.with(({ kv }) => kv.get(PREFIX), "b");
+    await (lab.state.etcd === "" ? changeCairn : changeEtcd)(lab, memberPaths(lab.directory, "b").data);
     await lab.member("start", "b").catch(() => undefined);
   },
   isHealed: async (lab) => {
@@ -57,13 +59,17 @@ async function hashOf({ maintenance }: ReturnType<Lab["client"]>, lab: Lab): Pro
   return (await maintenance.hashKv(Math.min(...revisions))).hash;
 }
 
-/** Corrupts values in etcd's database or Cairn's log, which both store them verbatim. etcd's WAL is not modified. */
-function damage(directory: string, { state }: Lab): void {
-  const folder = join(directory, "member", state.etcd === "" ? "cairn" : "snap");
-  for (const name of readdirSync(folder)) {
-    const path = join(folder, name);
-    if (!statSync(path).isFile()) continue;
-    const text = readFileSync(path, "latin1");
-    if (text.includes(RIGHT)) writeFileSync(path, text.replaceAll(RIGHT, WRONG), "latin1");
-  }
+/** etcd's database stores values verbatim. Its WAL is not modified. */
+async function changeEtcd(lab: Lab, directory: string): Promise<void> {
+  await lab.member("stop", "b");
+  const path = join(directory, "member", "snap", "db");
+  writeFileSync(path, readFileSync(path, "latin1").replaceAll(RIGHT, WRONG), "latin1");
+}
+
+async function changeCairn(lab: Lab, directory: string): Promise<void> {
+  await lab.moreWrites();
+  await lab.member("kill", "b");
+  forgeValue(directory, RIGHT);
+  // Otherwise the member would notice the difference, and refuse to start.
+  lab.changeFlags("b", { "feature-gates": "InitialCorruptCheck=false" });
 }

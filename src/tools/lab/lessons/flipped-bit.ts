@@ -1,0 +1,68 @@
+// One bit of a value flips on a member's disk. The member fetches the value from the others, and only the disk is left
+// for the operator.
+import { existsSync, rmSync } from "node:fs";
+import { historyPath } from "../../../member/repair/history.ts";
+import { memberPaths } from "../../lab-state/layout.ts";
+import { flipValue } from "../engine/data-faults.ts";
+import type { Lab } from "../engine/lab.ts";
+import type { Lesson } from "../lesson.ts";
+
+const KEY = "/lab/balance";
+const VALUE = "1000000 euros";
+
+export const flippedBit: Lesson = {
+  name: "flipped-bit",
+  title: "A bit flips on one member's disk, and the member repairs it",
+  see: "No request fails, and there is no alarm. Only the log and the metrics of one member show that something happened.",
+  diagnose: [
+    "cairn doctor",
+    "On b: journalctl -u etcd | grep damaged   # found, then repaired",
+    "On b: grep -a -o '[0-9]* euros' /var/lib/etcd/member/cairn/*.damaged   # what the disk returned",
+    `etcdctl get ${KEY}   # what clients get`,
+  ],
+  fix: [
+    "The data needs no command: b has fetched the value from the others, and has set the damaged file aside.",
+    "Look for disk and memory errors with dmesg and smartctl, and replace what is failing.",
+    "In the lab: cairn lab repair disk",
+  ],
+  verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",
+  takeaway:
+    "A checksum shows which copy is wrong, so Cairn repairs it while another member has a sound one. A single member needs a backup.",
+  node: "b",
+  expected: ["data.repaired"],
+  impossible: (etcd) =>
+    etcd === "" ? undefined : "etcd has no checksums of values; see the lesson corrupt-data",
+  inject: async (lab) => {
+    await lab.with(({ kv }) => kv.put(KEY, VALUE), "b");
+    await lab.moreWrites();
+    // A running member would still have the value in its cache.
+    await lab.member("stop", "b");
+    flipValue(dataOf(lab), VALUE);
+    await lab.member("start", "b");
+    await lab.until(async () => (await hasValue(lab)) && hasRepaired(lab), "repair");
+  },
+  isHealed: hasValue,
+  byHand: {
+    cause: "disk",
+    what: "the member's disk is replaced, and its count of repairs is reset",
+    do: async (lab) => {
+      await lab.member("stop", "b");
+      rmSync(historyPath(dataOf(lab)), { force: true });
+      await lab.member("start", "b");
+    },
+    isDone: async (lab) => !hasRepaired(lab),
+  },
+};
+
+function dataOf(lab: Lab): string {
+  return memberPaths(lab.directory, "b").data;
+}
+
+function hasRepaired(lab: Lab): boolean {
+  return existsSync(historyPath(dataOf(lab)));
+}
+
+async function hasValue(lab: Lab): Promise<boolean> {
+  const { kvs } = await lab.with(({ kv }) => kv.get(KEY), "b");
+  return kvs.some(({ value }) => Buffer.from(VALUE).equals(value));
+}
