@@ -86,6 +86,7 @@ import { etcdFilesCases } from "./cases/storage/etcd-files.ts";
 import { importCases } from "./cases/storage/import.ts";
 import { inspectCases } from "./cases/storage/inspect.ts";
 import { rollbackCases } from "./cases/storage/rollback.ts";
+import { selfRepairCases } from "./cases/storage/self-repair.ts";
 import { snapshotCases } from "./cases/storage/snapshot.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
@@ -160,6 +161,7 @@ const all: readonly Case[] = [
   ...operatorErrorCases,
   ...planCases,
   ...corruptionCases,
+  ...selfRepairCases,
   ...etcdFilesCases,
   ...diskErrorCases,
   ...memoryCases,

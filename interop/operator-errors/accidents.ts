@@ -42,7 +42,7 @@ async function saveSnapshots(site: Site): Promise<void> {
   await succeed(site, 0, `${save} snapshot.db`);
 }
 
-/** Overwrites a value in the log of the third member, which then fails to start. */
+/** Overwrites a value in the log of the third member, and leaves it stopped. etcd then fails to start. */
 async function damage({ machines }: Site): Promise<void> {
   const machine = machines[2]!;
   await machine.stop("SIGKILL");

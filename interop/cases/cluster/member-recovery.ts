@@ -1,11 +1,9 @@
 // Tests recovery of real member processes: the last survivor of a cluster, and members that were wiped, restored from
 // an old copy, or removed. Each member must log why it exits and which commands repair it, and these commands must
 // work.
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { FileNumber } from "../../../src/core/mvcc/contract.ts";
-import { nodeDigest } from "../../../src/node/digest.ts";
-import { FRAME_BYTES, placeSeed } from "../../../src/storage/log/files/format.ts";
+import { flipValue, forgeValue } from "../../../src/tools/lab/engine/data-faults.ts";
 import { type Case, check, type Settings } from "../../lib/case.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
@@ -154,7 +152,8 @@ function rolledBackMajority(subject: ServerCommand, majority: ServerCommand): Pr
 }
 
 /**
- * Flips a bit in a stopped member's newest segment. One command must restore its data from the other members.
+ * Flips a bit in a stopped member's newest segment. It would repair itself at its next start, but an operator may join it
+ * again before that.
  */
 function repairsCorruption({ subject }: Settings): Promise<void> {
   return withCluster(times(3, subject), async (cluster) => {
@@ -162,20 +161,7 @@ function repairsCorruption({ subject }: Settings): Promise<void> {
     const { server } = cluster.member("m2");
     const id = await cluster.idOf("m2");
     await server.stop();
-    flipInValue(join(server.options.dataDir, "member", "cairn"), "value 7");
-    // The member detects the corruption at startup or when it reads the value, and never serves it.
-    server.spawn();
-    await server.waitReady().then(
-      () => cluster.etcdctlAt(cluster.member("m2"), ["get", "", "--from-key", "--consistency=s"]),
-      () => undefined,
-    );
-    await server.stop();
-    const alarms = await cluster.etcdctl(["alarm", "list"], "m2");
-    const decimal = BigInt(`0x${id}`).toString();
-    check(
-      alarms.trim() === "" || alarms.trim() === `memberID:${decimal}  alarm:CORRUPT`,
-      `the alarm names exactly that member: ${alarms}`,
-    );
+    flipValue(server.options.dataDir, "value 7");
     const endpoints = ["m1", "m3"].map((name) => cluster.member(name).server.endpoint).join(",");
     const command = [ownProgram("cairn"), "member", "join", "--apply", ...describing(server)];
     // The damaged part cannot be compared with the data of the others.
@@ -191,7 +177,7 @@ function repairsCorruption({ subject }: Settings): Promise<void> {
       "the end of repairsCorruption",
       60_000,
     );
-    check((await cluster.etcdctl(["alarm", "list"])).trim() === "", "the alarm is gone");
+    check((await cluster.etcdctl(["alarm", "list"])).trim() === "", "there is no alarm");
     check((await cluster.idOf("m2")) !== id, "the healed member has a new ID");
     await fill(cluster, 5);
     await cluster.equalHashes();
@@ -210,7 +196,7 @@ function findsDifference({ subject }: Settings): Promise<void> {
       const { server } = cluster.member("m2");
       const id = await cluster.idOf("m2");
       await server.kill();
-      forgeValue(join(server.options.dataDir, "member", "cairn"), "value 7");
+      forgeValue(server.options.dataDir, "value 7");
       server.spawn();
       const code = await server.ended();
       const last = server.log().trimEnd().split("\n").at(-1)!;
@@ -241,42 +227,6 @@ function findsDifference({ subject }: Settings): Promise<void> {
     },
     { extra: ["--corrupt-check-time", "2s"] },
   );
-}
-
-/** Flips a bit of a value and recomputes the checksum of its record. */
-function forgeValue(directory: string, text: string): void {
-  for (const name of readdirSync(directory).filter((each) => each.endsWith(".segment"))) {
-    const path = join(directory, name);
-    const bytes = readFileSync(path);
-    const at = bytes.indexOf(text);
-    if (at < 0) continue;
-    const { crc32 } = nodeDigest();
-    const file = Number.parseInt(name, 10) as FileNumber;
-    for (let start = at; start > Math.max(0, at - 1000); start--) {
-      const end = start + FRAME_BYTES + bytes.readUInt32LE(start + 8);
-      const seed = placeSeed(file, start);
-      if (end > bytes.length || crc32(bytes.subarray(start + 4, end), seed) !== bytes.readUInt32LE(start))
-        continue;
-      bytes[at]! ^= 1;
-      bytes.writeUInt32LE(crc32(bytes.subarray(start + 4, end), seed), start);
-      writeFileSync(path, bytes);
-      return;
-    }
-  }
-  throw new Error(`no record contains ${text}`);
-}
-
-function flipInValue(directory: string, text: string): void {
-  for (const name of readdirSync(directory).filter((each) => each.endsWith(".segment"))) {
-    const path = join(directory, name);
-    const bytes = readFileSync(path);
-    const at = bytes.indexOf(text);
-    if (at < 0) continue;
-    bytes[at]! ^= 1;
-    writeFileSync(path, bytes);
-    return;
-  }
-  throw new Error(`no segment contains ${text}`);
 }
 
 export const memberRecoveryCases: readonly Case[] = [

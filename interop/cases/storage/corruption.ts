@@ -1,5 +1,5 @@
-// Flips one bit in any file of a stopped member's data directory. The member must then refuse to start and name the
-// file, or serve exactly the same data. It must never return wrong data.
+// Flips one bit in any file of a stopped member's data directory. The member must then name the file, and refuse to
+// start or to read the damaged value, or else serve exactly the same data. It must never return wrong data.
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
@@ -14,6 +14,7 @@ import { paths, range } from "../../lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { random } from "../../lib/random.ts";
 import { Server } from "../../lib/server.ts";
+import { until } from "../../lib/until.ts";
 import { simulation } from "./campaign.ts";
 import { flipEachKind } from "./flip-campaign.ts";
 
@@ -46,7 +47,7 @@ function flipOne(dir: string, next: () => number): { file: string; at: number } 
 async function flips(settings: Settings): Promise<void> {
   const next = random(settings.seed);
   const rounds = settings.quick ? 5 : settings.rounds;
-  let refused = 0;
+  let [refused, lost] = [0, 0];
   await withServer(settings.subject, {}, async (server) => {
     await fillMixed(server);
     const before = { contents: await contents(server), hash: JSON.stringify(await hashKv(server)) };
@@ -69,6 +70,11 @@ async function flips(settings: Settings): Promise<void> {
           const after = { contents: await contents(started), hash: JSON.stringify(await hashKv(started)) };
           check(after.contents === before.contents, `${where}: the contents differ`);
           check(after.hash === before.hash, `${where}: the hash differs: ${after.hash}, was ${before.hash}`);
+        } catch (error) {
+          if (!errorText(error).includes("corrupt cluster")) throw error;
+          lost++;
+          const isLoss = (line: string): boolean => line.includes("no sound copy") && line.includes(file);
+          await until(() => started.log().split("\n").some(isLoss), `${where}: the file's name in the log`);
         } finally {
           await started.kill();
         }
@@ -78,7 +84,7 @@ async function flips(settings: Settings): Promise<void> {
     }
   });
   console.log(
-    `        ${rounds} flipped bits: ${refused} starts refused, ${rounds - refused} harmless, seed ${settings.seed}`,
+    `        ${rounds} flipped bits: ${refused} starts refused, ${lost} reads refused, ${rounds - refused - lost} harmless, seed ${settings.seed}`,
   );
 }
 
