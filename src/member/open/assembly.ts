@@ -36,6 +36,7 @@ export async function openOnLog(
   options: MemberOptions,
   world: World,
   build: (log: Log) => Promise<Member>,
+  tolerates?: LogOptions["tolerates"],
 ): Promise<Member> {
   const { clock, digest, logger } = world;
   // Placeholders that are replaced by the member's handlers once the member exists.
@@ -48,13 +49,7 @@ export async function openOnLog(
     digest,
     logger,
     expected: undefined,
-    // A replica is rebuilt from its journal instead.
-    tolerates:
-      world.journal !== undefined
-        ? undefined
-        : options.forceNewCluster === true
-          ? "applied entries"
-          : "all entries",
+    tolerates,
     limits: { ...(world.logLimits ?? LOG_LIMITS), ...entryLimits(options) },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),

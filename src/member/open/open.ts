@@ -70,8 +70,9 @@ export async function openMember(options: MemberOptions, world: World): Promise<
     });
   await importEtcdDirectory(directory, options, world);
   const open = async (): Promise<Member> => {
-    await resumeRebuild(options, world);
-    return openOnLog(options, world, (log) => openOn(log, directory, options, world));
+    const { hasOtherVoters } = await resumeRebuild(options, world);
+    const tolerates = hasOtherVoters && options.forceNewCluster !== true ? "all entries" : "applied entries";
+    return openOnLog(options, world, (log) => openOn(log, directory, options, world), tolerates);
   };
   try {
     return await open();
