@@ -90,7 +90,8 @@ const cairn = (...args: string[]) => runCommand([ownProgram("cairn"), ...args], 
 function unpacked(release: string, format: string): string {
   const directory = temporaryDirectory();
   unpackFixture(release, format, directory);
-  if (release === NEWEST && format === "directory") writeFileSync(`${directory}/notes/VOTE`, VOTE_FILE);
+  if (release === NEWEST && format === "directory")
+    writeFileSync(`${directory}/notes/member/VOTE`, VOTE_FILE);
   return directory;
 }
 
@@ -280,7 +281,7 @@ test("each format that this version writes has a fixture", async () => {
 
 test("a vote file of format 1 is read", async () => {
   const record = await new VoteFile({
-    directory: `${unpacked(NEWEST, "directory")}/notes`,
+    directory: `${unpacked(NEWEST, "directory")}/notes/member`,
     disk,
     digest,
   }).read();

@@ -8,8 +8,8 @@ import { coversLostLog, type LogEnd, UNKNOWN_INDEX } from "../../core/raft/lost-
 import type { Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
+import type { Engine } from "../consensus/engine.ts";
 import { transferBeforeStop } from "../consensus/leadership.ts";
-import type { RaftEngine } from "../consensus/raft-engine.ts";
 import { every, type Job } from "../job.ts";
 import { advice, CannotContinueError, ReopenError } from "../membership/advice.ts";
 import type { RepairHistory } from "../repair/history.ts";
@@ -28,7 +28,7 @@ const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, 
 type RebuiltMember = { readonly replica: Replica; successor(): MemberId | undefined; stop(): void };
 
 export type RebuilderParts = {
-  readonly engine: RaftEngine;
+  readonly engine: Engine & { logRegained(): void };
   readonly votes: VoteKeeper;
   readonly history: RepairHistory;
   readonly disk: Disk;

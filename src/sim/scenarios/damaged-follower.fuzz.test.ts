@@ -1,17 +1,13 @@
-// Goal: a flipped bit in a file of one follower never makes it serve wrong data. Its message names the file and the
-// repair, and the cluster keeps serving. Method: a new simulated cluster for each bit, with one kind of file after the
+// Goal: a flipped bit in a file of one follower never makes it serve wrong data. The follower repairs its data by
+// itself, and the cluster keeps serving. Method: a new simulated cluster for each bit, with one kind of file after the
 // other. FUZZ_RUNS=200 is the long form; FUZZ_SEED=seed FUZZ_RUNS=1 repeats a failure.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { latin1FromBytes } from "../../base/bytes.ts";
-import { Code } from "../../base/errors.ts";
-import { decodeRangeResponse, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
-import { rangeRequest } from "../client.ts";
 import { fileKind } from "../file-kind.ts";
 import { usedBytes } from "../flips.ts";
 import { DATA_DIRECTORY, type Machine } from "../machine.ts";
 import { SeededRandom } from "../random.ts";
-import { type Cluster, others, started } from "../testing/cluster.ts";
+import { others, started } from "../testing/cluster.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const RUNS = Number(process.env["FUZZ_RUNS"] ?? 10);
@@ -33,22 +29,6 @@ async function flipOne({ disk }: Machine, seed: number): Promise<string> {
   return name;
 }
 
-/** The follower's own response; undefined if it rejects the read. */
-async function read(cluster: Cluster, machine: Machine, key: string): Promise<string | undefined> {
-  const request = encodeRangeRequest(rangeRequest(key, "", { serializable: true }));
-  let lost = false;
-  const call = machine.call("/etcdserverpb.KV/Range", request, () => {
-    lost = true;
-  });
-  await cluster.until("an answer", () => call === undefined || lost || call.done);
-  if (call === undefined || lost) return undefined;
-  if (call.error !== undefined) {
-    assert.equal(call.error.code, Code.DataLoss);
-    return undefined;
-  }
-  return latin1FromBytes(decodeRangeResponse(call.messages[0]!).kvs[0]!.value);
-}
-
 async function tryFlip(seed: number): Promise<void> {
   const cluster = await started(3, { catchUpEntries: 10, checkpointEntries: 30 });
   const leader = await cluster.leader();
@@ -64,30 +44,17 @@ async function tryFlip(seed: number): Promise<void> {
   const follower = others(cluster, leader)[0]!;
   follower.kill();
   const name = await flipOne(follower, seed);
-  const refusal = await cluster.finish("a start", follower.start()).then(
-    () => undefined,
-    (error: unknown) => String(error),
-  );
+  await cluster.finish("a start", follower.start());
   // The other two members keep serving, whatever happens to the damaged follower.
   await putSome(PUTS, PUTS + 5);
-  if (refusal !== undefined) {
-    assert.ok(refusal.includes(name), `it names ${name}: ${refusal}`);
-    assert.match(refusal, /at offset \d+.*cairn member join/);
-    return;
-  }
   const newest = leader.member.replica.store.currentRevision;
-  await cluster.until(
-    "it follows, or ends",
-    () => !follower.up || follower.member.replica.store.currentRevision === newest,
-  );
-  for (const [key, value] of values) {
-    const found = follower.up ? await read(cluster, follower, key) : undefined;
-    if (found !== undefined) assert.equal(found, value, `${key} after damage to ${name}`);
-  }
-  if (follower.fatal !== undefined) assert.ok(follower.fatal.message.includes(name), follower.fatal.message);
+  const { replica } = follower.member;
+  await cluster.until("it follows", () => !replica.isRebuilding && replica.store.currentRevision === newest);
+  for (const [key, value] of values)
+    assert.equal(await cluster.get(follower, key), value, `${key} after damage to ${name}`);
 }
 
-test("a flipped bit in a follower's files is harmless, or reported with the file and the repair", async () => {
+test("a flipped bit in a follower's files is harmless, or repaired without an operator", async () => {
   for (let seed = SEED; seed < SEED + RUNS; seed++)
     await tryFlip(seed).catch((error: unknown) => {
       throw new Error(
