@@ -41,7 +41,7 @@ export function damageSettings(random: SeededRandom): Partial<MemberOptions> {
     electionMillis: 500,
     quotaBytes: Number.POSITIVE_INFINITY,
     checkpointEntries: random.pick([10, 40, 10_000]),
-    scrubMillis: random.pick([1000, 6000]),
+    scrubMillis: random.pick([1000, 4000]),
   };
 }
 

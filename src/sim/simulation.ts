@@ -321,8 +321,8 @@ class Simulation {
     sim.running = false;
     await Promise.race([Promise.all([...workloads, ...nemeses]), this.#endTimeout()]);
     this.#removeFaults();
-    await sleep(sim.clock, SLOW_READER_MILLIS);
-    if (sim.damage !== undefined) await this.#awaitRepairs(sim.damage);
+    if (sim.damage === undefined) await sleep(sim.clock, SLOW_READER_MILLIS);
+    else await this.#awaitRepairs(sim.damage);
     await this.#until(QUIET_MILLIS, () => sim.callsWaiting === 0 && sim.members.every(hasNoLease));
     if (sim.callsWaiting > 0) this.#history.outage(`${sim.callsWaiting} calls never got a response`);
     if (this.#history.outages.length > 0) {
