@@ -144,6 +144,7 @@ export class Member implements EngineEvents {
       source: this.housekeeping.source,
       history: parts.repairHistory,
       takeCopy: parts.takeCopy,
+      members: () => this.#peers?.known() ?? [],
       onFound: () => this.scrubber.damageFound(),
     });
     this.scrubber = new Scrubber(replica, options.scrubMillis, (error) =>
@@ -172,6 +173,11 @@ export class Member implements EngineEvents {
       skippedEntries: parts.skippedEntries,
     });
     replica.replaced.add(() => this.#stateReplaced());
+  }
+
+  /** See Peers.pin. */
+  pinPeers(members: readonly ClusterMember[]): void {
+    this.#peers?.pin(members);
   }
 
   /** Call once. The engine and the network are passed here because creating them requires the member. */

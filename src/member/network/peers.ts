@@ -19,8 +19,8 @@ export class Peers {
   }
 
   /**
-   * Keeps the connections to these members, whatever the membership says. A rebuild passes through old memberships, which
-   * may lack the leader or have an old address for it.
+   * Keeps the connections to these members, whatever the membership says. A rebuild, or a start that stops at a damaged
+   * entry, has old memberships, which may lack the leader or have an old address for it.
    */
   pin(members: readonly ClusterMember[]): void {
     this.#pinned = members;
@@ -32,15 +32,17 @@ export class Peers {
    * `initial`.
    */
   sync(initial: readonly ClusterMember[] = []): void {
-    const members = this.#membership.members();
-    const pinned = this.#pinned.filter(({ id }) => !this.#membership.isRemoved(id));
-    const known = [
-      ...(members.length > 0 ? members : initial).filter(({ id }) => !this.#isPinned(id)),
-      ...pinned,
-    ];
+    const known = this.known(initial);
     const ids = new Set(known.map(({ id }) => id));
     for (const id of this.#added) if (!ids.has(id)) this.#remove(id);
     for (const { id, peerUrls } of known) this.#add(id, peerUrls);
+  }
+
+  /** The members to connect to, and this one. */
+  known(initial: readonly ClusterMember[] = []): ClusterMember[] {
+    const members = this.#membership.members();
+    const pinned = this.#pinned.filter(({ id }) => !this.#membership.isRemoved(id));
+    return [...(members.length > 0 ? members : initial).filter(({ id }) => !this.#isPinned(id)), ...pinned];
   }
 
   /** Called after a membership change is applied. */

@@ -4,6 +4,7 @@
 
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { coversLostLog, type LogEnd, UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -25,7 +26,12 @@ const REPORT_MILLIS = 60_000;
 /** A request that changes nothing, and that etcd also sends through its log. */
 const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, alarm: 0 });
 
-type RebuiltMember = { readonly replica: Replica; successor(): MemberId | undefined; stop(): void };
+type RebuiltMember = {
+  readonly replica: Replica;
+  successor(): MemberId | undefined;
+  pinPeers(members: readonly ClusterMember[]): void;
+  stop(): void;
+};
 
 export type RebuilderParts = {
   readonly engine: Engine & { logRegained(): void };
@@ -43,6 +49,8 @@ export class Rebuilder implements Job {
   #isFinishing = false;
   #finishing: Promise<void> | undefined;
   #isGivingUp = false;
+  /** True until a restart has applied the membership that the vote file has. */
+  #isReplaying = false;
   #reportAt: number;
 
   constructor(member: RebuiltMember, parts: RebuilderParts) {
@@ -54,6 +62,9 @@ export class Rebuilder implements Job {
 
   start(): void {
     const { clock, options } = this.#replica;
+    const { members, membersIndex, lost } = this.#parts.votes.record;
+    this.#isReplaying = lost === undefined && this.#parts.engine.appliedIndex < membersIndex;
+    if (this.#isReplaying) this.#member.pinPeers(members);
     this.#timer = every(clock, options.heartbeatMillis, () => this.#poll(), this.#fail);
   }
 
@@ -112,6 +123,8 @@ export class Rebuilder implements Job {
     const known = votes.record;
     // A restart replays older memberships.
     if (engine.appliedIndex < known.membersIndex) return;
+    if (this.#isReplaying) this.#member.pinPeers([]);
+    this.#isReplaying = false;
     const members = this.#replica.membership.members();
     if (members.length === known.members.length && members.every((each, at) => each === known.members[at]))
       return;

@@ -21,20 +21,20 @@ type Asker = Pick<Replica, "engine" | "membership" | "network" | "options" | "st
 /** Lasts for one attempt at one file, so that a member that does not respond delays it only once. */
 export class CopyFetcher {
   readonly #asker: Asker;
+  readonly #others: readonly ClusterMember[];
   readonly #timeoutMillis: number;
   readonly #failed = new Map<ClusterMember["id"], Reply>();
 
   /** The first attempt has a short timeout, because clients may be waiting. */
-  constructor(asker: Asker, isFirst: boolean) {
+  constructor(asker: Asker, members: readonly ClusterMember[], isFirst: boolean) {
     this.#asker = asker;
+    this.#others = members.filter(({ id }) => id !== asker.membership.localId);
     this.#timeoutMillis = isFirst ? asker.options.electionMillis : requestTimeoutMillis(asker.options);
   }
 
   /** Returns, for each item, the replies of all other members. */
   async fetch(wanted: readonly Wanted[]): Promise<Reply[][]> {
-    const { membership } = this.#asker;
-    const others = membership.members().filter(({ id }) => id !== membership.localId);
-    const replies = await Promise.all(others.map((member) => this.#ask(member, wanted)));
+    const replies = await Promise.all(this.#others.map((member) => this.#ask(member, wanted)));
     return wanted.map((_, i) => replies.map((ofMember) => ofMember[i]!));
   }
 

@@ -5,6 +5,7 @@ import type { Millis } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
+import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { NO_SLOT } from "../../core/mvcc/contract.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Digest } from "../../ports/digest.ts";
@@ -34,6 +35,8 @@ export type RepairerParts = {
   readonly digest: Digest;
   readonly source: LogSource;
   readonly history: RepairHistory;
+  /** The members to ask. The applied membership may be older, if the damage keeps entries from being applied. */
+  readonly members: () => readonly ClusterMember[];
   /** Replaces all data of this member. */
   readonly takeCopy: (why: string) => void;
   /** Called for each file that is found damaged. */
@@ -185,7 +188,7 @@ export class Repairer implements Job {
     const replica = this.#replica;
     const { clock, engine } = replica;
     const began = clock.now();
-    const fetcher = new CopyFetcher(replica, repair.failingSince === undefined);
+    const fetcher = new CopyFetcher(replica, this.#parts.members(), repair.failingSince === undefined);
     const isDisputed = replica.applyContext.alarms.has(AlarmType.Corrupt);
     const fetch = async (wanted: readonly Wanted[]): Promise<Reply[][]> =>
       isDisputed ? wanted.map(() => [{ state: "silent", bytes: EMPTY }]) : fetcher.fetch(wanted);

@@ -1,0 +1,38 @@
+// Goal: keep the faults fixed that `npm run sim -- --damage` has found. Method: the shortest history for each, without
+// a seed.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { copiesOf, dataFiles } from "../check/damage.ts";
+import type { Machine } from "../machine.ts";
+import { type Cluster, others, started } from "../testing/cluster.ts";
+
+async function prepared() {
+  const cluster = await started(3, { scrubMillis: 1000 });
+  const leader = await cluster.leader();
+  const [follower, third] = others(cluster, leader) as [Machine, Machine];
+  await cluster.put(leader, "a", "first value");
+  await cluster.pass(300);
+  return { cluster, leader, follower, third };
+}
+
+function flip(machine: Machine, text: string): void {
+  const { path, from } = copiesOf(machine, text)[0]!;
+  machine.disk.damage(path, { kind: "flipped bit", from, to: from + 1 });
+}
+
+async function repaired(cluster: Cluster): Promise<void> {
+  const isSound = (machine: Machine): boolean =>
+    machine.up &&
+    !machine.member.replica.isRebuilding &&
+    dataFiles(machine).every((path) => machine.disk.damageOf(path).length === 0);
+  await cluster.until("the repair", () => cluster.machines.every(isSound));
+  assert.equal(new Set(await cluster.hashes()).size, 1);
+}
+
+test("a member fetches a damaged entry although it cannot read the entries that add its peers", async () => {
+  const { cluster, follower } = await prepared();
+  follower.kill();
+  flip(follower, "first value");
+  await cluster.start();
+  await repaired(cluster);
+});
