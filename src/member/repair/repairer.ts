@@ -99,7 +99,7 @@ export class Repairer implements Job {
     this.#timer?.cancel();
   }
 
-  /** The state is in memory, so the next checkpoint is the repair, and the log has already made it due. */
+  /** Reports damage that the log repairs by itself: with the next checkpoint, or with another prepared segment. */
   checkpointDamaged(error: CorruptionError): void {
     if (this.#checkpointDamage !== undefined) return;
     this.#checkpointDamage = error;

@@ -89,7 +89,7 @@ export class Scrubber implements Job {
       if (!this.#stopped) await sleep(clock, Math.ceil(bytes / rate));
       return !this.#stopped;
     };
-    const error = await log.repair.verifyCheckpoint(pause);
+    const error = (await log.repair.verifyCheckpoint(pause)) ?? (await log.repair.verifySpare());
     if (error !== undefined && !this.#stopped) this.#checkpointDamaged(error);
     for (const file of files) if (!this.#stopped) await log.repair.verify(file, pause);
     return read;

@@ -36,3 +36,14 @@ test("a member fetches a damaged entry although it cannot read the entries that 
   await cluster.start();
   await repaired(cluster);
 });
+
+test("the scrubber replaces a damaged segment that is only prepared", async () => {
+  const { cluster, leader, follower } = await prepared();
+  const before = dataFiles(follower);
+  await cluster.put(leader, "b", "b".repeat(9000));
+  await cluster.pass(300);
+  const spare = dataFiles(follower).find((path) => !before.includes(path))!;
+  follower.disk.damage(spare, { kind: "bad sector", from: 0, to: 512 });
+  await repaired(cluster);
+  await cluster.until("the repair is counted", () => follower.member.repairer.filesRepaired === 1);
+});

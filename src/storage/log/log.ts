@@ -249,6 +249,7 @@ export class Log {
       files: this.#files,
       jobs: this.#jobs,
       appender,
+      spares,
       checkpointer,
       reclaimOptions: () => this.#reclaimOptions(),
       checkpoint: (source) => this.#checkpoint(source),

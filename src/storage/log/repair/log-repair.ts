@@ -14,7 +14,8 @@ import type { JobQueue } from "../job-queue.ts";
 import type { Checkpointer } from "../runs/checkpointer.ts";
 import { copyLive, type ReclaimOptions } from "../runs/reclaim.ts";
 import type { Appender } from "../write/appender.ts";
-import { type VerifyOptions, verifyCheckpoint, verifyFile } from "./verify.ts";
+import type { SpareSegments } from "../write/spare-segments.ts";
+import { type VerifyOptions, verifyCheckpoint, verifyFile, verifyUnused } from "./verify.ts";
 
 export type LogRepairParts = Omit<VerifyOptions, "pause"> & {
   readonly cache: BlockCache;
@@ -22,6 +23,7 @@ export type LogRepairParts = Omit<VerifyOptions, "pause"> & {
   readonly files: FileSet;
   readonly jobs: JobQueue;
   readonly appender: Appender;
+  readonly spares: SpareSegments;
   readonly checkpointer: Checkpointer;
   readonly reclaimOptions: () => ReclaimOptions;
   /** Writes a checkpoint, inside a job. */
@@ -74,6 +76,11 @@ export class LogRepair {
     if (error === undefined || checkpointer.image !== image) return undefined;
     checkpointer.damagedImage = image;
     return error;
+  }
+
+  /** Returns the damage in the prepared segment, which has then been replaced. */
+  verifySpare(): Promise<CorruptionError | undefined> {
+    return this.#parts.spares.replaceIfDamaged((file) => verifyUnused(file, this.#parts.digest));
   }
 
   get isCheckpointDamaged(): boolean {

@@ -7,8 +7,8 @@ import { type Disk, DiskError } from "../../../ports/disk.ts";
 import { CorruptionError, isDiskErrorCode, LogOpenError } from "../errors.ts";
 import { type BlockCache, checksumMismatch } from "../files/block-cache.ts";
 import { FileDamage, type Span } from "../files/file-damage.ts";
-import { readSeal } from "../files/footer.ts";
-import { PAGE_BYTES } from "../files/format.ts";
+import { readHeader, readSeal } from "../files/footer.ts";
+import { PAGE_BYTES, SEGMENT_MAGIC } from "../files/format.ts";
 import { LogFile } from "../files/log-file.ts";
 import { MANIFEST_NAME, readManifest } from "../files/manifest.ts";
 import { filePath } from "../files/paths.ts";
@@ -112,6 +112,14 @@ async function verifyFooter(file: LogFile, { disk, digest }: VerifyOptions): Pro
     throw new CorruptionError(path, file.dataEnd, "the footer is invalid");
 }
 
+/** Returns the damage in the header of a segment that has no records yet. */
+export function verifyUnused(
+  { disk, number }: LogFile,
+  digest: Digest,
+): Promise<CorruptionError | undefined> {
+  return damageOf(disk.path, () => readHeader(disk, SEGMENT_MAGIC, number, digest));
+}
+
 /** Returns the damage in the manifest or in the image with this number, if there is any. */
 export async function verifyCheckpoint(
   image: number,
@@ -131,7 +139,7 @@ export async function verifyCheckpoint(
 }
 
 /** Rejects with a DiskError that says nothing about the data, such as EMFILE. */
-async function damageOf(path: string, read: () => Promise<void>): Promise<CorruptionError | undefined> {
+async function damageOf(path: string, read: () => Promise<unknown>): Promise<CorruptionError | undefined> {
   try {
     await read();
     return undefined;

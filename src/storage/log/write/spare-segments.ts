@@ -74,6 +74,18 @@ export class SpareSegments {
     return this.#preparing;
   }
 
+  /** Replaces the prepared segment if `damageOf` returns an error for it, and returns that error. It has no data yet. */
+  async replaceIfDamaged<T>(damageOf: (file: LogFile) => Promise<T | undefined>): Promise<T | undefined> {
+    const file = this.#ready;
+    const error = file && (await damageOf(file));
+    if (file === undefined || error === undefined || file !== this.#ready) return undefined;
+    this.#ready = undefined;
+    await file.disk.close();
+    await this.#options.disk.remove(file.disk.path);
+    await this.prepare();
+    return error;
+  }
+
   /** Retries without the pause: the disk may have free space again. */
   retry(): void {
     this.#notBefore = 0;
