@@ -5,6 +5,7 @@ import type { LeaseId, MemberId } from "../../base/brand.ts";
 import { CAIRN_VERSION } from "../../base/version.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/versions.ts";
+import type { Digest } from "../../ports/digest.ts";
 import type { Callers } from "../callers.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Reconfiguration } from "../membership/reconfiguration.ts";
@@ -27,6 +28,7 @@ import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 /** The parts of a member that this service needs. */
 export type PeerServiceParts = {
   readonly replica: Replica;
+  readonly digest: Digest;
   readonly fullDevice: Pick<FullDevice, "full">;
   readonly leases: Pick<LeaseKeeper, "renewed" | "timeToLiveHere">;
   readonly reconfiguration: Pick<Reconfiguration, "promote">;
@@ -82,7 +84,7 @@ export class MemberPeerService implements PeerService {
   }
 
   copies(request: CopyRequest): Promise<Copy[]> {
-    return serveCopies(this.#replica, request);
+    return serveCopies(this.#replica, request, this.#parts.digest);
   }
 
   hashKv(revision: number, abandoned?: () => boolean): Promise<PeerHash> {

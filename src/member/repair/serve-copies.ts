@@ -1,13 +1,16 @@
 // Gives another member the values and entries that it has lost. It needs no leader, and never waits for this member's own
 // repair, because that may be waiting for the other member.
+
 import type { Index } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { errors } from "../../base/errors.ts";
 import { decodeSummary, findFork, type LogSummary } from "../../core/cluster/term-history.ts";
 import { type FileNumber, NO_SLOT } from "../../core/mvcc/contract.ts";
+import type { Digest } from "../../ports/digest.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import type { Span } from "../../storage/log/files/file-damage.ts";
+import { readFromRecord } from "../../storage/log/repair/salvage.ts";
 import { readRaw } from "../../storage/log/repair/verify.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Copy, CopyRequest, Wanted } from "../network/transport.ts";
@@ -27,16 +30,24 @@ export function appliedHistory({
     : { terms, last: engine.appliedIndex, committed: engine.appliedIndex };
 }
 
-export async function serveCopies(holder: Holder, { history, wanted }: CopyRequest): Promise<Copy[]> {
-  if (holder.stopped) throw new EtcdFault(errors.stopped);
+export async function serveCopies(
+  holder: Holder,
+  { history, wanted }: CopyRequest,
+  digest: Digest,
+): Promise<Copy[]> {
   const [own, other] = [appliedHistory(holder), decodeSummary(history)];
   // After a fork, the same revision of a key can have a different value.
   if (own !== undefined && other !== undefined && findFork(own, other, own.last) !== undefined)
     throw new EtcdFault(errors.corrupt);
-  return await Promise.all(wanted.map((item) => copyOf(holder, item)));
+  const copies: Copy[] = [];
+  for (const item of wanted) {
+    if (holder.stopped) throw new EtcdFault(errors.stopped);
+    copies.push(await copyOf(holder, item, digest));
+  }
+  return copies;
 }
 
-async function copyOf(holder: Holder, item: Wanted): Promise<Copy> {
+async function copyOf(holder: Holder, item: Wanted, digest: Digest): Promise<Copy> {
   const place = placeOf(holder, item);
   if (typeof place === "string") return { state: place, bytes: EMPTY };
   if (place.length !== item.length) return { state: "compacted", bytes: EMPTY };
@@ -48,6 +59,8 @@ async function copyOf(holder: Holder, item: Wanted): Promise<Copy> {
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
     const file = values.fileOf(place.file);
+    const sound = file && (await readFromRecord(file, place, digest));
+    if (sound !== undefined) return { state: "sound", bytes: sound };
     return { state: "damaged", bytes: (file && (await readRaw(file, place, bytes))) ?? EMPTY };
   }
 }

@@ -1,5 +1,6 @@
 // Recovers bytes on a bad page without a verified copy from another member. Members lay out their files alike, so they
 // may all have the same bad page although each has lost a different value. Only a matching checksum makes bytes sound.
+import { EMPTY } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { type FileDamage, pageParts, type Span } from "../files/file-damage.ts";
 import { FRAME_BYTES, frameLength, getU32, PAGE_BYTES, placeSeed } from "../files/format.ts";
@@ -9,28 +10,26 @@ import { readRaw } from "./verify.ts";
 /** How far before a value its record may start. Values further into a large transaction are not salvaged. */
 const FRAME_DISTANCE_MAX = 4096;
 
-/** Patches the span if it lies in a record of a segment whose own checksum is right. */
-export async function salvageRecord(
+/** Returns the bytes of the span if it lies in a record of a segment whose own checksum is right. */
+export async function readFromRecord(
   file: LogFile,
-  damage: FileDamage,
   span: Span,
   digest: Digest,
-): Promise<void> {
-  if (file.kind !== "segment") return;
+): Promise<Uint8Array | undefined> {
+  if (file.kind !== "segment") return undefined;
   const from = Math.max(0, span.offset - FRAME_DISTANCE_MAX);
-  const before = await readRaw(file, { offset: from, length: span.offset - from });
-  if (before === undefined) return;
+  const before = (await readRaw(file, { offset: from, length: span.offset - from })) ?? EMPTY;
   for (let at = before.length - FRAME_BYTES; at >= 0; at--) {
     const offset = from + at;
     const seed = placeSeed(file.number, offset);
     const length = FRAME_BYTES + frameLength(before, at, seed);
     if (length <= FRAME_BYTES) continue;
-    if (offset + length < span.offset + span.length || offset + length > file.dataEnd) return;
+    if (offset + length < span.offset + span.length || offset + length > file.dataEnd) break;
     const record = await readRaw(file, { offset, length });
-    if (record !== undefined && digest.crc32(record.subarray(4), seed) === getU32(record, 0))
-      damage.patch(offset, record);
-    return;
+    if (record === undefined || digest.crc32(record.subarray(4), seed) !== getU32(record, 0)) break;
+    return record.slice(span.offset - offset, span.offset - offset + span.length);
   }
+  return undefined;
 }
 
 /**
