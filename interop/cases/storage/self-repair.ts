@@ -257,7 +257,11 @@ function restoresLostValue({ subject }: Settings): Promise<void> {
       equal(JSON.parse(line).keys, [`"${key}"`], "the keys in the log");
       const doctor = await runCommand([cairn, "doctor", ...server.clientFlags, "--output=json"]);
       equal(JSON.parse(doctor.stdout).findings[0].id, "data.values-lost", "the doctor's first finding");
-      const restore = match(line, /cairn restore BACKUP[^"]*/, "the log line")[0].replace("BACKUP", backup);
+      const restore = match(
+        line,
+        /ETCDCTL_ENDPOINTS=\S+ cairn restore BACKUP[^"]*/,
+        "the log line",
+      )[0].replace("BACKUP", backup);
       const output = await shell(`${restore} --cacert ${ca} --cert ${clientCert} --key ${clientKey}`);
       await shell(match(output, /Restored 1 key\.\n.*\nNext: (.*)/, "the restore")[1]!);
       await checkValues(server);

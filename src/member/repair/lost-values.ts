@@ -3,9 +3,10 @@
 import { shellQuote } from "../../base/shell-quote.ts";
 
 export function lostValueSteps(clientUrls: readonly string[]): string[] {
-  const endpoints = clientUrls[0] === undefined ? "" : ` --endpoints ${shellQuote(clientUrls[0])}`;
+  // The flag --endpoints would be refused in a shell that has this variable.
+  const endpoints = clientUrls[0] === undefined ? "" : `ETCDCTL_ENDPOINTS=${shellQuote(clientUrls[0])} `;
   return [
-    `with a snapshot file or --store STORE as BACKUP, and etcdctl's flags for TLS and login, run: cairn restore BACKUP --lost-values${endpoints} --apply`,
+    `replace BACKUP by a snapshot file or by --store STORE, add etcdctl's flags for TLS and login, and run: ${endpoints}cairn restore BACKUP --lost-values --apply`,
     "if there is no backup, overwrite or delete those of the keys that cannot be read",
     "compact the history, so that snapshots and hashes work again; the restore prints the command",
   ];

@@ -17,7 +17,7 @@ export const flippedBit: Lesson = {
   diagnose: [
     "cairn doctor",
     "On b: journalctl -u etcd | grep damaged   # found, then repaired",
-    "On b: grep -a -o '[0-9]* euros' /var/lib/etcd/member/cairn/*.damaged   # what the disk returned",
+    "On b: grep -a -o '[0-9]* euros' /var/lib/etcd/default/member/cairn/*.damaged   # what the disk returned",
     `etcdctl get ${KEY}   # what clients get`,
   ],
   fix: [

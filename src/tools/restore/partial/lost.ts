@@ -152,7 +152,7 @@ async function write(
 async function printCompaction({ flags, print }: PlainTask, { kv }: ServiceClient): Promise<void> {
   const { header } = await kv.get(ZERO_BYTE, { countOnly: true });
   print(
-    "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history.",
+    "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history; take a new backup after it.",
   );
   print(
     `Next: ${["etcdctl", ...connectionFlags(flags), "compact", "--physical", header!.revision].join(" ")}`,

@@ -65,14 +65,19 @@ function repaired(observation: Observation, member: MemberView): Judgement {
   const name = nameOf(member);
   const seconds = Math.max(1, Date.parse(observation.takenAt) / 1000 - last);
   const counted = (what: string, kind: string) =>
-    evidence(what, `${gauge(member.metrics, REPAIRS, { kind }) ?? 0}`, "0", "since a day before its start");
+    evidence(
+      what,
+      `${gauge(member.metrics, REPAIRS, { kind }) ?? 0}`,
+      "0",
+      "since its start, and in the 24 hours before",
+    );
   return {
     severity: seconds < RECENT_SECONDS ? "warning" : "info",
     subject: name,
     summary: `${name} repaired damaged data ${secondsText(seconds)} ago: its disk or memory may be failing`,
     evidence: [counted("files replaced", "file"), counted("whole copies taken", "copy")],
     fix: [logStep(observation, name, "see which files were damaged."), { text: HARDWARE, on: name }],
-    verify: `${showMetric(observation, member, REPAIRS)}   # no longer grows`,
+    verify: `${showMetric(observation, member, REPAIRS)}   # no longer grows; this warning ends 24 hours after the last repair`,
   };
 }
 
@@ -107,7 +112,7 @@ function lost(observation: Observation, member: MemberView): Judgement {
   const text =
     others.length > 0
       ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`
-      : `run \`${restore}\` with your newest snapshot file or --store. It shows its plan, and then the compaction that ends the repair.`;
+      : `run \`${restore}\` with your newest snapshot file or --store. It shows its plan, and then the compaction that ends the repair. If the keys are already restored, only that compaction is left.`;
   return {
     severity: "critical",
     subject: name,
