@@ -21,7 +21,7 @@ export function newReceiver(
   replica: Replica,
   engine: RaftEngine,
   snapshots: PeerSnapshots,
-  lineage?: LineageCheck,
+  { lineage, tailLost }: { readonly lineage: LineageCheck | undefined; readonly tailLost: () => void },
 ): TransportReceiver {
   const { membership } = replica;
   return {
@@ -33,7 +33,7 @@ export function newReceiver(
     receive: (message: Message) => {
       if (membership.isRemoved(message.from)) return "removed";
       // A snapshot message without its body is useless.
-      if (message.type !== MessageType.MsgSnap) receive(replica, engine, message);
+      if (message.type !== MessageType.MsgSnap) receive(replica, engine, message, tailLost);
       return undefined;
     },
     receiveSnapshot: (message, body) => snapshots.receive(message, body),
@@ -57,13 +57,18 @@ function report(deliver: () => void): void {
 
 /**
  * If raft finds that acknowledged entries are missing locally, the process exits before anything is written, with
- * etcd's message and recovery steps.
+ * etcd's message and recovery steps. But if the start has cleared a torn write of the same term, that write was
+ * damage, and the member takes a copy (decision 304).
  */
-function receive(replica: Replica, engine: RaftEngine, message: Message): void {
+function receive(replica: Replica, engine: RaftEngine, message: Message, tailLost: () => void): void {
   try {
     engine.receive(message);
   } catch (error) {
     if (!(error instanceof LostEntriesError)) throw brokenInvariant(error);
+    if (message.term === replica.log.tornInTerm) {
+      tailLost();
+      return;
+    }
     const { dataDirectory } = replica.options;
     const why =
       `entries that this member acknowledged to the leader are missing from ${dataDirectory}: it was restored from an ` +

@@ -156,7 +156,10 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   });
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(replica, engine, directory, world);
-  const receiver = newReceiver(replica, engine, snapshots, member.lineage);
+  const receiver = newReceiver(replica, engine, snapshots, {
+    lineage: member.lineage,
+    tailLost: () => rebuilder.tailLost(),
+  });
   const network = world.connect?.(receiver, new MemberPeerService(member)) ?? LONE_NETWORK;
   const requests = new Reconfiguration(
     replica,

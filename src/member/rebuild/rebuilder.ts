@@ -49,6 +49,7 @@ export class Rebuilder implements Job {
   #isFinishing = false;
   #finishing: Promise<void> | undefined;
   #isGivingUp = false;
+  #isTailLost = false;
   /** True until a restart has applied the membership that the vote file has. */
   #isReplaying = false;
   #reportAt: number;
@@ -81,6 +82,12 @@ export class Rebuilder implements Job {
     this.#replica.clock.endOfTurn(() => void this.#giveUp(why).catch(this.#fail));
   }
 
+  /** Takes a copy, because the log is shorter than what this member has acknowledged in the current term. */
+  tailLost(): void {
+    this.#isTailLost = true;
+    this.takeCopy("the incomplete write at the end of the log had been acknowledged");
+  }
+
   readonly #fail = (error: unknown): void => this.#replica.fatal(error);
 
   async #giveUp(why: string): Promise<void> {
@@ -100,7 +107,8 @@ export class Rebuilder implements Job {
     const mark = async (): Promise<Error> => {
       const refusal = history.refusal("copy");
       if (refusal !== undefined) return refusal;
-      await votes.update({ lost: await planMove(disk, replica.options, this.#logEnd(), votes.record.lost) });
+      const end = this.#isTailLost ? { term: replica.engine.term, index: UNKNOWN_INDEX } : this.#logEnd();
+      await votes.update({ lost: await planMove(disk, replica.options, end, votes.record.lost) });
       await history.add("copy");
       return new ReopenError(
         "this member's local data is damaged",

@@ -2,6 +2,7 @@
 // a seed.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ReopenError } from "../../member/membership/advice.ts";
 import { copiesOf, dataFiles } from "../check/damage.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
@@ -46,4 +47,18 @@ test("the scrubber replaces a damaged segment that is only prepared", async () =
   follower.disk.damage(spare, { kind: "bad sector", from: 0, to: 512 });
   await repaired(cluster);
   await cluster.until("the repair is counted", () => follower.member.repairer.filesRepaired === 1);
+});
+
+test("a member takes a copy if what looked like a torn write had been acknowledged", async () => {
+  const { cluster, leader, follower } = await prepared();
+  const value = "b".repeat(2000);
+  await cluster.put(leader, "b", value);
+  await cluster.pass(10);
+  follower.powerLoss();
+  const { path, from, to } = copiesOf(follower, value)[0]!;
+  follower.disk.damage(path, { kind: "zeroed block", from, to: to + 512 });
+  await cluster.finish("a start", follower.start());
+  await cluster.until("it gives up its log", () => follower.fatal instanceof ReopenError);
+  await cluster.start();
+  await repaired(cluster);
 });

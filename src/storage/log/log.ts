@@ -183,6 +183,12 @@ export class Log {
     return this.#run.repair;
   }
 
+  /** The term in which the log was opened, if it then ended in an incomplete record. */
+  get tornInTerm(): Term | undefined {
+    const { cut, hardState } = this.#recovered;
+    return cut !== undefined && cut.to > cut.from ? hardState?.term : undefined;
+  }
+
   /** Reads the index image of checkpointMeta. Each chunk is valid until the next one is requested. */
   async *imageChunks(): AsyncGenerator<Uint8Array> {
     const image = must(this.#recovered.image, "a checkpoint exists");
