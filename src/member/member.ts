@@ -144,7 +144,7 @@ export class Member implements EngineEvents {
       source: this.housekeeping.source,
       history: parts.repairHistory,
       takeCopy: parts.takeCopy,
-      members: () => this.#peers?.known() ?? [],
+      members: () => replica.membership.contacts(),
       onFound: () => this.scrubber.damageFound(),
     });
     this.scrubber = new Scrubber(replica, options.scrubMillis, (error) =>
@@ -175,11 +175,6 @@ export class Member implements EngineEvents {
     replica.replaced.add(() => this.#stateReplaced());
   }
 
-  /** See Peers.pin. */
-  pinPeers(members: readonly ClusterMember[]): void {
-    this.#peers?.pin(members);
-  }
-
   /** Call once. The engine and the network are passed here because creating them requires the member. */
   start(replication: Replication): void {
     assert(this.#replication === undefined, "a member is started once");
@@ -194,9 +189,7 @@ export class Member implements EngineEvents {
       "local-server-version": options.serverVersion,
       "cluster-version": membership.version ?? "to_be_decided",
     });
-    if (replica.isRebuilding) this.#peers.pin(initial);
-    else this.#peers.sync(initial);
-    replica.rebuilt.add(() => this.#peers?.pin([]));
+    this.#peers.sync(initial);
     if (replication.job !== undefined) this.#jobs.push(replication.job);
     logRecoveredMembership(replica);
     replication.startEngine();

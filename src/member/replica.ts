@@ -89,8 +89,6 @@ export class Replica {
   settled = true;
   /** True while a Raft member replaces its damaged log. Its state, including users and roles, must not be served. */
   isRebuilding = false;
-  /** Emitted when `isRebuilding` has become false. */
-  readonly rebuilt = new Signal();
   #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
   /** True while the device of this member's log is full. */

@@ -50,6 +50,11 @@ export class Membership {
   downgrade: DowngradeJob = { enabled: false, targetVersion: "" };
   /** The leaderships under which the applied entries were written. Only the Raft engine records them. */
   terms: TermHistory = [];
+  /**
+   * The members that this member knew before its restart, until it has applied that far again. It passes through older
+   * memberships meanwhile, which may lack the peers that it needs for a repair, or have old addresses for them.
+   */
+  remembered: readonly ClusterMember[] = [];
 
   constructor(clusterId: ClusterId, localId: MemberId, learnersMax: number) {
     this.clusterId = clusterId;
@@ -74,6 +79,12 @@ export class Membership {
   members(): ClusterMember[] {
     const known = this.#members.size === 0 ? this.#expected : this.#members.values();
     return [...known].sort(byId);
+  }
+
+  /** The members to connect to: the current and the remembered ones. */
+  contacts(): ClusterMember[] {
+    const all = new Map([...this.members(), ...this.remembered].map((member) => [member.id, member]));
+    return [...all.values()].filter(({ id }) => !this.#removed.has(id));
   }
 
   member(id: MemberId): ClusterMember | undefined {

@@ -30,8 +30,8 @@ export type Config = {
   readonly random: (bound: number) => number;
   /** The last applied index, when restarting. */
   readonly applied?: number;
-  /** The end of the log that this member had before it lost it; see lost-log.ts. */
-  readonly lostLog?: LogEnd | undefined;
+  /** Returns the end of the log that this member has lost, until it has regained it; see lost-log.ts. */
+  readonly lostLog?: (() => LogEnd | undefined) | undefined;
   /** Storage work is sent as MsgStorageAppend and MsgStorageApply in Ready.messages, without advance(). */
   readonly asyncStorageWrites?: boolean;
   /** Maximum encoded bytes of entries per MsgApp. 0 sends one entry per message, Infinity means no limit. */

@@ -39,7 +39,7 @@ export function isTransferRequest(message: Message): boolean {
 
 /** Whether this member may become leader: it is a voter that has its log, and no snapshot is waiting to be stored. */
 export function promotable(raft: Raft): boolean {
-  if (raft.lostLog !== undefined) return false;
+  if (raft.lostLog() !== undefined) return false;
   const own = raft.tracker.progress.get(raft.id);
   return own !== undefined && !own.isLearner && raft.log.unstable.snapshot === undefined;
 }
@@ -115,7 +115,9 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   respondToVote(raft, message, grants);
 }
 
-function hasAllEntries({ log, lostLog }: Raft, { index, logTerm: term }: Message): boolean {
+function hasAllEntries(raft: Raft, { index, logTerm: term }: Message): boolean {
+  const { log } = raft;
+  const lostLog = raft.lostLog();
   return log.isUpToDate(index, term) && (lostLog === undefined || coversLostLog({ term, index }, lostLog));
 }
 

@@ -44,7 +44,7 @@ function reject(raft: Raft, { from }: Message, index: number, hint: number): voi
   response.reject = true;
   response.rejectHint = hint;
   response.logTerm = raft.log.termOrZero(hint);
-  if (raft.lostLog !== undefined) response.context = LOST_LOG_CONTEXT;
+  if (raft.lostLog() !== undefined) response.context = LOST_LOG_CONTEXT;
   send(raft, response);
 }
 
@@ -65,7 +65,7 @@ function isLogSlice(message: Message): boolean {
 
 export function handleHeartbeat(raft: Raft, message: Message): void {
   const { log } = raft;
-  if (raft.lostLog !== undefined && message.commit > log.lastIndex())
+  if (raft.lostLog() !== undefined && message.commit > log.lastIndex())
     reject(raft, message, message.commit, log.lastIndex());
   else log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);

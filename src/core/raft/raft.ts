@@ -33,8 +33,7 @@ export class Raft {
   state: StateType = StateType.Follower;
   lead: MemberId = NONE;
   isLearner = false;
-  /** Set until the member has regained the log that it lost. */
-  lostLog: LogEnd | undefined;
+  readonly lostLog: () => LogEnd | undefined;
   readonly log: RaftLog;
   readonly tracker: ProgressTracker;
 
@@ -91,7 +90,7 @@ export class Raft {
     this.name = config.id.toString(16);
     this.logger = config.logger;
     this.reads = new ReadQueue(config.id);
-    this.lostLog = config.lostLog;
+    this.lostLog = config.lostLog ?? (() => undefined);
     this.random = config.random;
     this.log = new RaftLog(
       config.storage,

@@ -171,19 +171,13 @@ export class RawNode {
     return step(this.#raft, newMessage(MessageType.MsgForgetLeader, NONE));
   }
 
-  /** Makes a stalled leader (blocked disk or thread) step down, so that it stops sending heartbeats. */
-  stepDown(): void {
-    if (this.#raft.state === StateType.Leader) becomeFollower(this.#raft, this.#raft.term, NONE);
-  }
-
-  /** Moves to the next term without campaigning. The leader steps down when it learns of that term. */
-  leaveTerm(): void {
-    becomeFollower(this.#raft, this.#raft.term + 1, NONE);
-  }
-
-  /** Lifts the restrictions of Config.lostLog. The stored log must again have all entries that a leader may count on. */
-  logRegained(): void {
-    this.#raft.lostLog = undefined;
+  /**
+   * Makes a stalled leader (blocked disk or thread) step down, so that it stops sending heartbeats. With `toNextTerm`, a
+   * member in any role becomes a follower of the next term, and its leader steps down when it learns of that term.
+   */
+  stepDown({ toNextTerm = false }: { readonly toNextTerm?: boolean } = {}): void {
+    if (toNextTerm) becomeFollower(this.#raft, this.#raft.term + 1, NONE);
+    else if (this.#raft.state === StateType.Leader) becomeFollower(this.#raft, this.#raft.term, NONE);
   }
 
   status(): Status {

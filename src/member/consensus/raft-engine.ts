@@ -72,8 +72,10 @@ export type RaftEngineOptions = {
   readonly confState: ConfState;
   readonly applied: Index;
   readonly votes?: VoteStore;
-  /** Set during a rebuild: the end of the log that this member has given up, and the voters at that time. */
-  readonly lost?: { readonly end: LogEnd; readonly voters: readonly MemberId[] } | undefined;
+  /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
+  readonly lost?:
+    | { readonly end: () => LogEnd | undefined; readonly voters: readonly MemberId[] }
+    | undefined;
   readonly history: HistoryGuardOptions;
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
@@ -106,7 +108,7 @@ export class RaftEngine implements Engine {
   readonly #leaderLog: LeaderLog;
   readonly #ticker: Ticker;
   readonly #history: HistoryGuard;
-  #staleProgress: StaleProgress | undefined;
+  readonly #staleProgress: StaleProgress | undefined;
   #transport: Transport | undefined;
   #snapshots: SnapshotHandler | undefined;
   #confState: ConfState;
@@ -321,12 +323,6 @@ export class RaftEngine implements Engine {
     if (this.#stopped) return;
     this.#node.transferLeader(to);
     this.#wake();
-  }
-
-  /** See RawNode. */
-  logRegained(): void {
-    this.#staleProgress = undefined;
-    this.#node.logRegained();
   }
 
   get confState(): ConfState {

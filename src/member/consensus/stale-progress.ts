@@ -44,7 +44,7 @@ export class StaleProgress {
       "current-leader-member-id": hexId(node.lead),
       by: to === undefined ? "election" : `leadership transfer to ${hexId(to)}`,
     });
-    if (to === undefined) node.leaveTerm();
+    if (to === undefined) node.stepDown({ toNextTerm: true });
     else node.transferLeader(to);
   }
 }

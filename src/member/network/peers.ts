@@ -9,7 +9,6 @@ export class Peers {
   /** Peers that were added to the transport. */
   readonly #added = new Set<MemberId>();
   readonly #skippedUrls: readonly string[];
-  #pinned: readonly ClusterMember[] = [];
 
   /** No connection is made to a member that has only `skippedUrls`. */
   constructor(transport: Transport, membership: Membership, skippedUrls: readonly string[] = []) {
@@ -19,41 +18,29 @@ export class Peers {
   }
 
   /**
-   * Keeps the connections to these members, whatever the membership says. A rebuild, or a start that stops at a damaged
-   * entry, has old memberships, which may lack the leader or have an old address for it.
-   */
-  pin(members: readonly ClusterMember[]): void {
-    this.#pinned = members;
-    this.sync();
-  }
-
-  /**
    * Adds and removes peers after a start or a restored snapshot. A member that has applied nothing yet uses
    * `initial`.
    */
   sync(initial: readonly ClusterMember[] = []): void {
-    const known = this.known(initial);
+    const members = this.#membership.contacts();
+    const known = members.length > 0 ? members : initial;
     const ids = new Set(known.map(({ id }) => id));
     for (const id of this.#added) if (!ids.has(id)) this.#remove(id);
     for (const { id, peerUrls } of known) this.#add(id, peerUrls);
   }
 
-  /** The members to connect to, and this one. */
-  known(initial: readonly ClusterMember[] = []): ClusterMember[] {
-    const members = this.#membership.members();
-    const pinned = this.#pinned.filter(({ id }) => !this.#membership.isRemoved(id));
-    return [...(members.length > 0 ? members : initial).filter(({ id }) => !this.#isPinned(id)), ...pinned];
-  }
-
   /** Called after a membership change is applied. */
   changed(change: MemberChange): void {
+    if (this.#membership.remembered.length > 0) {
+      this.sync();
+      return;
+    }
     switch (change.kind) {
       case "add":
-        if (!this.#isPinned(change.member.id)) this.#add(change.member.id, change.member.peerUrls);
+        this.#add(change.member.id, change.member.peerUrls);
         break;
       case "update":
-        if (change.id !== this.#membership.localId && !this.#isPinned(change.id))
-          this.#transport.updatePeer(change.id, change.peerUrls);
+        if (change.id !== this.#membership.localId) this.#transport.updatePeer(change.id, change.peerUrls);
         break;
       case "remove":
         this.#remove(change.id);
@@ -88,10 +75,6 @@ export class Peers {
     const members = this.#membership.members();
     const { localId } = this.#membership;
     return members.filter(({ id }) => id === localId || this.isConnectedSince(id, since)).length;
-  }
-
-  #isPinned(id: MemberId): boolean {
-    return this.#pinned.some((member) => member.id === id);
   }
 
   #add(id: MemberId, peerUrls: readonly string[]): void {

@@ -132,6 +132,8 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   if (!fresh) prepareRestart(log, state, options, directory, logger);
   if (!fresh && options.forceNewCluster === true)
     await votes.update({ members: [], membersIndex: log.raft.lastIndex() }).catch(cannotOpen);
+  if (!fresh && (rebuilding !== undefined || votes.record.membersIndex > state.applied))
+    state.membership.remembered = votes.record.members;
   const repairHistory = await RepairHistory.read(options.dataDirectory, world.disk, clock);
   const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
   const member = newMember(state, world, {
@@ -244,7 +246,10 @@ function newEngine(member: Member, state: RecoveredState, votes: VoteKeeper, wor
       confState: state.confState,
       applied: state.applied,
       votes,
-      lost: lost && { end: lost, voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id) },
+      lost: lost && {
+        end: () => (replica.isRebuilding ? lost : undefined),
+        voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
+      },
       history: {
         state: replica.membership,
         crc32: (bytes) => world.digest.crc32(bytes),

@@ -4,7 +4,6 @@
 
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { coversLostLog, type LogEnd, UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -29,12 +28,12 @@ const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, 
 type RebuiltMember = {
   readonly replica: Replica;
   successor(): MemberId | undefined;
-  pinPeers(members: readonly ClusterMember[]): void;
+  restored(): void;
   stop(): void;
 };
 
 export type RebuilderParts = {
-  readonly engine: Engine & { logRegained(): void };
+  readonly engine: Engine;
   readonly votes: VoteKeeper;
   readonly history: RepairHistory;
   readonly disk: Disk;
@@ -50,8 +49,6 @@ export class Rebuilder implements Job {
   #finishing: Promise<void> | undefined;
   #isGivingUp = false;
   #isTailLost = false;
-  /** True until a restart has applied the membership that the vote file has. */
-  #isReplaying = false;
   #reportAt: number;
 
   constructor(member: RebuiltMember, parts: RebuilderParts) {
@@ -63,9 +60,6 @@ export class Rebuilder implements Job {
 
   start(): void {
     const { clock, options } = this.#replica;
-    const { members, membersIndex, lost } = this.#parts.votes.record;
-    this.#isReplaying = lost === undefined && this.#parts.engine.appliedIndex < membersIndex;
-    if (this.#isReplaying) this.#member.pinPeers(members);
     this.#timer = every(clock, options.heartbeatMillis, () => this.#poll(), this.#fail);
   }
 
@@ -131,9 +125,12 @@ export class Rebuilder implements Job {
     const known = votes.record;
     // A restart replays older memberships.
     if (engine.appliedIndex < known.membersIndex) return;
-    if (this.#isReplaying) this.#member.pinPeers([]);
-    this.#isReplaying = false;
-    const members = this.#replica.membership.members();
+    const { membership } = this.#replica;
+    if (membership.remembered.length > 0) {
+      membership.remembered = [];
+      this.#member.restored();
+    }
+    const members = membership.members();
     if (members.length === known.members.length && members.every((each, at) => each === known.members[at]))
       return;
     votes.update({ members, membersIndex: engine.appliedIndex }).catch(this.#fail);
@@ -180,13 +177,11 @@ export class Rebuilder implements Job {
       await cleanUpRebuild(disk, replica.options, slot);
       await votes.update({ lost: undefined });
       if (replica.stopped) return;
-      engine.logRegained();
       replica.isRebuilding = false;
       replica.logger.warn("rebuilt this member's data from the leader", {
         "applied-index": engine.appliedIndex,
         "damaged-log": setAsidePath(replica.options, slot),
       });
-      replica.rebuilt.emit();
     };
     replica.log.writer.flush(() => {
       if (!replica.stopped) this.#finishing = finish().catch(this.#fail);

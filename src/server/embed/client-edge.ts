@@ -134,9 +134,7 @@ export class ClientEdge {
    * and starts to serve clients.
    */
   async publish(): Promise<void> {
-    const { replica } = this.#options.member;
-    if (replica.isRebuilding) await new Promise<void>((resolve) => replica.rebuilt.add(resolve));
-    await publish(replica, this.advertisedUrls);
+    await publish(this.#options.member.replica, this.advertisedUrls);
     for (const { listener } of this.#clientListeners) listener.release();
   }
 
