@@ -107,6 +107,7 @@ test("an exception in raft is never contained", async (t) => {
     replica,
     { receive: planted, reportUnreachable: planted } as never,
     undefined as never,
+    { lineage: undefined, tailLost: () => {} },
   );
   const socket = new Socket()
     .on("timeout", () => receiver.reportUnreachable(replica.localId))
