@@ -181,7 +181,7 @@ class Tally {
     this.#progress();
     if (verbose) console.log(`seed ${report.seed}: ${report.fingerprint}`);
     for (const name of report.faults.keys())
-      if (name.startsWith("excused")) console.log(`seed ${report.seed} is ${name}`);
+      if (/^(excused|known limit):/.test(name)) console.log(`seed ${report.seed} needs an operator, ${name}`);
     if (report.violations.length === 0) {
       this.#passed++;
       return;

@@ -515,6 +515,7 @@ class Simulation {
   async #startMachine(machine: Machine): Promise<void> {
     const isFull = (): boolean => machine.disk.capacityBytes !== Number.POSITIVE_INFINITY;
     const wasFull = isFull();
+    this.#sim.damage?.starting(machine);
     const seen = this.#sim.observed;
     try {
       if (!(await machine.start())) return;
@@ -666,7 +667,7 @@ class Simulation {
     const excuse = history.outages.length > 0 && database === undefined ? damage?.excuse() : undefined;
     if (excuse === undefined) return history.outages;
     for (const outage of history.outages) this.#log(`excused: ${outage}`);
-    countFault(this.#sim, `excused: ${excuse}`);
+    countFault(this.#sim, excuse);
     return [];
   }
 

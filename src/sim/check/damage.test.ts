@@ -33,7 +33,7 @@ test("damage on all members is an excuse only once a value has lost its last cop
   assert.equal(check.excuse(), undefined);
   assert.equal(check.unrepaired().length, 3);
   flip(2, "first");
-  assert.equal(check.excuse(), "a value had no sound copy");
+  assert.equal(check.excuse(), "excused: a value had no sound copy");
 });
 
 test("a member that deletes the last sound copy has no excuse", async () => {
@@ -42,4 +42,15 @@ test("a member that deletes the last sound copy has no excuse", async () => {
   flip(1, "first");
   await machines[2]!.disk.remove(PATH);
   assert.equal(check.excuse(), undefined);
+});
+
+test("members that stay down are a known limit only if most have started with damage outside values", () => {
+  const { machines, check, flip } = written();
+  flip(0, "head");
+  flip(1, "first");
+  for (const machine of machines) check.starting(machine);
+  assert.equal(check.excuse(), undefined);
+  flip(1, "head");
+  check.starting(machines[1]!);
+  assert.match(check.excuse()!, /^known limit: a majority/);
 });

@@ -20,6 +20,11 @@ export class DamageCheck {
   readonly #injected: { readonly machine: Machine; readonly path: string; readonly damage: Damage }[] = [];
   /** Values whose last sound copy was damaged by a fault. A copy that a member has discarded never counts. */
   readonly #destroyed = new Set<string>();
+  readonly #onlySetAside = new Set<string>();
+  readonly #withinValues = new Set<Damage>();
+  /** The machines that have started with more damage than flipped bits in values, and with the end of a segment erased. */
+  readonly #badStarts = new Set<Machine>();
+  readonly #erasedEnds = new Set<Machine>();
 
   constructor(history: History, machines: readonly Machine[], log: (line: string) => void) {
     this.#log = log;
@@ -39,8 +44,14 @@ export class DamageCheck {
       `${machine.memberOptions.name} gets a ${damage.kind} at ${damage.from}-${damage.to} of ${path}`,
     );
     if (hit.length === 0) return;
-    const files = this.#machines.flatMap(contentsOf);
-    for (const value of hit) if (!files.some(({ text }) => text.includes(value))) this.#destroyed.add(value);
+    if (damage.kind === "flipped bit") this.#withinValues.add(damage);
+    const inUse = this.#machines.flatMap((each) => contentsOf(each, dataFiles(each)));
+    for (const value of hit) {
+      const hasValue = ({ text }: { text: string }): boolean => text.includes(value);
+      if (inUse.some(hasValue)) continue;
+      const aside = this.#machines.flatMap((each) => contentsOf(each, each.disk.paths().filter(isSetAside)));
+      (aside.some(hasValue) ? this.#onlySetAside : this.#destroyed).add(value);
+    }
   }
 
   /** The values that clients have sent, except those that an acknowledged compaction has discarded. */
@@ -61,18 +72,46 @@ export class DamageCheck {
     return [...values];
   }
 
-  /** The reason why the cluster could not be expected to serve, if there is one. */
-  excuse(): string | undefined {
-    return this.#hasLostValue ? "a value had no sound copy" : undefined;
+  /** Call before each start of a process. */
+  starting(machine: Machine): void {
+    const { disk } = machine;
+    for (const path of dataFiles(machine))
+      for (const damage of disk.damageOf(path)) {
+        if (!this.#withinValues.has(damage)) this.#badStarts.add(machine);
+        const isAtEnd =
+          fileKind(path) === "segment" &&
+          disk
+            .bytesOf(path)
+            .subarray(damage.to)
+            .every((byte) => byte === 0);
+        if (damage.kind !== "flipped bit" && isAtEnd) this.#erasedEnds.add(machine);
+      }
   }
 
-  /** True if a fault has damaged the last sound copy of a value that a client knows to be written. */
-  get #hasLostValue(): boolean {
+  /**
+   * Why the cluster may need an operator. "excused" means that no program could have repaired it. A "known limit" is one
+   * of docs/guarantees.md: each value still had a sound copy.
+   */
+  excuse(): string | undefined {
+    if (this.#isAnyWritten(this.#destroyed)) return "excused: a value had no sound copy";
+    const out = this.#machines.filter(({ memberIfAny }) => memberIfAny?.replica.isRebuilding !== false);
+    if (2 * out.filter((machine) => this.#badStarts.has(machine)).length > this.#machines.length)
+      return "known limit: a majority needed a whole copy at once";
+    if (this.#isAnyWritten(this.#onlySetAside))
+      return "known limit: the last sound copy of a value was set aside";
+    const { outages } = this.#history;
+    if (this.#erasedEnds.size > 0 && outages[0]?.includes("tocommit"))
+      return "known limit: the last write before a crash was erased";
+    return undefined;
+  }
+
+  /** Whether a client knows that one of these values was written. */
+  #isAnyWritten(values: ReadonlySet<string>): boolean {
     const { revisions, records } = this.#history;
     const seen = [...revisions.values()].flat().map(({ row }) => row?.value ?? "");
     for (const { type, request, outcome } of records)
       if ((type === "put" || type === "txn") && outcome.kind === "ok") seen.push(...valuesOf(request));
-    return seen.some((value) => this.#destroyed.has(value));
+    return seen.some((value) => values.has(value));
   }
 
   /** Describes each damage that is still in a data file in use. */
@@ -101,7 +140,7 @@ export class DamageCheck {
 
 /** Where a machine has sound copies of a value, in the files that it uses. */
 export function copiesOf(machine: Machine, value: string): Place[] {
-  return contentsOf(machine).flatMap(({ path, text }) => {
+  return contentsOf(machine, dataFiles(machine)).flatMap(({ path, text }) => {
     const from = text.indexOf(value);
     return from < 0 ? [] : [{ path, from, to: from + value.length }];
   });
@@ -115,8 +154,8 @@ export function dataFiles({ disk }: Machine): string[] {
   return disk.paths().filter((path) => !isSetAside(path) && DATA_KINDS.has(fileKind(path)));
 }
 
-function contentsOf(machine: Machine): { path: string; text: string }[] {
-  return dataFiles(machine).map((path) => ({ path, text: latin1FromBytes(machine.disk.bytesOf(path)) }));
+function contentsOf(machine: Machine, paths: readonly string[]): { path: string; text: string }[] {
+  return paths.map((path) => ({ path, text: latin1FromBytes(machine.disk.bytesOf(path)) }));
 }
 
 function valuesOf(request: PutRequest | TxnRequest): string[] {
