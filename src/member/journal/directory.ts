@@ -9,6 +9,7 @@ import { isDiskErrorCode } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import { readWholeFile, replaceFile } from "../../storage/log/files/replace-file.ts";
 import { lockDirectory } from "../../storage/log/recovery/open-error.ts";
+import { unlessDamaged } from "../../storage/log/recovery/salvage.ts";
 import { JOURNAL_FILE, namesIn, SET_ASIDE } from "../layout.ts";
 
 /** Version 1 has no version field. Later versions begin with "format". */
@@ -27,8 +28,9 @@ export async function readJournalFile(
   disk: Disk,
   data: string,
 ): Promise<JournalFile | "unreadable" | undefined> {
-  const bytes = await readWholeFile(disk, `${data}/${JOURNAL_FILE}`);
-  if (bytes === undefined) return undefined;
+  const path = `${data}/${JOURNAL_FILE}`;
+  const bytes = await unlessDamaged(readWholeFile(disk, path));
+  if (bytes === undefined) return (await disk.exists(path)) ? "unreadable" : undefined;
   const match = /^\{"clusterId":"([0-9a-f]+)","generation":(\d+),"crc":(\d+)(,"isDamaged":true)?\}\s*$/.exec(
     utf8FromBytes(bytes),
   );

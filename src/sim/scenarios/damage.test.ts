@@ -6,6 +6,7 @@ import { ReopenError } from "../../member/membership/advice.ts";
 import { copiesOf, dataFiles } from "../check/damage.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
+import { converges, replicas } from "../testing/replicas.ts";
 
 async function prepared() {
   const cluster = await started(3, { scrubMillis: 1000 });
@@ -61,4 +62,13 @@ test("a member takes a copy if what looked like a torn write had been acknowledg
   await cluster.until("it gives up its log", () => follower.fatal instanceof ReopenError);
   await cluster.start();
   await repaired(cluster);
+});
+
+test("a replica rebuilds if the file that names its journal is on a bad sector", async () => {
+  const { cluster, leader } = await replicas(1);
+  await cluster.put(leader, "a", "1");
+  leader.kill();
+  leader.disk.damage("/data/member/journal", { kind: "bad sector", from: 0, to: 10 });
+  await converges(cluster);
+  assert.equal(await cluster.get(leader, "a"), "1");
 });
