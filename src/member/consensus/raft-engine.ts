@@ -468,7 +468,10 @@ export class RaftEngine implements Engine {
     this.#proposals.flush(this.#takesProposals, clock.now());
     if (!this.#isSoleVoter) this.#reads.begin(this.leader);
     else if (this.canReadNow) this.#reads.releaseAll();
-    while (!this.#stopped && clock.now() <= turnEnds && this.#node.hasReady()) {
+    // On a busy host, the time can be up before the first batch.
+    let needsBatch = wholeBatches;
+    while (!this.#stopped && (needsBatch || clock.now() <= turnEnds) && this.#node.hasReady()) {
+      needsBatch = false;
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
       for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
