@@ -252,6 +252,11 @@ const PASTED: readonly (readonly [id: string, text: string, lines: readonly stri
     ],
   ],
   ["data.damaged", "a file is damaged", [zap("found damaged data")]],
+  [
+    "data.repaired",
+    "has repaired",
+    [zap("found damaged data"), zap("rebuilt this member's data from the leader")],
+  ],
   ["data.repaired", "has repaired", [zap("found damaged data"), zap("repaired a damaged file")]],
   [
     "data.values-lost",

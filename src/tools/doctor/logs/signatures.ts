@@ -403,8 +403,8 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     }),
   },
   "damage-repaired": {
-    texts: /repaired a damaged file/,
-    report: warning("data.repaired", "that it has repaired a damaged file", HARDWARE),
+    texts: /repaired a damaged file|rebuilt this member's data from the leader/,
+    report: warning("data.repaired", "that it has repaired damaged data", HARDWARE),
   },
   // Data that is inconsistent although its checksums are right, which the member cannot repair.
   "data-corrupt": {
