@@ -4,6 +4,8 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
 import { LOG_LIMITS } from "../../../src/storage/log/disk-budget.ts";
+import { PAGE_BYTES } from "../../../src/storage/log/files/format.ts";
+import { BLOCK_BYTES } from "../../../src/storage/log/files/log-file.ts";
 import { MANIFEST_NAME } from "../../../src/storage/log/files/manifest.ts";
 import { flipValue } from "../../../src/tools/lab/engine/data-faults.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
@@ -25,9 +27,9 @@ const COPIES = 'cairn_repairs_total{kind="copy"}';
 const KEYS = ["a", "b", "c"];
 const BALLAST_VALUE_BYTES = 1 << 20;
 
-/** The marker is far from both ends, so that no other value shares its page and keeps that in the cache. */
+/** Keeps the marker off the pages of other values, and out of the log's last block, which is always in memory. */
 function contentOf(name: string): string {
-  return `${"x".repeat(20_000)}${markerOf(name)}${"x".repeat(20_000)}`;
+  return `${"x".repeat(PAGE_BYTES)}${markerOf(name)}${"x".repeat(BLOCK_BYTES)}`;
 }
 
 function markerOf(name: string): string {
@@ -60,7 +62,10 @@ async function addBallast(server: Server): Promise<() => Promise<void>> {
     }
   };
   await forEachKey(({ kv }, key) => kv.put(key, Buffer.alloc(BALLAST_VALUE_BYTES)));
-  return () => forEachKey(({ kv }, key) => kv.get(key));
+  // A block that was used recently survives one pass.
+  return async () => {
+    for (let pass = 0; pass < 2; pass++) await forEachKey(({ kv }, key) => kv.get(key));
+  };
 }
 
 async function checkValues(server: Server, keys = KEYS): Promise<void> {
