@@ -53,9 +53,12 @@ test("the scrubber replaces a damaged segment that is only prepared", async () =
 test("a member takes a copy if what looked like a torn write had been acknowledged", async () => {
   const { cluster, leader, follower } = await prepared();
   const value = "b".repeat(2000);
+  const markPath = "/data/member/cairn/FLUSHED";
+  const mark = follower.disk.bytesOf(markPath).slice();
   await cluster.put(leader, "b", value);
   await cluster.pass(10);
   follower.powerLoss();
+  follower.disk.place(markPath, mark);
   const { path, from, to } = copiesOf(follower, value)[0]!;
   follower.disk.damage(path, { kind: "zeroed block", from, to: to + 512 });
   await cluster.finish("a start", follower.start());

@@ -122,14 +122,20 @@ for (const [name, end, damage] of DAMAGES) {
   });
 }
 
-for (const damage of [flipImage, loseSegment]) {
+/** Looks exactly like a write that never reached the disk. */
+async function zeroNewestEntry(machine: Machine): Promise<void> {
+  await rewriteSegment(machine, (bytes) => bytes.fill(0, Buffer.from(bytes).indexOf("newest") - 100));
+}
+
+for (const damage of [flipImage, loseSegment, zeroNewestEntry]) {
   test(`after ${damage.name}, a member serves nothing and elects no leader that lacks its entries`, async () => {
     const { cluster, leader, victim, third } = await prepared();
     await cluster.start();
     third.kill();
     await cluster.put(leader, "newest", "acknowledged");
     leader.kill();
-    await cluster.finish("a stop", victim.stop());
+    victim.kill();
+    victim.disk.restart();
     await damage(victim);
     // The last messages of the leader are lost.
     await cluster.pass(500);

@@ -128,7 +128,13 @@ class Recovery {
       this.#nextFile = manifest.nextFile;
     }
     if (tolerates !== undefined) this.#gaps = new Gaps(this.#table, manifest, tolerates);
-    if (names.includes(FLUSH_MARK_NAME)) this.#flushMark = await readFlushMark(disk, directory, digest);
+    if (names.includes(FLUSH_MARK_NAME))
+      this.#flushMark = await readFlushMark(
+        disk,
+        directory,
+        digest,
+        tolerates === "all entries" ? "newest" : "lagging",
+      );
     const segments = this.#sort(names, manifest);
     for (const { file, bytes } of manifest?.runs ?? []) await this.#openRun(file, bytes);
     if (manifest !== undefined && manifest.image !== 0) {

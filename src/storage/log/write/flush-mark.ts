@@ -1,9 +1,10 @@
 // The flush mark: a small record of the position up to which the log is known to be durable. Recovery uses it to
-// distinguish corruption from a torn write. It is overwritten in place at most once a second and never fsynced, so a
-// power loss may leave an older mark, which is still correct. It must never name a position that is not durable.
+// distinguish corruption from a torn write. It is overwritten in place and never fsynced, so a power loss may leave an
+// older mark, which is still correct. It must never name a position that is not durable.
 //
-// The mark lags deliberately. The responses for the newest flush may not have reached any client yet, so recovery
-// classifies that flush by its content (see tail.ts). After an idle second, or a clean close, the mark is exact.
+// The file has two marks. The first lags by a second or two, so that a single member, which nothing could repair,
+// classifies its newest flush by its content (see tail.ts). The second is written before each flush is acknowledged,
+// because a member of a cluster must not vote if it has lost an acknowledged entry.
 
 import { type Millis, millis } from "../../../base/brand.ts";
 import { errorText } from "../../../base/error-text.ts";
@@ -24,22 +25,34 @@ const LAG_MILLIS: Millis = millis(1_000);
 /** Everything in the log before this position was flushed. */
 export type FlushPlace = { readonly file: number; readonly offset: number };
 
-/** Reads the flush mark. Returns undefined when it is damaged. */
+/** Returns undefined if the mark is damaged. Older versions write only the lagging one. */
 export async function readFlushMark(
   disk: Disk,
   directory: string,
   digest: Digest,
+  which: "lagging" | "newest",
 ): Promise<FlushPlace | undefined> {
   const file = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "read");
   try {
-    const bytes = new Uint8Array(MARK_BYTES);
-    if ((await file.read(bytes, 0)) < MARK_BYTES) return undefined;
-    if (getU32(bytes, 0) !== MAGIC || getU32(bytes, 4) !== FORMAT_VERSION) return undefined;
-    if (digest.crc32(bytes.subarray(0, CRC_AT)) !== getU32(bytes, CRC_AT)) return undefined;
-    return { file: getU64(bytes, 8), offset: getU64(bytes, 16) };
+    const bytes = new Uint8Array(2 * MARK_BYTES);
+    await file.read(bytes, 0);
+    const lagging = decode(bytes, digest);
+    const newest = which === "newest" ? decode(bytes.subarray(MARK_BYTES), digest) : undefined;
+    if (lagging === undefined || newest === undefined) return lagging ?? newest;
+    return isAfter(newest, lagging) ? newest : lagging;
   } finally {
     await file.close();
   }
+}
+
+function decode(bytes: Uint8Array, digest: Digest): FlushPlace | undefined {
+  if (getU32(bytes, 0) !== MAGIC || getU32(bytes, 4) !== FORMAT_VERSION) return undefined;
+  if (digest.crc32(bytes.subarray(0, CRC_AT)) !== getU32(bytes, CRC_AT)) return undefined;
+  return { file: getU64(bytes, 8), offset: getU64(bytes, 16) };
+}
+
+function isAfter(one: FlushPlace, other: FlushPlace): boolean {
+  return one.file > other.file || (one.file === other.file && one.offset > other.offset);
 }
 
 export type FlushMarkOptions = {
@@ -59,6 +72,7 @@ export class FlushMark {
   #aged: FlushPlace;
   #noted: FlushPlace;
   #timer: Timer | undefined;
+  #hasFailed = false;
 
   /**
    * `found` is the flush mark that recovery read. If it is undefined, a new mark is written that points to the start of
@@ -73,7 +87,7 @@ export class FlushMark {
     const handle = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "write");
     const mark = new FlushMark(options, handle, found ?? { file, offset: 0 });
     if (found === undefined) {
-      await handle.write([mark.#encode()], 0);
+      await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES)], 0);
       await handle.sync();
       await disk.syncDirectory(directory);
     }
@@ -90,9 +104,11 @@ export class FlushMark {
 
   /** Records that everything before this position is durable. */
   flushed(file: FileNumber, offset: number): void {
-    const latest = this.#latest;
-    if (file < latest.file || (file === latest.file && offset <= latest.offset)) return;
-    this.#latest = { file, offset };
+    const place = { file, offset };
+    if (!isAfter(place, this.#latest)) return;
+    this.#latest = place;
+    // After a failure only the timer tries again, which limits the warnings to one per second.
+    if (!this.#hasFailed) this.#write(place, MARK_BYTES);
     this.#timer ??= this.#options.clock.after(LAG_MILLIS, this.#onTimer);
   }
 
@@ -103,23 +119,29 @@ export class FlushMark {
     this.#timer = behind ? this.#options.clock.after(LAG_MILLIS, this.#onTimer) : undefined;
   };
 
-  /** If the write fails, the file keeps an older mark, which is still correct. */
   #note(place: FlushPlace): void {
     this.#noted = place;
+    this.#write(place, 0);
+  }
+
+  /** If the write fails, the file keeps an older mark, which is still correct. */
+  #write(place: FlushPlace, at: number): void {
     try {
-      this.#disk.writeSync([this.#encode()], 0);
+      this.#disk.writeSync([this.#encode(place)], at);
+      this.#hasFailed = false;
     } catch (error) {
+      this.#hasFailed = true;
       const fields = { path: this.#disk.path, error: errorText(error) };
       this.#options.logger.warn("could not write the flush mark", fields);
     }
   }
 
-  #encode(): Uint8Array {
+  #encode({ file, offset }: FlushPlace): Uint8Array {
     const bytes = this.#bytes;
     putU32(bytes, 0, MAGIC);
     putU32(bytes, 4, FORMAT_VERSION);
-    putU64(bytes, 8, this.#noted.file);
-    putU64(bytes, 16, this.#noted.offset);
+    putU64(bytes, 8, file);
+    putU64(bytes, 16, offset);
     putU32(bytes, CRC_AT, this.#options.digest.crc32(bytes.subarray(0, CRC_AT)));
     return bytes;
   }
