@@ -33,6 +33,8 @@ type ApplyParts = {
   readonly versions: Pick<VersionMonitor, "versionSet">;
   readonly changes: () => ChangeApplier;
   readonly memberChanged: (change: MemberChange) => void;
+  /** Whether an entry may wait for a repair. A row of a journal cannot be applied in part. */
+  readonly mayWait: boolean;
   readonly skippedEntries: readonly SkippedEntry[];
 };
 
@@ -138,8 +140,8 @@ export class ApplyLoop {
       return this.#applier.apply(atHand);
     } catch (error) {
       if (!(error instanceof InapplicableError) && !(error instanceof CorruptionError)) throw error;
-      const { engine, damageWaits } = this.#replica;
-      if (error instanceof CorruptionError && !engine.hasJournal && damageWaits.outlookOf(error) !== "lost")
+      const { ownDamage } = this.#replica;
+      if (error instanceof CorruptionError && this.#parts.mayWait && ownDamage.outlookOf(error) !== "lost")
         return "later";
       this.#halted = !mayBeSkipped(this.#replica, this.#parts.skippedEntries, entry, error);
       return undefined;

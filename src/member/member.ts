@@ -31,7 +31,6 @@ import { Peers } from "./network/peers.ts";
 import { stalledMillis } from "./problems.ts";
 import type { RepairHistory } from "./repair/history.ts";
 import { Repairer } from "./repair/repairer.ts";
-import { Scrubber } from "./repair/scrubber.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import type { SkippedEntry } from "./skipped-entries.ts";
 import { AlarmRaiser } from "./upkeep/alarm-raiser.ts";
@@ -47,6 +46,7 @@ import { WatchPacer } from "./watch-pacer.ts";
 export type MemberParts = ReplicaParts & {
   /** Replaces all data of this member, when it cannot be repaired value by value. */
   readonly takeCopy: (why: string) => void;
+  readonly hasJournal: boolean;
   readonly repairHistory: RepairHistory;
   readonly digest: Digest;
   readonly random: (bound: number) => number;
@@ -81,9 +81,7 @@ export class Member implements EngineEvents {
   readonly alarms: AlarmRaiser;
   readonly compaction: Compaction;
   readonly housekeeping: Housekeeping;
-  readonly takeCopy: MemberParts["takeCopy"];
   readonly repairer: Repairer;
-  readonly scrubber: Scrubber;
   readonly leases: LeaseKeeper;
   readonly leaderWatch: LeaderWatch;
   readonly corruptionCheck: CorruptionCheck;
@@ -95,12 +93,7 @@ export class Member implements EngineEvents {
    * next fsync of the log.
    */
   readonly batchReplied = new Signal();
-  /**
-   * Emitted one second after this member was removed from the cluster, so that the other members have time to learn of
-   * the removal.
-   */
-  readonly wasRemoved = new Signal();
-  readonly #departure: Departure;
+  readonly departure: Departure;
   readonly #versions: VersionMonitor;
   /** Started and stopped in this order. */
   readonly #jobs: Job[];
@@ -115,7 +108,7 @@ export class Member implements EngineEvents {
     const replica = new Replica({
       ...parts,
       onFatal: (error) => {
-        if (!this.#departure.ignores(error)) parts.onFatal(error);
+        if (!this.departure.ignores(error)) parts.onFatal(error);
       },
     });
     const { options } = replica;
@@ -123,10 +116,9 @@ export class Member implements EngineEvents {
     this.digest = parts.digest;
     this.passwords = parts.passwords;
     this.signedTokens = parts.signedTokens;
-    this.takeCopy = parts.takeCopy;
     this.random = parts.random;
     this.callers = new Callers({ replica, digest: parts.digest, signedTokens: parts.signedTokens });
-    this.#departure = new Departure(replica, () => this.wasRemoved.emit());
+    this.departure = new Departure(replica);
     this.lineage = parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known);
     this.alarms = new AlarmRaiser(replica);
     this.fullDevice = new FullDevice(replica, this.alarms);
@@ -145,11 +137,8 @@ export class Member implements EngineEvents {
       history: parts.repairHistory,
       takeCopy: parts.takeCopy,
       members: () => replica.membership.contacts(),
-      onFound: () => this.scrubber.damageFound(),
+      hasJournal: parts.hasJournal,
     });
-    this.scrubber = new Scrubber(replica, options.scrubMillis, (error) =>
-      this.repairer.checkpointDamaged(error),
-    );
     this.watchPacer = new WatchPacer(replica, options.watchProgressMillis, parts.random);
     const { autoCompaction } = options;
     this.#jobs = [
@@ -157,7 +146,6 @@ export class Member implements EngineEvents {
       this.#newSweep(),
       this.housekeeping,
       this.repairer,
-      this.scrubber,
       this.leases,
       this.corruptionCheck,
       ...(autoCompaction === undefined ? [] : [new AutoCompactor(replica, autoCompaction)]),
@@ -170,6 +158,7 @@ export class Member implements EngineEvents {
       versions: this.#versions,
       changes: () => this.#started.changes,
       memberChanged: (change) => this.#memberChanged(change),
+      mayWait: !parts.hasJournal,
       skippedEntries: parts.skippedEntries,
     });
     replica.replaced.add(() => this.#stateReplaced());
@@ -226,18 +215,13 @@ export class Member implements EngineEvents {
     // A member that has stopped by itself has given up its data.
     const wasRunning = !this.replica.stopped;
     // A removed member cannot transfer leadership, because the other members ignore it.
-    if (wasRunning && !this.#departure.begun) await transferBeforeStop(this.replica, () => this.successor());
+    if (wasRunning && !this.departure.begun) await transferBeforeStop(this.replica, () => this.successor());
     const stopped = this.#stop();
     await this.replica.network.transport.close();
     await stopped;
     await this.lineage?.saved;
-    if (wasRunning) await this.#departure.close(() => this.housekeeping.checkpointNow());
-    await this.#departure.close(() => this.replica.log.close());
-  }
-
-  /** Called when this member learns, from its log or from another member, that it was removed from the cluster. */
-  removed(): void {
-    this.#departure.announce();
+    if (wasRunning) await this.departure.close(() => this.housekeeping.checkpointNow());
+    await this.departure.close(() => this.replica.log.close());
   }
 
   // The following methods implement EngineEvents.
@@ -290,7 +274,7 @@ export class Member implements EngineEvents {
 
   #memberChanged(change: MemberChange): void {
     this.#peers?.changed(change);
-    this.#departure.changed(change);
+    this.departure.changed(change);
   }
 
   /** etcd's parseProposeCtxErr: the most likely reason why a proposal timed out. */

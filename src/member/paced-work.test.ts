@@ -7,11 +7,11 @@ import { errors } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
 import { SimClock } from "../sim/clock.ts";
 import { type PacedOptions, PacedWork } from "./paced-work.ts";
-import { DamageWaits } from "./repair/damage-waits.ts";
+import { OwnDamage } from "./repair/own-damage.ts";
 
 class Work {
   readonly clock = new SimClock();
-  readonly paced = new PacedWork(this.clock, new DamageWaits(this.clock, () => []));
+  readonly paced = new PacedWork(this.clock, new OwnDamage(this.clock, () => []));
   readonly ended: string[] = [];
   readonly begun = new Set<string>();
   stepsMade = 0;

@@ -6,7 +6,7 @@ import type { Pace, Steps } from "../base/pace.ts";
 import { RoundRobin } from "../base/round-robin.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { DamageWaits } from "./repair/damage-waits.ts";
+import type { OwnDamage } from "./repair/own-damage.ts";
 
 /**
  * Step budgets: the first is for a new calculation to use immediately, the second is shared in each turn by all young
@@ -51,7 +51,7 @@ export class PacedWork {
   /** The step budget for the calculations that are passed to `run`. */
   readonly pace: Pace = { left: 0 };
   readonly #clock: Clock;
-  readonly #damageWaits: Pick<DamageWaits, "retryLater">;
+  readonly #ownDamage: Pick<OwnDamage, "retryLater">;
   readonly #young = new RoundRobin<Job>();
   readonly #old = new RoundRobin<Job>();
   readonly #lanes = new Lanes<Job>(LANE_BUDGET);
@@ -59,9 +59,9 @@ export class PacedWork {
   readonly #waiting = new Set<Job>();
   #scheduled = false;
 
-  constructor(clock: Clock, damageWaits: Pick<DamageWaits, "retryLater">) {
+  constructor(clock: Clock, ownDamage: Pick<OwnDamage, "retryLater">) {
     this.#clock = clock;
-    this.#damageWaits = damageWaits;
+    this.#ownDamage = ownDamage;
   }
 
   /** If the calculation meets damaged data, `start` is called again after the repair. */
@@ -153,7 +153,7 @@ export class PacedWork {
     try {
       result = steps.next();
     } catch (error) {
-      const refusal = this.#damageWaits.retryLater(error, () => this.run(job.start, waiter, job.options));
+      const refusal = this.#ownDamage.retryLater(error, () => this.run(job.start, waiter, job.options));
       if (refusal !== undefined) waiter.failed(refusal);
       return true;
     }

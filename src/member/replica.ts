@@ -26,7 +26,7 @@ import { Timings } from "./observe/timings.ts";
 import { type MemberOptions, requestTimeoutMillis } from "./options.ts";
 import { PacedWork } from "./paced-work.ts";
 import { Proposals, type Waiter } from "./proposals.ts";
-import { DamageWaits } from "./repair/damage-waits.ts";
+import { OwnDamage } from "./repair/own-damage.ts";
 import { encodeRequest, type RequestField, requestName } from "./request.ts";
 
 export type ReplicaParts = {
@@ -77,7 +77,7 @@ export class Replica {
   readonly slowLog: SlowLog;
   /** Runs long reads in slices. */
   readonly pacedWork: PacedWork;
-  readonly damageWaits: DamageWaits;
+  readonly ownDamage: OwnDamage;
   readonly proposals = new Proposals();
   readonly appliedWaits = new AppliedWaits();
   /** Emitted after a snapshot has replaced the state. */
@@ -87,8 +87,6 @@ export class Replica {
    * than what was served before the restart.
    */
   settled = true;
-  /** True while a Raft member replaces its damaged log. Its state, including users and roles, must not be served. */
-  isRebuilding = false;
   #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
   /** True while the device of this member's log is full. */
@@ -112,8 +110,8 @@ export class Replica {
     this.timings = new Timings(parts.metrics);
     this.rangeTimer = new RangeTimer(parts.clock, this.timings);
     this.slowLog = new SlowLog(parts.options.warningApplyMillis, parts.logger, this.counters);
-    this.damageWaits = new DamageWaits(parts.clock, () => parts.log.repair.files);
-    this.pacedWork = new PacedWork(parts.clock, this.damageWaits);
+    this.ownDamage = new OwnDamage(parts.clock, () => parts.log.repair.files);
+    this.pacedWork = new PacedWork(parts.clock, this.ownDamage);
     this.#lastRequestId = parts.firstRequestId;
   }
 
@@ -127,7 +125,7 @@ export class Replica {
   stop(): void {
     this.#stopped = true;
     this.appliedWaits.failAll(errors.stopped);
-    this.damageWaits.stop();
+    this.ownDamage.stop();
     this.pacedWork.stop();
     this.#engine?.stop();
     this.proposals.failAll(errors.stopped);
@@ -205,7 +203,7 @@ export class Replica {
       try {
         waiter.ready();
       } catch (error) {
-        const refusal = this.damageWaits.retryLater(error, ready);
+        const refusal = this.ownDamage.retryLater(error, ready);
         if (refusal !== undefined) waiter.failed(refusal);
       }
     };

@@ -72,10 +72,7 @@ export function methodTable(
   const reasons = new TimeoutReasons(replica);
   const guarded = [
     ...methods.map(([path, method]) =>
-      identifying(
-        parts.callers,
-        reasons.guard(awaitingRepair(replica.damageWaits, gate.guard(path, method))),
-      ),
+      identifying(parts.callers, reasons.guard(awaitingRepair(replica.ownDamage, gate.guard(path, method)))),
     ),
     ...health.methods().map(([path, method]) => gate.guard(path, method)),
     identifying(parts.callers, [LOAD_PATH, load.method(parts.callers)]),

@@ -109,7 +109,7 @@ class SnapshotStream {
   }
 
   #awaitRepair(error: unknown): void {
-    const refusal = this.#replica.damageWaits.retryLater(error, this.#next);
+    const refusal = this.#replica.ownDamage.retryLater(error, this.#next);
     this.#waiting = true;
     this.#backup.rewind();
     this.#planned = false;

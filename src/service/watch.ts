@@ -159,7 +159,7 @@ class WatchStream implements RequestStream, WatchSink {
 
   unreadable(watcher: Watcher, error: Error): boolean {
     if (this.#call.done) return false;
-    const refusal = this.#replica.damageWaits.retryLater(error, this.#resume);
+    const refusal = this.#replica.ownDamage.retryLater(error, this.#resume);
     if (refusal === undefined) this.#awaitsRepair = true;
     // If the other members have compacted the event, this one is about to.
     else if (refusal === errors.timeout) this.compacted(watcher, this.#replica.store.currentRevision);

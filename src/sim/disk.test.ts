@@ -123,7 +123,7 @@ test("on a full disk files cannot grow but can be overwritten", async () => {
 test("a bad sector fails the reads that touch it, survives a power loss, and ends when it is written", async () => {
   const disk = new SimDisk({ random: new SeededRandom(1) });
   disk.place("/d/a", new Uint8Array(1024).fill(1));
-  disk.damage("/d/a", { kind: "bad sector", from: 512, to: 1024 });
+  disk.inodes.get("/d/a")!.damage({ kind: "bad sector", from: 512, to: 1024 });
   disk.crash();
   disk.restart();
   const file = await disk.open("/d/a", "write");
@@ -131,7 +131,7 @@ test("a bad sector fails the reads that touch it, survives a power loss, and end
   assert.throws(() => file.readSync(new Uint8Array(512), 1), { code: "EIO" });
   file.writeSync([new Uint8Array(511).fill(2)], 513);
   assert.equal(file.readSync(new Uint8Array(512), 1), 512);
-  assert.equal(disk.damageOf("/d/a").length, 1, "one byte is still lost");
+  assert.equal(disk.inodes.get("/d/a")!.damages.length, 1, "one byte is still lost");
   file.writeSync([Uint8Array.of(2)], 512);
-  assert.deepEqual(disk.damageOf("/d/a"), []);
+  assert.deepEqual(disk.inodes.get("/d/a")!.damages, []);
 });

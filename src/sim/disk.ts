@@ -5,7 +5,7 @@ import { type Millis, millis } from "../base/brand.ts";
 import { type Clock, sleep } from "../ports/clock.ts";
 import { type Disk, DiskError, type DiskFile } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
-import { type Damage, Inode } from "./disk-inode.ts";
+import { Inode } from "./disk-inode.ts";
 
 export type OperationKind =
   | "open"
@@ -145,17 +145,9 @@ export class SimDisk implements Disk {
     this.#inode(path).flip(offset, bit);
   }
 
-  damage(path: string, damage: Damage): void {
-    this.#inode(path).damage(damage);
-  }
-
-  damageOf(path: string): readonly Damage[] {
-    return this.#inode(path).damages;
-  }
-
-  /** The paths of all files, also while the machine is off. */
-  paths(): string[] {
-    return [...this.#names.keys()];
+  /** All files by path, also while the machine is off. */
+  get inodes(): ReadonlyMap<string, Inode> {
+    return this.#names;
   }
 
   sizeOf(path: string): number {

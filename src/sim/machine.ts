@@ -234,7 +234,7 @@ export class Machine {
       const member = await Promise.race([openMember(this.memberOptions, this.#createWorld(process)), died]);
       if (member === undefined || !process.alive) return false;
       this.#running = { member, methods: methodTable(member, new HealthService()) };
-      member.wasRemoved.add(() => {
+      member.departure.announced.add(() => {
         if (this.endsWhenRemoved) this.remove();
       });
       return true;

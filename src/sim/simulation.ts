@@ -349,7 +349,7 @@ class Simulation {
     const problems = (): string[] => [
       ...damage.unrepaired(),
       ...(leading(this.#sim) === undefined ? ["there is no leader"] : []),
-      ...(this.#machines.some((each) => each.memberIfAny?.replica.isRebuilding)
+      ...(this.#machines.some((each) => each.memberIfAny?.replica.ownDamage.isRebuilding)
         ? ["a member is rebuilding"]
         : []),
       ...(this.#haveAllApplied ? [] : ["a member is down or behind"]),

@@ -167,7 +167,7 @@ export class Host {
     const world = await this.#world(run, config, metrics);
     const member = await openMember(memberOptions(config, this.plan.cluster), world);
     run.member = member;
-    member.wasRemoved.add(() => void this.kill());
+    member.departure.announced.add(() => void this.kill());
     registerMember(metrics, member);
     const intercept = { methods: this.#around.methods, connection: this.#remember };
     const parts = { config, member, metrics, processMetrics, intercept, logger: run.logger };

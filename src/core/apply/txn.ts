@@ -213,7 +213,7 @@ function runOp(context: ApplyContext, { request: op }: RequestOp, target: Target
 
 /** Reads nothing when no client of this member waits for the reply, or when the reply has already been rejected. */
 function runRange(context: ApplyContext, request: RangeRequest, target: Target): RangeResponse {
-  const { store, reader, scratch, budget } = context;
+  const { store, budget } = context;
   const current = target.write === undefined ? target.revision : revisionAfter(target.write);
   const header = headerOf(current);
   if (!budget.isOpen) return { header, kvs: [], more: false, count: 0 };
@@ -221,14 +221,11 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   const requested = readRevision(store, request.revision, current);
   assert(!isEtcdError(requested), "the revision of a range was checked");
   const { write } = target;
-  if (write === undefined || !mustDefer(target, keysLookedAt(store, request, requested === current))) {
-    const at = write !== undefined && requested === current ? write.readRevision : requested;
-    scratch.length = 0;
+  if (write === undefined) return readRange(context, request, header, requested);
+  if (!mustDefer(target, keysLookedAt(store, request, requested === current))) {
     try {
-      const { more, count } = pickRows({ view: store, reader, at }, request, scratch);
-      return { header, kvs: keyValuesOf(context, scratch, formOf(request)), more, count };
+      return readRange(context, request, header, requested === current ? write.readRevision : requested);
     } catch (error) {
-      if (write === undefined) throw error;
       rethrowUnlessDamage(error);
     }
   }
@@ -238,4 +235,16 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   const changes = isFinal ? undefined : write.changes;
   target.later.push(laterRange(request, (rows) => Object.assign(response, rows), requested, changes));
   return response;
+}
+
+function readRange(
+  context: ApplyContext,
+  request: RangeRequest,
+  header: RangeResponse["header"],
+  at: Revision,
+): RangeResponse {
+  const { store, reader, scratch } = context;
+  scratch.length = 0;
+  const { more, count } = pickRows({ view: store, reader, at }, request, scratch);
+  return { header, kvs: keyValuesOf(context, scratch, formOf(request)), more, count };
 }

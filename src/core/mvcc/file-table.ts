@@ -69,11 +69,6 @@ export class FileTable {
     this.#free.push(index);
   }
 
-  rowsOf(file: FileNumber): number {
-    const index = this.find(file);
-    return index === undefined ? 0 : this.#rows[index]!;
-  }
-
   bytesOf(file: FileNumber): number {
     const index = this.find(file);
     return index === undefined ? 0 : this.#bytes[index]!;

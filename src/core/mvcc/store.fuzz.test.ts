@@ -229,7 +229,6 @@ class History {
     );
     for (let file = 1; file <= 8; file++) {
       const there = left.filter((row) => row.file === file);
-      assert.equal(store.liveRowsOf(file as FileNumber), there.length);
       assert.equal(
         store.liveBytesOf(file as FileNumber),
         there.reduce((sum, row) => sum + row.length, 0),

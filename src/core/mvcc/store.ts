@@ -241,13 +241,9 @@ export class Store implements ReadView {
     return this.#tables.liveBytes;
   }
 
-  /** Bytes of live values in a file of the log. liveRowsOf gives their number. */
+  /** Bytes of live values in a file of the log. */
   liveBytesOf(file: FileNumber): number {
     return this.#tables.files.bytesOf(file);
-  }
-
-  liveRowsOf(file: FileNumber): number {
-    return this.#tables.files.rowsOf(file);
   }
 
   /** Files that contain live values, in ascending order. */

@@ -51,10 +51,6 @@ export interface Engine {
   readonly isLeader: boolean;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */
   readonly isActive: boolean;
-  /** True if the log is in a journal. A row cannot be applied in part, so applying never waits for a repair. */
-  readonly hasJournal: boolean;
-  /** True while the next committed entry cannot be applied, because it needs damaged data. */
-  readonly isBlocked: boolean;
   readonly term: number;
   readonly committedIndex: number;
   readonly appliedIndex: number;

@@ -85,6 +85,8 @@ export type RaftEngineOptions = {
   /** Returns an id that is unique among the members of the cluster. */
   readonly nextId: () => bigint;
   readonly onLimit: OnLimit;
+  /** Reports on every tick whether damaged data keeps the next committed entry from being applied. */
+  readonly onBlocked: (isBlocked: boolean) => void;
   readonly onReadSlow: () => void;
   readonly onReadFailed: () => void;
   readonly onHeartbeatLate: () => void;
@@ -96,7 +98,6 @@ export type RaftEngineOptions = {
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
 export class RaftEngine implements Engine {
-  readonly hasJournal = false;
   readonly #blockage: Blockage;
   readonly #node: RawNode;
   readonly #options: RaftEngineOptions;
@@ -404,10 +405,6 @@ export class RaftEngine implements Engine {
     return this.#ticker.isActive;
   }
 
-  get isBlocked(): boolean {
-    return this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex;
-  }
-
   #storedEntries(low: Index, high: Index, bytesMax: number): ReturnType<RaftStorage["entries"]> | "damaged" {
     try {
       return this.#options.storage.entries(low, high, bytesMax);
@@ -422,6 +419,7 @@ export class RaftEngine implements Engine {
   #ticked(canWork: boolean): void {
     this.#awaitsRepair = false;
     const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
+    this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
     if (duty === "transfer") this.#transferLeadership();
     else if (duty === "step down") this.#node.stepDown();
     if (canWork) this.#node.tick();

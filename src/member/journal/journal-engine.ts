@@ -82,8 +82,6 @@ export type JournalEngineOptions = {
 };
 
 export class JournalEngine implements Engine {
-  readonly hasJournal = true;
-  readonly isBlocked = false;
   /** Always false, even for a single replica, because a replacement for it may already be running. */
   readonly canReadNow = false;
   readonly quorum = 1;

@@ -1,7 +1,9 @@
 // Shuts down a member that was removed from its cluster. From then on, errors in its data directory are ignored,
 // because the operator may delete it at any time.
+
 import type { Millis } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
+import { Signal } from "../../base/signal.ts";
 import type { MemberChange } from "../../core/cluster/membership.ts";
 import type { Replica } from "../replica.ts";
 import { logRemoved } from "./advice.ts";
@@ -13,18 +15,18 @@ import { logRemoved } from "./advice.ts";
 const DELAY_MILLIS = 1000 as Millis;
 
 export class Departure {
+  /** Emitted when the member must stop. */
+  readonly announced = new Signal();
   readonly #replica: Replica;
-  readonly #onAnnounced: () => void;
-  #announced = false;
+  #isAnnounced = false;
 
-  constructor(replica: Replica, onAnnounced: () => void) {
+  constructor(replica: Replica) {
     this.#replica = replica;
-    this.#onAnnounced = onAnnounced;
   }
 
   /** True when this member has applied its removal, or has learned of it from another member. */
   get begun(): boolean {
-    return this.#announced || this.#replica.membership.isRemoved(this.#replica.localId);
+    return this.#isAnnounced || this.#replica.membership.isRemoved(this.#replica.localId);
   }
 
   /** Called after a membership change is applied. */
@@ -35,10 +37,10 @@ export class Departure {
 
   /** Logs the removal and stops the member, once. */
   announce(): void {
-    if (this.#announced) return;
-    this.#announced = true;
+    if (this.#isAnnounced) return;
+    this.#isAnnounced = true;
     logRemoved(this.#replica);
-    this.#onAnnounced();
+    this.announced.emit();
   }
 
   /** Returns true when an error can be ignored because the member was removed. The member then stops immediately. */

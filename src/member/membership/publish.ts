@@ -49,7 +49,7 @@ export function publish(
     // result.
     const forget = replica.replaced.add(() => {
       // A snapshot cannot contain an entry of this process before a leader is known.
-      if (replica.engine.leader === 0n || replica.isRebuilding) return;
+      if (replica.engine.leader === 0n || replica.ownDamage.isRebuilding) return;
       const known = replica.membership.member(localId);
       if (known?.name === options.name && String(known.clientUrls) === String(clientUrls)) published();
     });
@@ -59,7 +59,7 @@ export function publish(
         logger.warn("stopped publish because server is stopping", { ...fields, ...timeout });
         return;
       }
-      if (replica.isRebuilding) {
+      if (replica.ownDamage.isRebuilding) {
         clock.after(RETRY_MILLIS, attempt);
         return;
       }

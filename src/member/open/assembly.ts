@@ -90,6 +90,7 @@ export function newMember(state: RecoveredState, world: World, given: GivenParts
     logger,
     passwords,
     signedTokens,
+    hasJournal: world.journal !== undefined,
     hub: new WatchHub(state.store, eventEncoder(state.store, given.log.values), newSlotList()),
     random: (bound) => world.random.below(bound),
     metrics: world.metrics ?? silentMetrics,

@@ -147,7 +147,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     repairHistory,
   });
   const { replica } = member;
-  replica.isRebuilding = rebuilding !== undefined;
+  replica.ownDamage.isRebuilding = rebuilding !== undefined;
   votes.onFailure = (error) => replica.fatal(error);
   const engine = newEngine(member, state, votes, world);
   const rebuilder: Rebuilder = new Rebuilder(member, {
@@ -247,7 +247,7 @@ function newEngine(member: Member, state: RecoveredState, votes: VoteKeeper, wor
       applied: state.applied,
       votes,
       lost: lost && {
-        end: () => (replica.isRebuilding ? lost : undefined),
+        end: () => (replica.ownDamage.isRebuilding ? lost : undefined),
         voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
       },
       history: {
@@ -261,6 +261,9 @@ function newEngine(member: Member, state: RecoveredState, votes: VoteKeeper, wor
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
       onLimit: (limit) => replica.counters.onLimit(limit),
+      onBlocked: (isBlocked) => {
+        replica.ownDamage.blocksApplying = isBlocked;
+      },
       onReadSlow: () => {
         counters.slowReadIndexes++;
       },

@@ -88,7 +88,7 @@ export class Rebuilder implements Job {
     const replica = this.#replica;
     const { votes, history, disk } = this.#parts;
     if (replica.stopped) return;
-    if (!replica.isRebuilding) this.#recordMembers();
+    if (!replica.ownDamage.isRebuilding) this.#recordMembers();
     if (!hasOtherVoters(votes.record)) {
       throw new CannotContinueError(
         "the only voter cannot replace its damaged data with a copy",
@@ -177,7 +177,7 @@ export class Rebuilder implements Job {
       await cleanUpRebuild(disk, replica.options, slot);
       await votes.update({ lost: undefined });
       if (replica.stopped) return;
-      replica.isRebuilding = false;
+      replica.ownDamage.isRebuilding = false;
       replica.logger.warn("rebuilt this member's data from the leader", {
         "applied-index": engine.appliedIndex,
         "damaged-log": setAsidePath(replica.options, slot),

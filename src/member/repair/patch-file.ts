@@ -22,7 +22,7 @@ type Needed = { readonly span: Span; readonly wanted: Wanted };
 export type Missing = Needed & { readonly states: readonly Reply["state"][] };
 
 export type PatchParts = {
-  readonly replica: Pick<Replica, "log" | "store" | "engine" | "clock" | "stopped" | "damageWaits">;
+  readonly replica: Pick<Replica, "log" | "store" | "engine" | "clock" | "stopped" | "ownDamage">;
   readonly digest: Digest;
   readonly fetch: (wanted: readonly Wanted[]) => Promise<Reply[][]>;
 };
@@ -32,7 +32,7 @@ export async function patchFile(file: LogFile, parts: PatchParts): Promise<Missi
   for await (const batch of batches(neededIn(file, parts.replica))) {
     if (parts.replica.stopped) break;
     const left = await patchBatch(file, batch, parts);
-    if (left.length < batch.length) parts.replica.damageWaits.wake();
+    if (left.length < batch.length) parts.replica.ownDamage.wake();
     missing.push(...left);
   }
   // A page that was restored for one value also has its neighbours.

@@ -1,6 +1,7 @@
 // Repairs the damaged files of a running member (decision 302). For each file it finds the bad pages, patches them in
 // memory so that waiting reads continue, and then has the log replace the file. It raises no alarm, and takes nothing from
 // other members while the CORRUPT alarm says that their data differs.
+
 import type { Millis } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
@@ -21,6 +22,7 @@ import { CopyFetcher, type Reply } from "./fetch-copies.ts";
 import type { RepairHistory } from "./history.ts";
 import { lostValueSteps } from "./lost-values.ts";
 import { type Missing, patchFile } from "./patch-file.ts";
+import { Scrubber } from "./scrubber.ts";
 import { verdictOf } from "./verdict.ts";
 
 const ROUND_MILLIS = 100;
@@ -39,8 +41,7 @@ export type RepairerParts = {
   readonly members: () => readonly ClusterMember[];
   /** Replaces all data of this member. */
   readonly takeCopy: (why: string) => void;
-  /** Called for each file that is found damaged. */
-  readonly onFound: () => void;
+  readonly hasJournal: boolean;
 };
 
 /** The repair of one file. */
@@ -61,6 +62,7 @@ export class Repairer implements Job {
   /** Starts at the number of the last 24 hours, so that a restart does not hide a failing disk. */
   filesRepaired: number;
   readonly copiesTaken: number;
+  readonly scrubber: Scrubber;
   readonly #replica: Replica;
   readonly #parts: RepairerParts;
   readonly #repairs = new Map<LogFile, Repair>();
@@ -72,6 +74,9 @@ export class Repairer implements Job {
   constructor(replica: Replica, parts: RepairerParts) {
     this.#replica = replica;
     this.#parts = parts;
+    this.scrubber = new Scrubber(replica, replica.options.scrubMillis, (error) =>
+      this.#checkpointDamaged(error),
+    );
     this.filesRepaired = parts.history.count("file");
     this.copiesTaken = parts.history.count("copy");
   }
@@ -89,6 +94,7 @@ export class Repairer implements Job {
   }
 
   start(): void {
+    this.scrubber.start();
     this.#replica.log.values.damaged.add(() => this.#schedule(0));
     if (this.#damaged().length > 0) this.#schedule(0);
   }
@@ -97,10 +103,17 @@ export class Repairer implements Job {
   stop(): void {
     this.#ended = true;
     this.#timer?.cancel();
+    this.scrubber.stop();
+  }
+
+  /** Gives up the repair of single files, and replaces all data of this member. */
+  takeCopy(why: string): void {
+    this.stop();
+    this.#parts.takeCopy(why);
   }
 
   /** Reports damage that the log repairs by itself: with the next checkpoint, or with another prepared segment. */
-  checkpointDamaged(error: CorruptionError): void {
+  #checkpointDamaged(error: CorruptionError): void {
     if (this.#checkpointDamage !== undefined) return;
     this.#checkpointDamage = error;
     this.#found(error);
@@ -119,7 +132,7 @@ export class Repairer implements Job {
       this.#round().then(
         () => {
           this.#isRunning = false;
-          this.#replica.damageWaits.wake();
+          this.#replica.ownDamage.wake();
           if (this.damagedFiles > 0 || this.#damaged().length > 0) this.#schedule(ROUND_MILLIS);
         },
         (error: unknown) => {
@@ -159,12 +172,12 @@ export class Repairer implements Job {
   }
 
   async #advance(file: LogFile, repair: Repair): Promise<void> {
-    const { log, clock, engine, options, damageWaits } = this.#replica;
+    const { log, clock, engine, options, ownDamage } = this.#replica;
     const damage = file.damage!;
     if (!damage.isSurveyed) {
       damage.isSurveyed = true;
       repair.dueAt = 0;
-      damageWaits.setOutlook(file, "pending");
+      ownDamage.setOutlook(file, "pending");
       await log.repair.verify(file, async () => !this.#ended);
     }
     const held = this.#damaged().reduce((sum, each) => sum + each.damage!.patchBytes, 0);
@@ -186,7 +199,7 @@ export class Repairer implements Job {
 
   async #attempt(file: LogFile, repair: Repair): Promise<void> {
     const replica = this.#replica;
-    const { clock, engine } = replica;
+    const { clock } = replica;
     const began = clock.now();
     const fetcher = new CopyFetcher(replica, this.#parts.members(), repair.failingSince === undefined);
     const isDisputed = replica.applyContext.alarms.has(AlarmType.Corrupt);
@@ -200,16 +213,18 @@ export class Repairer implements Job {
     const verdict = verdictOf({
       missing,
       millis: now - (repair.failingSince ?? now),
-      isBlocked: engine.isBlocked,
-      hasJournal: engine.hasJournal && !isDisputed,
+      isBlocked: replica.ownDamage.blocksApplying,
+      hasOtherVoters: replica.membership
+        .contacts()
+        .some(({ id, isLearner }) => !isLearner && id !== replica.localId),
+      hasJournal: this.#parts.hasJournal && !isDisputed,
     });
     const { path, offset, reason } = file.damage!.error;
     if (verdict === "copy") {
-      this.stop();
-      this.#parts.takeCopy(`${path} is corrupt at offset ${offset}: ${reason}`);
+      this.takeCopy(`${path} is corrupt at offset ${offset}: ${reason}`);
       return;
     }
-    replica.damageWaits.setOutlook(file, verdict);
+    replica.ownDamage.setOutlook(file, verdict);
     const { min, max } = HOPELESS_PAUSE_MILLIS;
     const isAwaited = verdict === "pending" && missing.length > 0;
     repair.dueAt = now + (isAwaited ? 0 : Math.min(max, Math.max(min, (now - began) / HOPELESS_SHARE)));
@@ -239,7 +254,7 @@ export class Repairer implements Job {
   #found({ path, offset, reason }: CorruptionError): void {
     const { logger, membership } = this.#replica;
     logger.warn("found damaged data", { path, offset, reason });
-    this.#parts.onFound();
+    this.scrubber.damageFound();
     // The only member keeps serving what is sound, because no other one can.
     const refusal = membership.members().length > 1 ? this.#parts.history.refusal("file") : undefined;
     if (refusal !== undefined) this.#exit(refusal);

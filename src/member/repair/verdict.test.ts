@@ -15,13 +15,21 @@ const CASES: readonly [Missing["states"], Partial<Situation>, string][] = [
   [["compacted", "silent"], {}, "compacted"],
   [["compacted", "compacted"], { isBlocked: true }, "copy"],
   [["unable", "unable"], {}, "copy"],
+  [["unable"], { hasOtherVoters: false }, "lost"],
   [["unable", "silent"], {}, "pending"],
 ];
 
 for (const [states, given, verdict] of CASES) {
   test(`replies [${states}] with ${JSON.stringify(given)}: ${verdict}`, () => {
     assert.equal(
-      verdictOf({ missing: [{ states }], millis: 5000, isBlocked: false, hasJournal: false, ...given }),
+      verdictOf({
+        missing: [{ states }],
+        millis: 5000,
+        isBlocked: false,
+        hasJournal: false,
+        hasOtherVoters: true,
+        ...given,
+      }),
       verdict,
     );
   });

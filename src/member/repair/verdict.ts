@@ -1,6 +1,6 @@
 // Decides what follows when an attempt at a repair leaves bytes missing. A member that has not replied may still have a
 // sound copy, so its silence never makes a value lost.
-import type { Outlook } from "./damage-waits.ts";
+import type { Outlook } from "./own-damage.ts";
 import type { Missing } from "./patch-file.ts";
 
 /** The other members get this long to catch up, or to repair their own copy. */
@@ -15,10 +15,18 @@ export type Situation = {
   /** True if the member cannot apply its next entry without the missing bytes. */
   readonly isBlocked: boolean;
   readonly hasJournal: boolean;
+  /** Only a leader sends a whole copy, so learners cannot. */
+  readonly hasOtherVoters: boolean;
 };
 
 /** "copy" means that only a whole copy of the data can repair this member. */
-export function verdictOf({ missing, millis, isBlocked, hasJournal }: Situation): Outlook | "copy" {
+export function verdictOf({
+  missing,
+  millis,
+  isBlocked,
+  hasJournal,
+  hasOtherVoters,
+}: Situation): Outlook | "copy" {
   if (missing.length === 0) return "pending";
   const any = (state: Missing["states"][number]): boolean =>
     missing.some(({ states }) => states.includes(state));
@@ -28,7 +36,7 @@ export function verdictOf({ missing, millis, isBlocked, hasJournal }: Situation)
   if (isCompacted && !isBlocked) return "compacted";
   if (hasJournal) return "copy";
   // During a whole copy this member does not count towards the quorum, so it waits while another one is away.
-  if (!any("silent") && (any("unable") || (isBlocked && any("compacted")))) return "copy";
+  if (hasOtherVoters && !any("silent") && (any("unable") || (isBlocked && any("compacted")))) return "copy";
   if (!any("silent") && !any("behind")) return "lost";
   return millis < WAIT_MILLIS_MAX ? "pending" : "unreachable";
 }

@@ -21,7 +21,7 @@ export class Housekeeping implements Job {
   #timer: Timer | undefined;
   #running: Promise<void> = Promise.resolve();
   /**
-   * True once reclaim has met a value that its file does not have, which no repair mends. Reclaim then stops and leaves
+   * True once reclaim has met a value that its file does not have, which cannot be repaired. Reclaim then stops and leaves
    * all values in place. Checkpoints continue, because they read no values.
    */
   #isCorrupt = false;

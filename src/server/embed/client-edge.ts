@@ -168,7 +168,7 @@ export class ClientEdge {
     // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
     // (decision 135). A member that is rebuilding has nothing to serve either.
     const hasJoined =
-      !member.replica.isRebuilding && (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
+      !member.replica.ownDamage.isRebuilding && (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
     const listener = await Listener.open({
       address: target.address,
       tls: target.secure ? tls : undefined,

@@ -36,7 +36,7 @@ test("a member takes a copy in the same process, and can be closed while it wait
   };
   const reopen = async (): Promise<void> => {
     const { member } = server;
-    member.takeCopy("a test");
+    member.repairer.takeCopy("a test");
     while (server.member === member) await turn();
   };
   await connect().put("key", "value");

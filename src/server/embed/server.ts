@@ -243,13 +243,13 @@ class Removal {
 
   watch(member: Member): void {
     this.#member = member;
-    member.wasRemoved.add(this.#resolve);
-    if (this.#isReported) member.removed();
+    member.departure.announced.add(this.#resolve);
+    if (this.#isReported) member.departure.announce();
   }
 
   report(): void {
     this.#isReported = true;
-    this.#member?.removed();
+    this.#member?.departure.announce();
   }
 }
 

@@ -168,7 +168,7 @@ export function registerTransport(
   metrics.observed("counter", "etcd_network_client_grpc_sent_bytes_total", "", () => stats.bytesSent);
 }
 
-function registerRepairs(metrics: MetricsRegistry, { repairer, scrubber, replica }: Member): void {
+function registerRepairs(metrics: MetricsRegistry, { repairer, replica }: Member): void {
   const gauge = (name: string, help: string, read: () => number): void =>
     metrics.observed("gauge", name, help, read);
   const repairs =
@@ -185,7 +185,7 @@ function registerRepairs(metrics: MetricsRegistry, { repairer, scrubber, replica
   gauge(
     "cairn_scrub_last_finished_timestamp_seconds",
     "When the scrubber last finished reading all data; 0 before the first time.",
-    () => Math.floor(scrubber.finishedAt / 1000),
+    () => Math.floor(repairer.scrubber.finishedAt / 1000),
   );
   gauge(
     "cairn_scrub_interval_seconds",

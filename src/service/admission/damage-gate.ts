@@ -1,10 +1,10 @@
 // Repeats a call that has met damaged data, once the data is repaired. A handler must therefore read before it proposes
 // or sends anything.
 import { copyBytes } from "../../base/bytes.ts";
-import type { DamageWaits } from "../../member/repair/damage-waits.ts";
+import type { OwnDamage } from "../../member/repair/own-damage.ts";
 import type { Method, ServerCall } from "../../ports/call.ts";
 
-export function awaitingRepair(waits: DamageWaits, [path, method]: [string, Method]): [string, Method] {
+export function awaitingRepair(waits: OwnDamage, [path, method]: [string, Method]): [string, Method] {
   if (method.kind === "bidi") return [path, method];
   const wait = (call: ServerCall, message: Uint8Array, error: unknown): void => {
     const refusal = waits.retryLater(error, () => {

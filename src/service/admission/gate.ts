@@ -20,7 +20,7 @@ export interface GateMember {
   readonly clock: { after(delay: Millis, callback: () => void): Timer };
   readonly options: { readonly electionMillis: number };
   readonly stopped: boolean;
-  readonly isRebuilding?: boolean;
+  readonly ownDamage?: { readonly isRebuilding: boolean };
 }
 
 /**
@@ -68,7 +68,7 @@ export class Gate {
 
   get #isOpen(): boolean {
     const { engine, membership } = this.#member;
-    if (this.#member.isRebuilding === true) return false;
+    if (this.#member.ownDamage?.isRebuilding === true) return false;
     if (engine.leader === 0n || membership.local?.isLearner === true) return false;
     return membership.version === this.#version ? this.#capable : this.#isCapable();
   }
@@ -82,7 +82,7 @@ export class Gate {
 
   #refuseUnary(path: string, call: ServerCall, message: Uint8Array): EtcdError | undefined {
     // Clients retry this error on another member.
-    if (this.#member.isRebuilding === true) return errors.noLeader;
+    if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { engine, membership } = this.#member;
     if (membership.local?.isLearner === true && !isForLearners(path, message))
@@ -98,7 +98,7 @@ export class Gate {
   }
 
   #refuseStream(path: string, call: ServerCall): EtcdError | undefined {
-    if (this.#member.isRebuilding === true) return errors.noLeader;
+    if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { engine, membership } = this.#member;
     if (membership.local?.isLearner === true && traitsOf(path).learner !== "always")

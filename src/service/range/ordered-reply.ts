@@ -190,7 +190,7 @@ export class OrderedSource implements MessageSource {
       return this.#next();
     } catch (error) {
       [this.#row, this.#head] = [row, head];
-      return this.#replica.damageWaits.retryLater(error, wake);
+      return this.#replica.ownDamage.retryLater(error, wake);
     }
   }
 

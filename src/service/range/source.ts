@@ -197,7 +197,7 @@ class ListSource implements MessageSource {
       if (chunk === undefined) clock.endOfTurn(wake);
       return chunk;
     } catch (error) {
-      const refusal = this.#replica.damageWaits.retryLater(error, wake);
+      const refusal = this.#replica.ownDamage.retryLater(error, wake);
       // The rows of this step are read again after the repair.
       this.#cursor.goBackBefore(scratch.slots[0]! as Slot);
       this.#encoded.length = 0;

@@ -38,7 +38,7 @@ export class DamageCheck {
     const hit = this.liveValues().filter((value) =>
       before.slice(Math.max(0, damage.from - value.length + 1), damage.to + value.length - 1).includes(value),
     );
-    machine.disk.damage(path, damage);
+    machine.disk.inodes.get(path)!.damage(damage);
     this.#injected.push({ machine, path, damage });
     this.#log(
       `${machine.memberOptions.name} gets a ${damage.kind} at ${damage.from}-${damage.to} of ${path}`,
@@ -49,7 +49,9 @@ export class DamageCheck {
     for (const value of hit) {
       const hasValue = ({ text }: { text: string }): boolean => text.includes(value);
       if (inUse.some(hasValue)) continue;
-      const aside = this.#machines.flatMap((each) => contentsOf(each, each.disk.paths().filter(isSetAside)));
+      const aside = this.#machines.flatMap((each) =>
+        contentsOf(each, [...each.disk.inodes.keys()].filter(isSetAside)),
+      );
       (aside.some(hasValue) ? this.#onlySetAside : this.#destroyed).add(value);
     }
   }
@@ -76,7 +78,7 @@ export class DamageCheck {
   starting(machine: Machine): void {
     const { disk } = machine;
     for (const path of dataFiles(machine))
-      for (const damage of disk.damageOf(path)) {
+      for (const damage of disk.inodes.get(path)!.damages) {
         if (!this.#withinValues.has(damage)) this.#badStarts.add(machine);
         const isAtEnd =
           fileKind(path) === "segment" &&
@@ -94,7 +96,9 @@ export class DamageCheck {
    */
   excuse(): string | undefined {
     if (this.#isAnyWritten(this.#destroyed)) return "excused: a value had no sound copy";
-    const out = this.#machines.filter(({ memberIfAny }) => memberIfAny?.replica.isRebuilding !== false);
+    const out = this.#machines.filter(
+      ({ memberIfAny }) => memberIfAny?.replica.ownDamage.isRebuilding !== false,
+    );
     if (2 * out.filter((machine) => this.#badStarts.has(machine)).length > this.#machines.length)
       return "known limit: a majority needed a whole copy at once";
     if (this.#isAnyWritten(this.#onlySetAside))
@@ -118,9 +122,9 @@ export class DamageCheck {
   unrepaired(): string[] {
     return this.#machines.flatMap((machine) =>
       dataFiles(machine).flatMap((path) =>
-        machine.disk
-          .damageOf(path)
-          .map(({ kind, from }) => `${machine.memberOptions.name} has ${kind} at ${from} of ${path}`),
+        machine.disk.inodes
+          .get(path)!
+          .damages.map(({ kind, from }) => `${machine.memberOptions.name} has ${kind} at ${from} of ${path}`),
       ),
     );
   }
@@ -151,7 +155,7 @@ export function isSetAside(path: string): boolean {
 }
 
 export function dataFiles({ disk }: Machine): string[] {
-  return disk.paths().filter((path) => !isSetAside(path) && DATA_KINDS.has(fileKind(path)));
+  return [...disk.inodes.keys()].filter((path) => !isSetAside(path) && DATA_KINDS.has(fileKind(path)));
 }
 
 function contentsOf(machine: Machine, paths: readonly string[]): { path: string; text: string }[] {

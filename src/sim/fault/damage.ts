@@ -19,7 +19,7 @@ export const damageFiles: FaultKind = {
   inject: (sim, random) => {
     const count = random.once(3) ? random.between(1, sim.members.length) : 1;
     return onMembers(sim, random, count, (machine) => {
-      const paths = random.once(2) ? dataFiles(machine) : machine.disk.paths();
+      const paths = random.once(2) ? dataFiles(machine) : [...machine.disk.inodes.keys()];
       const path = pickFile(machine, paths, random);
       return path === undefined ? [] : [{ path, from: 0, to: usedBytes(machine.disk.bytesOf(path)) }];
     });

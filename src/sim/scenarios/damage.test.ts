@@ -19,14 +19,14 @@ async function prepared() {
 
 function flip(machine: Machine, text: string): void {
   const { path, from } = copiesOf(machine, text)[0]!;
-  machine.disk.damage(path, { kind: "flipped bit", from, to: from + 1 });
+  machine.disk.inodes.get(path)!.damage({ kind: "flipped bit", from, to: from + 1 });
 }
 
 async function repaired(cluster: Cluster): Promise<void> {
   const isSound = (machine: Machine): boolean =>
     machine.up &&
-    !machine.member.replica.isRebuilding &&
-    dataFiles(machine).every((path) => machine.disk.damageOf(path).length === 0);
+    !machine.member.replica.ownDamage.isRebuilding &&
+    dataFiles(machine).every((path) => machine.disk.inodes.get(path)!.damages.length === 0);
   await cluster.until("the repair", () => cluster.machines.every(isSound));
   assert.equal(new Set(await cluster.hashes()).size, 1);
 }
@@ -45,7 +45,7 @@ test("the scrubber replaces a damaged segment that is only prepared", async () =
   await cluster.put(leader, "b", "b".repeat(9000));
   await cluster.pass(300);
   const spare = dataFiles(follower).find((path) => !before.includes(path))!;
-  follower.disk.damage(spare, { kind: "bad sector", from: 0, to: 512 });
+  follower.disk.inodes.get(spare)!.damage({ kind: "bad sector", from: 0, to: 512 });
   await repaired(cluster);
   await cluster.until("the repair is counted", () => follower.member.repairer.filesRepaired === 1);
 });
@@ -60,7 +60,7 @@ test("a member takes a copy if what looked like a torn write had been acknowledg
   follower.powerLoss();
   follower.disk.place(markPath, mark);
   const { path, from, to } = copiesOf(follower, value)[0]!;
-  follower.disk.damage(path, { kind: "zeroed block", from, to: to + 512 });
+  follower.disk.inodes.get(path)!.damage({ kind: "zeroed block", from, to: to + 512 });
   await cluster.finish("a start", follower.start());
   await cluster.until("it gives up its log", () => follower.fatal instanceof ReopenError);
   await cluster.start();
@@ -71,7 +71,7 @@ test("a replica rebuilds if the file that names its journal is on a bad sector",
   const { cluster, leader } = await replicas(1);
   await cluster.put(leader, "a", "1");
   leader.kill();
-  leader.disk.damage("/data/member/journal", { kind: "bad sector", from: 0, to: 10 });
+  leader.disk.inodes.get("/data/member/journal")!.damage({ kind: "bad sector", from: 0, to: 10 });
   await converges(cluster);
   assert.equal(await cluster.get(leader, "a"), "1");
 });

@@ -49,7 +49,10 @@ async function tryFlip(seed: number): Promise<void> {
   await putSome(PUTS, PUTS + 5);
   const newest = leader.member.replica.store.currentRevision;
   const { replica } = follower.member;
-  await cluster.until("it follows", () => !replica.isRebuilding && replica.store.currentRevision === newest);
+  await cluster.until(
+    "it follows",
+    () => !replica.ownDamage.isRebuilding && replica.store.currentRevision === newest,
+  );
   for (const [key, value] of values)
     assert.equal(await cluster.get(follower, key), value, `${key} after damage to ${name}`);
 }

@@ -129,7 +129,7 @@ test("a learner joins, rejects linearizable reads, is promoted through a followe
   await cluster.finish("a start", follower.start());
 
   let ended = false;
-  learner.member.wasRemoved.add(() => {
+  learner.member.departure.announced.add(() => {
     ended = true;
   });
   const removal = encodeMemberRemoveRequest({ id: learner.id });

@@ -27,7 +27,7 @@ async function remove(cluster: Cluster, { id }: Machine, through: Machine): Prom
 async function removeLeader(cluster: Cluster, leader: Machine, through: Machine): Promise<void> {
   let ready = false;
   leader.endsWhenRemoved = false;
-  leader.member.wasRemoved.add(() => {
+  leader.member.departure.announced.add(() => {
     ready = true;
   });
   await remove(cluster, leader, through);
@@ -72,7 +72,7 @@ test("a removed member exits promptly and without an error when an fsync fails",
   const leader = await cluster.leader();
   let ready = false;
   leader.endsWhenRemoved = false;
-  leader.member.wasRemoved.add(() => {
+  leader.member.departure.announced.add(() => {
     ready = true;
   });
   await remove(cluster, leader, others(cluster, leader)[0]!);

@@ -258,7 +258,7 @@ test("the scrubber finds damage in every file that a start needs, and few damage
     await fault();
     await repaired(cluster, follower, n + 1);
   }
-  assert.ok(member.scrubber.finishedAt > 0);
+  assert.ok(member.repairer.scrubber.finishedAt > 0);
   assert.equal((await disk.list(DIRECTORY)).filter((name) => name.endsWith(".damaged")).length, 4);
   follower.powerLoss();
   await cluster.start();

@@ -61,7 +61,7 @@ async function prepared(settings: Partial<MemberOptions> = {}) {
 async function rebuilt(cluster: Cluster): Promise<void> {
   await cluster.start();
   await cluster.until("the rebuild ends", () =>
-    cluster.machines.every(({ member }) => !member.replica.isRebuilding),
+    cluster.machines.every(({ member }) => !member.replica.ownDamage.isRebuilding),
   );
   assert.equal(new Set(await cluster.hashes()).size, 1);
 }
@@ -175,7 +175,7 @@ test("a leader that ignores the loss, as etcd does, is asked for a new term", as
     await flipImage(victim);
     await cluster.finish("a start", victim.start());
     if (!canTransfer) third.kill();
-    await cluster.until("the rebuild ends", () => !victim.member.replica.isRebuilding);
+    await cluster.until("the rebuild ends", () => !victim.member.replica.ownDamage.isRebuilding);
     assert.equal((canTransfer ? third : leader).leadsTerm, term + (canTransfer ? 1 : 2));
   }
 });
@@ -190,12 +190,15 @@ test("a power loss at any step of a rebuild loses neither the damaged log nor th
     let left = step;
     victim.fault = (kind) => (kind !== "read" && kind !== "open" && left-- === 0 ? "crash" : undefined);
     await cluster.finish("a start", victim.start());
-    await cluster.until("a crash or the end", () => !victim.up || !victim.member.replica.isRebuilding);
+    await cluster.until(
+      "a crash or the end",
+      () => !victim.up || !victim.member.replica.ownDamage.isRebuilding,
+    );
     victim.fault = undefined;
     hasCrashed = !victim.on;
     if (hasCrashed) await cluster.finish("a start", victim.start());
-    const { isRebuilding, log } = victim.member.replica;
-    assert.ok(isRebuilding || log.raft.lastIndex() >= lastIndex, `step ${step}`);
+    const { ownDamage, log } = victim.member.replica;
+    assert.ok(ownDamage.isRebuilding || log.raft.lastIndex() >= lastIndex, `step ${step}`);
     await rebuilt(cluster);
     for (const [path, bytes] of volume)
       if (/segment|image|MANIFEST/.test(path))
@@ -268,7 +271,7 @@ test("a running leader hands over and takes a copy, three times a day, and keeps
   const { cluster, leader, victim, third } = await prepared();
   await cluster.start();
   for (let round = 0; round < 3; round++) {
-    leader.member.takeCopy("a test");
+    leader.member.repairer.takeCopy("a test");
     await cluster.until("it stops", () => !leader.on);
     assert.ok(leader.fatal instanceof ReopenError);
     assert.ok(victim.leadsTerm + third.leadsTerm > 0);
@@ -276,7 +279,7 @@ test("a running leader hands over and takes a copy, three times a day, and keeps
     const kept = await Promise.all([1, 2, 3].map((slot) => namesIn(leader.disk, asideOf(leader, slot))));
     assert.equal(kept.filter((names = []) => names.length > 0).length, 1);
   }
-  leader.member.takeCopy("a test");
+  leader.member.repairer.takeCopy("a test");
   await cluster.until("it stops", () => !leader.on);
   assert.match(leader.fatal!.message, /again and again/);
   leader.disk.restart();

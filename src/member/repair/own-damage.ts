@@ -1,5 +1,5 @@
-// Decides what happens to work that has met damaged data: it is repeated when the repair has made progress, or fails if
-// the repair has given up. The block cache has already reported the damage by then.
+// What a member knows about the repair of its own data. Work that has met damage is repeated when the repair has made
+// progress, or fails if the repair has given up. The block cache has already reported the damage by then.
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
@@ -25,7 +25,11 @@ const REFUSALS: Readonly<Record<Outlook, EtcdError | undefined>> = {
 /** A repeated read may take a few milliseconds. */
 const RETRIES_PER_TURN = 16;
 
-export class DamageWaits {
+export class OwnDamage {
+  /** True while a Raft member replaces its damaged log. Its state, including users and roles, must not be served. */
+  isRebuilding = false;
+  /** True while the next committed entry cannot be applied, because it needs damaged data. */
+  blocksApplying = false;
   readonly #clock: Pick<Clock, "endOfTurn">;
   readonly #files: () => readonly LogFile[];
   readonly #outlooks = new WeakMap<LogFile, Outlook>();
