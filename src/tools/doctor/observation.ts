@@ -340,6 +340,8 @@ export type DirectoryView = {
   readonly format?: "cairn" | "etcd";
   readonly isLogMissing?: boolean;
   readonly isNewer?: boolean;
+  /** True if the damage is in values or entries, which a running member fetches from the others. */
+  readonly hasDamagedValues?: boolean;
   readonly isRestoring?: boolean;
   readonly isReplica?: boolean;
   readonly owner?: Owner;

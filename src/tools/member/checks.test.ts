@@ -73,6 +73,7 @@ test("a start never forms a second cluster", () => {
     ],
     ["it was removed", check([b], { ...whole, memberId: memberId(0xfn) }), /not a member/],
     ["it is damaged", check([b], { ...whole, condition: "damaged" }), /is damaged.*a: member join/],
+    ["a value is damaged", check([b], { ...whole, condition: "damaged", hasDamagedValues: true })],
     ["its log is missing", check(stopped, { ...whole, condition: "incomplete" }), /is incomplete/],
     ["it was wiped", check([b], empty, { isBootstrap: true }), /second, empty cluster.*a: member join/],
     ["it was wiped, and nothing runs", check(stopped, empty), /--bootstrap/],

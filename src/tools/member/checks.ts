@@ -22,7 +22,7 @@ import {
 export function checkNoSplit(
   { local, here, endpoints }: Caller,
   others: readonly Peer[],
-  facts: Contents & Pick<DirectoryFacts, "condition" | "problem" | "canRebuild">,
+  facts: Contents & Pick<DirectoryFacts, "condition" | "problem" | "canRebuild" | "hasDamagedValues">,
   { isBootstrap = false } = {},
 ): Refusal | undefined {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
@@ -47,7 +47,7 @@ export function checkNoSplit(
   if (facts.condition === "incomplete")
     return refusal(`${local.dataDirectory} is incomplete: ${facts.problem}`);
   if (serving === undefined) return undefined;
-  if (facts.condition === "damaged" && facts.canRebuild !== true)
+  if (facts.condition === "damaged" && !facts.canRebuild && !facts.hasDamagedValues)
     return refusal(`${local.dataDirectory} is damaged (${facts.problem}), so ${local.name} would exit`);
   const { clusterId, memberId } = storedIn(facts);
   if (clusterId === undefined) return undefined;

@@ -18,10 +18,10 @@ import { nodeRandom } from "../../../node/random.ts";
 import { readText } from "../../../node/read-text.ts";
 import { silentLogger } from "../../../ports/logger.ts";
 import { LOG_LIMITS } from "../../../storage/log/disk-budget.ts";
-import { LogOpenError } from "../../../storage/log/errors.ts";
+import { CorruptionError, LogOpenError } from "../../../storage/log/errors.ts";
 import { MANIFEST_NAME, readManifest } from "../../../storage/log/files/manifest.ts";
 import { filePath, logDirectory } from "../../../storage/log/files/paths.ts";
-import { type Log, openLog } from "../../../storage/log/log.ts";
+import { type Log, type LogOptions, openLog } from "../../../storage/log/log.ts";
 import { salvageLog, unlessDamaged } from "../../../storage/log/recovery/salvage.ts";
 import { readImageChunks, readImageHead } from "../../../storage/log/runs/image.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
@@ -37,7 +37,7 @@ import {
 const ROWS_PER_STEP = 4096;
 
 /** Opens the log read-only, without a lock. */
-export function openLogForReading(directory: string): Promise<Log> {
+export function openLogForReading(directory: string, tolerates?: LogOptions["tolerates"]): Promise<Log> {
   return openLog({
     directory,
     disk: readOnlyDisk(),
@@ -45,10 +45,21 @@ export function openLogForReading(directory: string): Promise<Log> {
     digest: nodeDigest(),
     logger: silentLogger,
     expected: undefined,
+    tolerates,
     limits: LOG_LIMITS,
     onFatal: () => {},
     onSpace: () => {},
   });
+}
+
+/** Whether a member starts in spite of this error of `readCairn`, and repairs the damage while it runs. */
+export async function isValueDamage(error: unknown, directory: string): Promise<boolean> {
+  // This error comes from a log that has opened.
+  if (error instanceof CorruptionError) return true;
+  if (!(error instanceof LogOpenError && error.cause instanceof CorruptionError)) return false;
+  const log = await openLogForReading(directory, "applied entries").catch(() => undefined);
+  await log?.close();
+  return log !== undefined;
 }
 
 /**

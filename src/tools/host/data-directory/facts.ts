@@ -62,6 +62,8 @@ export type DirectoryFacts = DataPlace &
     readonly isNewer?: boolean;
     /** True if the directory is damaged, and its member replaces the data by itself when it runs and has a leader. */
     readonly canRebuild?: boolean;
+    /** True if the damage is in values or entries, which a running member fetches from the others. */
+    readonly hasDamagedValues?: boolean;
     /** True if a `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
     /** True if the files or settings show that this is a replica's local copy of a journal in PostgreSQL. */

@@ -78,8 +78,9 @@ test("the identity and the members are still reported if a value is damaged", as
   const files = await memberFiles("stopped");
   const bytes = (Object.values(files) as (Buffer | undefined)[]).find((each) => each?.includes("k-1k-1"))!;
   bytes[bytes.indexOf("k-1k-1")]! ^= 1;
-  const { condition, members, memberId } = await inspect(directoryOf(files));
+  const { condition, members, memberId, hasDamagedValues } = await inspect(directoryOf(files));
   assert.deepEqual([condition, members?.map(({ id }) => id)], ["damaged", [memberId]]);
+  assert.equal(hasDamagedValues, true);
 });
 
 test("etcd's log is applied beyond its database, with the values of that database", async () => {

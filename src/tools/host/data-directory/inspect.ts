@@ -15,7 +15,7 @@ import { DiskError } from "../../../ports/disk.ts";
 import { EtcdDataError } from "../../../storage/etcdfile/import.ts";
 import { LogOpenError } from "../../../storage/log/errors.ts";
 import type { MemberSettings } from "../settings/member-settings.ts";
-import { readCairn } from "./cairn-contents.ts";
+import { isValueDamage, readCairn } from "./cairn-contents.ts";
 import { readEtcd } from "./etcd-contents.ts";
 import type { Condition, DataPlace, DirectoryFacts, Owner } from "./facts.ts";
 import { readOnlyDisk } from "./read-only-disk.ts";
@@ -120,6 +120,9 @@ async function read(
       condition: conditionOf(error),
       problem: errorText(error).replace(/\. Nothing was changed.*/s, ""),
     });
+    const isOnRaft = found.format === "cairn" && !isReplica({ dataDirectory, settings });
+    if (isOnRaft && (await isValueDamage(error, found.logDirectory!)))
+      note({ hasDamagedValues: true, problem: found.problem?.replace(RAFT_REPAIR, "") });
   }
   if (existsSync(`${dataDirectory}/${RESTORE_FENCE}`)) note({ isRestoring: true });
   if (isReplica({ dataDirectory, settings }))

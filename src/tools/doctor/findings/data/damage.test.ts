@@ -75,6 +75,20 @@ testFindings([
   },
 ]);
 
+test("a stopped member with a damaged value is started, also after too many repairs", () => {
+  const directory = {
+    ...withNode(WELL).node!.directory!,
+    condition: "damaged" as const,
+    hasDamagedValues: true,
+  };
+  for (const lines of [[], [EXIT]]) {
+    const log = logView(lines, Date.parse(TAKEN_AT), false);
+    const seen = withNode(withDown(WELL, "a"), { directory, log, isRunning: false });
+    const { fix } = findingOf("member.cannot-start").check(seen).occurrences[0]!;
+    assert.match(fix.at(-1)!.command ?? "", /^cairn member start/);
+  }
+});
+
 test("a restore of lost values is not advised while a member that is down may have them", () => {
   const advice = (seen: Observation) => JSON.stringify(findingOf("data.values-lost").check(seen));
   const everywhere = withMetrics(WELL, "all", LOST);

@@ -157,6 +157,14 @@ function faultsOf({ obstacles = [], log, directory, isRunning, distribution }: N
 function steps(observation: Observation, node: NodeView, fault: StartFault): Step[] {
   const { memberName: on, settings, directory, obstacles = [] } = node;
   const { remedy, kind } = reasonOf(fault);
+  if (fault.reason === "damaged" && directory?.hasDamagedValues)
+    return [
+      startStep(
+        observation,
+        on,
+        `start ${on}: it repairs damaged values from other members, and logs those that it cannot.`,
+      ),
+    ];
   if (remedy === undefined) return recoverySteps(observation, { kind: "unusable", member: on });
   const { reason, command = obsoleteFlagCommand(node, fault) } = fault;
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
@@ -164,6 +172,7 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
   if (reason === "waiting") return [first, ...recoverySteps(observation, { kind: "quorum" })];
   // `cairn member set-address` and `cairn member switch` start the member themselves.
   if (reason === "address" || reason === "cairn-directory") return [first];
+  if (reason === "repairs") return [first, ...stopAndStartSteps(observation, on)];
   // A start without data can found a second cluster.
   if (directory?.condition !== "whole" || reason === "unknown" || reason === "manifest-missing")
     return [first, { text: "run the doctor again.", on }];
