@@ -84,13 +84,7 @@ export const REPLICA_FAULTS: readonly FaultKind[] = [
 ];
 
 /** Workloads of a history of damaged files. */
-export const DAMAGE_WORKLOADS: readonly Workload[] = [
-  coldValues,
-  registers,
-  txnAppend,
-  watchEverything,
-  compactor,
-];
+export const DAMAGE_WORKLOADS: readonly Workload[] = [coldValues, registers, watchEverything, compactor];
 
 export const DAMAGE_FAULTS: readonly FaultKind[] = [
   damageFiles,

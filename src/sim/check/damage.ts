@@ -20,6 +20,7 @@ export class DamageCheck {
   readonly #injected: { readonly machine: Machine; readonly path: string; readonly damage: Damage }[] = [];
   /** Values whose last sound copy was damaged by a fault. A copy that a member has discarded never counts. */
   readonly #destroyed = new Set<string>();
+  readonly #hit = new Set<string>();
   readonly #onlySetAside = new Set<string>();
   readonly #withinValues = new Set<Damage>();
   /** The machines that have started with more damage than flipped bits in values, and with the end of a segment erased. */
@@ -48,6 +49,7 @@ export class DamageCheck {
     const inUse = this.#machines.flatMap((each) => contentsOf(each, dataFiles(each)));
     for (const value of hit) {
       const hasValue = ({ text }: { text: string }): boolean => text.includes(value);
+      this.#hit.add(value);
       if (inUse.some(hasValue)) continue;
       const aside = this.#machines.flatMap((each) =>
         contentsOf(each, [...each.disk.inodes.keys()].filter(isSetAside)),
@@ -101,12 +103,28 @@ export class DamageCheck {
     );
     if (2 * out.filter((machine) => this.#badStarts.has(machine)).length > this.#machines.length)
       return "known limit: a majority needed a whole copy at once";
-    if (this.#isAnyWritten(this.#onlySetAside))
+    if (this.#isAnyWritten(this.#onlySetAside) || this.#isAnyWritten(this.#givenUp()))
       return "known limit: the last sound copy of a value was set aside";
     const { outages } = this.#history;
     if (this.#erasedEnds.size > 0 && outages[0]?.includes("tocommit"))
       return "known limit: the last write before a crash was erased";
     return undefined;
+  }
+
+  /** The damaged values whose only sound copies are now in logs that members have given up for a whole copy. */
+  #givenUp(): Set<string> {
+    const inUse = this.#machines.flatMap((each) => contentsOf(each, dataFiles(each)));
+    const aside = [...this.#badStarts].flatMap((each) =>
+      contentsOf(
+        each,
+        each.disk.paths().filter((path) => path.includes("/set-aside/")),
+      ),
+    );
+    const has = (files: typeof inUse, value: string): boolean =>
+      files.some(({ text }) => text.includes(value));
+    return new Set(
+      this.liveValues().filter((value) => this.#hit.has(value) && !has(inUse, value) && has(aside, value)),
+    );
   }
 
   /** Whether a client knows that one of these values was written. */

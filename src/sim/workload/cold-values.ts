@@ -30,7 +30,7 @@ export const coldValues: Workload = {
         const expected = { case: "value", value: latin1ToBytes(values.get(key)!) } as const;
         await kv.txn({
           compare: [compare(key, CompareTarget.VALUE, CompareResult.EQUAL, expected)],
-          success: [op.put(putRequest("v/equal", `e.${n}.`))],
+          success: ["t/1", "t/2"].map((each) => op.put(putRequest(each, `${each}.${n};`, { prevKv: true }))),
           failure: [op.range(rangeRequest(key))],
         });
       } else await kv.range(rangeRequest(key, "", { serializable: random.once(2) }));

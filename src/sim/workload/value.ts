@@ -2,7 +2,9 @@
 // block.
 import type { SeededRandom } from "../random.ts";
 
-export function uniqueValue(random: SeededRandom, name: string): string {
+export function uniqueValue(random: SeededRandom, label: string): string {
+  // No value may be part of another, because check/damage.ts searches files for them.
+  const name = `${label};`;
   const roll = random.below(100);
   if (roll < 60) return name;
   if (roll < 90) return name.padEnd(random.between(100, 2000), "-");
