@@ -346,12 +346,15 @@ class Simulation {
   }
 
   async #awaitRepairs(damage: DamageCheck): Promise<void> {
+    const listsAll = ({ memberIfAny }: Machine): boolean =>
+      memberIfAny?.replica.membership.members().length === this.#machines.length;
     const problems = (): string[] => [
       ...damage.unrepaired(),
       ...(leading(this.#sim) === undefined ? ["there is no leader"] : []),
       ...(this.#machines.some((each) => each.memberIfAny?.replica.ownDamage.isRebuilding)
         ? ["a member is rebuilding"]
         : []),
+      ...(this.#machines.every(listsAll) ? [] : ["a member does not list all members"]),
       ...(this.#haveAllApplied ? [] : ["a member is down or behind"]),
     ];
     await this.#until(REPAIR_MILLIS_MAX, () => problems().length === 0);

@@ -12,6 +12,7 @@ export type Place = { readonly path: string; readonly from: number; readonly to:
 
 /** The files that hold data. Damage in any other file may stay, if it does no harm. */
 const DATA_KINDS: ReadonlySet<string> = new Set(["segment", "run", "image", "MANIFEST"]);
+const CHECKSUM_BYTES = 4096;
 
 export class DamageCheck {
   readonly #history: History;
@@ -105,6 +106,8 @@ export class DamageCheck {
       return "known limit: a majority needed a whole copy at once";
     if (this.#isAnyWritten(this.#onlySetAside) || this.#isAnyWritten(this.#givenUp()))
       return "known limit: the last sound copy of a value was set aside";
+    if (this.#isAnyWritten(this.#unverifiable()))
+      return "known limit: the last intact copy of a value was on a damaged page";
     const { outages } = this.#history;
     if (this.#erasedEnds.size > 0 && outages[0]?.includes("tocommit"))
       return "known limit: the last write before a crash was erased";
@@ -125,6 +128,25 @@ export class DamageCheck {
     return new Set(
       this.liveValues().filter((value) => this.#hit.has(value) && !has(inUse, value) && has(aside, value)),
     );
+  }
+
+  /** The damaged values that only one member still has, next to other damage. */
+  #unverifiable(): Set<string> {
+    const page = (offset: number): number => Math.floor(offset / CHECKSUM_BYTES);
+    const isOnBadPage = ({ disk }: Machine, { path, from, to }: Place): boolean =>
+      disk
+        .damageOf(path)
+        .some((damage) => page(damage.from) >= page(from) && page(damage.from) <= page(to - 1));
+    const values = this.liveValues().filter((value) => {
+      if (!this.#hit.has(value)) return false;
+      const [holder, ...others] = this.#machines.filter((machine) => copiesOf(machine, value).length > 0);
+      return (
+        holder !== undefined &&
+        others.length === 0 &&
+        copiesOf(holder, value).every((place) => isOnBadPage(holder, place))
+      );
+    });
+    return new Set(values);
   }
 
   /** Whether a client knows that one of these values was written. */
