@@ -82,8 +82,8 @@ for (const fields of RANGES) {
 test("ranges between writes see the changes before them, although all are compacted before they are read", async () => {
   const serving = await Serving.start();
   const { store, proposals } = serving.machine.member.replica;
-  // Comparing these values takes many turns.
-  const long = "v".repeat(300_000);
+  // Comparing these values takes more turns than the compaction, which hashes them.
+  const long = "v".repeat(1_400_000);
   for (const n of [1, 2, 3]) await serving.put(`k${n}`, `${long}${n}`);
   const sorted = { sortTarget: SortTarget.VALUE, sortOrder: SortOrder.DESCEND, keysOnly: true };
   const range = op.range(rangeRequest("k", "l", sorted));

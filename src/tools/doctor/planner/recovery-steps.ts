@@ -203,3 +203,13 @@ function kubernetesSteps({ kubernetes, node }: Observation, hasOtherHistory: boo
     { text: "check that Kubernetes has its data.", command: `${kubectl} get nodes` },
   ];
 }
+
+/** For a member with damaged values. `others` are the members that do not report such values themselves. */
+export function lostValueStep({ target }: Observation, name: string, others: readonly string[]): Step {
+  const restore = ["cairn restore --lost-values", ...target.etcdctlFlags].join(" ");
+  const text =
+    others.length > 0
+      ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`
+      : `run \`${restore}\` with your newest snapshot file or --store. It shows its plan, and then the compaction that ends the repair. If the keys are already restored, only that compaction is left.`;
+  return { text };
+}

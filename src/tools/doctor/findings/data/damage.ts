@@ -1,6 +1,7 @@
 // Findings about files that were damaged on the disk of a member of Cairn. The member repairs them by itself, so the
 // advice is about the hardware and about values without a sound copy. It must never give up a member's data, which may
 // be the only sound copy of other values.
+
 import { countOf } from "../../../../base/count-of.ts";
 import { logStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
@@ -10,6 +11,7 @@ import type { Finding } from "../../finding.ts";
 import { eachMember, type Judgement } from "../../judge.ts";
 import { HARDWARE } from "../../logs/signatures.ts";
 import type { MemberView, Observation } from "../../observation.ts";
+import { lostValueStep } from "../../planner/recovery-steps.ts";
 
 const REPAIRS = "cairn_repairs_total";
 const LAST_REPAIR = "cairn_last_repair_timestamp_seconds";
@@ -45,7 +47,7 @@ export const damageFindings: readonly Finding[] = [
       "Snapshots, hashes and reads of some keys fail with `etcdserver: corrupt cluster`, but there is no alarm.",
     cause:
       "Values were damaged on the disk of a member of Cairn. It is the only member, or the others are unreachable or have lost them too.",
-    effect: "Every list that includes such a key fails until `cairn restore --lost-values` has restored it.",
+    effect: "Every list that includes such a key fails until the key is restored.",
     layer: "origin",
     explains: ["outage", "api-outage"],
     check: withMetrics(lost),
@@ -108,17 +110,16 @@ function lost(observation: Observation, member: MemberView): Judgement {
   if (!values) return undefined;
   const name = nameOf(member);
   const others = observation.members.filter(({ metrics }) => !gauge(metrics, LOST)).map(nameOf);
-  const restore = ["cairn restore --lost-values", ...observation.target.etcdctlFlags].join(" ");
-  const text =
-    others.length > 0
-      ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`
-      : `run \`${restore}\` with your newest snapshot file or --store. It shows its plan, and then the compaction that ends the repair. If the keys are already restored, only that compaction is left.`;
   return {
     severity: "critical",
     subject: name,
     summary: `${name} has found no sound copy of ${countOf(values, "damaged value")}`,
     evidence: [evidence("lost values", `${values}`, "0")],
-    fix: [logStep(observation, name, "see which keys are affected."), { text }, { text: HARDWARE, on: name }],
+    fix: [
+      logStep(observation, name, "see which keys are affected."),
+      lostValueStep(observation, name, others),
+      { text: HARDWARE, on: name },
+    ],
     verify: `${showMetric(observation, member, LOST)}   # 0`,
   };
 }
