@@ -120,7 +120,7 @@ export class DamageCheck {
     const aside = [...this.#badStarts].flatMap((each) =>
       contentsOf(
         each,
-        each.disk.paths().filter((path) => path.includes("/set-aside/")),
+        [...each.disk.inodes.keys()].filter((path) => path.includes("/set-aside/")),
       ),
     );
     const has = (files: typeof inUse, value: string): boolean =>
@@ -134,9 +134,9 @@ export class DamageCheck {
   #unverifiable(): Set<string> {
     const page = (offset: number): number => Math.floor(offset / CHECKSUM_BYTES);
     const isOnBadPage = ({ disk }: Machine, { path, from, to }: Place): boolean =>
-      disk
-        .damageOf(path)
-        .some((damage) => page(damage.from) >= page(from) && page(damage.from) <= page(to - 1));
+      disk.inodes
+        .get(path)!
+        .damages.some((damage) => page(damage.from) >= page(from) && page(damage.from) <= page(to - 1));
     const values = this.liveValues().filter((value) => {
       if (!this.#hit.has(value)) return false;
       const [holder, ...others] = this.#machines.filter((machine) => copiesOf(machine, value).length > 0);
