@@ -27,9 +27,14 @@ export const coldValues: Workload = {
       else if (roll < 7) await kv.put(putRequest(key, "", { ignoreValue: true }));
       else if (roll < 15) await write(key, n);
       else if (roll < 25) {
-        const expected = { case: "value", value: latin1ToBytes(values.get(key)!) } as const;
+        // An equal operand would be stored in the log, and look like another copy of the value.
+        const [result, last] = n % 2 === 0 ? [CompareResult.GREATER, "}"] : [CompareResult.LESS, "\x7f"];
+        const expected = {
+          case: "value",
+          value: latin1ToBytes(values.get(key)!.slice(0, -1) + last),
+        } as const;
         await kv.txn({
-          compare: [compare(key, CompareTarget.VALUE, CompareResult.EQUAL, expected)],
+          compare: [compare(key, CompareTarget.VALUE, result, expected)],
           success: ["t/1", "t/2"].map((each) => op.put(putRequest(each, `${each}.${n};`, { prevKv: true }))),
           failure: [op.range(rangeRequest(key))],
         });
