@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ReopenError } from "../../member/membership/advice.ts";
+import type { MemberOptions } from "../../member/options.ts";
 import { copiesOf, dataFiles } from "../check/damage.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
 import { converges, replicas } from "../testing/replicas.ts";
 
-async function prepared() {
-  const cluster = await started(3, { scrubMillis: 1000 });
+async function prepared(settings: Partial<MemberOptions> = {}) {
+  const cluster = await started(3, { scrubMillis: 1000, ...settings });
   const leader = await cluster.leader();
   const [follower, third] = others(cluster, leader) as [Machine, Machine];
   await cluster.put(leader, "a", "first value");
@@ -75,3 +76,27 @@ test("a replica rebuilds if the file that names its journal is on a bad sector",
   await converges(cluster);
   assert.equal(await cluster.get(leader, "a"), "1");
 });
+
+for (const [catchUpEntries, zeroed] of [
+  [0, "c"],
+  [100, "bc"],
+] as const)
+  test(`zeros in records that the checkpoint includes are no torn write, with ${catchUpEntries} entries retained`, async () => {
+    const { cluster, leader, follower } = await prepared({ catchUpEntries });
+    for (const key of "bxc") await cluster.put(leader, key, key.repeat(1500));
+    await cluster.pass(10);
+    await cluster.finish("a checkpoint", follower.member.housekeeping.checkpointNow());
+    follower.kill();
+    // Without the flush mark, only the checkpoint shows how far the log was durable.
+    follower.disk.flipBit("/data/member/cairn/FLUSHED", 0, 0);
+    for (const key of zeroed) {
+      const { path, from, to } = copiesOf(follower, key.repeat(1500))[0]!;
+      follower.disk.inodes
+        .get(path)!
+        .damage({ kind: "zeroed block", from: from - 60, to: key === "c" ? to + 512 : to });
+    }
+    await cluster.start();
+    await cluster.put(leader, "d", "d".repeat(3000));
+    await repaired(cluster);
+    assert.equal(await cluster.get(follower, "c"), "c".repeat(1500));
+  });

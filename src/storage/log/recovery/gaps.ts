@@ -33,7 +33,9 @@ export class Gaps {
   #hidesHardState: CorruptionError | undefined;
   /** The term that a damaged entry appears to have. The next record must confirm it. */
   #assumed: { readonly term: number; readonly error: CorruptionError } | undefined;
-  #startsAtCheckpoint = false;
+  /** The gap because of which the table starts at the checkpoint, and the index of the last sound entry. */
+  #startsAtCheckpoint: CorruptionError | undefined;
+  #lastIndex = 0;
 
   constructor(table: EntryTable, manifest: Manifest | undefined, tolerates: Tolerance) {
     this.#table = table;
@@ -87,10 +89,12 @@ export class Gaps {
       const manifest = this.#manifest;
       if (manifest === undefined || index > manifest.appliedIndex + 1) throw error;
       table.reset(manifest.appliedIndex, manifest.appliedTerm);
-      this.#startsAtCheckpoint = true;
+      this.#startsAtCheckpoint = error;
     }
     this.#hidesEntries = this.#assumed = undefined;
-    if (this.#startsAtCheckpoint && index <= table.startIndex) table.truncateFrom(table.startIndex + 1);
+    this.#lastIndex = index;
+    if (this.#startsAtCheckpoint !== undefined && index <= table.startIndex)
+      table.truncateFrom(table.startIndex + 1);
   }
 
   /** Call for each sound hard state. No earlier entry has a higher term than it. */
@@ -102,7 +106,9 @@ export class Gaps {
   /** Call at the end of the log, with its newest term. Throws the error of a gap whose content is still unknown. */
   end(term: number | undefined): void {
     const unconfirmed = term === this.#assumed?.term ? undefined : this.#assumed?.error;
-    const error = this.#hidesEntries ?? this.#hidesHardState ?? unconfirmed;
+    // If the records end before the checkpoint, what looks like a torn write has values that are in use.
+    const short = this.#lastIndex < this.#table.startIndex ? this.#startsAtCheckpoint : undefined;
+    const error = this.#hidesEntries ?? this.#hidesHardState ?? unconfirmed ?? short;
     if (error !== undefined) throw error;
   }
 

@@ -279,6 +279,9 @@ class Recovery {
       // empty.
       end = result.sealOffset;
     }
+    // The flush mark may lag behind the checkpoint, whose index would then refer to bytes that are written again.
+    if (file.number === this.#manifest?.replayFile && end < this.#manifest.replayOffset)
+      throw this.#corrupt(file, end, "a record that the checkpoint includes is invalid or missing");
     const allocatedBytes = file.allocatedBytes;
     const flushed = this.#flushedIn(file, end);
     const tailEnd = await classifyTail(
