@@ -83,12 +83,14 @@ for (const [catchUpEntries, zeroed] of [
 ] as const)
   test(`zeros in records that the checkpoint includes are no torn write, with ${catchUpEntries} entries retained`, async () => {
     const { cluster, leader, follower } = await prepared({ catchUpEntries });
+    const markPath = "/data/member/cairn/FLUSHED";
+    const mark = follower.disk.bytesOf(markPath);
     for (const key of "bxc") await cluster.put(leader, key, key.repeat(1500));
     await cluster.pass(10);
     await cluster.finish("a checkpoint", follower.member.housekeeping.checkpointNow());
     follower.kill();
-    // Without the flush mark, only the checkpoint shows how far the log was durable.
-    follower.disk.flipBit("/data/member/cairn/FLUSHED", 0, 0);
+    // A power loss may leave an old flush mark. Then only the checkpoint shows how far the log was durable.
+    follower.disk.place(markPath, mark);
     for (const key of zeroed) {
       const { path, from, to } = copiesOf(follower, key.repeat(1500))[0]!;
       follower.disk.inodes
