@@ -470,7 +470,10 @@ class Simulation {
     while (!this.#finished) {
       await machine.whenOff();
       if (machine.gone) return;
-      this.#log(`${machine.memberOptions.name} is off`, machine.fatal && { ...machine.fatal, error: machine.fatal.message });
+      this.#log(
+        `${machine.memberOptions.name} is off`,
+        machine.fatal && { ...machine.fatal, error: machine.fatal.message },
+      );
       if (sim.database !== undefined || sim.damage !== undefined) this.#checkFatal(machine);
       else this.#checkNoFork(machine.fatal?.message ?? "");
       if (sim.held.has(machine)) await sleep(sim.clock, HELD_MILLIS);
