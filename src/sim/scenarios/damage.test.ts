@@ -102,3 +102,12 @@ for (const [catchUpEntries, zeroed] of [
     await repaired(cluster);
     assert.equal(await cluster.get(follower, "c"), "c".repeat(1500));
   });
+
+test("a member keeps its log if only the flush mark is on a bad sector", async () => {
+  const { cluster, follower } = await prepared();
+  follower.kill();
+  follower.disk.inodes.get("/data/member/cairn/FLUSHED")!.damage({ kind: "bad sector", from: 0, to: 64 });
+  await cluster.start();
+  assert.equal(follower.member.repairer.copiesTaken, 0);
+  assert.equal(new Set(await cluster.hashes()).size, 1);
+});

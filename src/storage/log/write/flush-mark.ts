@@ -13,8 +13,10 @@ import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk, DiskFile } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
+import { isDiskErrorCode } from "../errors.ts";
 import { FORMAT_VERSION, getU32, getU64, putU32, putU64 } from "../files/format.ts";
 import { FLUSH_MARK_NAME } from "../files/paths.ts";
+import { removeIfPresent } from "../files/replace-file.ts";
 
 const MAGIC = 0x4d464e43; // "CNFM"
 export const MARK_BYTES = 32;
@@ -40,6 +42,9 @@ export async function readFlushMark(
     const newest = which === "newest" ? decode(bytes.subarray(MARK_BYTES), digest) : undefined;
     if (lagging === undefined || newest === undefined) return lagging ?? newest;
     return isAfter(newest, lagging) ? newest : lagging;
+  } catch (error) {
+    if (!isDiskErrorCode(error, "EIO")) throw error;
+    return undefined;
   } finally {
     await file.close();
   }
@@ -84,6 +89,8 @@ export class FlushMark {
     file: FileNumber,
   ): Promise<FlushMark> {
     const { disk, directory } = options;
+    // A damaged mark may be on a bad sector.
+    if (found === undefined) await removeIfPresent(disk, `${directory}/${FLUSH_MARK_NAME}`);
     const handle = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "write");
     const mark = new FlushMark(options, handle, found ?? { file, offset: 0 });
     if (found === undefined) {
