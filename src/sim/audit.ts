@@ -8,6 +8,7 @@ import {
   decodeWatchResponse,
   encodeRangeRequest,
   encodeWatchRequest,
+  type RangeRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import { rangeRequest } from "./client.ts";
 import { type Change, changeOf, rowOf, showRow } from "./history.ts";
@@ -28,16 +29,19 @@ const TIMEOUT_MILLIS = 20_000;
 /** Undefined when the member dies during the audit or stops sending events. */
 export async function audit(machine: Machine): Promise<Audit | undefined> {
   if (!machine.up) return undefined;
+  // Damage delays the replay of the log. A server admits no client until that is done.
+  if (machine.member.replica.log.repair.files.some(({ damage }) => damage !== undefined))
+    if ((await readRows(machine, { countOnly: true })) === undefined || !machine.up) return undefined;
   const { store } = machine.member.replica;
   const revision = store.currentRevision;
   const compacted = store.compactedRevision;
-  const rows = await readRows(machine, revision);
+  const rows = await readRows(machine, { serializable: true, revision });
   const changes = rows && machine.up ? await readChanges(machine, compacted + 1, revision) : undefined;
   return rows === undefined || changes === undefined ? undefined : { revision, compacted, changes, rows };
 }
 
-async function readRows(machine: Machine, revision: number): Promise<string[] | undefined> {
-  const request = rangeRequest("\0", "\0", { serializable: true, revision });
+async function readRows(machine: Machine, options: Partial<RangeRequest>): Promise<string[] | undefined> {
+  const request = rangeRequest("\0", "\0", options);
   const message = await new Promise<Uint8Array | undefined>((resolve) => {
     const lost = (): void => resolve(undefined);
     const call = machine.call("/etcdserverpb.KV/Range", encodeRangeRequest(request), lost);

@@ -117,7 +117,7 @@ export class DamageCheck {
   /** The damaged values whose only sound copies are now in logs that members have given up for a whole copy. */
   #givenUp(): Set<string> {
     const inUse = this.#machines.flatMap((each) => contentsOf(each, dataFiles(each)));
-    const aside = [...this.#badStarts].flatMap((each) =>
+    const aside = this.#machines.flatMap((each) =>
       contentsOf(
         each,
         [...each.disk.inodes.keys()].filter((path) => path.includes("/set-aside/")),
