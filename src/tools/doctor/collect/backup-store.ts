@@ -1,5 +1,6 @@
 // Reads the state of a store of `cairn backup`. It never writes there, and a failure becomes a gap.
-import { existsSync } from "node:fs";
+
+import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
@@ -8,6 +9,7 @@ import { Catalog } from "../../backup/catalog.ts";
 import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
 import { STORE_FLAGS } from "../../backup/store/flags.ts";
+import { variablesIn } from "../../host/settings/units.ts";
 import type { BackupStoreView, Observation } from "../observation.ts";
 import { USUAL_PLACES } from "./snapshots.ts";
 
@@ -16,7 +18,8 @@ export async function readBackupStore(
   flags: FlagSet,
   isHere: boolean,
 ): Promise<Pick<Observation, "backupStore" | "gaps">> {
-  const usual = isHere ? USUAL_PLACES.map((path) => flags.string("root") + path) : [];
+  const root = flags.string("root");
+  const usual = isHere ? [unitStore(root), ...USUAL_PLACES].map((path) => root + path) : [];
   const url =
     flags.string("store") ||
     [...flags.strings("backup-dir"), ...usual].find((path) => existsSync(join(path, "timelines")));
@@ -40,6 +43,16 @@ export async function readBackupStore(
     return { gaps: [{ what: "the backup store", why: errorText(error), advice }] };
   } finally {
     clearTimeout(timer);
+  }
+}
+
+/** Where deploy/cairn-backup.service keeps its store on this machine. */
+export function unitStore(root: string): string {
+  const usual = "/var/lib/cairn-backup";
+  try {
+    return variablesIn(readFileSync(`${root}/etc/default/cairn-backup`, "utf8"))["BACKUP_STORE"] || usual;
+  } catch {
+    return usual;
   }
 }
 

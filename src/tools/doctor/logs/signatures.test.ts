@@ -56,6 +56,11 @@ const WEBHOOK =
   'failed calling webhook "check.example.io": Post "https://check.a.svc:443/": x509: certificate signed by unknown authority';
 
 const PASTED: readonly (readonly [id: string, text: string, lines: readonly string[]])[] = [
+  [
+    "fd.limit",
+    "Kubernetes component",
+    [klog("http: Accept error: accept4: too many open files; retrying in 1s")],
+  ],
   ["disk.fsync-stall", "2.5s", [...times(5, SMALL, AGREEMENT), FSYNC, klog(WEBHOOK, "W")]],
   [
     "disk.fsync-stall",

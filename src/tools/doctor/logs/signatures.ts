@@ -605,6 +605,15 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
       { unless: [...BAD_ETCD, "slow-storage", "api-timeout", "lease-lost"] },
     ),
   },
+  "api-descriptors": {
+    texts: /^[IWEF]\d{4} .{0,1000}too many open files/,
+    isKubernetes: true,
+    report: critical(
+      "fd.limit",
+      "that this Kubernetes component has run out of file descriptors",
+      "raise its limit (LimitNOFILE of the container runtime or of its unit), and find the client that opens the connections.",
+    ),
+  },
   "api-refused": {
     texts: /connection to the server \S{1,200} was refused|:6443: connect: (connection refused|no route)/,
     isKubernetes: true,
