@@ -1,5 +1,6 @@
 // The commands of `cairn doctor`: collect or read an observation, diagnose it, print the report. They only
 // read, except that `collect` writes its file.
+import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
@@ -186,7 +187,10 @@ function reportText(diagnosis: Diagnosis, observation: Observation, format: Form
   if (format === "json") return jsonReport(diagnosis, observation);
   if (format === "markdown") return markdownReport(diagnosis, observation);
   const colours = process.stdout.isTTY === true && (process.env["NO_COLOR"] ?? "") === "";
-  return terminalReport(diagnosis, { width: width(), colours, all });
+  // A saved observation may be read on another machine, and among several members the name tells them apart.
+  const { node, otherNodes = [] } = observation;
+  const here = node?.hostname === hostname() && otherNodes.length === 0 ? node.memberName : undefined;
+  return terminalReport(diagnosis, { width: width(), colours, all, here });
 }
 
 function width(): number {

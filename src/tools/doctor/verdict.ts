@@ -61,7 +61,7 @@ function withoutFault(observation: Observation): Conclusion {
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict: "No problem was found." };
   if (members.some(({ reachable }) => reachable))
-    return unknown("What was read shows no fault, but the members were not all seen.");
+    return unknown("No fault was found, but some members could not be checked.");
   if (isControlPlaneObserved(observation))
     return members.length + nodesOf(observation).length === 0
       ? { status: "healthy", verdict: "The control plane shows no fault. The members of etcd were not seen." }
@@ -86,5 +86,7 @@ function isControlPlaneObserved({ kubernetes, eks }: Observation): boolean {
 export function namesIn(observation: Observation): string[] {
   const listed = observation.members.flatMap((member) => [member, ...(member.memberList ?? [])]);
   const local = nodesOf(observation).map(({ memberName }) => memberName);
-  return [...new Set([...listed.map(({ name }) => name), ...local, observation.eks?.name ?? ""])];
+  const names = [...listed.map(({ name }) => name), ...local, observation.eks?.name ?? ""];
+  // A member that has never started has no name.
+  return [...new Set(names)].filter((name) => name !== "");
 }

@@ -1,6 +1,5 @@
 // The diagnosis for a terminal: the verdict first, then each problem with its evidence and the commands that
 // fix it, wrapped to the terminal's width. Only uses colours if the caller enables them.
-import { countOf } from "../../../base/count-of.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import { percentText } from "../evidence.ts";
 import type { Severity } from "../finding.ts";
@@ -11,8 +10,10 @@ import { headingOf, sentence, warningOf, wrapText } from "./text.ts";
 export type Look = {
   readonly width: number;
   readonly colours: boolean;
-  /** Also show infos and undecided findings. */
+  /** Also show infos, related and undecided findings, and what speaks against each. */
   readonly all: boolean;
+  /** The member of the reader's machine. */
+  readonly here?: string | undefined;
 };
 
 const STYLES = {
@@ -30,7 +31,7 @@ type Paint = (style: keyof typeof STYLES, text: string) => string;
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
 
 export function terminalReport(diagnosis: Diagnosis, look: Look): string {
-  const { verdict, status, symptoms, problems, advisories, names, gaps, undecided, healthy } = diagnosis;
+  const { verdict, status, symptoms, problems, advisories, gaps, undecided, healthy } = diagnosis;
   const paint: Paint = (style, text) => (look.colours ? `\u001b[${STYLES[style]}m${text}\u001b[0m` : text);
   const lines = [paint(status, wrapText(verdict, look.width)), ""];
   const isShown = ({ occurrence }: Problem): boolean => look.all || occurrence.severity !== "info";
@@ -43,7 +44,7 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
   const isNote = ({ explained }: Problem): boolean =>
     !look.all && symptoms.length > 0 && explained === undefined;
   for (const problem of shown.filter((one) => !isNote(one)))
-    lines.push(...problemLines(problem, look.width, paint, names), "");
+    lines.push(...problemLines(problem, look, paint, diagnosis), "");
   if (shown.some(isNote)) {
     lines.push(paint("bold", "Also found, but not the cause (--all shows the steps)"));
     for (const { finding, occurrence } of shown.filter(isNote))
@@ -63,22 +64,14 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
   if (advised.length > 0) {
     lines.push(paint("bold", look.all ? "Advisories" : "Advisories (--all shows the steps)"));
     for (const one of advised)
-      if (look.all) lines.push(...problemLines(one, look.width, paint, names));
+      if (look.all) lines.push(...problemLines(one, look, paint, diagnosis));
       else lines.push(wrapText(`${one.finding.id}: ${one.occurrence.summary}.`, look.width, "  "));
     lines.push("");
   }
-  const notes = problems.length - shown.length + advisories.length - advised.length;
-  const counts = [
-    ...(healthy > 0 ? [`${healthy} checks are fine`] : []),
-    ...(undecided.length > 0
-      ? [`${undecided.length}${healthy > 0 ? "" : " checks"} could not be decided`]
-      : []),
-    ...(notes > 0 ? [countOf(notes, "note")] : []),
-  ];
-  const hint = look.all || notes + undecided.length === 0 ? "" : " (--all shows them)";
-  lines.push(paint("dim", counts.join(", ") + hint));
-  if (look.all)
+  if (look.all) {
+    lines.push(paint("dim", `${healthy} checks are fine, and ${undecided.length} could not be decided`));
     for (const { id, missing } of undecided) lines.push(paint("dim", `  ${id}: ${missing.join("; ")}`));
+  } else lines.push(paint("dim", "--all shows related findings, notes, and the checks that lacked data."));
   return `${lines.join("\n")}\n`;
 }
 
@@ -93,16 +86,17 @@ function symptomLines({ symptoms, problems, names }: Diagnosis, width: number): 
 
 function problemLines(
   { finding, occurrence, explained, follows }: Problem,
-  width: number,
+  { width, all, here }: Look,
   paint: Paint,
-  names: readonly string[],
+  { names, problems }: Diagnosis,
 ): string[] {
   const { severity, summary, evidence, against = [], fix, verify } = occurrence;
   const lines = [
     `${paint(severity, `${MARKS[severity]} ${headingOf({ finding, occurrence }, names)}`)}  ${paint("dim", finding.id)}`,
     wrapText(sentence(summary, names), width, "  "),
   ];
-  if (explained?.symptom.kind === "slow")
+  // Several findings can explain the same part of a delay, so their shares would add up to more than all of it.
+  if (explained?.symptom.kind === "slow" && occurrence === problems[0]?.occurrence)
     lines.push(
       `  It explains ${percentText(explained.share)} of the delay, including the waiting that it causes.`,
     );
@@ -110,11 +104,13 @@ function problemLines(
     const limit = threshold === undefined ? "" : `, expected ${threshold}`;
     lines.push(wrapText(`${what}: ${value}${limit} (${span})`, width, "    "));
   }
-  if (against.length > 0) lines.push(wrapText(`Against it: ${against.join("; ")}.`, width, "  "));
+  // Doubts matter before a step that cannot be undone.
+  if (against.length > 0 && (all || fix.some(({ destructive }) => destructive)))
+    lines.push(wrapText(`Against it: ${against.join("; ")}.`, width, "  "));
   lines.push(wrapText(`Effect: ${finding.effect}`, width, "  "));
   fix.forEach((step, at) => {
     const { text, command, on, destructive } = step;
-    const place = on === undefined ? "" : ` (on ${on})`;
+    const place = on === undefined ? "" : ` (on ${on === here ? "this machine" : on})`;
     const caution = destructive === true ? `${warningOf(step)} ` : "";
     lines.push(wrapText(`${at + 1}. ${caution}${sentence(text, names)}${place}`, width, "  "));
     // Commands are never wrapped, so that they can be pasted.
@@ -122,7 +118,7 @@ function problemLines(
       lines.push(paint(destructive === true ? "destructive" : "command", `       ${command}`));
   });
   lines.push(`  Then check: ${paint("command", verify)}`);
-  for (const follow of follows) lines.push(...followLines(follow, width, "  "));
+  for (const follow of all ? follows : []) lines.push(...followLines(follow, width, "  "));
   return lines;
 }
 
