@@ -12,11 +12,12 @@ export function httpsAgent(tls: TlsOptions, options: AgentOptions, proxy = ""): 
   const readable = pemBlocks(tls.ca ?? "").filter(({ text }) => readableCertificates(text).length > 0);
   const ca = readable.map(({ text }) => text).join("\n");
   const context = secureContextOf(tls.ca === undefined ? tls : { ...tls, ca });
-  const createConnection = ({ host, port }: RequestOptions) => {
+  const createConnection = ({ host, port, lookup }: RequestOptions) => {
     const to = { host: host ?? "localhost", port: Number(port) };
     const through = proxy || proxyFor(to);
     const trust = context();
-    const where = through === "" ? to : { ...to, socket: tunnel(through, to) };
+    const where =
+      through === "" ? { ...to, ...(lookup && { lookup }) } : { ...to, socket: tunnel(through, to) };
     return connectVerified(where, trust, tls.serverName).setNoDelay();
   };
   return Object.assign(new Agent(options), { createConnection });

@@ -24,6 +24,8 @@ export type KubernetesAsked = {
 export type Scope = {
   readonly etcd: boolean;
   readonly kubernetes?: KubeSource;
+  /** Set if that is the administrator's kubeconfig of this machine, chosen in place of the user's. */
+  readonly isAdmin?: true;
   /** The cluster of the kubeconfig, if AWS runs it. */
   readonly eks?: EksAsked;
 };
@@ -52,7 +54,7 @@ export async function scopeOf(
   const wanted = admin === undefined ? asked : { kubeconfig: admin, context: "" };
   const kubernetes = findKubeconfig(wanted, environment);
   if (kubernetes === undefined) return { etcd: true };
-  if (by === "named" || by === "machine") return { etcd: true, kubernetes };
+  if (by === "named" || by === "machine") return { etcd: true, kubernetes, ...(admin && { isAdmin: true }) };
   if (!isNamed) {
     const local = await dial(target.endpoints[0]!, LOCAL_MILLIS);
     if (local.isOpen) return { etcd: true };

@@ -1,4 +1,5 @@
 // Collects one observation: runs all collectors in parallel within one deadline.
+
 import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { readCaFile, readKeyPair } from "../../cli/connection/tls-files.ts";
@@ -13,9 +14,11 @@ import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
 import { known } from "./collect/known.ts";
 import { withKubeadmObjects } from "./collect/kubeadm-objects.ts";
+import type { ApiLogin } from "./collect/kubernetes/api-connection.ts";
 import { withAuditLog } from "./collect/kubernetes/audit-log.ts";
 import type { KubeSource } from "./collect/kubernetes/kubeconfig.ts";
 import type { CollectedKubernetes } from "./collect/kubernetes/kubernetes.ts";
+import { lookUpServer, tryLocalServer, tryOwnKubeconfig } from "./collect/kubernetes/route.ts";
 import { withLoad } from "./collect/load-sample.ts";
 import { type CollectedMembers, collectMembers } from "./collect/members.ts";
 import { type NodeOptions, Nodes } from "./collect/nodes.ts";
@@ -24,7 +27,13 @@ import { peerConnectionsSince, readSockets } from "./collect/peer-connections.ts
 import { DoctorExit } from "./exit.ts";
 import { allFindings } from "./findings/all.ts";
 import { type KubernetesAsked, type Scope, scopeOf } from "./kubernetes-target.ts";
-import { type CertificateView, type Gap, OBSERVATION_FORMAT, type Observation } from "./observation.ts";
+import {
+  type CertificateView,
+  type Gap,
+  OBSERVATION_FORMAT,
+  type Observation,
+  type RouteView,
+} from "./observation.ts";
 import { withoutSecrets } from "./secrets.ts";
 import type { Found } from "./target.ts";
 
@@ -50,6 +59,9 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
   let deadline = new Deadline(options.timeoutMillis, options.extension);
   const scope = await scopeOf(found, options.kubernetes);
   if (scope.eks !== undefined) return await lookAtAws(scope, options, deadline);
+  const { kubernetes } = scope;
+  const resolved =
+    kubernetes && (await deadline.suspended(() => lookUpServer(kubernetes, options.timeoutMillis)));
   const machine = new Nodes(options.node);
   const sockets = scope.etcd ? readSockets() : Promise.resolve(undefined);
   const unusable: Gap[] = [];
@@ -65,7 +77,7 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
   const here = await deadline.suspended(() => machine.at(scope.etcd ? found.target.endpoints : []));
   const [first, api, past] = await Promise.all([
     ask(here, []),
-    scope.kubernetes === undefined ? NO_KUBERNETES : lookAtKubernetes(scope.kubernetes, deadline),
+    kubernetes === undefined ? NO_KUBERNETES : lookAtKubernetes({ ...kubernetes, resolved }, deadline),
     options.prometheus === "" ? { gaps: [] } : readHistory(options.prometheus, deadline),
   ]);
   // Reading a directory takes as long as its size demands.
@@ -92,7 +104,7 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     locals.length === 0 ? undefined : peerConnectionsSince(sockets, members),
   ]);
   const [node, ...otherNodes] = local.nodes;
-  const observation = known<Observation>({
+  const seen = known<Observation>({
     format: OBSERVATION_FORMAT,
     takenAt: new Date().toISOString(),
     target: scope.etcd
@@ -114,8 +126,16 @@ async function observe(found: Found, options: LookOptions): Promise<Observation>
     history: own.history,
     gaps: [...unusable, ...gaps, ...api.gaps, ...local.gaps, ...past.gaps, ...own.gaps],
   });
-  if (connection === undefined) return observation;
   const { root } = options.node;
+  const isAdmin = kubernetes !== undefined && scope.isAdmin === true;
+  const isReached = api.kubernetes?.replicas.some(({ reached }) => reached) === true;
+  const route = known<RouteView>({
+    lookup: resolved,
+    kubeconfig: isAdmin && isReached ? await tryOwnKubeconfig(kubernetes, rest(), resolved) : undefined,
+    local: isAdmin ? await tryLocalServer(seen, rest(), root) : undefined,
+  });
+  const observation = kubernetes === undefined ? seen : { ...seen, route };
+  if (connection === undefined) return observation;
   const audited = await withAuditLog(await withKubeadmObjects(observation, connection, rest(), root), root);
   const probed = await withLoad(await withPaths(audited, connection, rest(), root), connection);
   return await withKeys(probed, allFindings(), connection, rest(), options.keys);
@@ -146,7 +166,10 @@ const NO_MEMBERS: CollectedMembers = { members: [], survey: [], gaps: [] };
 const NO_KUBERNETES: CollectedKubernetes = { gaps: [] };
 
 /** Loaded only where a kubeconfig is used. */
-async function lookAtKubernetes(source: KubeSource, deadline: Deadline): Promise<CollectedKubernetes> {
+async function lookAtKubernetes(
+  source: KubeSource & Pick<ApiLogin, "resolved">,
+  deadline: Deadline,
+): Promise<CollectedKubernetes> {
   const { collectKubernetes } = await import("./collect/kubernetes/kubernetes.ts");
   const first = await collectKubernetes(source, deadline);
   const { server, replicas = [] } = first.kubernetes ?? {};

@@ -36,6 +36,7 @@ export type Observation = {
   /** Why the doctor has waited longer than usual. */
   readonly extendedFor?: string;
   readonly kubernetes?: KubernetesView;
+  readonly route?: RouteView;
   readonly eks?: EksView;
   readonly history?: HistoryView;
   readonly backupStore?: BackupStoreView;
@@ -479,12 +480,48 @@ export type KubernetesView = {
     /** namespace/name */
     readonly service?: string;
   }[];
+  readonly conversions?: readonly ConversionView[];
   /** The client URLs of the etcd pods that kubeadm has created. */
   readonly etcdUrls?: readonly string[];
   /** Objects that wait in kube-controller-manager's queues, by queue. Only EKS lets clients read them. */
   readonly controllerQueues?: Readonly<Record<string, number>>;
   /** Number of objects by resource, if the API server reports it. */
   readonly objects?: Readonly<Record<string, number>>;
+};
+
+/** The hops of a request before it reaches the API server. Each is absent if it was not examined. */
+export type RouteView = {
+  /** The user's own kubeconfig, if it is for the same cluster as the administrator's, which the doctor has used. */
+  readonly kubeconfig?: {
+    readonly path: string;
+    readonly adminPath: string;
+    /** Why a request with it fails. */
+    readonly error?: string | undefined;
+    /** When its client certificate expires, ISO 8601. */
+    readonly notAfter?: string | undefined;
+  };
+  readonly lookup?: {
+    readonly name: string;
+    readonly millis: number;
+    readonly addresses: readonly { readonly address: string; readonly family: number }[];
+    readonly nameServers: readonly string[];
+  };
+  /** The API server of this machine, asked directly because the kubeconfig's address has failed. */
+  readonly local?: {
+    readonly url: string;
+    readonly state: "responds" | "refuses" | "silent";
+    /** The error with which it last exited. */
+    readonly exit?: string | undefined;
+  };
+};
+
+/** A custom resource that cannot be listed in a version, because its conversion webhook fails. */
+export type ConversionView = {
+  readonly resource: string;
+  readonly version: string;
+  readonly error: string;
+  /** namespace/name */
+  readonly service?: string | undefined;
 };
 
 export type ApiRequest = Timed & { readonly verb: "GET" | "LIST" | "POST"; readonly resource: string };

@@ -1,9 +1,11 @@
 // Every finding of the doctor. A new file of findings is added here; all.test.ts fails if one is missing.
+
 import type { Finding } from "../finding.ts";
 import { apiAvailabilityFindings } from "./api/availability.ts";
 import { controllerFindings } from "./api/controllers.ts";
 import { apiLatencyFindings } from "./api/latency.ts";
 import { apiLoadFindings } from "./api/load.ts";
+import { routeFindings } from "./api/route.ts";
 import { apiStorageFindings } from "./api/storage.ts";
 import { backupFindings } from "./backup/backup.ts";
 import { bottleneckFindings } from "./bottlenecks.ts";
@@ -41,6 +43,7 @@ export function allFindings(): readonly Finding[] {
     controllerFindings,
     apiLatencyFindings,
     apiLoadFindings,
+    routeFindings,
     apiStorageFindings,
     backupFindings,
     bottleneckFindings,

@@ -1,13 +1,15 @@
 // Sends requests to a Kubernetes API server. Requests on one connection reach the same replica behind a load
 // balancer. A failure names the step that failed. The only request other than GET is a POST with dryRun=All, so
 // nothing is ever changed.
+
 import { Agent as PlainAgent, request as plainRequest } from "node:http";
 import { type Agent, request } from "node:https";
-import { isIP, type Socket } from "node:net";
+import { isIP, type LookupFunction, type Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { errorText } from "../../../../base/error-text.ts";
 import { responseTo } from "../../../../client/transport/http-get.ts";
 import { httpsAgent } from "../../../../client/transport/https-agent.ts";
+import type { RouteView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import type { KubeTls } from "./kubeconfig.ts";
 
@@ -16,6 +18,8 @@ export type ApiLogin = {
   readonly tls: KubeTls;
   readonly proxy?: string;
   readonly token?: string;
+  /** A name that need not be resolved again. */
+  readonly resolved?: RouteView["lookup"];
 };
 
 export type ApiStep = "dns" | "tcp" | "tls" | "http";
@@ -79,7 +83,7 @@ export class ApiConnection {
   }
 
   async #send(path: string, mostMillis: number, { accept, body: sent, onLine }: Sent): Promise<ApiAnswer> {
-    const { server, token } = this.#login;
+    const { server, token, resolved } = this.#login;
     const headers = {
       accept,
       ...(sent === undefined ? {} : { "content-type": "application/json" }),
@@ -88,10 +92,16 @@ export class ApiConnection {
     };
     const send = server.startsWith("https:") ? request : plainRequest;
     const isName = isIP(new URL(server).hostname.replace(/^\[|\]$/g, "")) === 0;
+    const lookup = resolved?.name === new URL(server).hostname ? lookupFrom(resolved) : undefined;
     // Creating the request throws if the certificate or key is unusable.
     let step: ApiStep = "tls";
     try {
-      const call = send(server + path, { agent: this.#agent, headers, method: sent ? "POST" : "GET" });
+      const call = send(server + path, {
+        agent: this.#agent,
+        headers,
+        method: sent ? "POST" : "GET",
+        lookup,
+      });
       if (sent !== undefined) call.write(sent);
       step = isName ? "dns" : "tcp";
       call.on("socket", (socket) => followSteps(socket, (reached) => (step = reached)));
@@ -107,6 +117,12 @@ export class ApiConnection {
       return { ok: false, failedAt: stepOf(error, step), error: errorText(error) };
     }
   }
+}
+
+function lookupFrom({ addresses }: NonNullable<RouteView["lookup"]>): LookupFunction {
+  const { address, family } = addresses[0]!;
+  return (_name, { all }, done) =>
+    setImmediate(() => (all ? done(null, [...addresses]) : done(null, address, family)));
 }
 
 function followSteps(socket: Socket, reach: (step: ApiStep) => void): void {

@@ -1,10 +1,12 @@
 // Collects data from the Kubernetes API server of a kubeconfig. Changes nothing, ends within the deadline, and
 // never throws: each failure becomes a gap with advice, or an unreachable replica.
+
 import { objectCounts } from "../../facts/api-load.ts";
 import type { Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import type { ApiLogin } from "./api-connection.ts";
 import { sampleFieldManagers, sampleRequestsInFlight } from "./clients.ts";
+import { failingConversions } from "./conversions.ts";
 import { eksInKubeconfig } from "./eks-cluster.ts";
 import { runExecPlugin } from "./exec-plugin.ts";
 import { type KubeAccess, type KubeSource, readKubeconfig } from "./kubeconfig.ts";
@@ -21,14 +23,14 @@ const READINGS_APART_MILLIS = 5000;
 export type CollectedKubernetes = { readonly kubernetes?: KubernetesView; readonly gaps: readonly Gap[] };
 
 export async function collectKubernetes(
-  source: KubeSource,
+  source: KubeSource & Pick<ApiLogin, "resolved">,
   deadline: Deadline,
   readingsApartMillis = READINGS_APART_MILLIS,
 ): Promise<CollectedKubernetes> {
   const config = readKubeconfig(source);
   if ("problem" in config) return { gaps: [config.problem] };
   const { access, notes } = config;
-  const login = await logIn(access, deadline);
+  const login = { ...(await logIn(access, deadline)), resolved: source.resolved };
   const { server, context, kubectl } = access;
   if ("problem" in login) {
     const replicas = await lookAnonymously(
@@ -57,6 +59,7 @@ export async function collectKubernetes(
   ];
   // If the API server is down or refuses the login, further gaps would say nothing new.
   const isOpen = replicas.some(({ reached, failedAt }) => reached && failedAt !== "auth");
+  const conversions = canList ? await failingConversions(login, replicas) : [];
   const objects = objectCounts(replicas.flatMap(({ metrics }) => metrics ?? []));
   return {
     kubernetes: {
@@ -65,6 +68,7 @@ export async function collectKubernetes(
       kubectl,
       replicas,
       ...(isOpen ? { ...resources, ...inFlight, clients, requests } : {}),
+      ...(conversions.length === 0 ? {} : { conversions }),
       ...(objects.size === 0 ? {} : { objects: Object.fromEntries(objects) }),
     },
     gaps: isOpen ? [...gaps, ...resourceGaps] : gaps,

@@ -100,6 +100,13 @@ const seen = (observation: Observation, client: ApiClient): Observation =>
   withKubernetes(observation, { ...observation.kubernetes, clients: [client] });
 
 const FAILS_OPEN = { failurePolicy: "Ignore", hasEndpoints: true };
+const undecoded = api({ 'apiserver_storage_decode_errors_total{resource="reports.example.com"}': 3 });
+const unconverted = withKubernetes(undecoded, {
+  ...undecoded.kubernetes,
+  conversions: [
+    { resource: "reports.example.com", version: "v2", error: "no response", service: "default/issuer" },
+  ],
+});
 const heldByWebhook = sent(
   hooks(FAILS_OPEN, {
     ...timed(WEBHOOK, 10, `name="${hook.name}"`, 1),
@@ -276,6 +283,8 @@ const CASES: readonly (readonly [string, string, Observation, FindingCase["says"
     "critical",
     "secrets",
   ],
+  ["api.conversion", "when a list fails", unconverted, "critical", "describe service issuer"],
+  ["api.decode", "when a conversion fails", unconverted, "fine"],
   ["api.decode", "without errors", api({}), "fine"],
   ["api.errors", "at 9 %", api({ 'apiserver_request_total{code="503"}': [0, 100] }), "warning"],
   ["api.errors", "at 50 %", api({ 'apiserver_request_total{code="500"}': [0, 1000] }), "critical"],

@@ -1,4 +1,5 @@
 // Findings about an API server that is down, is not ready, or fails requests.
+
 import {
   API_SERVER_MANIFEST,
   containerLogStep,
@@ -27,6 +28,7 @@ import type { Judgement } from "../../judge.ts";
 import type { KubernetesView, Observation } from "../../observation.ts";
 import { failedEtcdChecks } from "../../symptoms/api-time.ts";
 import { type Measured, threshold } from "../../thresholds.ts";
+import { failingHop } from "./route.ts";
 
 const READY = "/readyz?verbose";
 const NO_READY = "no /readyz of the Kubernetes API server";
@@ -187,13 +189,17 @@ function down({ server, replicas }: KubernetesView, observation: Observation): O
     ? `the API server ${server} cannot be reached`
     : `${count} connections to ${server} failed`;
   const etcd = observation.members.some(({ reachable }) => reachable) ? ["etcd responds"] : [];
+  const hop = ["tcp", "http"].includes(failedAt) ? failingHop(server, observation.route?.local) : undefined;
+  const verify = kubectl(observation, "get --raw /livez");
+  if (hop !== undefined)
+    return { severity: "critical", ...hop, evidence: [evidence(server, error), ...hop.evidence], verify };
   return {
     severity: "critical",
     summary: `${what}: ${FAILED_STEPS[failedAt] ?? failedAt}`,
     evidence: [evidence("failed connections", count, "0"), evidence(`step that failed: ${failedAt}`, error)],
     against: isTotal ? etcd : ["other connections reached it: one replica behind the load balancer is bad"],
     fix: connectionSteps(failedAt, new URL(server)),
-    verify: kubectl(observation, "get --raw /livez"),
+    verify,
   };
 }
 

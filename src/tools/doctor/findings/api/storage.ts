@@ -1,4 +1,5 @@
 // Findings about what the API server stores in etcd and holds in its watch cache.
+
 import { culpritOf } from "../../advice/client-steps.ts";
 import {
   API_SERVER_MANIFEST,
@@ -6,6 +7,7 @@ import {
   onControlPlane,
   restartContainerStep,
 } from "../../advice/control-plane-steps.ts";
+import { serviceStep } from "../../advice/webhook-steps.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { bulkyResources } from "../../facts/api-load.ts";
 import {
@@ -124,12 +126,14 @@ export const apiStorageFindings: readonly Finding[] = [
       "The key for encryption at rest is lost or changed, its KMS is down, or a version of a CRD was removed.",
     effect: "These objects are lost to the cluster until they can be decoded again.",
     what: "decoding errors",
-    measure: ofMetrics((replicas) =>
-      [...highestBy(replicas, DECODE_ERRORS, "resource")].map(([subject, value]) => ({
-        subject,
-        value,
-        span: "since the API server started",
-      })),
+    measure: ofMetrics((replicas, { kubernetes }) =>
+      [...highestBy(replicas, DECODE_ERRORS, "resource")]
+        .filter(([name]) => !kubernetes?.conversions?.some(({ resource }) => resource === name))
+        .map(([subject, value]) => ({
+          subject,
+          value,
+          span: "since the API server started",
+        })),
     ),
     limits: { critical: 1 },
     summary: ({ subject }, count) => `objects of ${subject} could not be decoded, ${count} times`,
@@ -148,6 +152,26 @@ export const apiStorageFindings: readonly Finding[] = [
     ],
     verify: (_, observation) => showApiMetric(observation, DECODE_ERRORS),
   }),
+  {
+    id: "api.conversion",
+    title: "A conversion webhook fails",
+    symptom: "Lists of one custom resource hang, or fail with `conversion webhook for … failed`.",
+    cause:
+      "No pod runs behind the webhook's service, the network to it is cut, or its certificate is not valid.",
+    effect: "The resource's controllers stall, and so do garbage collection and the deletion of namespaces.",
+    check: (observation) => ({
+      occurrences: (observation.kubernetes?.conversions ?? []).map(
+        ({ resource, version, error, service }) => ({
+          severity: "critical",
+          subject: resource,
+          summary: `${resource} cannot be listed as ${version}, because its conversion webhook fails`,
+          evidence: [evidence("error of a list", error)],
+          fix: [serviceStep(observation, service)],
+          verify: kubectl(observation, `get ${resource} -A`),
+        }),
+      ),
+    }),
+  },
   threshold({
     id: "api.cache-wrong",
     title: "The API server's cache differs from etcd",

@@ -162,7 +162,7 @@ export const eksRequestFindings: readonly Finding[] = [
     explains: ["admission", "api-outage"],
     what: "requests rejected by webhooks",
     measure: ofEks("GetMetricData", ({ [REJECTIONS]: series = [] }, observation) => {
-      if (series.length === 0) return "no rejections by webhooks in CloudWatch";
+      if (series.length === 0) return "the metric of webhook rejections is missing from CloudWatch";
       const now = recent(observation, series, LONG_MINUTES);
       const before = series.slice(0, series.length - now.length).map(([, value]) => value);
       const usual = (LONG_MINUTES * sum(before)) / (before.length || 1);

@@ -154,7 +154,7 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 0.15, warning: 2, critical: 5 },
     unit: secondsText,
     summary: ({ subject, method }, shown) =>
-      `one in a hundred ${method} requests at ${subject} takes over ${shown}`,
+      `the p99 latency of ${method} requests at ${subject} is over ${shown}`,
     fix: ({ subject, member }, observation) => [
       {
         text: `see the findings on the disk, network and CPU of ${subject}; if there are none, check what the clients request.`,
