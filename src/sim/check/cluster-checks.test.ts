@@ -14,6 +14,7 @@ type State = {
   leadsTerm: number;
   learners: bigint[];
   counted: bigint[];
+  isRebuilding?: boolean;
 };
 
 const IDS = [1n, 2n, 3n];
@@ -46,6 +47,7 @@ function machineOf(id: bigint, state: Partial<State> = {}): { machine: Machine; 
         config: { voters: { incoming: whole.counted, outgoing: [] }, learners: whole.learners },
       },
     },
+    ownDamage: { isRebuilding: whole.isRebuilding === true },
     membership: { isKnown: true, members: () => IDS.map((each) => ({ id: each, isLearner: false })) },
   };
   const member = { replica };
@@ -67,7 +69,7 @@ function problemsOf(look: (history: History) => void): string {
   return history.violations.join("\n");
 }
 
-test("a commit without a majority is reported, unless the other voters are off", () => {
+test("a commit without a majority is reported, unless the other voters are off or rebuilding", () => {
   const leader = machineOf(1n, { terms: [1, 1], committed: 2, leadsTerm: 1 });
   const with2 = machineOf(2n, { terms: [1, 1] });
   const without = [machineOf(2n, { terms: [1] }), machineOf(3n)];
@@ -75,6 +77,7 @@ test("a commit without a majority is reported, unless the other voters are off",
     problemsOf((history) => new CommittedCheck(history).look(machines.map(({ machine }) => machine)));
   assert.equal(look(leader, with2, without[1]!), "");
   assert.equal(look(leader, without[0]!), "");
+  assert.equal(look(leader, without[0]!, machineOf(3n, { isRebuilding: true })), "");
   assert.match(look(leader, ...without), /has committed entry 2, which 2 of 3 voters do not have/);
 });
 
