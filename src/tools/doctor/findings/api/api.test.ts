@@ -405,6 +405,7 @@ test("without metrics, no finding that needs them calls the API server healthy",
     "api.errors",
     "api.cache-wrong",
     "api.decode",
+    "api.conversion",
     "ctrl.backlog",
   ])
     assert.match(findingOf(finding).check(observation).missing!.join(), /no metrics/, finding);

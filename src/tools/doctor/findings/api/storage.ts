@@ -159,18 +159,18 @@ export const apiStorageFindings: readonly Finding[] = [
     cause:
       "No pod runs behind the webhook's service, the network to it is cut, or its certificate is not valid.",
     effect: "The resource's controllers stall, and so do garbage collection and the deletion of namespaces.",
-    check: (observation) => ({
-      occurrences: (observation.kubernetes?.conversions ?? []).map(
-        ({ resource, version, error, service }) => ({
+    check: judged(
+      ofMetrics((_, observation) =>
+        (observation.kubernetes?.conversions ?? []).map(({ resource, version, error, service }) => ({
           severity: "critical",
           subject: resource,
           summary: `${resource} cannot be listed as ${version}, because its conversion webhook fails`,
           evidence: [evidence("error of a list", error)],
           fix: [serviceStep(observation, service)],
           verify: kubectl(observation, `get ${resource} -A`),
-        }),
+        })),
       ),
-    }),
+    ),
   },
   threshold({
     id: "api.cache-wrong",
