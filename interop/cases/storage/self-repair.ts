@@ -236,8 +236,8 @@ async function flipObjects(
 function restoresLostValue({ subject }: Settings): Promise<void> {
   return withServer(subject, { tls: true }, async (server, dir) => {
     const [cairn, real] = [ownProgram("cairn"), await peer("etcdctl")];
-    const shell = (line: string) =>
-      mustRun(["sh", "-c", line.replace(/^cairn/, cairn).replace(/^etcdctl/, real)], { cwd: dir });
+    const programs = `PATH="${dirname(real)}:${dirname(cairn)}:$PATH"`;
+    const shell = (line: string) => mustRun(["sh", "-c", `${programs}; ${line}`], { cwd: dir });
     const { ca, clientCert, clientKey } = server.options.tls!;
     await fill(server);
     await etcdctl(server, "snapshot", "save", join(dir, "snapshot.db"));

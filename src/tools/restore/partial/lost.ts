@@ -154,13 +154,14 @@ async function printCompaction({ flags, print }: PlainTask, { kv }: ServiceClien
   print(
     "Snapshots and hashes fail as long as the history has a lost value. A compaction discards the history; take a new backup after it.",
   );
-  print(
-    `Next: ${["etcdctl", ...connectionFlags(flags), "compact", "--physical", header!.revision].join(" ")}`,
-  );
+  print(`Next: ${[...etcdctlWords(flags), "compact", "--physical", header!.revision].join(" ")}`);
 }
 
-/** Omits the password, and flags that come from variables, because etcdctl refuses a flag that is given twice. */
-function connectionFlags(flags: Invocation["flags"]): string[] {
+/**
+ * Runs etcdctl on the same cluster, without the password. A variable is repeated, because it may have been set for one
+ * command only, and it stays a variable, because etcdctl refuses a flag whose variable is set.
+ */
+function etcdctlWords(flags: Invocation["flags"]): string[] {
   const values = {
     endpoints: flags.strings("endpoints").join(","),
     cacert: flags.string("cacert"),
@@ -168,7 +169,12 @@ function connectionFlags(flags: Invocation["flags"]): string[] {
     key: flags.string("key"),
     user: flags.string("user").split(":")[0]!,
   };
-  return Object.entries(values)
-    .filter(([name, value]) => value !== "" && !process.env[`ETCDCTL_${name.toUpperCase()}`])
-    .map(([name, value]) => shellQuote(`--${name}=${value}`));
+  const words = ["etcdctl"];
+  for (const [name, value] of Object.entries(values)) {
+    const variable = `ETCDCTL_${name.toUpperCase()}`;
+    if (value === "") continue;
+    if (!process.env[variable]) words.push(shellQuote(`--${name}=${value}`));
+    else if (name !== "user") words.unshift(`${variable}=${shellQuote(value)}`);
+  }
+  return words;
 }
