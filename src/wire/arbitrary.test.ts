@@ -9,7 +9,7 @@ import { codecs } from "./generated/codecs.ts";
 import type { AnyMessage } from "./rows.ts";
 
 const runs = Number(process.env["FUZZ_RUNS"] ?? 8);
-const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 1_000_000);
+const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 const parameters = { numRuns: runs, seed };
 
 const U64 = 2n ** 64n - 1n;

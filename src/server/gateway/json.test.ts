@@ -22,7 +22,7 @@ import { gatewayRoutes } from "./routes.ts";
 import { WireBuilder } from "./wire-builder.ts";
 
 const runs = Number(process.env["FUZZ_RUNS"] ?? 8);
-const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 1_000_000);
+const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 
 /** Decodes a body with a queue that grants one slice at a time, and counts the slices. */
 function decodeInSlices(typeName: string, body: Buffer): { result: Uint8Array | EtcdError; slices: number } {

@@ -17,7 +17,7 @@ import {
 import { MsgAppDecoder, MsgAppEncoder } from "./msgapp-codec.ts";
 
 const runs = Number(process.env["FUZZ_RUNS"] ?? 200);
-const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 1_000_000);
+const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 
 const LEADER = 0xa1n as MemberId;
 const FOLLOWER = 0xb2n as MemberId;

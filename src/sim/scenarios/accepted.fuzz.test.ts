@@ -22,7 +22,8 @@ import { deleteRequest, op, putRequest, rangeRequest } from "../client.ts";
 import { SeededRandom } from "../random.ts";
 import { Cluster } from "../testing/cluster.ts";
 
-const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 1_000_000);
+/** With the default seed, the last request compacts the newest revision. */
+const seed = Number(process.env["FUZZ_SEED"] ?? 520_756);
 const runs = Number(process.env["FUZZ_RUNS"] ?? 1);
 const REQUESTS = 40;
 

@@ -137,9 +137,12 @@ export class Cluster {
   }
 
   async hashes(): Promise<number[]> {
-    const newest = Math.max(...this.machines.map(({ member }) => member.replica.store.currentRevision));
-    await this.until("all have applied all", () =>
-      this.machines.every(({ member }) => member.replica.store.currentRevision === newest),
+    const stores = () => this.machines.map(({ member }) => member.replica.store);
+    const newest = Math.max(...stores().map((store) => store.currentRevision));
+    const compacted = Math.max(...stores().map((store) => store.scheduledCompaction));
+    // As in etcd, the hash at a compacted revision changes when that compaction finishes.
+    await this.until("all have applied and compacted all", () =>
+      stores().every((store) => store.currentRevision === newest && store.finishedCompaction >= compacted),
     );
     const request = encodeHashKVRequest({ revision: newest });
     const found: number[] = [];

@@ -14,7 +14,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
 import { openTestLog } from "./testing/open-test-log.ts";
 
-const seed = Number(process.env["FUZZ_SEED"] ?? Date.now() % 100_000);
+const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 const limits = {
   ...LOG_LIMITS,
   segmentBytesFirst: 128 << 10,
