@@ -1,4 +1,4 @@
-// `npm run bench`: compares Cairn with a real etcd 3.7.4. Both run the same workload in turn, on the same
+// `npm run bench`: compares Cairn with a real etcd 3.7.5. Both run the same workload in turn, on the same
 // machine and disk, with new data each time.
 //   npm run bench -- --help
 // Each ratio is the median over all pairs of runs. A ratio above 1 always means that Cairn is better.
@@ -196,7 +196,7 @@ async function main(): Promise<void> {
   const tls = await makeCertificates(makeRunDir("bench-tls"));
   const node = values.ours === undefined ? `v${NODE_VERSION}` : null;
   console.log(
-    `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: etcd 3.7.4, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
+    `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: etcd 3.7.5, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
   console.log(LEGEND);
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}${"floor".padStart(12)}`);

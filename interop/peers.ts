@@ -1,4 +1,4 @@
-// Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.4 and its tools,
+// Builds the real programs that Cairn is tested against, from pinned Go modules: etcd 3.7.5 and its tools,
 // etcd 3.6.17, five of 3.5, kube-apiserver with kubectl, kine, k3s, kwok, crictl, h2spec, and our own Go programs. A
 // program is rebuilt only when its stamp, a hash of its sources, has changed.
 import { execFileSync, spawn } from "node:child_process";

@@ -1,7 +1,7 @@
 // Version constants.
 
 /** The etcd version whose behaviour, protocol and file formats this server implements. */
-export const SERVER_VERSION = "3.7.4";
+export const SERVER_VERSION = "3.7.5";
 
 /** The cluster and storage version of a new cluster whose members all run this server. */
 export const SERVER_CLUSTER_VERSION = "3.7.0";

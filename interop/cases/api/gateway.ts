@@ -1,4 +1,4 @@
-// Sends the same JSON gateway requests to a real etcd 3.7.4 and to the server under test. Status, headers and body must
+// Sends the same JSON gateway requests to a real etcd 3.7.5 and to the server under test. Status, headers and body must
 // match. Revisions and terms are equal by construction; ids are masked. Lock and election calls, streams and WebSockets
 // are compared too.
 

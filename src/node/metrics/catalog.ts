@@ -1,4 +1,4 @@
-// All metrics of etcd 3.7.4 with type, help text, labels and buckets, exactly as in etcd's /metrics, because
+// All metrics of etcd 3.7.5 with type, help text, labels and buckets, exactly as in etcd's /metrics, because
 // dashboards, alerts and the etcd mixin depend on them.
 import { exponentialBuckets } from "../../ports/metrics.ts";
 import type { MetricDefinition } from "./registry.ts";

@@ -1,4 +1,4 @@
-// Goal: every path responds like etcd 3.7.4: status, body and the headers that clients check. Method: a real
+// Goal: every path responds like etcd 3.7.5: status, body and the headers that clients check. Method: a real
 // server on loopback with a fake member. The expected responses were recorded from the real binary with curl.
 import assert from "node:assert/strict";
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
@@ -202,7 +202,7 @@ test("a member with a stalled disk write is live but not ready", async () => {
 });
 
 test("versions, paths and methods are handled like in Go's mux", async () => {
-  await expectAnswer("/version", 200, '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"unknown"}');
+  await expectAnswer("/version", 200, '{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"unknown"}');
   for (const path of ["/", "/foo", "/version/", "/livez/foo", "/debug/pprof/"]) {
     await expectAnswer(path, 404, "404 page not found\n");
   }

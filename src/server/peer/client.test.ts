@@ -18,14 +18,14 @@ const OPTIONS = { dialTimeoutMillis: 1000, tls, clock: nodeClock(), timings: TES
 test("a request that times out is not repeated on another connection", async () => {
   let asked = 0;
   const server = createServer((_, response) => {
-    if (asked++ === 0) response.end(JSON.stringify({ etcdserver: "3.7.4", etcdcluster: "3.7.0" }));
+    if (asked++ === 0) response.end(JSON.stringify({ etcdserver: "3.7.5", etcdcluster: "3.7.0" }));
   });
   const port = await listenOnLoopback(server);
   const urls = [`http://127.0.0.1:${port}`];
   const dialer = new Dialer(OPTIONS);
   const client = new HttpPeerClient(dialer, silentLogger);
   try {
-    assert.equal((await client.versions(urls, 10_000)).server, "3.7.4");
+    assert.equal((await client.versions(urls, 10_000)).server, "3.7.5");
     await assert.rejects(client.downgradeEnabled(urls, 50));
     assert.equal(asked, 2);
   } finally {

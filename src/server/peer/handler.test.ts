@@ -41,7 +41,7 @@ function call(
 
 const GOOD = {
   "X-Server-From": "a",
-  "X-Server-Version": "3.7.4",
+  "X-Server-Version": "3.7.5",
   "X-Min-Cluster-Version": "3.0.0",
   "X-Etcd-Cluster-ID": "c1",
 };
@@ -100,7 +100,7 @@ test("members of another cluster or an incompatible version are rejected with th
       const reply = await call(member, "GET", path, { ...GOOD, ...headers });
       checks(reply, 412, text);
       assert.equal(reply.headers["x-etcd-cluster-id"], "c1");
-      assert.equal(reply.headers["x-server-version"], "3.7.4");
+      assert.equal(reply.headers["x-server-version"], "3.7.5");
     };
     await refused({ "X-Etcd-Cluster-ID": "c2" }, "cluster ID mismatch\n");
     await refused({ "X-Server-Version": "2.3.0" }, "incompatible version\n");
@@ -212,14 +212,14 @@ test("members, versions and downgrade are returned as JSON and text", async () =
     checks(
       await call(member, "GET", "/version"),
       200,
-      `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
+      `{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}`,
     );
     member.clusterVersion = undefined;
     member.storageVersion = undefined;
     checks(
       await call(member, "GET", "/version"),
       200,
-      `{"etcdserver":"3.7.4","etcdcluster":"not_decided","storage":"unknown"}`,
+      `{"etcdserver":"3.7.5","etcdcluster":"not_decided","storage":"unknown"}`,
     );
     checks(await call(member, "GET", "/downgrade/enabled"), 200, "false");
     member.downgrade = new EtcdFault(errors.timeout);
@@ -328,7 +328,7 @@ test("the client turns each response into its value or error", async () => {
         isLearner: false,
       });
       assert.deepEqual(await client.members(urls, 2000), { clusterId: 0xc1n, members: member.memberList });
-      assert.deepEqual(await client.versions(urls, 2000), { server: "3.7.4", cluster: "3.7.0" });
+      assert.deepEqual(await client.versions(urls, 2000), { server: "3.7.5", cluster: "3.7.0" });
       for (const traits of [
         { version: "0.1.0", deviceFull: true, copyFormat: 3 },
         { version: "0.1.0", deviceFull: false, copyFormat: 0 },

@@ -63,7 +63,7 @@ test("members with certificates from one CA communicate over TLS in both directi
   a.network.transport.send([append(a, b, 1, "x".repeat(200_000))]);
   b.network.transport.send([append(b, a, 1, "y")]);
   await Promise.all([b.received(1), a.received(1)]);
-  assert.deepEqual(await a.network.client.versions([b.url], 60_000), { server: "3.7.4", cluster: "3.7.0" });
+  assert.deepEqual(await a.network.client.versions([b.url], 60_000), { server: "3.7.5", cluster: "3.7.0" });
   await Promise.all([a.close(), b.close()]);
 });
 

@@ -398,7 +398,7 @@ test("errors of the command line are printed twice, as in etcdutl", async () => 
   const text = 'Error: unknown command "snapshoot" for "etcdutl"\n\nDid you mean this?\n\tsnapshot\n\n';
   assert.equal(err, `${text}Run 'etcdutl --help' for usage.\n${text}`);
   assert.equal(code, 1);
-  assert.equal((await etcdutl("version")).out, "etcdutl version: 3.7.4\nAPI version: 3.7\n");
+  assert.equal((await etcdutl("version")).out, "etcdutl version: 3.7.5\nAPI version: 3.7\n");
 });
 
 test("completion offers commands and flags", async () => {

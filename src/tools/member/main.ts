@@ -118,7 +118,7 @@ Changes the image of the static pod, or the program of the systemd unit. Cairn i
 in place. etcd joins as a new member and gets its data from the others; if they have no quorum,
 the command names the restore that converts the data. For etcd 3.5 or 3.6, it first lowers the
 cluster's version. Switch one node at a time.`,
-    example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.4-0 --apply
+    example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>
       args.exactly(1)(given, command) ??
