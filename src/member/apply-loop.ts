@@ -6,12 +6,13 @@ import { type EtcdError, errors } from "../base/errors.ts";
 import { InapplicableError } from "../base/inapplicable.ts";
 import { type Applied, Applier } from "../core/apply/applier.ts";
 import type { EntryAtHand } from "../core/apply/context.ts";
+import { mayBeAppliedByOlder, mayHaveOlderMembers } from "../core/apply/older-versions.ts";
 import { AlarmType } from "../core/cluster/alarms.ts";
 import type { MemberChange } from "../core/cluster/membership.ts";
 import { convertV2EntryData } from "../storage/etcdfile/v2-request.ts";
 import { type Entry, EntryType } from "../storage/log/contract.ts";
 import { CorruptionError } from "../storage/log/errors.ts";
-import { PUT_TAG } from "../wire/entry-request.ts";
+import { decodeEntryRequest, PUT_TAG } from "../wire/entry-request.ts";
 import type { AppliedChange, ChangeApplier } from "./membership/member-change.ts";
 import type { VersionMonitor } from "./membership/version-monitor.ts";
 import { ApplyTimer } from "./observe/apply-timer.ts";
@@ -112,6 +113,7 @@ export class ApplyLoop {
     const success = error === undefined || error === errors.compacted;
     this.#timer.applied(entry, result, success);
     if (!success) replica.slowLog.refused(entry, error, replica.clock.now() - now);
+    if (error !== undefined && mayHaveOlderMembers(replica.membership)) this.#warnIfDisputed(entry, error);
     const pending = replica.proposals.take(result.id);
     if (pending === undefined) {
       replica.proposals.takeOverdue(result.id)?.applied(result);
@@ -124,6 +126,19 @@ export class ApplyLoop {
       result: budget.refused === undefined ? result : oversizedReply(result, budget.refused),
     });
     return true;
+  }
+
+  #warnIfDisputed({ index, data }: Entry, error: EtcdError): void {
+    const { applyContext, logger } = this.#replica;
+    if (!mayBeAppliedByOlder(applyContext, decodeEntryRequest(data), error)) return;
+    logger.warn(
+      "rejected a request that etcd 3.5 or 3.6 may have applied; the members' data may differ now",
+      {
+        index,
+        error: error.message,
+        advice: "compare the members with `etcdctl endpoint hashkv --cluster`, or run `cairn doctor`",
+      },
+    );
   }
 
   #tryMemberChange(entry: Entry): AppliedChange | undefined {

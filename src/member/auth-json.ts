@@ -6,6 +6,7 @@ import {
   type Json,
   type JsonObject,
   jsonBool,
+  jsonEnum,
   jsonObject,
   jsonRows,
   jsonStrings,
@@ -86,7 +87,7 @@ function roleFromJson(json: Json): Role {
 
 function permissionFromJson(json: Json): Permission {
   const [permType, key, rangeEnd] = jsonRows(json);
-  return { permType: Number(jsonUint64(permType, "permission")), key: bytes(key), rangeEnd: bytes(rangeEnd) };
+  return { permType: jsonEnum(permType, "permission"), key: bytes(key), rangeEnd: bytes(rangeEnd) };
 }
 
 function bytes(json: Json | undefined): Uint8Array {

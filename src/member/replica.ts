@@ -3,9 +3,12 @@
 
 import { must } from "../base/assert.ts";
 import type { MemberId, RequestId } from "../base/brand.ts";
+import { copyBytes } from "../base/bytes.ts";
 import { errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
+import { isSafeWhileBehind, mustCheckBeforeProposing } from "../core/apply/older-versions.ts";
+import { refusalOf } from "../core/apply/refusal.ts";
 import type { Membership } from "../core/cluster/membership.ts";
 import type { Lessor } from "../core/lease/lessor.ts";
 import type { ValueReader } from "../core/mvcc/contract.ts";
@@ -16,6 +19,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
 import type { Log } from "../storage/log/log.ts";
+import { decodeEntryRequest } from "../wire/entry-request.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
 import type { Engine } from "./consensus/engine.ts";
 import { LONE_NETWORK, type Network } from "./network/network.ts";
@@ -28,6 +32,8 @@ import { PacedWork } from "./paced-work.ts";
 import { Proposals, type Waiter } from "./proposals.ts";
 import { OwnDamage } from "./repair/own-damage.ts";
 import { encodeRequest, type RequestField, requestName } from "./request.ts";
+
+type Proposer = Caller | "member" | "leader";
 
 export type ReplicaParts = {
   readonly options: MemberOptions;
@@ -156,7 +162,8 @@ export class Replica {
   }
 
   /**
-   * Proposes a request that the client has already encoded. The waiter is called exactly once, possibly
+   * Proposes a request. `body` must come from our own encoder, and is not kept.
+   * The waiter is called exactly once, possibly
    * before this returns. `by` is the caller whose permissions are checked when the request is applied; the
    * member's own requests are permitted. Use "leader" for a decision that only the current leader may make: it
    * is never forwarded, or retried under another leader.
@@ -165,7 +172,47 @@ export class Replica {
     field: RequestField,
     body: Uint8Array,
     waiter: Waiter,
-    by: Caller | "member" | "leader" = "member",
+    by: Proposer = "member",
+    observer?: WriteObserver,
+  ): void {
+    const context = this.applyContext;
+    if (typeof by === "string" || by.refusal !== undefined || !mustCheckBeforeProposing(context))
+      this.#propose(field, body, waiter, by, observer);
+    else this.#proposeChecked(field, body, waiter, by, observer);
+  }
+
+  /** Keeps a request out of the log if an alarm or a permission rejects it, because older etcd members might apply it. */
+  #proposeChecked(
+    field: RequestField,
+    body: Uint8Array,
+    waiter: Waiter,
+    by: Caller,
+    observer?: WriteObserver,
+  ): void {
+    const context = this.applyContext;
+    const data = encodeRequest(field, body, this.#lastRequestId as RequestId, by);
+    // The size is checked before the permissions, as in etcd.
+    if (
+      data.length > this.options.requestBytesMax ||
+      isSafeWhileBehind(context, by, decodeEntryRequest(data))
+    ) {
+      this.#propose(field, body, waiter, by, observer);
+      return;
+    }
+    const kept = copyBytes(body);
+    const ready = (): void => {
+      const refused = refusalOf(context, by, decodeEntryRequest(data));
+      if (refused === undefined) this.#propose(field, kept, waiter, by, observer);
+      else waiter.failed(refused);
+    };
+    this.engine.barrier(ready, (error) => waiter.failed(error));
+  }
+
+  #propose(
+    field: RequestField,
+    body: Uint8Array,
+    waiter: Waiter,
+    by: Proposer,
     observer?: WriteObserver,
   ): void {
     const { engine, proposals } = this;

@@ -9,6 +9,7 @@ import {
   formatBigJson,
   type Json,
   jsonBool,
+  jsonEnum,
   jsonObject,
   jsonRows,
   jsonText,
@@ -122,7 +123,7 @@ export function restoreTables(
   alarms.restore(
     jsonRows(json["alarms"]).map((each) => {
       const [member, alarm] = jsonRows(each);
-      return { memberId: memberId(jsonUint64(member, "alarm")), alarm: Number(jsonUint64(alarm, "alarm")) };
+      return { memberId: memberId(jsonUint64(member, "alarm")), alarm: jsonEnum(alarm, "alarm") };
     }),
   );
   for (const member of jsonRows(json["growthAlarms"]))

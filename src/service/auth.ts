@@ -9,6 +9,7 @@ import { type Granted, grantToken, type TokenGranter } from "../member/grant-tok
 import { RequestField } from "../member/request.ts";
 import type { ServerCall, UnaryMethod } from "../ports/call.ts";
 import type { Passwords } from "../ports/credentials.ts";
+import { KEY_BYTES_MAX } from "../storage/bbolt/page.ts";
 import {
   type AuthenticateRequest,
   decodeAuthDisableRequest,
@@ -28,16 +29,30 @@ import {
   decodeAuthUserGrantRoleRequest,
   decodeAuthUserListRequest,
   decodeAuthUserRevokeRoleRequest,
+  encodeAuthDisableRequest,
   encodeAuthDisableResponse,
+  encodeAuthEnableRequest,
   encodeAuthEnableResponse,
   encodeAuthenticateResponse,
+  encodeAuthRoleAddRequest,
+  encodeAuthRoleDeleteRequest,
+  encodeAuthRoleGetRequest,
   encodeAuthRoleGetResponse,
+  encodeAuthRoleGrantPermissionRequest,
+  encodeAuthRoleListRequest,
   encodeAuthRoleListResponse,
+  encodeAuthRoleRevokePermissionRequest,
+  encodeAuthStatusRequest,
   encodeAuthStatusResponse,
   encodeAuthUserAddRequest,
   encodeAuthUserChangePasswordRequest,
+  encodeAuthUserDeleteRequest,
+  encodeAuthUserGetRequest,
   encodeAuthUserGetResponse,
+  encodeAuthUserGrantRoleRequest,
+  encodeAuthUserListRequest,
   encodeAuthUserListResponse,
+  encodeAuthUserRevokeRoleRequest,
   type ResponseHeader,
 } from "../wire/generated/etcdserverpb.ts";
 import { utf8Length } from "../wire/utf8.ts";
@@ -51,7 +66,7 @@ const LOGGED_NAME_MAX = 256;
 type AuthParts = TokenGranter & { readonly callers: Callers; readonly passwords: Passwords };
 
 type WithHeader = { header: ResponseHeader | undefined };
-type Decode = (message: Uint8Array) => unknown;
+type Recode = (message: Uint8Array) => Uint8Array;
 type Encode = (response: never) => Uint8Array;
 
 /** Go's bcrypt rejects longer passwords. */
@@ -59,32 +74,94 @@ const PASSWORD_BYTES_MAX = 72;
 
 /** All responses that contain only a header have the same encoding, so they can share one encoder. */
 const EMPTY_RESPONSE = encodeAuthEnableResponse;
-const FORWARDED: readonly (readonly [name: string, RequestField, Decode, Encode])[] = [
-  ["AuthEnable", RequestField.AuthEnable, decodeAuthEnableRequest, EMPTY_RESPONSE],
-  ["AuthDisable", RequestField.AuthDisable, decodeAuthDisableRequest, encodeAuthDisableResponse],
-  ["AuthStatus", RequestField.AuthStatus, decodeAuthStatusRequest, encodeAuthStatusResponse],
-  ["UserGet", RequestField.AuthUserGet, decodeAuthUserGetRequest, encodeAuthUserGetResponse],
-  ["UserList", RequestField.AuthUserList, decodeAuthUserListRequest, encodeAuthUserListResponse],
-  ["UserDelete", RequestField.AuthUserDelete, decodeAuthUserDeleteRequest, EMPTY_RESPONSE],
-  ["UserGrantRole", RequestField.AuthUserGrantRole, decodeAuthUserGrantRoleRequest, EMPTY_RESPONSE],
-  ["UserRevokeRole", RequestField.AuthUserRevokeRole, decodeAuthUserRevokeRoleRequest, EMPTY_RESPONSE],
-  ["RoleAdd", RequestField.AuthRoleAdd, decodeAuthRoleAddRequest, EMPTY_RESPONSE],
-  ["RoleGet", RequestField.AuthRoleGet, decodeAuthRoleGetRequest, encodeAuthRoleGetResponse],
-  ["RoleList", RequestField.AuthRoleList, decodeAuthRoleListRequest, encodeAuthRoleListResponse],
-  ["RoleDelete", RequestField.AuthRoleDelete, decodeAuthRoleDeleteRequest, EMPTY_RESPONSE],
+const FORWARDED: readonly (readonly [name: string, RequestField, Recode, Encode])[] = [
+  [
+    "AuthEnable",
+    RequestField.AuthEnable,
+    recoding(decodeAuthEnableRequest, encodeAuthEnableRequest),
+    EMPTY_RESPONSE,
+  ],
+  [
+    "AuthDisable",
+    RequestField.AuthDisable,
+    recoding(decodeAuthDisableRequest, encodeAuthDisableRequest),
+    encodeAuthDisableResponse,
+  ],
+  [
+    "AuthStatus",
+    RequestField.AuthStatus,
+    recoding(decodeAuthStatusRequest, encodeAuthStatusRequest),
+    encodeAuthStatusResponse,
+  ],
+  [
+    "UserGet",
+    RequestField.AuthUserGet,
+    recoding(decodeAuthUserGetRequest, encodeAuthUserGetRequest),
+    encodeAuthUserGetResponse,
+  ],
+  [
+    "UserList",
+    RequestField.AuthUserList,
+    recoding(decodeAuthUserListRequest, encodeAuthUserListRequest),
+    encodeAuthUserListResponse,
+  ],
+  [
+    "UserDelete",
+    RequestField.AuthUserDelete,
+    recoding(decodeAuthUserDeleteRequest, encodeAuthUserDeleteRequest),
+    EMPTY_RESPONSE,
+  ],
+  [
+    "UserGrantRole",
+    RequestField.AuthUserGrantRole,
+    recoding(decodeAuthUserGrantRoleRequest, encodeAuthUserGrantRoleRequest),
+    EMPTY_RESPONSE,
+  ],
+  [
+    "UserRevokeRole",
+    RequestField.AuthUserRevokeRole,
+    recoding(decodeAuthUserRevokeRoleRequest, encodeAuthUserRevokeRoleRequest),
+    EMPTY_RESPONSE,
+  ],
+  [
+    "RoleGet",
+    RequestField.AuthRoleGet,
+    recoding(decodeAuthRoleGetRequest, encodeAuthRoleGetRequest),
+    encodeAuthRoleGetResponse,
+  ],
+  [
+    "RoleList",
+    RequestField.AuthRoleList,
+    recoding(decodeAuthRoleListRequest, encodeAuthRoleListRequest),
+    encodeAuthRoleListResponse,
+  ],
+  [
+    "RoleDelete",
+    RequestField.AuthRoleDelete,
+    recoding(decodeAuthRoleDeleteRequest, encodeAuthRoleDeleteRequest),
+    EMPTY_RESPONSE,
+  ],
   [
     "RoleGrantPermission",
     RequestField.AuthRoleGrantPermission,
-    decodeAuthRoleGrantPermissionRequest,
+    recoding(decodeAuthRoleGrantPermissionRequest, encodeAuthRoleGrantPermissionRequest),
     EMPTY_RESPONSE,
   ],
   [
     "RoleRevokePermission",
     RequestField.AuthRoleRevokePermission,
-    decodeAuthRoleRevokePermissionRequest,
+    recoding(decodeAuthRoleRevokePermissionRequest, encodeAuthRoleRevokePermissionRequest),
     EMPTY_RESPONSE,
   ],
 ];
+
+/** Returns a function that converts a client's message to its canonical encoding. */
+function recoding<Request>(
+  decode: (message: Uint8Array) => Request,
+  encode: (request: Request) => Uint8Array,
+): Recode {
+  return (message) => encode(decode(message));
+}
 
 export class AuthService {
   readonly #parts: AuthParts;
@@ -97,19 +174,23 @@ export class AuthService {
 
   methods(): [string, UnaryMethod][] {
     const path = (name: string): string => `/etcdserverpb.Auth/${name}`;
-    const forwarded = FORWARDED.map(([name, field, decode, encode]): [string, UnaryMethod] => [
+    const forwarded = FORWARDED.map(([name, field, recode, encode]): [string, UnaryMethod] => [
       path(name),
-      unary((call, message) => {
-        decode(message);
-        this.#propose(call, field, message, encode);
-      }),
+      unary((call, message) => this.#propose(call, field, recode(message), encode)),
     ]);
     return [
       ...forwarded,
+      [path("RoleAdd"), unary((call, message) => this.addRole(call, message))],
       [path("UserAdd"), unary((call, message) => this.addUser(call, message))],
       [path("UserChangePassword"), unary((call, message) => this.changePassword(call, message))],
       [path("Authenticate"), unary((call, message) => this.authenticate(call, message))],
     ];
+  }
+
+  addRole(call: ServerCall, message: Uint8Array): void {
+    const request = decodeAuthRoleAddRequest(message);
+    if (isTooLong(request.name)) call.fail(errors.requestTooLarge);
+    else this.#propose(call, RequestField.AuthRoleAdd, encodeAuthRoleAddRequest(request), EMPTY_RESPONSE);
   }
 
   addUser(call: ServerCall, message: Uint8Array): void {
@@ -118,7 +199,8 @@ export class AuthService {
       const body = encodeAuthUserAddRequest({ ...request, password: "", hashedPassword });
       this.#propose(call, RequestField.AuthUserAdd, body, EMPTY_RESPONSE);
     };
-    if (request.options?.noPassword === true) propose(request.hashedPassword);
+    if (isTooLong(request.name)) call.fail(errors.requestTooLarge);
+    else if (request.options?.noPassword === true) propose(request.hashedPassword);
     else this.#hash(call, request.password, propose);
   }
 
@@ -226,6 +308,11 @@ export class AuthService {
     }
     return refused;
   }
+}
+
+/** A name is a key in etcd's database. A longer one would stop every etcd member, and fit into no snapshot. */
+function isTooLong(name: string): boolean {
+  return utf8Length(name) > KEY_BYTES_MAX;
 }
 
 /** A well-formed hash that matches no password. */

@@ -1,5 +1,5 @@
 // The KV service: Range, RangeStream, Put, DeleteRange, Txn, Compact. Requests are checked in etcd's order; writes are
-// proposed with the client's original bytes, and reads are served in the same turn if leadership allows it. This is the
+// encoded again for the log, and reads are served in the same turn if leadership allows it. This is the
 // hot path: no promises, and no message objects for the responses of Put and of a Range of one key.
 
 import { copyBytes } from "../base/bytes.ts";
@@ -8,6 +8,7 @@ import type { HeldMemory } from "../base/held-memory.ts";
 import type { Applied } from "../core/apply/applier.ts";
 import { deleteSteps, plainSteps, valueSteps } from "../core/apply/estimate.ts";
 import { checkDeleteResponseSize } from "../core/apply/key-space.ts";
+import { mayHaveOlderMembers, withGuards } from "../core/apply/older-versions.ts";
 import { mayDelete } from "../core/apply/permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
@@ -20,7 +21,7 @@ import { describeRange, describeTxn } from "../member/observe/describe-request.t
 import type { PacedWaiter } from "../member/paced-work.ts";
 import type { Waiter } from "../member/proposals.ts";
 import type { Replica } from "../member/replica.ts";
-import { RequestField } from "../member/request.ts";
+import { encodeBody, RequestField } from "../member/request.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
 import type { Compaction } from "../member/upkeep/compaction.ts";
 import type { ServerCall, UnaryMethod } from "../ports/call.ts";
@@ -32,15 +33,21 @@ import {
   decodePutRequest,
   decodeRangeRequest,
   decodeTxnRequest,
+  encodeCompactionRequest,
   encodeCompactionResponse,
+  encodeDeleteRangeRequest,
   encodeDeleteRangeResponse,
   encodePutResponse,
   encodeTxnResponse,
   type PutRequest,
   type PutResponse,
   type RangeRequest,
+  sizePutRequest,
+  sizeTxnRequest,
   type TxnRequest,
   type TxnResponse,
+  writePutRequest,
+  writeTxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import { CostlyWrites } from "./admission/costly-writes.ts";
 import { checkDelete, checkPut, checkRange, checkTxn } from "./check-request.ts";
@@ -139,7 +146,8 @@ export class KvService {
     const replier = new PutWaiter(call, this.#headers, this.#scratch);
     const waiter = request.prevKv ? new LaterRowsWaiter(this.#replica, call, replier) : replier;
     const steps = request.prevKv ? valueSteps(this.#replica.store, request.key) : 0;
-    this.#writes.propose({ call, field: RequestField.Put, message, waiter }, steps);
+    const body = encodeBody(request, sizePutRequest, writePutRequest);
+    this.#writes.propose({ call, field: RequestField.Put, body, waiter }, steps);
   }
 
   deleteRange(call: ServerCall, message: Uint8Array): void {
@@ -166,7 +174,8 @@ export class KvService {
       new ReplyWaiter(call, reply, applyContext.budget),
     );
     const steps = isPermitted ? deleteSteps(applyContext.store, request) : 0;
-    this.#writes.propose({ call, field: RequestField.DeleteRange, message, waiter }, steps);
+    const body = encodeDeleteRangeRequest(request);
+    this.#writes.propose({ call, field: RequestField.DeleteRange, body, waiter }, steps);
   }
 
   txn(call: ServerCall, message: Uint8Array): void {
@@ -182,18 +191,20 @@ export class KvService {
     else {
       readCompared(this.#replica.applyContext, request);
       const noSpace = this.#quota(costOfTxn(request), request);
-      if (noSpace === undefined) this.#proposeTxn(call, message, plainSteps(request));
+      if (noSpace === undefined) this.#proposeTxn(call, request, plainSteps(request));
       else this.#refuse(call, noSpace);
     }
   }
 
-  #proposeTxn(call: ServerCall, message: Uint8Array, steps: number): void {
+  #proposeTxn(call: ServerCall, request: TxnRequest, steps: number): void {
+    const logged = mayHaveOlderMembers(this.#replica.membership) ? withGuards(request) : request;
+    const body = encodeBody(logged, sizeTxnRequest, writeTxnRequest);
     const waiter = new LaterRowsWaiter(
       this.#replica,
       call,
-      new TxnWaiter(this.#replica, this.#headers, call),
+      new TxnWaiter(this.#replica, this.#headers, call, request),
     );
-    this.#writes.propose({ call, field: RequestField.Txn, message, waiter }, steps);
+    this.#writes.propose({ call, field: RequestField.Txn, body, waiter }, steps);
   }
 
   /**
@@ -211,7 +222,7 @@ export class KvService {
       },
       done: (admission) => {
         if (admission.kind === "refused") failed(admission.error);
-        else if (admission.kind === "write") this.#proposeTxn(call, message, admission.steps);
+        else if (admission.kind === "write") this.#proposeTxn(call, admission.request, admission.steps);
         else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
         else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
         else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
@@ -223,7 +234,7 @@ export class KvService {
 
   /** The response to a physical compaction waits until the old revisions are deleted. */
   compact(call: ServerCall, message: Uint8Array): void {
-    const { physical } = decodeCompactionRequest(message);
+    const request = decodeCompactionRequest(message);
     const forbidden = this.#callers.mayAdminister(call);
     if (forbidden !== undefined) {
       call.fail(forbidden);
@@ -235,8 +246,9 @@ export class KvService {
       return encodeCompactionResponse(response);
     };
     const replier = new ReplyWaiter(call, reply);
-    const waiter = physical ? new PhysicalWaiter(this.#parts.compaction, replier) : replier;
-    this.#replica.propose(RequestField.Compaction, message, waiter, this.#callers.of(call), call.observer);
+    const waiter = request.physical ? new PhysicalWaiter(this.#parts.compaction, replier) : replier;
+    const body = encodeCompactionRequest(request);
+    this.#replica.propose(RequestField.Compaction, body, waiter, this.#callers.of(call), call.observer);
   }
 
   #readsNow(serializable: boolean): boolean {

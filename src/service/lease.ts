@@ -24,6 +24,7 @@ import {
   encodeLeaseGrantRequest,
   encodeLeaseGrantResponse,
   encodeLeaseLeasesResponse,
+  encodeLeaseRevokeRequest,
   encodeLeaseRevokeResponse,
   encodeLeaseTimeToLiveResponse,
   type LeaseGrantResponse,
@@ -93,7 +94,7 @@ export class LeaseService {
   }
 
   revoke(call: ServerCall, message: Uint8Array): void {
-    decodeLeaseRevokeRequest(message);
+    const request = decodeLeaseRevokeRequest(message);
     if (!this.#isUser(call)) return;
     const reply = (result: Applied): Uint8Array => {
       const response = result.response as LeaseRevokeResponse;
@@ -102,7 +103,7 @@ export class LeaseService {
     const { callers } = this.#parts;
     this.#replica.propose(
       RequestField.LeaseRevoke,
-      message,
+      encodeLeaseRevokeRequest(request),
       new ReplyWaiter(call, reply),
       callers.of(call),
       call.observer,

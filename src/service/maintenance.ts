@@ -4,6 +4,7 @@
 import { Code, errors, etcdError, isEtcdError } from "../base/errors.ts";
 import type { Steps } from "../base/pace.ts";
 import type { Applied } from "../core/apply/applier.ts";
+import { checkAlarmType } from "../core/apply/older-versions.ts";
 import { databaseBytes } from "../core/apply/quota.ts";
 import { alarmName } from "../core/cluster/alarms.ts";
 import type { HashJob } from "../core/mvcc/hash-job.ts";
@@ -36,6 +37,7 @@ import {
   decodeDowngradeRequest,
   decodeHashKVRequest,
   decodeMoveLeaderRequest,
+  encodeAlarmRequest,
   encodeAlarmResponse,
   encodeDefragmentResponse,
   encodeDowngradeResponse,
@@ -118,8 +120,10 @@ export class MaintenanceService {
 
   alarm(call: ServerCall, message: Uint8Array): void {
     const { callers } = this.#parts;
-    const { action, alarm } = decodeAlarmRequest(message);
-    const refused = action === AlarmAction.GET ? callers.requireUser(call) : callers.mayAdminister(call);
+    const request = decodeAlarmRequest(message);
+    const { action, alarm } = request;
+    const forbidden = action === AlarmAction.GET ? callers.requireUser(call) : callers.mayAdminister(call);
+    const refused = forbidden ?? checkAlarmType(this.#replica.membership, request);
     if (refused !== undefined) {
       call.fail(refused);
       return;
@@ -140,7 +144,7 @@ export class MaintenanceService {
     };
     this.#replica.propose(
       RequestField.Alarm,
-      message,
+      encodeAlarmRequest(request),
       new ReplyWaiter(call, reply),
       callers.of(call),
       call.observer,

@@ -1,4 +1,4 @@
-// Decodes the request in a log entry. Unlike a client's request, an entry may be nested to any depth, because a member,
+// Decodes the request in a log entry. Unlike a client's request, an entry is not read strictly, because a member,
 // possibly of another version, has already accepted it.
 import { inapplicable } from "../base/inapplicable.ts";
 import { DecodeError } from "./decode-error.ts";
@@ -45,7 +45,7 @@ export function plainWrite(data: Uint8Array): PlainWrite | undefined {
     const request = data[0] === PUT_TAG ? decodePutRequest(data, at, end) : decodeTxnRequest(data, at, end);
     return { header, request };
   } catch (error) {
-    // `committedRequest` allows any depth, and reports an invalid entry.
+    // `committedRequest` is not strict, and reports an invalid entry.
     if (error instanceof DecodeError) return undefined;
     throw error;
   }

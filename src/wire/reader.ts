@@ -5,7 +5,7 @@ import { EMPTY } from "../base/bytes.ts";
 import type { Pace, Steps } from "../base/pace.ts";
 import { invalidWireFormat, tooDeep } from "./decode-error.ts";
 import { signedBigint, signedNumber, unsignedBigint, unsignedNumber } from "./long.ts";
-import { utf8Decode } from "./utf8.ts";
+import { goStringFromBytes, utf8Decode } from "./utf8.ts";
 
 /**
  * The maximum nesting depth of messages, as in protobuf-go. The log entry that will wrap a request counts as the first
@@ -17,6 +17,8 @@ export const MESSAGE_DEPTH_MAX = 10_000;
 export const GROUP_DEPTH_MAX = 10_001;
 /** The highest field number that protobuf-go accepts inside an unknown group. */
 const GROUP_FIELD_MAX = 0x7fff_ffff;
+/** Stands for a tag of more than 32 bits. No message has this field. */
+const UNKNOWN_FIELD_TAG = 0xffff_fff8;
 /**
  * Up to this depth, messages of a recursive type are read recursively. Deeper messages are deferred and read later in a
  * loop, to save stack.
@@ -45,7 +47,7 @@ export class Reader {
   at: number;
   /** End of the message being read; changed by enter and leave. */
   end: number;
-  readonly #limited: boolean;
+  readonly #isStrict: boolean;
   /** Starts at 2: the log entry and the request itself. */
   #depth = 2;
   #recursion = 0;
@@ -54,11 +56,12 @@ export class Reader {
   #high = 0;
 
   /**
-   * If `limited` is false, depth is unlimited. Log entries need that, because any accepted request must stay readable.
+   * A strict reader accepts what protobuf-go does. Otherwise it also accepts what etcd 3.5 and 3.6 copy from a client
+   * into their log and database: any depth, invalid UTF-8, and unknown fields with oversized varints or unmatched groups.
    */
-  constructor(bytes: Uint8Array, start: number, end: number, limited = true) {
+  constructor(bytes: Uint8Array, start: number, end: number, isStrict = true) {
     if (!(start >= 0 && start <= end && end <= bytes.length)) invalidWireFormat();
-    this.#limited = limited;
+    this.#isStrict = isStrict;
     this.bytes = bytes;
     this.#buffer = bytes.buffer;
     this.#offset = bytes.byteOffset;
@@ -76,6 +79,7 @@ export class Reader {
     }
     this.#long();
     const tag = this.#low >>> 0;
+    if (this.#high !== 0 && !this.#isStrict) return UNKNOWN_FIELD_TAG + (tag & 7);
     if (this.#high !== 0 || tag < 8) invalidWireFormat();
     return tag;
   }
@@ -101,7 +105,7 @@ export class Reader {
       for (let shift = 3; shift < 32 && byte >= 0x80; shift += 7) {
         if (at >= end) invalidWireFormat();
         byte = bytes[at++]!;
-        if (shift === 31 && byte > 1) invalidWireFormat();
+        if (shift === 31 && byte > (this.#isStrict ? 1 : 0x7f)) invalidWireFormat();
         high |= (byte & 0x7f) << shift;
       }
     }
@@ -195,14 +199,17 @@ export class Reader {
     const length = this.#length();
     const start = this.at;
     this.at = start + length;
-    return length === 0 ? "" : utf8Decode(this.bytes, start, this.at);
+    if (length === 0) return "";
+    return this.#isStrict
+      ? utf8Decode(this.bytes, start, this.at)
+      : goStringFromBytes(this.bytes.subarray(start, this.at));
   }
 
   /** Narrows the reader to the length-delimited field at the cursor. Pass the result to `leave`. */
   enter(): number {
     const length = this.#length();
     const outer = this.end;
-    if (++this.#depth > MESSAGE_DEPTH_MAX && this.#limited) tooDeep();
+    if (++this.#depth > MESSAGE_DEPTH_MAX && this.#isStrict) tooDeep();
     this.end = this.at + length;
     return outer;
   }
@@ -319,12 +326,12 @@ export class Reader {
       this.#long();
       const type = this.#low & 7;
       const number = this.#high * 0x2000_0000 + (this.#low >>> 3);
-      if (number === 0 || number > GROUP_FIELD_MAX) invalidWireFormat();
+      if ((number === 0 || number > GROUP_FIELD_MAX) && this.#isStrict) invalidWireFormat();
       if (type === 3) {
-        if (open.length === GROUP_DEPTH_MAX && this.#limited) invalidWireFormat();
+        if (open.length === GROUP_DEPTH_MAX && this.#isStrict) invalidWireFormat();
         open.push(number);
       } else if (type === 4) {
-        if (open.pop() !== number) invalidWireFormat();
+        if (open.pop() !== number && this.#isStrict) invalidWireFormat();
       } else this.skip(type);
     }
   }

@@ -1,6 +1,6 @@
 // Reads and writes message strings with the same UTF-8 checks as Go. Most strings are short and ASCII, so
 // that case is a plain loop.
-import { latin1FromBytes } from "../base/bytes.ts";
+import { latin1FromBytes, latin1ToBytes, utf8ToBytes } from "../base/bytes.ts";
 import { invalidUtf8 } from "./decode-error.ts";
 
 /** Up to this length, appending characters is faster than slicing. */
@@ -23,6 +23,25 @@ function decodeMixed(bytes: Uint8Array): string {
   } catch {
     return invalidUtf8();
   }
+}
+
+/** Added to a byte, this gives an unpaired surrogate, which no valid UTF-8 decodes to. */
+const ESCAPED_BYTE = 0xdc00;
+
+/** Decodes a string that need not be UTF-8, such as a user name of etcd 3.5. Different bytes give different strings. */
+export function goStringFromBytes(bytes: Uint8Array): string {
+  try {
+    return strict.decode(bytes);
+  } catch {
+    return Array.from(bytes, (byte) => String.fromCharCode(byte < 0x80 ? byte : ESCAPED_BYTE + byte)).join(
+      "",
+    );
+  }
+}
+
+/** The inverse of `goStringFromBytes`. */
+export function goStringToBytes(text: string): Uint8Array {
+  return /\p{Surrogate}/u.test(text) ? latin1ToBytes(text) : utf8ToBytes(text);
 }
 
 /** The number of bytes that utf8Write writes. A lone surrogate is written as U+FFFD. */

@@ -112,7 +112,7 @@ export function parseBigJson(text: string): Json {
   return new Parser(text).document();
 }
 
-const SPECIAL = /["\\<>&\p{Cc}\u2028\u2029]/gu;
+const SPECIAL = /["\\<>&\p{Cc}\p{Surrogate}\u2028\u2029]/gu;
 const SHORT_ESCAPES = new Map<string, string>([
   ['"', '\\"'],
   ["\\", "\\\\"],
@@ -160,6 +160,13 @@ export function jsonUint64(value: Json | undefined, what: string): bigint {
   if (typeof value !== "bigint" || value < 0n || value >= 1n << 64n)
     malformed(0, `${what} is not an unsigned number`);
   return value;
+}
+
+/** Reads a protobuf enum, which a client can set to any 32-bit number. */
+export function jsonEnum(value: Json | undefined, what: string): number {
+  if (typeof value !== "bigint" || value !== BigInt.asIntN(32, value))
+    malformed(0, `${what} is not a 32-bit number`);
+  return Number(value);
 }
 
 /**

@@ -23,15 +23,15 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../wire/generated/etcdserverpb.ts";
-import type { InternalRaftRequest, RequestHeader } from "../../wire/generated/raft-internal.ts";
+import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { AlarmType, STOP_GROWTH_ACTION } from "../cluster/alarms.ts";
 import { type AuthResponse, applyAuth } from "./auth.ts";
 import type { ApplyContext, EntryAtHand } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
-import { mayDelete, mayPut, mayRunTxn, mayUseLease } from "./permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn, exceedsQuota, fitsReserve } from "./quota.ts";
+import { alarmRefusal, callerOf, deleteRefusal, putRefusal, revokeRefusal, txnRefusal } from "./refusal.ts";
 import { applyTxn } from "./txn.ts";
 
 export type Response =
@@ -157,10 +157,8 @@ export class Applier {
   #put(request: PutRequest): Outcome {
     const { context } = this;
     this.#lateError = undefined;
-    const refused = this.#corruptionError() ?? (context.alarms.stopsWrites ? errors.noSpace : undefined);
+    const refused = putRefusal(context, this.#caller, request);
     if (refused !== undefined) return refused;
-    const forbidden = context.access.enabled ? mayPut(context, this.#caller, request) : undefined;
-    if (forbidden !== undefined) return forbidden;
     this.#lateError = this.#quotaError(costOfPut(request.key.length, request.value.length), request);
     const failed = checkPut(context, request, context.store.currentRevision);
     if (failed !== undefined) return failed;
@@ -174,7 +172,7 @@ export class Applier {
   }
 
   #deleteRange(request: DeleteRangeRequest): Outcome {
-    const refused = this.#corruptionError() ?? mayDelete(this.context.access, this.#caller, request);
+    const refused = deleteRefusal(this.context, this.#caller, request);
     if (refused !== undefined) return refused;
     const counted = this.context.counts.total;
     const txn = this.context.store.write();
@@ -188,14 +186,15 @@ export class Applier {
   #txn(request: TxnRequest): Outcome {
     this.#lateError = undefined;
     const cost = costOfTxn(request);
-    const refused = txnAlarm(this.context, cost) ?? mayRunTxn(this.context, this.#caller, request);
+    const refused = txnRefusal(this.context, this.#caller, request, cost);
     if (refused !== undefined) return refused;
     this.#lateError = this.#quotaError(cost, request);
     return applyTxn(this.context, request);
   }
 
   #compact(request: CompactionRequest): Outcome {
-    const refused = this.#corruptionError() ?? this.context.store.compact(request.revision as never);
+    const refused =
+      alarmRefusal(this.context, false) ?? this.context.store.compact(request.revision as never);
     if (refused !== undefined) return refused;
     // etcd reads a key here to get the revision for its header, and counts that as a range.
     this.context.counts.ranges++;
@@ -203,8 +202,8 @@ export class Applier {
   }
 
   #leaseGrant(request: LeaseGrantRequest): Outcome {
-    const { lessor, alarms, entry } = this.context;
-    const refused = this.#corruptionError() ?? (alarms.stopsWrites ? errors.noSpace : undefined);
+    const { lessor, entry } = this.context;
+    const refused = alarmRefusal(this.context, true);
     if (refused !== undefined) return refused;
     this.#lateError = this.#quotaError(COST_OF_LEASE);
     const lease = lessor.grant(request.id as never, request.ttl, entry.now);
@@ -214,7 +213,7 @@ export class Applier {
 
   /** Deletes the lease's keys in order, all in one revision. */
   #leaseRevoke(request: LeaseRevokeRequest): Outcome {
-    const refused = this.#corruptionError() ?? mayUseLease(this.context, this.#caller, request.id);
+    const refused = revokeRefusal(this.context, this.#caller, request.id);
     if (refused !== undefined) return refused;
     const keys = this.context.lessor.revoke(request.id as never);
     if (isEtcdError(keys)) return keys;
@@ -253,11 +252,6 @@ export class Applier {
     return { header: undefined, alarms: found.map(({ memberId: id, alarm }) => ({ memberId: id, alarm })) };
   }
 
-  /** Returns an error while a CORRUPT alarm is active, because no writes are allowed then. */
-  #corruptionError(): EtcdError | undefined {
-    return this.context.alarms.has(AlarmType.Corrupt) ? errors.corrupt : undefined;
-  }
-
   /**
    * Returns an error if a write exceeds the quota. The client receives the error, but the write is still applied,
    * because other members may have had space for it.
@@ -272,20 +266,6 @@ export class Applier {
   #header(): { header: ResponseHeader } {
     return { header: headerOf(this.context.store.currentRevision) };
   }
-}
-
-/**
- * Returns an error if an active alarm blocks a txn with this quota cost. The alarm error takes precedence over
- * permission errors.
- */
-export function txnAlarm({ alarms }: ApplyContext, cost: number): EtcdError | undefined {
-  if (alarms.has(AlarmType.Corrupt)) return errors.corrupt;
-  return cost > 0 && alarms.stopsWrites ? errors.noSpace : undefined;
-}
-
-/** A request without a header comes from etcd before version 3.0. */
-function callerOf(header: RequestHeader | undefined): Caller {
-  return { ...NOBODY, name: header?.username ?? "", revision: header?.authRevision ?? 0 };
 }
 
 function applied(id: bigint, op: string, outcome: Outcome, lateError?: EtcdError | undefined): Applied {

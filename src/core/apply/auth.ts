@@ -106,6 +106,16 @@ const OPEN_TO_ALL: ReadonlySet<AuthName> = new Set([
 
 export type AuthOutcome = { readonly op: string; readonly outcome: AuthResponse | EtcdError };
 
+/** Returns an error if this is an auth request that needs the root role, and the caller lacks it. */
+export function authRefusal(
+  { access }: ApplyContext,
+  caller: Caller,
+  request: InternalRaftRequest,
+): EtcdError | undefined {
+  const needsRoot = NAMES.some((name) => request[name] !== undefined && !OPEN_TO_ALL.has(name));
+  return needsRoot ? access.mayAdminister(caller) : undefined;
+}
+
 /** Returns undefined if the request is not an auth request. */
 export function applyAuth(
   context: ApplyContext,
@@ -115,8 +125,7 @@ export function applyAuth(
   const name = NAMES.find((each) => request[each] !== undefined);
   if (name === undefined) return undefined;
   const { op, apply } = STEPS[name] as Step<AuthName>;
-  const refused = OPEN_TO_ALL.has(name) ? undefined : context.access.mayAdminister(caller);
-  const result = refused ?? apply(context, request[name]!, caller);
+  const result = authRefusal(context, caller, request) ?? apply(context, request[name]!, caller);
   if (isEtcdError(result)) return { op, outcome: result };
   return { op, outcome: { ...result, header: headerOf(context.store.currentRevision) } };
 }

@@ -19,6 +19,10 @@ export function isTxn({ request }: RequestOp): boolean {
   return request?.case === "requestTxn";
 }
 
+export function isWrite({ request }: RequestOp): boolean {
+  return request?.case === "requestPut" || request?.case === "requestDeleteRange";
+}
+
 export function hasNested({ success, failure }: TxnRequest): boolean {
   return success.some(isTxn) || failure.some(isTxn);
 }

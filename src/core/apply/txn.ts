@@ -26,7 +26,7 @@ import { keysLookedAt, laterRange, mustDefer, type Reads, type WithLater, withLa
 import { pickRows } from "./pick-rows.ts";
 import { formOf, readRevision } from "./range.ts";
 import { keyValuesOf } from "./rows.ts";
-import { planTxn, type TxnPlan } from "./txn-tree.ts";
+import { isWrite, planTxn, type TxnPlan } from "./txn-tree.ts";
 
 /** The target of a txn's ops: either a write txn, or the store at one revision. */
 type Target = Reads & {
@@ -193,10 +193,6 @@ function runPlan(context: ApplyContext, { succeeded, ops, nested }: TxnPlan, tar
     open.push(top);
   }
   return outermost;
-}
-
-function isWrite({ request: op }: RequestOp): boolean {
-  return op?.case === "requestPut" || op?.case === "requestDeleteRange";
 }
 
 function runOp(context: ApplyContext, { request: op }: RequestOp, target: Target): ResponseOp["response"] {

@@ -3,7 +3,7 @@
 // entries may change it.
 
 import { base64ToBytes } from "../../base/base64.ts";
-import { compareBytes, copyBytes, EMPTY, equalBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { compareBytes, copyBytes, EMPTY, equalBytes, utf8FromBytes } from "../../base/bytes.ts";
 import { TextMap } from "../../base/client-maps.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { goSort } from "../../base/go/sort.ts";
@@ -19,6 +19,7 @@ import type {
   AuthUserGrantRoleRequest,
   AuthUserRevokeRoleRequest,
 } from "../../wire/generated/etcdserverpb.ts";
+import { goStringFromBytes, goStringToBytes } from "../../wire/utf8.ts";
 import { ROOT } from "./permissions.ts";
 
 /** The auth state stored in checkpoints and snapshots. `enabled` is undefined if authentication was never enabled. */
@@ -131,7 +132,7 @@ export class AuthStore {
     const kept = options ?? { noPassword: false };
     const hash = kept.noPassword ? EMPTY : hashOf(password, hashedPassword);
     if (isEtcdError(hash)) return hash;
-    this.#users.set(name, { name: utf8ToBytes(name), password: hash, roles: [], options: kept });
+    this.#users.set(name, { name: goStringToBytes(name), password: hash, roles: [], options: kept });
     this.#changed();
     this.#logger.info("added a user", { "user-name": name });
     return undefined;
@@ -209,7 +210,7 @@ export class AuthStore {
   addRole(name: string): EtcdError | undefined {
     if (name === "") return errors.roleEmpty;
     if (this.#roles.has(name)) return errors.roleAlreadyExist;
-    this.#roles.set(name, { name: utf8ToBytes(name), keyPermission: [] });
+    this.#roles.set(name, { name: goStringToBytes(name), keyPermission: [] });
     this.#changed();
     this.#logger.info("created a role", { "role-name": name });
     return undefined;
@@ -287,16 +288,13 @@ export class AuthStore {
   }
 }
 
-/** This decoder keeps a leading byte order mark, because the mark is part of the name. */
-const nameDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
 function nameOf({ name }: User | Role): string {
-  return nameDecoder.decode(name);
+  return goStringFromBytes(name);
 }
 
 /** Compares names by their UTF-8 bytes, the order in which etcd sorts and stores them. */
 function compareNames(a: string, b: string): number {
-  return compareBytes(utf8ToBytes(a), utf8ToBytes(b));
+  return compareBytes(goStringToBytes(a), goStringToBytes(b));
 }
 
 function sortedByName<T extends { readonly name: Uint8Array }>(all: TextMap<T>): T[] {

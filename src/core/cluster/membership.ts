@@ -24,7 +24,13 @@ export function byId(a: ClusterMember, b: ClusterMember): number {
 export type MemberChange =
   | { readonly kind: "add"; readonly member: ClusterMember }
   | { readonly kind: "promote"; readonly id: MemberId }
-  | { readonly kind: "update"; readonly id: MemberId; readonly peerUrls: readonly string[] }
+  /** Before 3.5.31 and 3.6.12, etcd also overwrites `isLearner`, so a proposal must repeat it. */
+  | {
+      readonly kind: "update";
+      readonly id: MemberId;
+      readonly peerUrls: readonly string[];
+      readonly isLearner?: boolean;
+    }
   | { readonly kind: "remove"; readonly id: MemberId };
 
 export type DowngradeJob = { readonly enabled: boolean; readonly targetVersion: string };

@@ -69,9 +69,9 @@ function encodeMemberChange(change: MemberChange, id: RequestId): ConfChange {
       return { version: 1, id, type: ConfChangeType.AddNode, nodeId: change.id, context };
     }
     case "update": {
-      const { peerUrls } = change;
+      const { peerUrls, isLearner = false } = change;
       const context = utf8ToBytes(
-        encodeMember({ id: change.id, peerUrls, isLearner: false, name: "", clientUrls: [] }),
+        encodeMember({ id: change.id, peerUrls, isLearner, name: "", clientUrls: [] }),
       );
       return { version: 1, id, type: ConfChangeType.UpdateNode, nodeId: change.id, context };
     }

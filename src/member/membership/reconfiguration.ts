@@ -100,7 +100,8 @@ export class Reconfiguration {
   }
 
   update(id: MemberId, peerUrls: readonly string[], waiter: MembersWaiter): void {
-    this.#configure({ kind: "update", id, peerUrls }, waiter);
+    const isLearner = this.#host.membership.member(id)?.isLearner === true;
+    this.#configure({ kind: "update", id, peerUrls, isLearner }, waiter);
   }
 
   /** Only the leader knows a learner's progress, so other members forward the request, with the client's token. */

@@ -19,7 +19,7 @@ export type Write = {
   readonly call: ServerCall;
   readonly field: RequestField;
   /** Valid only during the call of `propose`. */
-  readonly message: Uint8Array;
+  readonly body: Uint8Array;
   readonly waiter: Waiter;
 };
 
@@ -38,23 +38,23 @@ export class CostlyWrites {
 
   /** `steps` is the estimated cost of applying the write. */
   propose(write: Write, steps: number): void {
-    const { call, field, message, waiter } = write;
+    const { call, field, body, waiter } = write;
     const replica = this.#replica;
     if (steps < COSTLY_STEPS_MIN) {
-      replica.propose(field, message, waiter, this.#callers.of(call), call.observer);
+      replica.propose(field, body, waiter, this.#callers.of(call), call.observer);
       return;
     }
     const deadline = replica.clock.now() + requestTimeoutMillis(replica.options);
     const costly = { ...write, size: steps, owner: call.peer, deadline };
     if (this.#lanes.enter(costly)) this.#begin(costly);
     else {
-      costly.message = copyBytes(message);
+      costly.body = copyBytes(body);
       call.onCancel = () => this.#lanes.withdraw(costly);
     }
   }
 
   #begin(write: Costly): void {
-    const { call, field, message, waiter, deadline } = write;
+    const { call, field, body, waiter, deadline } = write;
     const { clock } = this.#replica;
     call.onCancel = undefined;
     // The requests that have arrived while this write was applied are read before the next one is proposed.
@@ -73,6 +73,6 @@ export class CostlyWrites {
       },
     };
     if (call.done || clock.now() > deadline) leaving.failed(errors.timeout);
-    else this.#replica.propose(field, message, leaving, this.#callers.of(call), call.observer);
+    else this.#replica.propose(field, body, leaving, this.#callers.of(call), call.observer);
   }
 }

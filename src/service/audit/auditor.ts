@@ -31,7 +31,7 @@ export interface AuditSink {
 
 /** The sender of requests. `json` has its fields for a line. */
 type Client = { readonly certificate: string; readonly userAgent: string; readonly json: Uint8Array };
-/** `isEntry` is true if the request is proposed byte for byte. */
+/** `isEntry` is true if the log entry contains the whole request. */
 type Rpc = AuditRow & { readonly name: string; readonly isEntry: boolean };
 type Applied = Parameters<WriteObserver["applied"]>[0];
 type AuditedReplica = Pick<Replica, "applyContext" | "clock">;

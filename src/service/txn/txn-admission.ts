@@ -3,10 +3,9 @@
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
-import { txnAlarm } from "../../core/apply/applier.ts";
 import { applySteps, plainSteps } from "../../core/apply/estimate.ts";
-import { mayRunTxn } from "../../core/apply/permitted.ts";
 import { costOfTxn } from "../../core/apply/quota.ts";
+import { txnRefusal } from "../../core/apply/refusal.ts";
 import { isReadOnlyTxn } from "../../core/apply/txn.ts";
 import { checkResponseSize, checkTxnWork, mayCostMuch, readCompared } from "../../core/apply/txn-cost.ts";
 import { isTxn } from "../../core/apply/txn-tree.ts";
@@ -16,10 +15,17 @@ import { encodeRequest, RequestField } from "../../member/request.ts";
 import type { AlarmRaiser } from "../../member/upkeep/alarm-raiser.ts";
 import type { Caller, ServerCall } from "../../ports/call.ts";
 import { DecodeError, requestDecodeError } from "../../wire/decode-error.ts";
-import { createTxnRequest, readTxnRequest, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
+import {
+  createTxnRequest,
+  readTxnRequest,
+  sizeTxnRequest,
+  type TxnRequest,
+} from "../../wire/generated/etcdserverpb.ts";
+import { forgetSizes } from "../../wire/nested-writer.ts";
 import { Reader } from "../../wire/reader.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import { checkTxnOps } from "../check-request.ts";
+import { mayKeepDeleted } from "./deleted-first.ts";
 import { hasDuplicates, mayHaveDuplicates } from "./duplicate-keys.ts";
 
 /** A transaction up to this length is decoded and checked in one step, in a few milliseconds at worst. */
@@ -27,8 +33,8 @@ export const SHORT_TXN_BYTES: number = 32 << 10;
 
 export type Admission =
   | { readonly kind: "read"; readonly request: TxnRequest }
-  /** The decoded request can take fifty times the memory of its bytes, so only the cost of applying it is kept. */
-  | { readonly kind: "write"; readonly steps: number }
+  /** `steps` is the estimated cost of applying it. */
+  | { readonly kind: "write"; readonly request: TxnRequest; readonly steps: number }
   | { readonly kind: "refused"; readonly error: EtcdError }
   /**
    * Applying the transaction on this member now would fail with `error`. The error is final if this member is up to
@@ -68,28 +74,34 @@ export function* admitTxn(
   if (passesAreLong) yield* endTurn(pace);
   const caller = callers.of(call);
   if (caller.refusal !== undefined) return { kind: "refused", error: caller.refusal };
-  if (isTooLarge(replica, message, caller)) return { kind: "refused", error: errors.requestTooLarge };
-  const forbidden = mayRunTxn(applyContext, caller, request);
-  if (forbidden !== undefined) return { kind: "forbidden", error: txnAlarm(applyContext, cost) ?? forbidden };
+  // The entry has no redundant bytes. Sizing a large nested request would take too long for one turn.
+  const length = passesAreLong ? message.length : sizeTxnRequest(request);
+  forgetSizes();
+  if (isTooLarge(replica, length, caller)) return { kind: "refused", error: errors.requestTooLarge };
+  const forbidden = txnRefusal(applyContext, caller, request, cost);
+  if (forbidden !== undefined) return { kind: "forbidden", error: forbidden };
   if (!mayCostMuch(request)) {
     readCompared(applyContext, request);
-    return { kind: "write", steps: plainSteps(request) };
+    return { kind: "write", request, steps: plainSteps(request) };
   }
   if (passesAreLong) yield* endTurn(pace);
   const error =
     (yield* checkTxnWork(applyContext, request, options.txnOpsMax, pace)) ??
     (yield* checkResponseSize(applyContext, request, pace));
-  return error === undefined
-    ? { kind: "write", steps: applySteps(applyContext.store, request) }
-    : { kind: "refused", error };
+  if (error !== undefined) return { kind: "refused", error };
+  if (mayKeepDeleted(request)) return { kind: "refused", error: errors.keyNotFound };
+  const steps = applySteps(applyContext.store, request);
+  // Encoding it for the log is one more pass.
+  if (passesAreLong) yield* endTurn(pace);
+  return { kind: "write", request, steps };
 }
 
 /** Repeats the size check of `Replica.propose`, because etcd checks the size before the permissions. */
-function isTooLarge(replica: Replica, message: Uint8Array, caller: Caller): boolean {
+function isTooLarge(replica: Replica, length: number, caller: Caller): boolean {
   const by = replica.applyContext.access.enabled ? caller : undefined;
   const header =
     encodeRequest(RequestField.Txn, EMPTY, replica.nextRequestId(), by).length - sizeDelimited(0);
-  if (header + sizeDelimited(message.length) <= replica.options.requestBytesMax) return false;
+  if (header + sizeDelimited(length) <= replica.options.requestBytesMax) return false;
   replica.counters.onLimit("message-size");
   return true;
 }

@@ -6,7 +6,12 @@ import type { Applied } from "../../core/apply/applier.ts";
 import type { Waiter } from "../../member/proposals.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { ServerCall } from "../../ports/call.ts";
-import { sizeTxnResponse, type TxnResponse, writeTxnResponse } from "../../wire/generated/etcdserverpb.ts";
+import {
+  sizeTxnResponse,
+  type TxnRequest,
+  type TxnResponse,
+  writeTxnResponse,
+} from "../../wire/generated/etcdserverpb.ts";
 import { forgetSizes } from "../../wire/nested-writer.ts";
 import type { Headers } from "../headers.ts";
 import { sendReply } from "../held-reply.ts";
@@ -18,8 +23,13 @@ export class TxnWaiter implements Waiter {
   readonly #replica: Replica;
   readonly #headers: Headers;
   readonly #call: ServerCall;
+  readonly #successOps: number;
+  readonly #failureOps: number;
 
-  constructor(replica: Replica, headers: Headers, call: ServerCall) {
+  /** `request` is what the client has sent. It is not kept, because it can take fifty times the memory of its bytes. */
+  constructor(replica: Replica, headers: Headers, call: ServerCall, request: TxnRequest) {
+    this.#successOps = request.success.length;
+    this.#failureOps = request.failure.length;
     this.#replica = replica;
     this.#headers = headers;
     this.#call = call;
@@ -38,6 +48,8 @@ export class TxnWaiter implements Waiter {
     const headers = this.#headers;
     const revision = txn.header!.revision;
     txn.header = undefined;
+    // The entry may end with a guard for older members.
+    if (txn.responses.length > (txn.succeeded ? this.#successOps : this.#failureOps)) txn.responses.pop();
     const size = headers.size(revision) + sizeTxnResponse(txn);
     const out = size <= SCRATCH.length ? SCRATCH : allocate(size);
     assert(writeTxnResponse(txn, out, headers.write(revision, out, 0)) === size, "a reply has its size");

@@ -1,10 +1,12 @@
 // Builds the buckets of etcd's database file from tables, as input for the bbolt writer. The caller provides
 // the rows of the key bucket.
-import { latin1ToBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { allocate, concatBytes, latin1ToBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { encodeRole, encodeUser } from "../../wire/generated/authpb.ts";
+import { createUser, encodeRole, encodeUser, type User } from "../../wire/generated/authpb.ts";
 import { encodeAlarmMember } from "../../wire/generated/etcdserverpb.ts";
 import { encodeLease } from "../../wire/generated/leasepb.ts";
+import { goStringToBytes } from "../../wire/utf8.ts";
+import { sizeDelimited, writeBytes } from "../../wire/writer.ts";
 import { type BucketSource, bucketOfRows, type Row } from "../bbolt/rows.ts";
 import { type BackendTables, BucketName, MetaKey } from "./backend.ts";
 import { encodeRevision } from "./key-row.ts";
@@ -69,9 +71,26 @@ export function backendBuckets(tables: BackendTables, keys: BucketSource["rows"]
     ),
     [BucketName.MembersRemoved]: tables.removed.flatMap((id) => optionalRow(hexId(id), "removed")),
     [BucketName.Auth]: authRows(tables),
-    [BucketName.AuthUsers]: tables.users.map((user) => ({ key: user.name, value: encodeUser(user) })),
+    [BucketName.AuthUsers]: tables.users.map((user) => ({ key: user.name, value: userRow(user) })),
     [BucketName.AuthRoles]: tables.roles.map((role) => ({ key: role.name, value: encodeRole(role) })),
   };
   const small = Object.entries(lists).map(([name, rows]) => bucketOfRows(latin1ToBytes(name), rows));
   return [...small, { name: latin1ToBytes(BucketName.Key), rows: keys }];
+}
+
+const USER_ROLES_TAG = 0x1a;
+
+/** The generated encoder writes only valid UTF-8, but etcd 3.5 and 3.6 accept any bytes as the name of a role. */
+function userRow({ name, password, roles, options }: User): Uint8Array {
+  const roleFields = roles.map(goStringToBytes).map((role) => {
+    const field = allocate(1 + sizeDelimited(role.length));
+    field[0] = USER_ROLES_TAG;
+    writeBytes(role, field, 1);
+    return field;
+  });
+  return concatBytes([
+    encodeUser({ ...createUser(), name, password }),
+    ...roleFields,
+    encodeUser({ ...createUser(), options }),
+  ]);
 }

@@ -6,10 +6,11 @@ import { copyBytes, latin1FromBytes, latin1ToBytes, utf8FromBytes } from "../../
 import { FormatError, malformed } from "../../base/format-error.ts";
 import type { ClusterMember, DowngradeJob } from "../../core/cluster/membership.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
-import { decodeRole, decodeUser, type Role, type User } from "../../wire/generated/authpb.ts";
+import { createUser, decodeRole, type Role, readUser, type User } from "../../wire/generated/authpb.ts";
 import { type AlarmMember, decodeAlarmMember } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLease, type Lease } from "../../wire/generated/leasepb.ts";
 import type { ConfState } from "../../wire/generated/raftpb.ts";
+import { Reader } from "../../wire/reader.ts";
 import { type BoltFile, type Bucket, bucketName } from "../bbolt/reader.ts";
 import type { Row } from "../bbolt/rows.ts";
 import { decodeRevision } from "./key-row.ts";
@@ -125,7 +126,9 @@ export function readTables(file: BoltFile): BackendTables {
     alarms: mapRows(rows(BucketName.Alarm), BucketName.Alarm, (key) => decodeAlarmMember(latin1ToBytes(key))),
     authEnabled: mapDefined(auth.get("authEnabled"), (v) => v.length === 1 && v[0] === 1),
     authRevision: mapDefined(auth.get("authRevision"), (v) => decodeUint64(v, "authRevision")) ?? 0,
-    users: mapRows(rows(BucketName.AuthUsers), BucketName.AuthUsers, (_, v) => decodeUser(v)),
+    users: mapRows(rows(BucketName.AuthUsers), BucketName.AuthUsers, (_, v) =>
+      readUser(new Reader(v, 0, v.length, false), createUser()),
+    ),
     roles: mapRows(rows(BucketName.AuthRoles), BucketName.AuthRoles, (_, v) => decodeRole(v)),
   };
 }

@@ -5,7 +5,7 @@ import { clusterId, memberId } from "../../base/brand.ts";
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { type MemberChange, Membership } from "../../core/cluster/membership.ts";
 import { isLess, parseVersion } from "../../core/cluster/versions.ts";
-import { decodeInternalRaftRequest } from "../../wire/generated/raft-internal.ts";
+import { decodeEntryRequest } from "../../wire/entry-request.ts";
 import { ConfChangeType, decodeConfChange, type Entry, EntryType } from "../../wire/generated/raftpb.ts";
 import type { BackendTables } from "./backend.ts";
 import { decodeConfChangeContext } from "./member-json.ts";
@@ -73,7 +73,7 @@ export class V2State {
   }
 
   #applyToMembers(data: Uint8Array): void {
-    const { clusterMemberAttrSet: set, clusterVersionSet } = decodeInternalRaftRequest(data);
+    const { clusterMemberAttrSet: set, clusterVersionSet } = decodeEntryRequest(data);
     if (clusterVersionSet !== undefined) this.#membership.version = clusterVersionSet.ver;
     if (set?.memberAttributes === undefined) return;
     const { name, clientUrls } = set.memberAttributes;
