@@ -9,7 +9,7 @@ import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
 import { clientCases } from "./cases/api/clientv3.ts";
 import { costCases } from "./cases/api/cost.ts";
-import { differentialCases } from "./cases/api/differential.ts";
+import { differentialCases, mixedDifferentialCases } from "./cases/api/differential.ts";
 import { framingCases } from "./cases/api/framing.ts";
 import { gatewayCases } from "./cases/api/gateway.ts";
 import { memoryCases } from "./cases/api/memory.ts";
@@ -145,6 +145,7 @@ const all: readonly Case[] = [
   ...journalTenantCases,
   ...journalSuiteCases,
   ...differentialCases,
+  ...mixedDifferentialCases,
   ...crashCases,
   ...clusterCases,
   ...clusterTlsCases,

@@ -1,6 +1,8 @@
 // Starts a real etcd and the server under test with the same advertised URLs, and runs the Go program `differential`,
-// which sends the same random requests to both and compares the responses.
+// which sends the same random requests to both and compares the responses. In a mixed cluster it compares the members.
 import { type Case, check, type Settings, withServer } from "../../lib/case.ts";
+import { Cluster } from "../../lib/cluster.ts";
+import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { runCommand, tail } from "../../lib/process/command.ts";
 import { realEtcd } from "../../lib/server.ts";
 import { peer } from "../../peers.ts";
@@ -44,6 +46,43 @@ async function mustBeEqual(argv: string[]): Promise<void> {
   check(result.code === 0, tail(result.stdout + result.stderr, 80));
   console.log(`        ${tail(result.stdout, 1)}`);
 }
+
+const OTHER_MEMBERS = { "3.5.16": "etcd-3.5.16", "3.6": "etcd-3.6", "3.7": "etcd" } as const;
+const MIXED_FLAGS = [
+  "--unsafe-no-fsync",
+  "--bcrypt-cost=4",
+  // An election would fail a request.
+  "--election-timeout=5000",
+];
+
+function mixedCase(version: keyof typeof OTHER_MEMBERS, hasAuth: boolean): Case {
+  return {
+    name: `differential: requests in any encoding keep a cluster with etcd ${version} equal, auth ${hasAuth ? "on" : "off"}`,
+    limitMs: 1_600_000,
+    repeats: version !== "3.5.16" || !hasAuth,
+    async run({ subject, seed, operations }) {
+      const [program, etcd] = [await peer("differential"), await realEtcd(OTHER_MEMBERS[version])];
+      const dir = makeRunDir("mixed");
+      const cluster = await Cluster.start(dir, [subject, etcd, etcd], { extra: MIXED_FLAGS });
+      try {
+        const flags = [
+          `-members=${cluster.endpoints}`,
+          `-auth=${hasAuth}`,
+          `-seed=${seed}`,
+          `-ops=${operations}`,
+        ];
+        await mustBeEqual([program, ...flags]);
+      } finally {
+        await cluster.stop();
+        removeRunDir(dir);
+      }
+    },
+  };
+}
+
+export const mixedDifferentialCases: readonly Case[] = (["3.5.16", "3.6", "3.7"] as const).flatMap(
+  (version) => [mixedCase(version, false), mixedCase(version, true)],
+);
 
 export const differentialCases: readonly Case[] = [
   {

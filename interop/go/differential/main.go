@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand"
 	"os"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -48,8 +49,18 @@ func main() {
 	flag.StringVar(&files.ca, "cacert", "", "TLS to both: the CA")
 	flag.StringVar(&files.cert, "cert", "", "TLS to both: the client's certificate")
 	flag.StringVar(&files.key, "key", "", "TLS to both: the client's key")
+	members := flag.String("members", "", "compare the members of one fresh cluster instead; the first is under test")
+	hasAuth := flag.Bool("auth", false, "with -members: enable authentication")
+	compareEvery := flag.Int("compare-every", 40, "with -members: the number of requests between two comparisons")
 	flag.Parse()
 	r.gen = &generator{rng: rand.New(rand.NewSource(r.seed)), revision: 1}
+	if *members != "" {
+		if err := runMixed(r.gen, strings.Split(*members, ","), *hasAuth, *operations, *compareEvery); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		return
+	}
 
 	started := time.Now()
 	err := r.connect(reference, subject, files)

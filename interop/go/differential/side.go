@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
 
@@ -26,6 +27,8 @@ type side struct {
 	conn    *grpc.ClientConn
 	streams []*watchStream
 	leases  *keepAlive
+	// token is sent with each call, unless it is empty.
+	token string
 }
 
 // reply is the result of a call: all messages of the response, or the code and message of the error.
@@ -73,6 +76,9 @@ func dial(name, endpoint string, files tlsFiles) (*side, error) {
 func (s *side) call(method string, request []byte, streamed bool) reply {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
+	if s.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "token", s.token)
+	}
 	if !streamed {
 		var answer []byte
 		if err := s.conn.Invoke(ctx, method, &request, &answer, grpc.ForceCodec(rawCodec{})); err != nil {
