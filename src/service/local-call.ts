@@ -3,6 +3,7 @@
 import { concatBytes } from "../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
+import { BUFFER_OVERHEAD_BYTES } from "../base/input-account.ts";
 import type { Caller, CallObserver, CallPeer, MessageSource, Relay, ServerCall } from "../ports/call.ts";
 
 /** onDrain is called when the unread bytes fall below this, as ServerCall requires. */
@@ -33,6 +34,8 @@ export type LocalCallOptions = {
    * message.
    */
   readonly onPart?: (part: Uint8Array, last: boolean) => void;
+  /** Called with the memory of the unread messages, in bytes, whenever it may have changed. */
+  readonly onUnread?: (bytes: number) => void;
   /** Called when the method accepts further requests again. */
   readonly onProceed?: () => void;
   /** Called once, when the call has ended and everything is read. */
@@ -84,6 +87,7 @@ export class LocalCall implements ServerCall {
   readonly #onBehalfOf: ServerCall | undefined;
   readonly #onPart: ((part: Uint8Array, last: boolean) => void) | undefined;
   readonly #onProceed: (() => void) | undefined;
+  readonly #onUnread: ((bytes: number) => void) | undefined;
   readonly #memory: HeldMemory | undefined;
   #kept = 0;
   #paused = false;
@@ -109,6 +113,7 @@ export class LocalCall implements ServerCall {
     this.#onPart = options.onPart;
     this.#onEnd = options.onEnd;
     this.#onProceed = options.onProceed;
+    this.#onUnread = options.onUnread;
     this.#memory = options.memory;
     this.deadline = options.deadline ?? Number.POSITIVE_INFINITY;
     this.#weight = options.weight ?? 1;
@@ -178,12 +183,15 @@ export class LocalCall implements ServerCall {
     this.end();
   }
 
-  /** Cancels the call, as a client would. */
-  cancel(reason: EtcdError = errors.canceled): void {
+  /**
+   * Cancels the call, as a client would. If the method may be in the middle of a send, `schedule` must postpone its
+   * notification. The unread messages are freed immediately in any case.
+   */
+  cancel(reason: EtcdError = errors.canceled, schedule = (notify: () => void): void => notify()): void {
     if (this.done) return;
     this.#releaseSources();
     this.#finish(reason);
-    this.onCancel?.(reason);
+    schedule(() => this.onCancel?.(reason));
   }
 
   /** Reads up to `max` messages, or chunks of a large message. */
@@ -209,7 +217,14 @@ export class LocalCall implements ServerCall {
   #readUpTo(max: number): void {
     for (let taken = 0; taken < max && !this.done && !this.#paused && this.unread > 0; taken++)
       if (!this.#readOne()) break;
+    this.#reportUnread();
     if (!this.done && this.#closing && this.unread === 0) this.#finish();
+  }
+
+  #reportUnread(): void {
+    // The parts of a long message that have been read stay in memory until its end.
+    const readBytes = this.#source?.from instanceof LongMessage ? this.#source.bytes : 0;
+    this.#onUnread?.(this.#unreadBytes + readBytes + this.unread * BUFFER_OVERHEAD_BYTES);
   }
 
   #put(next: Uint8Array | MessageSource): void {
@@ -219,6 +234,7 @@ export class LocalCall implements ServerCall {
     if (next instanceof Uint8Array) this.#unreadBytes += next.length;
     // Must not call onDrain, which would re-enter the sender in the middle of its send.
     if (this.reading) this.#readUpTo(Number.POSITIVE_INFINITY);
+    else this.#reportUnread();
   }
 
   /** Returns false while a source has no data ready. */

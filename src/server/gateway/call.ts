@@ -3,6 +3,7 @@
 import { millis } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
+import { type InputAccount, newCharge } from "../../base/input-account.ts";
 import type { Method, RequestStream } from "../../ports/call.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { containCall } from "../../service/admission/caller-gate.ts";
@@ -21,6 +22,8 @@ export type CallParts = MessageLimits & {
   readonly clock: Pick<Clock, "now" | "after">;
   readonly memory: HeldMemory;
   readonly uploads: Uploads;
+  /** Limits the unread responses of all calls, both before and after their conversion to JSON. */
+  readonly unread: InputAccount;
 };
 
 /** A timer with a longer delay would fire immediately. */
@@ -41,6 +44,7 @@ export class GatewayCall {
   /** Resumes reading requests when the input queue schedules this call. */
   #proceed = (): void => {};
   readonly #upload = newUpload(() => this.#setReading(this.#wantsInput));
+  readonly #unread = newCharge(() => this.#dropReader());
   /** False while the method of a stream accepts no requests. */
   #wantsInput = true;
   #local: LocalCall | undefined;
@@ -106,7 +110,7 @@ export class GatewayCall {
 
   /** Starts the method's side of the call. */
   #begin(timeout: number): LocalCall {
-    const { clock, memory } = this.#parts;
+    const { clock, memory, unread } = this.#parts;
     const { stats } = this.#route;
     const local: LocalCall = new LocalCall({
       metadata: metadataOf(this.#exchange.headers),
@@ -116,6 +120,9 @@ export class GatewayCall {
       onPart: (part, last) => {
         if (last) stats.sent++;
         if (!this.#writer.part(part, last)) local.pause();
+      },
+      onUnread: (bytes) => {
+        if (!unread.set(this.#unread, bytes)) this.#dropReader();
       },
       onProceed: () => containCall(local, () => this.#streamed?.work()),
       onEnd: () => this.#ended(this.#reason ?? local.error),
@@ -176,6 +183,23 @@ export class GatewayCall {
     exchange.read(streamed, false);
   }
 
+  /** Closes the stream of a slow reader. It must not end normally, because responses are missing. */
+  #dropReader(): void {
+    this.#isGone = true;
+    this.#reason ??= errors.canceled;
+    // The limit is reached in the middle of a send, when the watch hub cannot remove watchers.
+    this.#local?.cancel(this.#reason, (notify) =>
+      queueMicrotask(() => {
+        try {
+          notify();
+          this.#exchange.destroy();
+        } catch (error) {
+          this.#exchange.onException(error);
+        }
+      }),
+    );
+  }
+
   #stop(reason: EtcdError, isGone: boolean): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;
@@ -194,6 +218,7 @@ export class GatewayCall {
   #ended(error: EtcdError | undefined): void {
     this.#timer?.cancel();
     this.#release();
+    this.#parts.unread.set(this.#unread, 0);
     this.#count(error?.code ?? Code.OK);
     if (this.#isGone) return;
     if (error === undefined) this.#writer.end();

@@ -1,11 +1,11 @@
 // One request to the gateway and its response, over HTTP or over a WebSocket.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
-import { type Charge, type InputAccount, newCharge } from "../../base/input-account.ts";
+import type { InputAccount } from "../../base/input-account.ts";
 import { relayOf } from "../../node/audit/relay.ts";
 import { contain, type ExceptionHandler, exceptionHandlerOf } from "../../node/net/containment.ts";
 import { send } from "../../node/net/http-reply.ts";
 import type { Relay } from "../../ports/call.ts";
+import { UnreadOutput } from "./unread-output.ts";
 
 /** Receives the body of a request. */
 export type BodyReader = {
@@ -40,49 +40,23 @@ export interface Exchange {
   onGone: () => void;
 }
 
-/** The text of one large value is written in one piece. Shorter texts are not counted. */
-const LONG_TEXT_LENGTH = 256 << 10;
-
-/**
- * Charges a long text until the result is called, or the socket closes. The account closes the sockets of the slowest
- * readers. Node holds both the text and its encoded copy.
- */
-export function holdUnread(account: InputAccount, socket: Socket, text: string): (() => void) | undefined {
-  if (text.length < LONG_TEXT_LENGTH || socket.destroyed) return undefined;
-  const { counted, release } = chargeUntilClose(account, socket);
-  if (!account.set(counted, 2 * text.length)) socket.destroy();
-  return release;
-}
-
-function chargeUntilClose(account: InputAccount, socket: Socket): Omit<LongLine, "parts"> {
-  const counted = newCharge(() => socket.destroy());
-  const release = (): void => {
-    socket.off("close", release);
-    account.set(counted, 0);
-  };
-  socket.on("close", release);
-  return { counted, release };
-}
-
-type LongLine = { readonly parts: Buffer[]; readonly counted: Charge; readonly release: () => void };
-
 export class HttpExchange implements Exchange {
   readonly headers: IncomingHttpHeaders;
   readonly onException: ExceptionHandler;
   readonly relay: Relay;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
-  readonly #longLines: InputAccount;
-  /** The large line that is being buffered. */
-  #line: LongLine | undefined;
+  /** Undefined over HTTP/2, whose connection counts its unread responses itself. */
+  readonly #unread: UnreadOutput | undefined;
+  /** The parts of the large line that is being buffered. */
+  #line: Buffer[] = [];
   #ended = false;
   onDrain: () => void = () => {};
   onInput: (bytes: number) => void = () => {};
   onGone: () => void = () => {};
 
-  /** `longLines` limits the memory of the long lines of all exchanges. */
-  constructor(request: IncomingMessage, response: ServerResponse, longLines: InputAccount) {
-    this.#longLines = longLines;
+  constructor(request: IncomingMessage, response: ServerResponse, unread: InputAccount) {
+    this.#unread = request.httpVersionMajor === 1 ? new UnreadOutput(unread, request.socket) : undefined;
     this.headers = request.headers;
     this.onException = exceptionHandlerOf(request);
     this.relay = relayOf(request, "gateway");
@@ -117,7 +91,7 @@ export class HttpExchange implements Exchange {
   respond(status: number, headers: ReadonlyMap<string, string>, text: string): void {
     this.#ended = true;
     this.#setHeaders(headers);
-    const release = this.#hold(text);
+    const release = this.#unread?.hold(text);
     if (release !== undefined) this.#response.once("finish", release);
     send(this.#response, status, text);
   }
@@ -133,13 +107,7 @@ export class HttpExchange implements Exchange {
   }
 
   write(text: string): boolean {
-    return this.#writeChunk(text, this.#hold(text));
-  }
-
-  /** An HTTP/2 connection counts its unread responses itself. */
-  #hold(text: string): (() => void) | undefined {
-    const { httpVersionMajor, socket } = this.#request;
-    return httpVersionMajor === 1 ? holdUnread(this.#longLines, socket, text) : undefined;
+    return this.#writeChunk(text, this.#unread?.hold(text));
   }
 
   /** Corks the socket first, because otherwise Node 24 and later merge all writes of one tick into one HTTP chunk. */
@@ -155,24 +123,19 @@ export class HttpExchange implements Exchange {
   /** Over HTTP/1 a line is one chunk, as in etcd: clients such as etcd3gw parse each chunk as a message. */
   writeLine(text: string, isLast: boolean): boolean {
     const part = isLast ? `${text}\n` : text;
-    if (this.#request.httpVersionMajor !== 1 || (isLast && this.#line === undefined)) return this.write(part);
-    const { socket } = this.#request;
-    if (socket.destroyed) return false;
-    this.#line ??= { parts: [], ...chargeUntilClose(this.#longLines, socket) };
-    const { parts, counted, release } = this.#line;
+    const unread = this.#unread;
+    if (unread === undefined || (isLast && this.#line.length === 0)) return this.write(part);
     const bytes = Buffer.from(part);
-    parts.push(bytes);
-    if (!this.#longLines.set(counted, counted.bytes + bytes.length)) {
-      socket.destroy();
-      return false;
-    }
+    if (!unread.add(bytes.length)) return false;
+    this.#line.push(bytes);
     if (!isLast) {
       // Continue in the next turn, so that a large message does not block the member.
       setImmediate(() => contain(this.#request, this.onDrain));
       return false;
     }
-    this.#line = undefined;
-    return this.#writeChunk(Buffer.concat(parts), release);
+    const line = Buffer.concat(this.#line);
+    this.#line = [];
+    return this.#writeChunk(line, () => unread.add(-line.length));
   }
 
   end(): void {

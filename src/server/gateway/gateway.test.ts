@@ -205,20 +205,63 @@ test("each message of a stream is one HTTP chunk", async () => {
 });
 
 test("large messages of a stream wait for their client, and count as unread", async () => {
-  const { client, call } = await watch(Array(10).fill(eventOf(3 << 20)));
+  const { client, call } = await watch(Array(8).fill(eventOf(3 << 20)));
   const unread = await settled(() => call.bufferedBytes);
-  assert(unread > 10 << 20, `${unread} bytes are unread`);
-  assert((await readText(client)).length > 40 << 20);
+  assert(unread > 4 << 20, `${unread} bytes are unread`);
+  assert((await readText(client)).length > 32 << 20);
   assert.equal(call.bufferedBytes, 0);
 });
 
 test("when large unread messages use too much memory, the connection with the largest one is closed", async () => {
-  const longest = await watch([eventOf(20 << 20)]);
+  const longest = await watch([eventOf(13 << 20)]);
   await settled(() => longest.call.bufferedBytes);
-  const other = await watch([eventOf(6 << 20)]);
+  const other = await watch([eventOf(7 << 20)]);
   assert((await readText(other.client)).length > 8 << 20);
-  assert((await readText(longest.client)).length < 20 << 20);
+  assert((await readText(longest.client)).length < 13 << 20);
 });
+
+for (const protocol of ["HTTP", "WebSockets"])
+  test(`unread events over ${protocol} have a total, at which the slowest streams are cut off`, async (t) => {
+    const onLimit = t.mock.method(memory, "onLimit");
+    const calls: ServerCall[] = [];
+    const endings: Promise<unknown>[] = [];
+    for (let i = 0; i < 48; i++) {
+      const call = new Promise<ServerCall>((resolve) => {
+        opened = resolve;
+      });
+      if (protocol === "HTTP") {
+        const sent = request(`http://127.0.0.1:${port}/v3/watch`, { method: "POST", agent: false });
+        sent.on("error", () => {}).flushHeaders();
+        const body = once(sent, "response").then(([response]) => readText(response));
+        endings.push(
+          body.then(
+            () => true,
+            () => false,
+          ),
+        );
+      } else {
+        const socket = new WebSocket(`ws://127.0.0.1:${port}/v3/watch`);
+        endings.push(once(socket, "close").then(([code]) => code === 1000));
+      }
+      calls.push(await call);
+    }
+    // No client can read during this turn.
+    const event = eventOf(30_000);
+    let canceled = 0;
+    for (const call of calls) {
+      call.onCancel = () => canceled++;
+      for (let i = 0; i < 35; i++) call.send(event);
+    }
+    const unread = calls.reduce((sum, call) => sum + call.bufferedBytes, 0);
+    assert(unread <= memory.limits.responseBytesMax, `${unread} bytes are unread`);
+    assert.equal(canceled, 0, "a method was re-entered while it was sending");
+    assert.deepEqual(onLimit.mock.calls[0]?.arguments, ["unread-answers"]);
+    calls[0]!.end();
+    assert.deepEqual(await Promise.all(endings.slice(0, 2)), [false, false]);
+    assert(canceled > 0);
+    for (const call of calls) call.end();
+    assert.equal((await Promise.all(endings)).at(-1), true);
+  });
 
 test("a large unary response is a complete message of a WebSocket", async () => {
   const kvs = [{ ...createKeyValue(), value: Buffer.alloc(300_000) }];

@@ -35,23 +35,21 @@ export class Gateway {
   readonly #routes = new Map<string, Route>();
   readonly #clientRequests: ClientRequests;
   readonly #webSockets: WebSockets;
-  readonly #longLines: InputAccount;
 
   constructor(options: GatewayOptions) {
     const { methods, clock, memory, maxReceiveBytes, methodStats = uncounted } = options;
-    this.#longLines = new InputAccount(memory.limits.responseBytesMax, () =>
-      memory.onLimit("unread-answers"),
-    );
+    const unread = new InputAccount(memory.limits.responseBytesMax, () => memory.onLimit("unread-answers"));
     this.#parts = {
       clock,
       memory,
       maxReceiveBytes,
+      unread,
       account: memory.unfinished,
       queue: new InputQueue(clock),
       uploads: new Uploads(clock, memory, maxReceiveBytes),
     };
     this.#clientRequests = options.clientRequests ?? uncountedClients;
-    this.#webSockets = new WebSockets(2 * maxReceiveBytes, memory.unfinished, this.#longLines);
+    this.#webSockets = new WebSockets(2 * maxReceiveBytes, memory.unfinished, unread);
     for (const [path, name] of gatewayRoutes) {
       const method = methods.get(name)!;
       this.#routes.set(path, { method, types: methodOf(name)!, stats: methodStats(name, method.kind) });
@@ -64,8 +62,8 @@ export class Gateway {
     if (isWebSocket(request))
       this.#webSockets.accept(request, response, (exchange) => this.#call(path, exchange));
     else if (request.method === "POST" || !this.#routes.has(path))
-      this.#call(path, new HttpExchange(request, response, this.#longLines));
-    else refuse(new HttpExchange(request, response, this.#longLines), METHOD_NOT_ALLOWED);
+      this.#call(path, new HttpExchange(request, response, this.#parts.unread));
+    else refuse(new HttpExchange(request, response, this.#parts.unread), METHOD_NOT_ALLOWED);
   };
 
   /** Closes the WebSockets. */

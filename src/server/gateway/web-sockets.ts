@@ -13,8 +13,9 @@ import {
   exceptionHandlerOf,
 } from "../../node/net/containment.ts";
 import type { Relay } from "../../ports/call.ts";
-import { type BodyReader, type Exchange, holdUnread } from "./exchange.ts";
+import type { BodyReader, Exchange } from "./exchange.ts";
 import { MessageMeter } from "./message-meter.ts";
+import { UnreadOutput } from "./unread-output.ts";
 
 /** Responses are paused while the client has more than this many unread bytes. */
 const UNREAD_BYTES_MAX = 64 << 10;
@@ -112,14 +113,14 @@ class WebSocketExchange implements Exchange {
   readonly onException: ExceptionHandler;
   readonly relay: Relay;
   readonly #socket: WebSocket;
-  readonly #hold: (text: string) => (() => void) | undefined;
+  readonly #unread: UnreadOutput;
   #ended = false;
   onDrain: () => void = () => {};
   onInput: (bytes: number) => void = () => {};
   onGone: () => void = () => {};
 
   constructor(socket: WebSocket, request: IncomingMessage, unread: InputAccount) {
-    this.#hold = (text) => holdUnread(unread, request.socket, text);
+    this.#unread = new UnreadOutput(unread, request.socket);
     this.headers = forwardedHeaders(request.headers);
     this.relay = relayOf(request, "websocket");
     this.onException = exceptionHandlerOf(socket);
@@ -159,9 +160,9 @@ class WebSocketExchange implements Exchange {
   }
 
   write(text: string, isLast: boolean): boolean {
-    const release = this.#hold(text);
+    const release = this.#unread.hold(text);
     this.#socket.send(text, { fin: isLast }, () => {
-      release?.();
+      release();
       if (this.#socket.bufferedAmount < UNREAD_BYTES_MAX) contain(this.#socket, this.onDrain);
     });
     return this.#socket.bufferedAmount < UNREAD_BYTES_MAX;
