@@ -1,5 +1,6 @@
 // Builds a command tree and runs a command line on it, with cobra's error messages.
 import { must } from "../base/assert.ts";
+import { hideInMessage } from "../node/process/hidden-passwords.ts";
 import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
 import { ExitError } from "./exit.ts";
 import { helpText, usageText } from "./usage.ts";
@@ -41,8 +42,11 @@ function isGroupAlone(command: Command): boolean {
 /** Runs a command line, given without the program's name. Throws only on internal errors. */
 export async function execute(root: Command, given: readonly string[], output: Output): Promise<Outcome> {
   const { command, rest, error } = root.find(given);
+  // etcd's tools quote their arguments unchanged, and scripts may compare that output.
+  const shown = (text: string): string =>
+    root.path().startsWith("cairn") ? hideInMessage(text, given) : text;
   if (error !== undefined) {
-    output.err(`Error: ${error}\nRun '${command.path()} --help' for usage.\n`);
+    output.err(`Error: ${shown(error)}\nRun '${command.path()} --help' for usage.\n`);
     return { code: 1, error };
   }
   const parseError = command.flags.parse(rest);
@@ -53,14 +57,14 @@ export async function execute(root: Command, given: readonly string[], output: O
   }
   const refused = parseError ?? refusal(command);
   if (refused !== undefined) {
-    output.err(`Error: ${refused}\n${usageText(command)}\n`);
+    output.err(`Error: ${shown(refused)}\n${usageText(command)}\n`);
     return { code: 1, error: refused };
   }
   try {
     await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output });
   } catch (failure) {
     if (!(failure instanceof ExitError)) throw failure;
-    output.err(`Error: ${failure.message}\n`);
+    output.err(`Error: ${shown(failure.message)}\n`);
     return { code: failure.code, error: undefined };
   }
   return { code: 0, error: undefined };

@@ -30,7 +30,7 @@ export function readCommandLine(
     const kind = flagKind(flag.name);
     if (kind === undefined) {
       if (flag.name === "help" || flag.name === "h") return { kind: "help" };
-      return wrong(`flag provided but not defined: -${splitFlag(hidePassword(name)).name}`);
+      return wrong(`flag provided but not defined: -${flag.name}`);
     }
     let value = flag.value;
     if (value === undefined && kind === "switch") value = "true";
@@ -43,7 +43,7 @@ export function readCommandLine(
 }
 
 function wrong(message: string): CommandLine {
-  return { kind: "wrong", message: hidePassword(message) };
+  return { kind: "wrong", message };
 }
 
 function splitFlag(text: string): { name: string; value: string | undefined } {
@@ -84,8 +84,8 @@ export function storeFlag(
 ): string | undefined {
   if (IGNORED_FLAGS.includes(name)) return undefined;
   const old = experimentalFlag(name);
-  if (old === undefined) return values.parse(name, value);
-  const problem = old.check(value);
-  if (problem === undefined) experimental.set(name, value);
-  return problem;
+  const problem = old === undefined ? values.parse(name, value) : old.check(value);
+  if (old !== undefined && problem === undefined) experimental.set(name, value);
+  // Go's messages quote parts of the value, in which a password can no longer be recognized.
+  return problem === undefined || hidePassword(value) === value ? problem : "parse error";
 }

@@ -61,7 +61,7 @@ export function readEnvironment(
     const failure = storeFlag(flag, value, values, experimental);
     const fields = { "variable-name": variable, "variable-value": hidePassword(value, variable) };
     if (failure === undefined) lines.push(line("info", "recognized and used environment variable", fields));
-    else problem = hidePassword(`invalid value ${goQuote(value)} for ${variable}: ${failure}`);
+    else problem = `invalid value ${goQuote(fields["variable-value"])} for ${variable}: ${failure}`;
   }
   // Nothing is logged after a fatal line.
   const fatal = complaints.findIndex(({ level }) => level === "fatal");

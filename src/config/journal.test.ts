@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseTarget } from "../node/postgres/url.ts";
-import { hidePassword } from "../node/process/hidden-passwords.ts";
+import { hidePassword, hidePasswords } from "../node/process/hidden-passwords.ts";
 import type { Config } from "./config.ts";
 import { replicaName } from "./journal.ts";
 import { type Outcome, parseConfig } from "./parse.ts";
@@ -92,6 +92,19 @@ test("no part of a password is shown, however it is mistyped", () => {
       `postgres://u:${password}@h:1/d`,
       `postgresql://h:1/d?password=${password}`,
       `postgres://h?sslpassword=${password}`,
+      `postgres://h?p%61ssword=${password}`,
+      `postgres://h?passwor%64=${password}`,
+      `postgres://h?pass=${password}`,
+      `postgres://h?password:${password}`,
+      `postgres://h/d;password=${password}`,
+      `postgres://u:${password}%40h/d?port=1`.replace("@", ""),
+      `postgres:/u:${password}@h/d`,
+      `postgres//u:${password}@h/d`,
+      `postgress://u:${password}@h/d`,
+      `jdbc:postgresql://u:${password}@h/d`,
+      `"postgres://u:${password}@h/d"`,
+      `u:${password}@h/d`,
+      `host=h password=${password}`,
     ];
     for (const url of urls) {
       for (const args of [
@@ -100,9 +113,19 @@ test("no part of a password is shown, however it is mistyped", () => {
         [url],
         [`--journal-url ${url}`],
         ["--journal-durability", url],
-      ])
+        ["--listen-client-urls", url],
+        [`--snapshot-count=${url}`],
+        [`--jornal-url=${url}`],
+      ]) {
         assert.doesNotMatch(output(run(args)), /SECRET/);
-      for (const name of ["ETCD_JOURNAL_URL", "ETCD_JORNAL_URL", "ETCD_JOURNAL_DURABILITY"])
+        assert(hidePasswords(args).join().length <= args.join().length);
+      }
+      for (const name of [
+        "ETCD_JOURNAL_URL",
+        "ETCD_JORNAL_URL",
+        "ETCD_JOURNAL_DURABILITY",
+        "ETCD_LISTEN_PEER_URLS",
+      ])
         assert.doesNotMatch(output(run([], { [name]: url })), /SECRET/);
       let shown: string;
       try {
@@ -116,6 +139,8 @@ test("no part of a password is shown, however it is mistyped", () => {
   }
   for (const args of [
     ["--journal-url", "host=h password=SECRET"],
+    ["--journal-url", "host=h", "password=SECRET"],
+    ["--journal-url", "postgres://u:SECRET", "SECRET", "SECRET@h/d"],
     ["--journal-url", "u:SECRET@h/d"],
     ["--discovery-password", "SECRET", "--discovery-user=u:SECRET"],
   ])
@@ -124,5 +149,17 @@ test("no part of a password is shown, however it is mistyped", () => {
     hidePassword("postgres://u:p@a:1,b:2/d?sslmode=require"),
     "postgres://u:*@a:1,b:2/d?sslmode=require",
   );
-  assert.equal(hidePassword("postgres://u@a:1/d"), "postgres://u@a:1/d");
+});
+
+test("flags without a password stay unchanged, because the tools read them from the process title", () => {
+  const args = [
+    "--journal-url=postgres://u@a:1/d?password_file=/run/a&sslmode=require",
+    "--initial-cluster=etcd@a=http://a:2380,etcd@b=http://b:2380",
+    "--initial-cluster",
+    "a=http://[::1]:2380,etcd@b=http://b:2380",
+    "--data-dir=/var/a:b/etcd@a",
+    "--listen-client-urls=unix://@a:0,unix://@b:0",
+    "--advertise-client-urls=unix:///run/etcd@a/socket",
+  ];
+  assert.deepEqual(hidePasswords(args), args);
 });

@@ -6,7 +6,7 @@ import { goQuote } from "../base/go/quote.ts";
 import { CAIRN_VERSION, SERVER_VERSION } from "../base/version.ts";
 import type { LevelName } from "../node/logger/format.ts";
 import { DEFAULT_LOGGING, type LoggingOptions } from "../node/logger/logger.ts";
-import { hidePassword, hidePasswords } from "../node/process/hidden-passwords.ts";
+import { hideInMessage, hidePasswords } from "../node/process/hidden-passwords.ts";
 import type { Fields } from "../ports/logger.ts";
 import { buildConfig, startProblem, startWarnings } from "./build.ts";
 import { readCommandLine } from "./command-line.ts";
@@ -58,12 +58,16 @@ export function parseConfig(sources: Sources): Outcome {
   if (line.kind === "help") return { kind: "printed", exitCode: 0, stdout: helpText(), stderr: usageText() };
   if (line.kind === "wrong") {
     const help = sources.isTerminal === true ? HELP_HINT : usageText();
-    return { kind: "printed", exitCode: 2, stdout: "", stderr: `${line.message}\n${help}` };
+    return {
+      kind: "printed",
+      exitCode: 2,
+      stdout: "",
+      stderr: `${hideInMessage(line.message, args)}\n${help}`,
+    };
   }
   const attempt = new Attempt(sources, values, experimental);
   const positional = line.rest[0];
-  if (positional !== undefined)
-    return attempt.fail(`${goQuote(hidePassword(positional))} is not a valid flag`);
+  if (positional !== undefined) return attempt.fail(`${goQuote(positional)} is not a valid flag`);
   if (values.bool("version"))
     return { kind: "printed", exitCode: 0, stdout: versionText(sources.args[0] ?? ""), stderr: "" };
   return attempt.run();
@@ -113,7 +117,7 @@ class Attempt {
     // If the configuration file is invalid, etcd logs with its default logger.
     const standard = this.#fromFile;
     this.#log("info", "Running: ", { args: hidePasswords(this.#sources.args) }, standard);
-    this.#log("warn", PARSE_FAILED, { error: problem }, standard);
+    this.#log("warn", PARSE_FAILED, { error: this.#hidden(problem) }, standard);
     if (problem === ADVERTISE_REQUIRED) {
       this.#log("warn", "advertise client URLs are not set", { error: problem }, standard);
     }
@@ -220,8 +224,16 @@ class Attempt {
 
   /** Reports an error that etcd finds only during startup and logs as fatal, nearly always with the same message. */
   #fatal(problem: string, message = "discovery failed"): Outcome {
-    this.#log("fatal", message, { error: problem });
+    this.#log("fatal", message, { error: this.#hidden(problem) });
     return { kind: "failed", exitCode: 1, logged: this.#logged() };
+  }
+
+  #hidden(problem: string): string {
+    const { args, environment } = this.#sources;
+    return Object.values(environment).reduce<string>(
+      (text, value = "") => hideInMessage(text, [value]),
+      hideInMessage(problem, args),
+    );
   }
 
   readonly #warn = (message: string, fields?: Fields): void => {

@@ -49,6 +49,7 @@ const PARAMETERS = {
 const REFUSED_VARIABLES = ["PGREQUIREPEER", "PGREQUIRESSL", "PGSSLCRLDIR", "PGSSLCERTMODE"];
 /** The values of require_auth in libpq 18. "none" is a login without a password, also by a client certificate. */
 const LOGIN_METHODS = ["password", "md5", "gss", "sspi", "scram-sha-256", "oauth", "none"] as const;
+const INVALID_PORT = "a port must be a number from 1 to 65535";
 const ESCAPE_HINT = "percent-encode @ / ? & = and % in names and passwords";
 
 export type LoginMethod = (typeof LOGIN_METHODS)[number];
@@ -99,6 +100,16 @@ export function parseTarget(url: string, environment: Environment): Target {
   return { hosts: hostsOf(parameters), parameters, loginMethods, home };
 }
 
+/** True if the URL can be split into its parts, so that it is known where a password is. Reads no file or variable. */
+export function isWellFormedUrl(url: string): boolean {
+  try {
+    hostsOf(Object.fromEntries(urlParameters(url)));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 function allowedMethods(list: string): readonly LoginMethod[] {
   if (list === "") return LOGIN_METHODS;
   const items = list.split(",");
@@ -118,9 +129,14 @@ function urlParameters(url: string): Map<string, string> {
   if (parts === null) refuse("it must have the form postgres://USER@HOST:PORT/DATABASE");
   const [, user = "", password = "", hosts = "", dbname = "", query = ""] = parts;
   if (`${hosts}${dbname}`.includes("@") || user.includes("?")) refuse(`it is ambiguous: ${ESCAPE_HINT}`);
+  // Errors of the resolver and of the database quote these names.
+  if (/(password|passwd|pwd)\s*=/i.test(decode(`${user} ${hosts} ${dbname}`)))
+    refuse("its parameters must follow a ?");
   const pairs = hosts
     .split(",")
     .map((text) => /^(?:\[([^\]]+)\]|([^:[]*))(?::(.*))?$/.exec(text) ?? refuse("a host is malformed"));
+  // Without its @, a password looks like a port. A port parameter must not hide that.
+  if (pairs.some((pair) => /\D/.test(decode(pair[3] ?? "")))) refuse(INVALID_PORT);
   const host = pairs.map((pair) => pair[1] ?? pair[2]).join(",");
   const port = pairs.map((pair) => pair[3] ?? "").join(",");
   const given = new Map<string, string>();
@@ -132,7 +148,7 @@ function urlParameters(url: string): Map<string, string> {
     if (value === undefined || extra !== undefined) refuse(`a parameter is not NAME=VALUE: ${ESCAPE_HINT}`);
     if (!Object.hasOwn(PARAMETERS, name))
       refuse(
-        `${mayQuote ? `the parameter "${name}"` : "a parameter"} is not supported: see docs/postgres.md`,
+        `${mayQuote && /^(?!.*password.)[\w-]+$/i.test(name) ? `the parameter "${name}"` : "a parameter"} is not supported: see docs/postgres.md`,
       );
     mayQuote &&= !name.endsWith("password");
     given.set(name, value);
@@ -174,8 +190,7 @@ function hostsOf({ host = "", hostaddr = "", port = "" }: Target["parameters"]):
     refuse("host, hostaddr and port must be lists of the same length");
   return Array.from({ length }, (_, at) => {
     const text = (ports[at] ?? ports[0]) || "5432";
-    if (!/^\d+$/.test(text) || Number(text) < 1 || Number(text) > 65535)
-      refuse("a port must be a number from 1 to 65535");
+    if (!/^\d+$/.test(text) || Number(text) < 1 || Number(text) > 65535) refuse(INVALID_PORT);
     const address = addresses[at] ?? "";
     return { name: names[at] || address, address, port: Number(text) };
   });

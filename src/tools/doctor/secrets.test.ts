@@ -137,3 +137,15 @@ test("texts that only speak of tokens and passwords stay as they are", () => {
   assert.equal(withoutSecrets('{"password":"abc","x":1}'), '{"password":"…","x":1}');
   assert.equal(withoutSecrets("GET /?token=abc&x=1"), "GET /?token=…&x=1");
 });
+
+test("a password is removed from a URL that is malformed or has no scheme", () => {
+  for (const value of [
+    { proxy: "u:planted-a@proxy:3128" },
+    { "discovery-user": "u:planted-a" },
+    { "datastore-endpoint": "mysql://u:planted-a/ planted-b@tcp(h)/d" },
+    "cannot reach https://u:planted-a@planted-b@h:1",
+    "cannot reach https://u:planted-a/planted-b@h:1",
+    "started with postgres://h?p%61ssword=planted-a",
+  ])
+    assert.equal(JSON.stringify(withoutSecrets(value)).match(PLANTED), null);
+});

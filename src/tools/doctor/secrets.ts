@@ -1,16 +1,21 @@
 // Removes secrets from an observation: passwords, tokens and private keys in flags, log lines, URLs and error
 // texts. The collectors read many sources that may quote one, so everything passes through here.
-import { hidePassword } from "../../node/process/hidden-passwords.ts";
+import { hideInText, hidePassword } from "../../node/process/hidden-passwords.ts";
 
 const MARK = "…";
 
 /** Names of flags and fields whose whole value is a secret. */
 const SECRET_NAME = /password|secret$|discovery-token|journal-url|^token$/i;
+/** Names whose value may begin with `user:password`, with or without a scheme. */
+const URL_NAME = /(url|endpoint|server|proxy|discovery.user)$/i;
 
 const PATTERNS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*PRIVATE KEY-----|$)/g, MARK],
-  // The user part of a URL.
-  [/\/\/[^/@\s"']+@/g, `//${MARK}@`],
+  // The user part of a URL, also if its password has an unescaped @ or /.
+  [/\/\/[^/:\s"[]*:(?!\d+[/,])(?:(?!\/\/)[^\s"])*@/g, `//${MARK}@`],
+  [/\/\/[^/\s"']+@/g, `//${MARK}@`],
+  [/(journal[-_]url=)[^\s"]+/gi, `$1${MARK}`],
+  [/([-_]user=[^\s:=]*:)[^\s"]+/gi, `$1${MARK}`],
   // JSON web tokens, and the value of an Authorization header.
   [/\beyJ(?:(?!-eyJ)[\w-])*?\.[\w-]+(\.[\w-]*)?/g, MARK],
   [/\b(Bearer|Basic) [\w+/=.~-]{8,}/g, `$1 ${MARK}`],
@@ -26,7 +31,7 @@ function cleaned(value: unknown, name: string): unknown {
   if (typeof value === "string")
     return SECRET_NAME.test(name) && value !== ""
       ? MARK
-      : cleanText(hidePassword(value, /journal.url/i.test(name) ? name : ""));
+      : cleanText(URL_NAME.test(name) ? hidePassword(value, name) : hideInText(value));
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map((one) => cleaned(one, name));
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, cleaned(one, key)]));

@@ -12,6 +12,9 @@ const URL = "postgres://me:hunter2@127.0.0.1:1/db";
 
 for (const [line, expected] of [
   [`status ${URL}`, /a URL is accepted only after/],
+  ["status me:hunter2@db", /unknown command "me:\*@db"/],
+  ["status --journal-url host=db password=hunter2", /unknown command "password=\*"/],
+  ["status --journal-url postgres://me:a hunter2@db", /unknown command "\*"/],
   [`status --journal-url ${URL}`, /127.0.0.1:1/],
   [`from-kine out.db --endpoint=${URL}`, /kine's table cannot be read/],
   ["from-kine out.db --endpoint=mysql://me:hunter2@db", /--endpoint must be postgres/],

@@ -163,10 +163,11 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
   return merged;
 }
 
-function parseFile(path: string, parse: (text: string) => unknown): unknown {
+function parseFile(path: string, parse: typeof Yaml.parse): unknown {
   const content = readFileSync(path, "utf8");
   try {
-    return parse(content);
+    // A warning would print its line, which may hold a password.
+    return parse(content, { logLevel: "error" });
   } catch (error) {
     // Keep only the first line of the message: the next ones quote the file, which may hold a token.
     const why = errorText(error).split("\n")[0]!;
