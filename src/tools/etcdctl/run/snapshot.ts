@@ -1,6 +1,7 @@
 // The command snapshot save: downloads a member's database into a file. It writes to a temporary name first,
 // so that an incomplete download is never mistaken for a backup.
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
+import { dirname } from "node:path";
 import { errnoText } from "../../../base/go/errno.ts";
 import { humanBytes } from "../../../base/go/human-bytes.ts";
 import { SERVER_VERSION } from "../../../base/version.ts";
@@ -9,6 +10,7 @@ import { Exit, fail } from "../../../cli/exit.ts";
 import { type LogField, logLine } from "../../../cli/log.ts";
 import type { Run } from "../../../cli/specs.ts";
 import { RpcError } from "../../../client/errors.ts";
+import { fsyncDirectory } from "../../../node/sync-directory.ts";
 import { took } from "./endpoint.ts";
 
 /** The module name in clientv3's log lines. */
@@ -75,6 +77,17 @@ async function download(context: Context, file: FileHandle): Promise<{ size: num
   return { size, version: version ?? "" };
 }
 
+/**
+ * Makes the rename durable. etcdctl omits this, so a directory that cannot be read or does not support an fsync must not
+ * fail the command.
+ */
+async function syncName(path: string): Promise<void> {
+  await fsyncDirectory(dirname(path)).catch((error: NodeJS.ErrnoException) => {
+    if (["EIO", "ENOSPC", "EDQUOT"].includes(error.code ?? ""))
+      fail(Exit.Interrupted, `could not fsync the directory of ${path} (${errnoText(error) ?? error.code})`);
+  });
+}
+
 export const run: Run = async (invocation) => {
   const { args, output } = invocation;
   if (args.length !== 1) fail(Exit.BadArgs, "snapshot save expects one argument <filename>");
@@ -111,6 +124,7 @@ export const run: Run = async (invocation) => {
         `could not rename ${part} to ${path} (rename ${part} ${path}: ${errnoText(error) ?? String(error)})`,
       ),
     );
+    await syncName(path);
     info(121, "saved", { path });
   } finally {
     await file.close();

@@ -1,8 +1,9 @@
 // Stops and starts a static pod by moving its manifest, and removes what would make the kubelet wait (decision 221).
 import { existsSync, renameSync } from "node:fs";
-import { basename } from "node:path";
+import { basename, dirname } from "node:path";
 import { fileCall } from "../../../cli/exit.ts";
 import { hostProcesses } from "../../../node/host/processes.ts";
+import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import { isAt } from "../settings/client-access.ts";
 import { MachineFiles } from "../settings/machine-files.ts";
 import type { Flags, MemberSettings } from "../settings/member-settings.ts";
@@ -111,6 +112,9 @@ async function readySandboxes(): Promise<string[] | undefined> {
 
 function move(from: string, to: string): void {
   fileCall("rename", from, () => renameSync(from, to));
+  // Otherwise a power loss could bring the manifest back, and the kubelet would start a member that must stay stopped.
+  for (const path of [dirname(to), dirname(from)])
+    fileCall("fsync", path, () => fsyncDirectoryBlocking(path));
 }
 
 /** Returns `path` with the first numbered suffix that does not exist. */
