@@ -126,7 +126,7 @@ function healthyMember(kind: Kind, at: number): MemberView {
 
 function healthyStatus(): StatusView {
   return {
-    version: "3.7.4",
+    version: "3.7.5",
     clusterId: "cdf818194e3a8c32",
     dbSize: DATABASE_BYTES,
     dbSizeInUse: 0.9 * DATABASE_BYTES,

@@ -1,5 +1,5 @@
-// The versions of etcd with a known bug that can damage data or membership. The doctor reports them, and the commands warn
-// of them. Cairn reports the newest version of etcd, so no row applies to it.
+// The versions of etcd with a known bug that can damage data or membership, or serve stale data. The doctor reports
+// them, and the commands warn of them. Cairn reports the newest version of etcd, so no row applies to it.
 
 export type KnownBug = {
   readonly minor: number;
@@ -10,6 +10,8 @@ export type KnownBug = {
   /** Completes a sentence that begins with "etcd 3.5.0". */
   readonly effect: string;
 };
+
+const PROMOTES_LEARNER = "lists a learner as a voter once its peer URLs are updated";
 
 /** The worst come first. The numbers in the comments are issues and pull requests of github.com/etcd-io/etcd. */
 const BUGS: readonly KnownBug[] = [
@@ -25,6 +27,23 @@ const BUGS: readonly KnownBug[] = [
   // 19557 and 20995: promoted learners and removed members remain in the list that the next minor version reads.
   { minor: 5, fixed: 26, severity: "warning", effect: "must not be upgraded to 3.6 directly" },
   { minor: 6, fixed: 11, severity: "warning", effect: "must not be upgraded to 3.7 directly" },
+  // 21387 and 21421. 3.6.9 has the same fixes.
+  {
+    minor: 5,
+    fixed: 28,
+    severity: "warning",
+    effect: "can serve stale reads after a pause or a leader change",
+  },
+  // 21737 and 21736.
+  { minor: 5, fixed: 31, severity: "warning", effect: PROMOTES_LEARNER },
+  { minor: 6, fixed: 12, severity: "warning", effect: PROMOTES_LEARNER },
+  // The new database was renamed without an fsync of its directory. 3.5 and 3.6 have no release with the fix yet.
+  {
+    minor: 7,
+    fixed: 5,
+    severity: "warning",
+    effect: "can damage its data if the power fails soon after a defragmentation",
+  },
 ];
 
 /** The x of a version such as "3.x.16" or "v3.x.21-0". */
