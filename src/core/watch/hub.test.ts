@@ -10,7 +10,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import type { ReadView, Slot, SlotList } from "../mvcc/contract.ts";
 import { type EventBatch, Filter, type Watcher, WatchHub, type WatchSink, watchRange } from "./hub.ts";
 
-type Row = { key: string; main: number; tombstone: boolean };
+type Row = { key: string; main: number; tombstone: boolean; valueBytes?: number; previous?: number };
 type State = { current: number; compacted: number; holds: number; encoded: number };
 
 /** The part of ReadView that the hub uses. */
@@ -25,9 +25,9 @@ function viewOf(rows: Row[], state: State): ReadView {
     keyOf: (slot: Slot) => keyToBytes(rows[slot]!.key as never),
     mainOf: (slot: Slot) => rows[slot]!.main as Revision,
     isTombstone: (slot: Slot) => rows[slot]!.tombstone,
-    valueLengthOf: () => 10,
+    valueLengthOf: (slot: Slot) => rows[slot]!.valueBytes ?? 10,
     keyLengthOf: (slot: Slot) => rows[slot]!.key.length,
-    previousOf: () => -1,
+    previousOf: (slot: Slot) => rows[slot]!.previous ?? -1,
     hold: () => {
       state.holds++;
       return {
@@ -432,4 +432,34 @@ test("no event is missed when even matching the overlapping ranges would take to
   assert.equal(hub.slowWatcherCount, 8000);
   while (hub.catchUp());
   assert.deepEqual(new Set(counts), new Set([300]));
+});
+
+/** Watches all keys, and records the number of events and the header's revision of each response. */
+function responsesOf(hub: WatchHub, options = fromNow): string[] {
+  const responses: string[] = [];
+  const sink = new Sink();
+  sink.events = (_, { parts, revision }) => void responses.push(`${parts.length}@${revision}`);
+  hub.add(sink, 1n, watchRange(bytes(""), bytes("\0")), options);
+  return responses;
+}
+
+test("revisions share a response only while it is small, and none is split", () => {
+  const { hub, write } = setUp();
+  const responses = responsesOf(hub);
+  const change: [string, boolean] = ["k".repeat(12_000), false];
+  for (const changes of [1, 1, 1, 5, 1, 1]) write(...Array(changes).fill(change));
+  hub.flush();
+  assert.deepEqual(responses, ["2@3", "1@4", "5@5", "2@7"]);
+});
+
+test("previous values count towards a response from the past, and its header skips no event", () => {
+  const { hub, rows, write } = setUp();
+  for (const isDelete of [false, true]) for (const key of "abcde") write([key, isDelete]);
+  for (let i = 0; i < 5; i++) {
+    rows[i]!.valueBytes = 500_000;
+    rows[5 + i]!.previous = i;
+  }
+  const responses = responsesOf(hub, { ...fromNow, prevKv: true, startRevision: 7 });
+  while (hub.catchUp());
+  assert.deepEqual(responses, ["2@8", "2@10", "1@11"]);
 });

@@ -31,8 +31,8 @@ export interface WatchSink {
 /** Events for one watcher; a revision is never split. */
 export type EventBatch = {
   /**
-   * The revision for the response header: that of the last event or, for an unsynced watcher, the store's current
-   * revision.
+   * The revision for the response header: the watcher has all events up to it, so a client may resume from there. As in
+   * etcd, it is the store's current revision for a watcher that is more than REVISIONS_PER_SLICE behind.
    */
   readonly revision: number;
   /**
@@ -89,8 +89,15 @@ const Form = { Plain: 1, WithPrevious: 2 } as const;
 const WATCHERS_PER_SLICE = 512;
 /** Revisions in one response to an unsynced watcher (etcd's watchBatchMaxRevs). */
 export const REVISIONS_PER_SLICE = 1000;
-/** Value bytes read in one slice, so that large values do not block the event loop for long. */
+/** Event bytes in one slice, so that large values neither block the event loop nor exceed a client's receive limit. */
 const SLICE_BYTES_MAX = 1 << 20;
+/** The approximate size of an encoded key-value pair without its key and value. */
+const ROW_BYTES = 32;
+/**
+ * Live revisions share a response only up to this size. etcd sends each in its own response, so merging them must not
+ * exceed what a client accepts (decision 008).
+ */
+const MERGED_BYTES_MAX = 32 << 10;
 /**
  * The maximum number of events encoded in one turn, which takes a few milliseconds. A revision with a million events is
  * encoded over many turns, and delivered only when it is complete.
@@ -321,10 +328,12 @@ export class WatchHub {
     }
     this.#unfinished = undefined;
     slice.hold?.release();
+    const isFull = slice.until - slice.from >= REVISIONS_PER_SLICE;
+    const revision = isFull ? this.#view.currentRevision : slice.until - 1;
     for (const watcher of slice.chosen) {
       // A watcher may have been removed since the slice began.
       if (watcher.state === "gone" || slice.isPostponed(watcher)) continue;
-      const result = slice.resultFor(watcher, this.#view.currentRevision);
+      const result = slice.resultFor(watcher, revision);
       if (!(result instanceof Error)) this.#advance(watcher, slice, result);
       else if (!watcher.sink.unreadable(watcher, result)) this.remove(watcher);
     }
@@ -394,13 +403,13 @@ export class WatchHub {
     const first = events[0]!.revision;
     const last = events[events.length - 1]!.revision;
     /** Batches cached by filters and form, for watchers whose start revision precedes these events. */
-    const shared: (EventBatch | undefined)[] = [];
+    const shared: (EventBatch[] | undefined)[] = [];
     for (const watcher of group.watchers) {
       if (watcher.minRevision > last) continue;
       const kind = watcher.minRevision > first ? undefined : 2 * watcher.filters + Number(watcher.prevKv);
-      let batch = kind === undefined ? undefined : shared[kind];
+      let batches = kind === undefined ? undefined : shared[kind];
       const isOverLimit = events.length > 1 && (budget.matches < 0 || this.#bytesLeft < 0);
-      if (unreadable || watcher.sink.full || (batch === undefined && isOverLimit)) {
+      if (unreadable || watcher.sink.full || budget.watchers < 0 || (batches === undefined && isOverLimit)) {
         if (this.#unsyncsLeft <= 0) {
           this.#deferred.set(group, first);
           return;
@@ -409,16 +418,19 @@ export class WatchHub {
         this.#unsync(watcher, Math.max(first, watcher.minRevision));
         continue;
       }
-      if (batch === undefined) {
-        batch = batchFor(watcher, events, last);
-        if (kind !== undefined) shared[kind] = batch;
+      if (batches === undefined) {
+        batches = batchesFor(watcher, events, last);
+        if (kind !== undefined) shared[kind] = batches;
         budget.matches -= events.length;
-        if (batch.parts.length > 1) this.#bytesLeft -= batch.bytes.length;
+        if (events.length > 1) for (const { bytes } of batches) this.#bytesLeft -= bytes.length;
       }
       watcher.minRevision = last + 1;
-      if (batch.parts.length === 0) continue;
-      this.#eventsTotal += batch.parts.length;
-      watcher.sink.events(watcher, batch);
+      // Each further response costs as much as serving another watcher.
+      if (batches.length > 1) budget.watchers -= batches.length - 1;
+      for (const batch of batches) {
+        this.#eventsTotal += batch.parts.length;
+        watcher.sink.events(watcher, batch);
+      }
     }
   }
 
@@ -465,13 +477,14 @@ export class WatchHub {
     const chosen = this.#choose();
     if (chosen.length === 0) return undefined;
     const from = this.#startOfSlice(chosen);
-    const until = from > this.#view.currentRevision ? from : this.#readRows(from);
+    const withPrevious = chosen.some(({ prevKv }) => prevKv);
+    const until = from > this.#view.currentRevision ? from : this.#readRows(from, withPrevious);
     if (from >= until) this.#rows.length = 0;
     return new Slice(chosen, from, until);
   }
 
   /** Reads whole revisions from `from` on into #rows. Returns the first revision that is not included. */
-  #readRows(from: number): number {
+  #readRows(from: number, withPrevious: boolean): number {
     const view = this.#view;
     const rows = this.#rows;
     rows.length = 0;
@@ -479,7 +492,10 @@ export class WatchHub {
     let bytes = 0;
     for (let i = 0; i < rows.length; i++) {
       const slot = rows.slots[i]! as Slot;
-      bytes += view.valueLengthOf(slot);
+      const keyBytes = ROW_BYTES + view.keyLengthOf(slot);
+      const previous = withPrevious ? view.previousOf(slot) : NO_SLOT;
+      bytes += keyBytes + view.valueLengthOf(slot);
+      if (previous !== NO_SLOT) bytes += keyBytes + view.valueLengthOf(previous);
       if (bytes <= SLICE_BYTES_MAX) continue;
       const cut = view.mainOf(slot);
       if (cut === view.mainOf(rows.slots[0]! as Slot)) continue;
@@ -570,13 +586,31 @@ function formsOf({ watchers }: Group<Watcher>): number {
   return forms;
 }
 
-/** The events that pass the watcher's filters, from its next revision on. There may be none. */
-function batchFor(watcher: Watcher, events: readonly PendingEvent[], revision: number): EventBatch {
+/** The responses with the events that pass the watcher's filters, from its next revision on. There may be none. */
+function batchesFor(watcher: Watcher, events: readonly PendingEvent[], last: number): EventBatch[] {
+  const batches: EventBatch[] = [];
   const parts: Uint8Array[] = [];
-  for (const event of events) {
-    if (event.revision < watcher.minRevision || (event.filterBit & watcher.filters) !== 0) continue;
-    parts.push(watcher.prevKv ? event.withPrevious! : event.plain!);
+  let bytes = 0;
+  for (let i = 0; i < events.length; ) {
+    const { revision } = events[i]!;
+    const earlierParts = parts.length;
+    const earlierBytes = bytes;
+    for (; i < events.length && events[i]!.revision === revision; i++) {
+      const event = events[i]!;
+      if (revision < watcher.minRevision || (event.filterBit & watcher.filters) !== 0) continue;
+      const part = watcher.prevKv ? event.withPrevious! : event.plain!;
+      parts.push(part);
+      bytes += part.length;
+    }
+    if (bytes <= MERGED_BYTES_MAX || earlierParts === 0) continue;
+    batches.push(batchOf(parts.splice(0, earlierParts), revision - 1));
+    bytes -= earlierBytes;
   }
+  if (parts.length > 0) batches.push(batchOf(parts, last));
+  return batches;
+}
+
+function batchOf(parts: readonly Uint8Array[], revision: number): EventBatch {
   return { revision, parts, bytes: parts.length === 1 ? parts[0]! : concatBytes(parts) };
 }
 
