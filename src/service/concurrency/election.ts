@@ -65,6 +65,8 @@ async function campaign(calls: InnerCalls, request: CampaignRequest): Promise<Ui
     createRevision: 0,
     success: [put(key, value, lease)],
     failure: [get(readKey(key))],
+    // As with a lock, the key of an abandoned write is removed only if no retry can have taken it over.
+    always: request.lease === 0n,
   });
   if (isEtcdError(entered)) return entered;
   const known = entered.succeeded ? undefined : rangeOf(entered.responses[0])?.kvs[0];

@@ -19,6 +19,7 @@ export class InnerCalls {
   readonly #methods: MethodTable;
   readonly #call: ServerCall;
   readonly #watches = new Set<InnerWatch>();
+  readonly #running = new Set<LocalCall>();
   /** The reason why the client has stopped waiting, if it has. */
   canceled: EtcdError | undefined;
 
@@ -28,16 +29,22 @@ export class InnerCalls {
     call.onCancel = (reason) => {
       this.canceled = reason;
       for (const watch of this.#watches) watch.close();
+      for (const local of this.#running) local.cancel();
     };
   }
 
-  /** Resolves to the response. Starts nothing after the client has disconnected. */
+  /** Resolves to the response. If the client disconnects, the call is canceled, but a write may still be applied. */
   async unary<Response>(
     path: string,
     message: Uint8Array,
     decode: (bytes: Uint8Array) => Response,
   ): Promise<Response | EtcdError> {
-    return this.canceled ?? this.always(path, message, decode);
+    if (this.canceled !== undefined) return this.canceled;
+    const local = new LocalCall({ onBehalfOf: this.#call });
+    this.#running.add(local);
+    const response = await this.#run(local, path, message);
+    this.#running.delete(local);
+    return this.canceled ?? (isEtcdError(response) ? response : decode(response));
   }
 
   /** Like `unary`, but runs even if the client has disconnected. Used to remove what the client's call has written. */
@@ -46,13 +53,16 @@ export class InnerCalls {
     message: Uint8Array,
     decode: (bytes: Uint8Array) => Response,
   ): Promise<Response | EtcdError> {
+    const response = await this.#run(new LocalCall({ onBehalfOf: this.#call }), path, message);
+    return isEtcdError(response) ? response : decode(response);
+  }
+
+  async #run(local: LocalCall, path: string, message: Uint8Array): Promise<Uint8Array | EtcdError> {
     const method = this.#methods.get(path)!;
     if (method.kind === "bidi") return errors.unknownService;
-    const local = new LocalCall({ onBehalfOf: this.#call });
     method.handle(local, message);
-    // Waits for a started write even if the client has disconnected. Otherwise the written key could not be cleaned up.
     await local.ended;
-    return local.error === undefined ? decode(local.messages[0]!) : clientError(local.error);
+    return local.error === undefined ? local.messages[0]! : clientError(local.error);
   }
 
   /** The caller must close the watch after use. It is also closed when the client disconnects. */

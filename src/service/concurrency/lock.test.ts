@@ -256,3 +256,24 @@ test("the transactions of many locks are spread over several turns, and none is 
   assert.ok(proposals.size > 0 && proposals.size < 20, `${proposals.size} proposals in one turn`);
   for (const [i, call] of calls.entries()) assert.equal(await locked(serving, call), `n${i}/1`);
 });
+
+for (const [name, begin] of [
+  ["lock", lock],
+  ["campaign", (serving: Serving, lease: bigint) => campaign(serving, lease, "")],
+] as const) {
+  test(`a ${name} that is canceled during its write and then retried has only one owner`, async () => {
+    const serving = await Serving.start();
+    for (const id of [1n, 2n]) await grant(serving, id);
+    const abandoned = begin(serving, 1n);
+    await new Promise(setImmediate);
+    assert.equal(serving.machine.member.replica.proposals.size, 1);
+    abandoned.cancel();
+    const retry = begin(serving, 1n);
+    await new Promise(setImmediate);
+    await serving.pass(1000);
+    assert.deepEqual([retry.done, retry.error], [true, undefined]);
+    const rival = begin(serving, 2n);
+    await serving.pass(1000);
+    assert.deepEqual([await namesOf(serving), rival.done], [["n/1", "n/2"], false]);
+  });
+}

@@ -54,13 +54,15 @@ async function lock(calls: InnerCalls, request: LockRequest): Promise<Uint8Array
     createRevision: 0,
     success: [put(key, EMPTY, lease), owner],
     failure: [get(readKey(key)), owner],
+    // A client with its own lease may retry and get this key, so deleting the key later would give the lock two owners.
+    always: request.lease === 0n,
   });
   if (isEtcdError(entered)) return entered;
   const revision = revisionOf(entered);
   const first = rangeOf(entered.responses[1])?.kvs[0];
   if (first === undefined || first.createRevision === revision) {
     // If the client has disconnected, nothing else would delete its new key.
-    if (calls.canceled !== undefined && entered.succeeded) await deleteKey(calls, key);
+    if (calls.canceled !== undefined && request.lease === 0n) await deleteKey(calls, key);
     return lockResponse(entered.header, key);
   }
   const header = await waitForTurn(calls, prefix, key, revision);
