@@ -285,7 +285,7 @@ test("a call waits if its token comes from an entry that this member has not app
   const { replica } = cluster.serving.machine.member;
   const next = replica.engine.appliedIndex + 2;
   const read = encodeRangeRequest({ ...createRangeRequest(), key: key("a") });
-  const call = cluster.begin("KV/Range", read, `abcdefghijklmnop.${next}`);
+  const call = cluster.begin("KV/Range", read, `abcdefghijklmnop.${next - 1}`);
   assert.equal(call.done, false);
   replica.applyContext.access.tokens.assign("abcdefghijklmnop", next, "reader", replica.clock.now());
   for (let i = 0; i < 2; i++) await cluster.permit("x", 0, "root");

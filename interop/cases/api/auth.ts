@@ -286,6 +286,12 @@ export async function mixedCluster(commands: readonly ServerCommand[]): Promise<
         const granter = cluster.members[(at + 1) % cluster.members.length]!.server;
         for (const user of ["union", "writer", "root"]) {
           const client = new RawClient(server.endpoint, await logIn(granter.endpoint, user));
+          // etcd does not wait for the entry of a token, but this login comes after it.
+          await logIn(server.endpoint, user);
+          if (user === "root") {
+            const { messages } = await client.unary("/etcdserverpb.Auth/UserList", new Uint8Array(0));
+            equal(messages.length, 1, "responses to a call with the token of another member");
+          }
           for (const request of authRequests())
             if (/\.KV\/|\.Lease\//.test(request.path)) await send(client, request);
           client.close();

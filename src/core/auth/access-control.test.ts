@@ -105,8 +105,8 @@ test("a change of a role takes effect immediately", () => {
 test("a simple token expires one TTL after its last use, or when its user's password changes", () => {
   const tokens = new SimpleTokens(10_000);
   const at = (now: number): never => now as never;
-  const token = tokens.assign("abcdefghijklmnop", 7, "u", at(0));
-  assert.equal(token, "abcdefghijklmnop.7");
+  const token = tokens.assign("abcdefghijklmnop", 8, "u", at(0));
+  assert.equal(token, "abcdefghijklmnop.7", "etcd derives this token from entry 8");
   assert.equal(tokens.userOf(token, at(9_000)), "u");
   assert.equal(tokens.userOf(token, at(18_000)), "u");
   for (const wrong of [

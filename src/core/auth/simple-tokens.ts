@@ -1,5 +1,6 @@
-// etcd's simple tokens: 16 random letters, a dot, and the index of the entry that granted the token. Every member gets
-// all tokens from the log and keeps them in memory only. Each use renews a token's TTL.
+// etcd's simple tokens: 16 random letters, a dot, and the index before that of the granting entry, which is etcd's
+// consistent index while it applies that entry. Every member gets all tokens from the log and keeps them in memory only.
+// Each use renews a token's TTL.
 import type { Millis } from "../../base/brand.ts";
 
 /** etcd's default, used for a TTL of 0. */
@@ -13,7 +14,7 @@ type Token = { readonly text: string; readonly user: string; expiry: number };
 
 export class SimpleTokens {
   readonly #ttlMillis: number;
-  /** Keyed by the log index that each token contains, and ordered by expiry. */
+  /** Keyed by the index of the granting entry, and ordered by expiry. */
   readonly #tokens = new Map<number, Token>();
 
   constructor(ttlMillis: number = 0) {
@@ -29,7 +30,7 @@ export class SimpleTokens {
       if (expiry > now && this.#tokens.size < TOKENS_MAX) break;
       this.#tokens.delete(oldest);
     }
-    const text = `${prefix}.${index}`;
+    const text = `${prefix}.${index - 1}`;
     this.#tokens.set(index, { text, user, expiry: now + this.#ttlMillis });
     return text;
   }
@@ -59,10 +60,10 @@ export class SimpleTokens {
   }
 }
 
-/** Returns the log index in a token, or undefined if the token is malformed. */
+/** Returns the index of the entry that granted a token, or undefined if the token is malformed. */
 export function tokenIndex(text: string): number | undefined {
   const dot = text.indexOf(".");
-  return dot >= 0 && /^\d{1,20}$/.test(text.slice(dot + 1)) ? Number(text.slice(dot + 1)) : undefined;
+  return dot >= 0 && /^\d{1,20}$/.test(text.slice(dot + 1)) ? Number(text.slice(dot + 1)) + 1 : undefined;
 }
 
 /** Compares in constant time, so that the timing does not reveal how much of a guessed token is correct. */
