@@ -5,7 +5,7 @@ import { configureProcess } from "./config/process.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
-import { handleSignals, handleUncaught } from "./node/process/signals.ts";
+import { handleSignals, handleUncaught, ignoreDebuggerSignal } from "./node/process/signals.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { tuneEngine, tuneEngineForClients } from "./node/process/v8-flags.ts";
 import type { Server } from "./server/embed/running-server.ts";
@@ -16,6 +16,7 @@ import { isInteractive, welcomeText } from "./server/embed/welcome.ts";
 
 tuneEngine();
 reportUnexpected("etcd");
+ignoreDebuggerSignal();
 const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];
 if (args[1] === "gateway" || args[1] === "grpc-proxy") {
   // The proxy code is loaded only for the proxy commands, because a member does not need it.
