@@ -146,6 +146,23 @@ test("a time selects the last revision before it, unless a clock change makes it
   assert.equal((await rig.point()).revision, 5);
 });
 
+for (const [name, wrong] of [
+  ["behind", 1],
+  ["ahead", 14.5],
+  ["centuries ahead", 5e6],
+] as const) {
+  test(`a clock that was ${name} for a while makes only the times around that ambiguous`, async (context) => {
+    const rig = new Rig(context);
+    const cairn = await rig.cluster();
+    for (const hours of [10, wrong, 14, 16, 18]) {
+      await cairn.client().put("a", "");
+      await rig.once(cairn, { wallTime: () => hours * HOUR });
+    }
+    await assert.rejects(rig.point({ time: 11 * HOUR }), /clock went back/);
+    assert.equal((await rig.point({ time: 17 * HOUR })).revision, 5);
+  });
+}
+
 test("retention keeps the last full snapshot of each day and week, and a clock jump does not shorten the window", () => {
   const monday = Date.parse("2026-01-05T00:30:00Z");
   const fullSnapshots = Array.from({ length: 35 * 24 }, (_, n) => ({

@@ -1,6 +1,6 @@
 // Finds the requested restore point. An ambiguous revision or time is rejected.
 import type { Catalog } from "./catalog.ts";
-import { BackupError } from "./errors.ts";
+import { BackupError, DamageError } from "./errors.ts";
 import { type FullSnapshot, type Stored, timeText } from "./format/records.ts";
 import type { Point } from "./rebuild.ts";
 
@@ -15,6 +15,8 @@ export type Wish = {
 const SEE_STATUS = "cairn backup status lists what can be restored";
 /** Corrections of a clock up to this size are normal. */
 const CLOCK_STEP_MILLIS = 5000;
+/** How far the clock of this host may be behind that of the backup. */
+const CLOCK_SKEW_MILLIS = 3_600_000;
 
 export async function findPoint(catalog: Catalog, wish: Wish): Promise<Point> {
   const fullSnapshots = catalog.records.bases.filter(
@@ -63,7 +65,10 @@ async function atRevision(
   );
 }
 
-/** The last revision that the backup had received at that time. */
+/**
+ * The last revision that the backup had received at that time. A clock that was wrong for a while shows as recorded times
+ * that go back. The time is rejected if that affects the last record before it, or the first one after it.
+ */
 async function atTime(
   catalog: Catalog,
   fullSnapshots: readonly Stored<FullSnapshot>[],
@@ -73,22 +78,57 @@ async function atTime(
   const full = fullSnapshots[at];
   if (full === undefined)
     throw new BackupError(`the backup begins at ${timeText(fullSnapshots[0]!.time)}; ${SEE_STATUS}`);
-  const jumped = new BackupError(
-    `the backup's clock went back, so ${timeText(time)} is ambiguous: use --revision; ${SEE_STATUS}`,
-  );
-  if (fullSnapshots.slice(0, at).some((each) => each.time > time + CLOCK_STEP_MILLIS)) throw jumped;
-  const next = fullSnapshots.slice(at + 1).find(({ timeline }) => timeline === full.timeline)?.revision;
+  // A record from the future is known to be wrong, so it does not put the later ones in doubt.
+  const future = Math.max(time, Date.now()) + CLOCK_SKEW_MILLIS;
+  const later = fullSnapshots.slice(at + 1).filter(({ timeline }) => timeline === full.timeline);
+  const next = later.find((each, n) => each.time <= Math.min(future, later[n + 1]?.time ?? future));
   const kept = catalog.hasLog(full) ? undefined : catalog.keptUntil(full);
-  let before: number | undefined;
+  let latest = Math.max(
+    0,
+    ...fullSnapshots
+      .slice(0, at)
+      .map((each) => each.time)
+      .filter((each) => each <= future),
+  );
+  let wasBehind = latest > full.time + CLOCK_STEP_MILLIS;
+  let wasAhead = false;
+  let after: { revision: number; arrived: number } | undefined;
   let last = full.revision;
-  let latest = 0;
-  for await (const delta of catalog.log(full.timeline, full.revision, kept ?? next)) {
+  for await (const delta of deltasAround(catalog, full, kept ?? next?.revision)) {
     for (const [revision, arrived] of delta.times) {
-      if (arrived > time) before ??= revision - 1;
-      else if (latest > time + CLOCK_STEP_MILLIS) throw jumped;
-      latest = Math.max(latest, arrived);
+      if (arrived > future && delta.last <= full.revision) continue;
+      if (arrived > time) after ??= { revision, arrived };
+      else {
+        wasBehind = latest > Math.max(arrived, full.time) + CLOCK_STEP_MILLIS;
+        if (after !== undefined && after.arrived > future) after = undefined;
+      }
+      wasAhead ||= after !== undefined && after.arrived > arrived + CLOCK_STEP_MILLIS;
+      if (arrived <= future) latest = Math.max(latest, arrived);
     }
     last = delta.last;
   }
-  return { full, revision: Math.max(full.revision, Math.min(before ?? last, kept ?? last)) };
+  if (wasBehind || wasAhead || (after !== undefined && after.arrived > future))
+    throw new BackupError(
+      `the backup's clock went back, so ${timeText(time)} is ambiguous: use --revision; ${SEE_STATUS}`,
+    );
+  const revision = Math.min(after === undefined ? last : after.revision - 1, kept ?? last);
+  return { full, revision: Math.max(full.revision, revision) };
+}
+
+/** Starts at the previous full snapshot, because the clock may have gone back shortly before this one was taken. */
+async function* deltasAround(
+  catalog: Catalog,
+  full: Stored<FullSnapshot>,
+  until: number | undefined,
+): ReturnType<Catalog["log"]> {
+  const previous = catalog.fullSnapshotsOf(full.timeline).findLast(({ number }) => number < full.number);
+  try {
+    if (previous !== undefined && catalog.hasLog(previous))
+      for await (const delta of catalog.log(full.timeline, previous.revision, full.revision))
+        if (delta.last <= full.revision) yield delta;
+  } catch (error) {
+    // The restore does not need these deltas.
+    if (!(error instanceof DamageError)) throw error;
+  }
+  yield* catalog.log(full.timeline, full.revision, until);
 }
