@@ -141,14 +141,17 @@ export class DescriptorSink implements LogSink {
   }
 
   #writeSync(bytes: Buffer): void {
-    const deadline = Date.now() + FINAL_FLUSH_MILLIS_MAX;
+    const deadline = performance.now() + FINAL_FLUSH_MILLIS_MAX;
     let at = 0;
     while (at < bytes.length) {
       try {
         at += writeSync(this.#fd, bytes, at);
       } catch (error) {
         // After other errors, for example a closed pipe, the lines are dropped.
-        if (!(error instanceof Error && "code" in error && error.code === "EAGAIN") || Date.now() > deadline)
+        if (
+          !(error instanceof Error && "code" in error && error.code === "EAGAIN") ||
+          performance.now() > deadline
+        )
           return;
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MILLIS);
       }

@@ -148,7 +148,7 @@ async function putSteadily(
 ): Promise<Report> {
   const report = new Report();
   const value = Buffer.alloc(1024);
-  const start = Date.now();
+  const start = performance.now();
   const end = start + load.seconds * 1000;
   const bar = progressBar(load.seconds);
   let started = 0;
@@ -156,12 +156,12 @@ async function putSteadily(
     for (;;) {
       const due = start + (started++ * 1000) / load.limit;
       if (due >= end || stop.aborted) return;
-      if (due > Date.now()) await wait(due - Date.now());
+      if (due > performance.now()) await wait(due - performance.now());
       await report.record(client.kv.put(randomKey(prefix, 256), value));
     }
   };
   const ticks = setInterval(
-    () => bar.update(Math.min(load.seconds, Math.round((Date.now() - start) / 1000))),
+    () => bar.update(Math.min(load.seconds, Math.round((performance.now() - start) / 1000))),
     1000,
   );
   await Promise.all(clients.map(worker));

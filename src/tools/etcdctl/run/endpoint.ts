@@ -43,8 +43,8 @@ const ALARMS_WITH_A_NAME: ReadonlySet<number> = new Set([AlarmType.NOSPACE, Alar
 
 async function checkHealth(context: Context, endpoint: string): Promise<Health> {
   const result: Health = { endpoint, health: false, took: "", error: "" };
-  const deadline = Date.now() + context.timeoutMillis;
-  const left = () => ({ timeoutMillis: Math.max(1, deadline - Date.now()) });
+  const deadline = performance.now() + context.timeoutMillis;
+  const left = () => ({ timeoutMillis: Math.max(1, Math.ceil(deadline - performance.now())) });
   let client: Awaited<ReturnType<typeof connect>>;
   try {
     client = await connect(context, endpoint, "client");

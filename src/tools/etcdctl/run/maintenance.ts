@@ -80,8 +80,8 @@ export const moveLeader: Run = async (invocation) => {
   if (invocation.args.length !== 1) fail(Exit.BadArgs, "move-leader command needs 1 argument");
   const target = orFail(parseUint64(invocation.args[0]!, 16), Exit.BadArgs);
   const context = await openContext(invocation);
-  const deadline = Date.now() + context.timeoutMillis;
-  const left = () => ({ timeoutMillis: Math.max(1, deadline - Date.now()) });
+  const deadline = performance.now() + context.timeoutMillis;
+  const left = () => ({ timeoutMillis: Math.max(1, Math.ceil(deadline - performance.now())) });
   // etcdctl first creates a client for all endpoints, which fails if there are none.
   (await connect(context)).close();
   let leader: { client: ServiceClient; id: bigint } | undefined;
