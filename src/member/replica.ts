@@ -63,6 +63,9 @@ const APPLY_GAP_MAX = 5000;
  */
 const BACKLOG_MAX = 3000;
 
+/** What a proposal needs of the call that has caused it. */
+type Origin = { readonly observer?: WriteObserver | undefined; readonly done?: boolean };
+
 export class Replica {
   readonly options: MemberOptions;
   readonly clock: Clock;
@@ -166,29 +169,24 @@ export class Replica {
    * The waiter is called exactly once, possibly
    * before this returns. `by` is the caller whose permissions are checked when the request is applied; the
    * member's own requests are permitted. Use "leader" for a decision that only the current leader may make: it
-   * is never forwarded, or retried under another leader.
+   * is never forwarded, or retried under another leader. As in etcd, a request that waits for a leader is dropped
+   * if its `call` ends first: the client has gone on to another member, and a late write would overwrite newer ones.
    */
   propose(
     field: RequestField,
     body: Uint8Array,
     waiter: Waiter,
     by: Proposer = "member",
-    observer?: WriteObserver,
+    call?: Origin,
   ): void {
     const context = this.applyContext;
     if (typeof by === "string" || by.refusal !== undefined || !mustCheckBeforeProposing(context))
-      this.#propose(field, body, waiter, by, observer);
-    else this.#proposeChecked(field, body, waiter, by, observer);
+      this.#propose(field, body, waiter, by, call);
+    else this.#proposeChecked(field, body, waiter, by, call);
   }
 
   /** Keeps a request out of the log if an alarm or a permission rejects it, because older etcd members might apply it. */
-  #proposeChecked(
-    field: RequestField,
-    body: Uint8Array,
-    waiter: Waiter,
-    by: Caller,
-    observer?: WriteObserver,
-  ): void {
+  #proposeChecked(field: RequestField, body: Uint8Array, waiter: Waiter, by: Caller, call?: Origin): void {
     const context = this.applyContext;
     const data = encodeRequest(field, body, this.#lastRequestId as RequestId, by);
     // The size is checked before the permissions, as in etcd.
@@ -196,25 +194,20 @@ export class Replica {
       data.length > this.options.requestBytesMax ||
       isSafeWhileBehind(context, by, decodeEntryRequest(data))
     ) {
-      this.#propose(field, body, waiter, by, observer);
+      this.#propose(field, body, waiter, by, call);
       return;
     }
     const kept = copyBytes(body);
     const ready = (): void => {
-      const refused = refusalOf(context, by, decodeEntryRequest(data));
-      if (refused === undefined) this.#propose(field, kept, waiter, by, observer);
+      const refused =
+        call?.done === true ? errors.canceled : refusalOf(context, by, decodeEntryRequest(data));
+      if (refused === undefined) this.#propose(field, kept, waiter, by, call);
       else waiter.failed(refused);
     };
     this.engine.barrier(ready, (error) => waiter.failed(error));
   }
 
-  #propose(
-    field: RequestField,
-    body: Uint8Array,
-    waiter: Waiter,
-    by: Proposer,
-    observer?: WriteObserver,
-  ): void {
+  #propose(field: RequestField, body: Uint8Array, waiter: Waiter, by: Proposer, call?: Origin): void {
     const { engine, proposals } = this;
     if (engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length)) {
       this.counters.onLimit("pending-writes");
@@ -234,7 +227,8 @@ export class Replica {
       waiter.failed(errors.requestTooLarge);
       return;
     }
-    const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data);
+    const isWithdrawn = call !== undefined && engine.leader === 0n ? this.#withdrawal(id, call) : undefined;
+    const refused = by === "leader" ? engine.proposeAsLeader(data) : engine.propose(data, isWithdrawn);
     if (refused !== undefined) {
       this.counters.proposalsFailed++;
       waiter.failed(refused);
@@ -242,8 +236,17 @@ export class Replica {
     }
     const started = this.clock.now();
     const deadline = started + requestTimeoutMillis(this.options);
+    const observer = call?.observer;
     proposals.add({ id, waiter, observer, type: requestName(field), bytes: data.length, started, deadline });
     observer?.proposed(data);
+  }
+
+  #withdrawal(id: RequestId, call: Origin): () => boolean {
+    return () => {
+      if (call.done !== true) return false;
+      this.proposals.take(id)?.waiter.failed(errors.canceled);
+      return true;
+    };
   }
 
   /** Calls `ready` when a read of the local state is linearizable, and again after a repair if it meets damaged data. */

@@ -2,14 +2,22 @@
 import type { EtcdError } from "../base/errors.ts";
 import type { Caller } from "./call.ts";
 
+/** Gives up a request's place in the queue. Its `done` may then never be called. */
+export type Withdraw = () => void;
+
 export interface Passwords {
   /** Hashes a password. `done` is called once, asynchronously, with a bcrypt hash in Go's format (`$2a$…`). */
-  hash(password: string, cost: number, done: (hash: string | EtcdError) => void): void;
+  hash(password: string, cost: number, done: (hash: string | EtcdError) => void): Withdraw;
   /**
    * Checks a password against a hash; a malformed hash never matches. `done` is called once, asynchronously. Pending
    * checks are served round-robin by client host.
    */
-  matches(password: string, hash: string, host: string, done: (matches: boolean | EtcdError) => void): void;
+  matches(
+    password: string,
+    hash: string,
+    host: string,
+    done: (matches: boolean | EtcdError) => void,
+  ): Withdraw;
 }
 
 /** Tokens that contain their user and are signed, such as JWT. */

@@ -237,7 +237,7 @@ export class AuthService {
       return encode(response as never);
     };
     const { replica, callers } = this.#parts;
-    replica.propose(field, body, new ReplyWaiter(call, reply), callers.of(call), call.observer);
+    replica.propose(field, body, new ReplyWaiter(call, reply), callers.of(call), call);
   }
 
   /**
@@ -252,7 +252,7 @@ export class AuthService {
       call.fail(refused);
       return;
     }
-    passwords.hash(password, replica.options.authentication.bcryptCost, (hash) => {
+    call.onCancel = passwords.hash(password, replica.options.authentication.bcryptCost, (hash) => {
       if (hash === errors.tooManyRequests) replica.counters.onLimit("logins", call.peer.remoteAddress);
       if (isEtcdError(hash)) call.fail(hash);
       else if (!call.done) then(base64FromBytes(utf8ToBytes(hash)));
@@ -269,7 +269,7 @@ export class AuthService {
     if (notReady !== undefined) return notReady;
     for (;;) {
       const { revision } = store;
-      const refused = await this.#checkPassword(request, call.peer.remoteAddress.replace(/:\d+$/, ""));
+      const refused = await this.#checkPassword(request, call);
       if (refused !== undefined) return refused;
       if (call.done) return errors.canceled;
       const granted = await grantToken(this.#parts, request.name);
@@ -283,8 +283,10 @@ export class AuthService {
    */
   async #checkPassword(
     { name, password }: AuthenticateRequest,
-    host: string,
+    call: ServerCall,
   ): Promise<EtcdError | undefined> {
+    if (call.done) return errors.canceled;
+    const host = call.peer.remoteAddress.replace(/:\d+$/, "");
     const { replica, passwords } = this.#parts;
     const { logger, options } = replica;
     const { store } = replica.applyContext.access;
@@ -295,7 +297,8 @@ export class AuthService {
     else {
       const hash = user === undefined ? dummyHash(options.authentication.bcryptCost) : user.password;
       const matches = await new Promise<boolean | EtcdError>((resolve) => {
-        passwords.matches(password, typeof hash === "string" ? hash : utf8FromBytes(hash), host, resolve);
+        const text = typeof hash === "string" ? hash : utf8FromBytes(hash);
+        call.onCancel = passwords.matches(password, text, host, resolve);
       });
       if (matches === errors.tooManyRequests) replica.counters.onLimit("logins", host);
       if (isEtcdError(matches)) return matches;

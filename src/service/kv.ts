@@ -248,7 +248,7 @@ export class KvService {
     const replier = new ReplyWaiter(call, reply);
     const waiter = request.physical ? new PhysicalWaiter(this.#parts.compaction, replier) : replier;
     const body = encodeCompactionRequest(request);
-    this.#replica.propose(RequestField.Compaction, body, waiter, this.#callers.of(call), call.observer);
+    this.#replica.propose(RequestField.Compaction, body, waiter, this.#callers.of(call), call);
   }
 
   #readsNow(serializable: boolean): boolean {

@@ -89,7 +89,7 @@ export class LeaseService {
       body,
       new ReplyWaiter(call, reply),
       callers.of(call),
-      call.observer,
+      call,
     );
   }
 
@@ -106,7 +106,7 @@ export class LeaseService {
       encodeLeaseRevokeRequest(request),
       new ReplyWaiter(call, reply),
       callers.of(call),
-      call.observer,
+      call,
     );
   }
 

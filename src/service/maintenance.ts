@@ -147,7 +147,7 @@ export class MaintenanceService {
       encodeAlarmRequest(request),
       new ReplyWaiter(call, reply),
       callers.of(call),
-      call.observer,
+      call,
     );
   }
 

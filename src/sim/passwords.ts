@@ -4,10 +4,12 @@ import type { Passwords } from "../ports/credentials.ts";
 const hashOf = (password: string): string => `hash of ${password}`;
 
 export const simPasswords: Passwords = {
-  hash(password, _cost, done): void {
+  hash(password, _cost, done) {
     void Promise.resolve().then(() => done(hashOf(password)));
+    return () => {};
   },
-  matches(password, hash, _host, done): void {
+  matches(password, hash, _host, done) {
     void Promise.resolve().then(() => done(hash === hashOf(password)));
+    return () => {};
   },
 };

@@ -32,9 +32,9 @@ export type EngineProblem = { readonly text: string; readonly isCorrupt: boolean
 export interface Engine {
   /**
    * Queues an entry for the end of this turn. An error means that the entry was not proposed. Success does not
-   * guarantee that it will be committed.
+   * guarantee that it will be committed. An entry that has waited for a leader is dropped if `isWithdrawn` returns true.
    */
-  propose(data: Uint8Array): EtcdError | undefined;
+  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined;
   /**
    * Like `propose`, for decisions that only this leader may make: the entry is never held for another leader
    * or forwarded to one.

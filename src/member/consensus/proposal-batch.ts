@@ -21,6 +21,7 @@ export class ProposalBatch {
   readonly #propose: (entries: readonly Entry[]) => boolean;
   readonly #timeoutMillis: number;
   readonly #onLimit: OnLimit | undefined;
+  readonly #withdrawals = new WeakMap<Entry, () => boolean>();
   #batch: Entry[] = [];
   #held: Held[] = [];
   #heldEntries = 0;
@@ -33,8 +34,10 @@ export class ProposalBatch {
   }
 
   /** The leader assigns term and index. */
-  add(type: EntryType, data: Uint8Array): void {
-    this.#batch.push(newEntry(0, 0, type, data));
+  add(type: EntryType, data: Uint8Array, isWithdrawn?: () => boolean): void {
+    const entry = newEntry(0, 0, type, data);
+    this.#batch.push(entry);
+    if (isWithdrawn !== undefined) this.#withdrawals.set(entry, isWithdrawn);
   }
 
   /**
@@ -63,7 +66,8 @@ export class ProposalBatch {
       this.#held = [];
       this.#heldEntries = 0;
       this.#heldBytes = 0;
-      for (const one of held) this.#proposeAll(one);
+      for (const { entries, deadline } of held)
+        this.#proposeAll({ entries: entries.filter((entry) => !this.#withdrawals.get(entry)?.()), deadline });
     }
     if (this.#batch.length === 0) return;
     const batch = { entries: this.#batch, deadline: now + this.#timeoutMillis };

@@ -241,11 +241,11 @@ export class RaftEngine implements Engine {
     this.#reads.failAll(errors.stopped);
   }
 
-  propose(data: Uint8Array): EtcdError | undefined {
+  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {
     // If this member is the only voter, it sends no messages, so batching proposals would only add overhead.
     if (this.#isSoleVoter && this.isLeader) return this.proposeAsLeader(data);
     if (this.#stopped) return errors.stopped;
-    this.#proposals.add(EntryType.Normal, data);
+    this.#proposals.add(EntryType.Normal, data, isWithdrawn);
     this.#wake();
     return undefined;
   }

@@ -198,8 +198,8 @@ export class JournalEngine implements Engine {
     this.#reads.failAll(errors.stopped);
   }
 
-  propose(data: Uint8Array): EtcdError | undefined {
-    return this.#enqueue({ type: EntryType.Normal, data }, false);
+  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {
+    return this.#enqueue({ type: EntryType.Normal, data }, false, isWithdrawn);
   }
 
   proposeAsLeader(data: Uint8Array): EtcdError | undefined {
@@ -382,12 +382,12 @@ export class JournalEngine implements Engine {
     return count * this.#replica.options.electionMillis;
   }
 
-  #enqueue(proposal: Proposal, isLeaderOnly: boolean): EtcdError | undefined {
+  #enqueue(proposal: Proposal, isLeaderOnly: boolean, isWithdrawn?: () => boolean): EtcdError | undefined {
     const { clock, options, counters } = this.#replica;
     const refusal = this.#refusal ?? (isLeaderOnly && !this.isLeader ? errors.notLeader : undefined);
     if (refusal !== undefined) return refusal;
     this.#wake();
-    if (this.#queue.add(proposal, clock.now() + requestTimeoutMillis(options), isLeaderOnly))
+    if (this.#queue.add(proposal, clock.now() + requestTimeoutMillis(options), isLeaderOnly, isWithdrawn))
       return undefined;
     counters.onLimit("pending-writes");
     return errors.tooManyRequests;

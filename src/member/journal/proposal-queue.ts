@@ -9,7 +9,12 @@ const BATCH_ENTRIES_MAX = 2048;
 const QUEUED_BYTES_MAX = 512 << 20;
 const QUEUED_MAX = 200_000;
 
-type Queued = { readonly entry: Proposal; readonly deadline: number; readonly isLeaderOnly: boolean };
+type Queued = {
+  readonly entry: Proposal;
+  readonly deadline: number;
+  readonly isLeaderOnly: boolean;
+  readonly isWithdrawn: (() => boolean) | undefined;
+};
 
 export class ProposalQueue {
   #queued: Queued[] = [];
@@ -20,9 +25,14 @@ export class ProposalQueue {
   }
 
   /** Deadlines must not decrease. Returns false if the queue is full. */
-  add({ type, data }: Proposal, deadline: number, isLeaderOnly: boolean): boolean {
+  add(
+    { type, data }: Proposal,
+    deadline: number,
+    isLeaderOnly: boolean,
+    isWithdrawn?: () => boolean,
+  ): boolean {
     if (this.#queued.length >= QUEUED_MAX || this.#bytes + data.length > QUEUED_BYTES_MAX) return false;
-    this.#queued.push({ entry: { type, data }, deadline, isLeaderOnly });
+    this.#queued.push({ entry: { type, data }, deadline, isLeaderOnly, isWithdrawn });
     this.#bytes += data.length;
     return true;
   }
@@ -30,13 +40,15 @@ export class ProposalQueue {
   takeBatch(): Proposal[] {
     const batch: Proposal[] = [];
     let bytes = 0;
-    for (const { entry } of this.#queued) {
+    let taken = 0;
+    for (const { entry, isWithdrawn } of this.#queued) {
       if (batch.length === BATCH_ENTRIES_MAX || (bytes > 0 && bytes + entry.data.length > BATCH_BYTES_MAX))
         break;
       bytes += entry.data.length;
-      batch.push(entry);
+      taken++;
+      if (!isWithdrawn?.()) batch.push(entry);
     }
-    this.#queued.splice(0, batch.length);
+    this.#queued.splice(0, taken);
     this.#bytes -= bytes;
     return batch;
   }

@@ -48,12 +48,12 @@ test("new hashes have Go's format", async () => {
 
 test("logins beyond the limit are rejected immediately, except with a cached password", async () => {
   const [password, hashed] = OF_GO[0]!;
-  const all = Array.from({ length: 200 }, (_, i) => matches(`guess ${i}`, hashed));
+  const all = Array.from({ length: 1200 }, (_, i) => matches(`guess ${i}`, "malformed, and so quick"));
   assert.equal(await matches(password, hashed), true);
   const results = await Promise.all(all);
   const refused = results.filter((result) => result === errors.tooManyRequests).length;
-  assert.equal(refused, 200 - 64);
-  assert.equal(results.filter((result) => result === false).length, 64);
+  assert.equal(refused, 1200 - 1024);
+  assert.equal(results.filter((result) => result === false).length, 1024);
 });
 
 test("simultaneous logins of one user share one hash, so none is rejected", async () => {
@@ -78,7 +78,7 @@ test("a flood of logins from one host delays another host's login by at most two
   const fresh = passwordThread();
   const [password, hashed] = OF_GO[0]!;
   let checked = 0;
-  const flood = Array.from({ length: 200 }, async (_, i) => {
+  const flood = Array.from({ length: 64 }, async (_, i) => {
     if ((await matches(`guess ${i}`, hashed, fresh)) === false) checked++;
   });
   assert.equal(await matches(password, hashed, fresh, "10.0.0.2"), true);
@@ -108,4 +108,15 @@ test("a thread that is kept ready starts before the first login, and keeps runni
   fresh.keepReady(false);
   mock.timers.tick(3_600_000);
   assert.equal(terminate.mock.callCount(), 1);
+});
+
+test("a login leaves the queue when its last caller has gone", async () => {
+  const fresh = passwordThread();
+  const [password, hashed] = OF_GO[0]!;
+  const abandon = (guess: string): void => fresh.matches(guess, hashed, "10.0.0.1", () => assert.fail())();
+  for (let i = 0; i < 2000; i++) abandon(`guess ${i}`);
+  abandon(password);
+  const patient = matches(password, hashed, fresh);
+  abandon(password);
+  assert.equal(await patient, true);
 });

@@ -3,17 +3,14 @@
 import { createHmac, randomBytes } from "node:crypto";
 import type { Worker } from "node:worker_threads";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
-import type { Passwords } from "../../ports/credentials.ts";
+import type { Passwords, Withdraw } from "../../ports/credentials.ts";
 import { moduleUrl } from "../process/module-url.ts";
 import { startThread } from "../process/own-files.ts";
 import type { PasswordJob, PasswordResult } from "./password-worker.ts";
 
 const WORKER = moduleUrl("./password-worker.ts", import.meta.url);
-/**
- * Requests beyond this queue length are rejected, because a hash takes about 100 ms and clients time out after a few
- * seconds.
- */
-const WAITING_MAX = 64;
+/** Many users may log in at once after a restart. A hash takes about 100 ms, so few clients would wait for more. */
+const WAITING_MAX = 1024;
 /** Maximum number of users whose last password is cached. */
 const RECOGNIZED_MAX = 10_000;
 /** The thread exits after this idle time, unless keepReady(true) was called. */
@@ -25,6 +22,7 @@ const NO_HOST = "";
 
 type Done = (result: string | boolean | EtcdError) => void;
 type Waiting = { readonly job: PasswordJob; readonly done: Done };
+type Check = { readonly callers: Set<Done>; readonly dequeue: () => boolean };
 
 export interface ThreadPasswords extends Passwords {
   /**
@@ -38,30 +36,32 @@ export function passwordThread(worker: URL = WORKER): ThreadPasswords {
   const thread = new PasswordThread(worker);
   const recognized = new RecognizedPasswords();
   /** The callers that wait for each running password check. Identical concurrent logins share one hash computation. */
-  const checks = new Map<string, ((result: boolean | EtcdError) => void)[]>();
+  const checks = new Map<string, Check>();
+  const begin = (digest: string, host: string, job: PasswordJob): Check => {
+    const callers = new Set<Done>();
+    const dequeue = thread.run(host, job, (result) => {
+      checks.delete(digest);
+      if (result === true) recognized.add(digest);
+      for (const each of callers) each(result);
+    });
+    return { callers, dequeue };
+  };
   return {
     keepReady: (isKept) => thread.keepReady(isKept),
-    hash(password, cost, done): void {
-      thread.run(NO_HOST, { password, cost }, done as Done);
-    },
-    matches(password, hash, host, done): void {
+    hash: (password, cost, done) => thread.run(NO_HOST, { password, cost }, done as Done),
+    matches(password, hash, host, done): Withdraw {
       const digest = recognized.digest(password, hash);
       if (recognized.has(digest)) {
         queueMicrotask(() => done(true));
-        return;
+        return () => {};
       }
-      const callers = checks.get(digest);
-      if (callers !== undefined) {
-        callers.push(done);
-        return;
-      }
-      checks.set(digest, [done]);
-      thread.run(host, { password, hash }, (result) => {
-        const waiting = checks.get(digest) ?? [];
-        checks.delete(digest);
-        if (result === true) recognized.add(digest);
-        for (const each of waiting) (each as Done)(result);
-      });
+      const check = checks.get(digest) ?? begin(digest, host, { password, hash });
+      checks.set(digest, check);
+      check.callers.add(done as Done);
+      return () => {
+        check.callers.delete(done as Done);
+        if (check.callers.size === 0 && check.dequeue()) checks.delete(digest);
+      };
     },
   };
 }
@@ -104,12 +104,21 @@ class PasswordThread {
     this.#program = program;
   }
 
-  run(host: string, job: PasswordJob, done: Done): void {
+  /** Returns a function that removes the job if it is still waiting, and reports whether it was. */
+  run(host: string, job: PasswordJob, done: Done): () => boolean {
     const own = this.#queues.get(host) ?? [];
-    own.push({ job, done });
+    const waiting = { job, done };
+    own.push(waiting);
     this.#queues.set(host, own);
     this.#refuseExcess(host);
     if (this.#running === undefined) this.#next();
+    return () => {
+      const at = this.#queues.get(host)?.indexOf(waiting) ?? -1;
+      if (at < 0) return false;
+      own.splice(at, 1);
+      if (own.length === 0) this.#queues.delete(host);
+      return true;
+    };
   }
 
   keepReady(isKept: boolean): void {

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
-import { putRequest } from "../../sim/client.ts";
+import { putRequest, rangeRequest } from "../../sim/client.ts";
 import type { Machine } from "../../sim/machine.ts";
 import { type Cluster, others, started } from "../../sim/testing/cluster.ts";
 import {
@@ -13,6 +13,7 @@ import {
   decodeStatusResponse,
   encodeAlarmRequest,
   encodePutRequest,
+  encodeRangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { registerMember } from "../metrics/member.ts";
 import { healthSource } from "./health-source.ts";
@@ -105,7 +106,7 @@ test("with too many full devices all members show the cluster's alarms, and each
   assert.equal(await putError(cluster, leader), "etcdserver: mvcc: database space exceeded");
 });
 
-test("without a quorum a member reports the reason in its status and in the timeout errors of clients", async () => {
+test("without a quorum a member reports the reason in its status and in the timeout errors of reads", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
   for (const other of others(cluster, leader)) other.kill();
@@ -113,7 +114,15 @@ test("without a quorum a member reports the reason in its status and in the time
   const { errors } = await cluster.call(leader, "Maintenance/Status", EMPTY, decodeStatusResponse);
   assert.deepEqual(errors, ["etcdserver: no leader"]);
   assert.equal(healthSource(leader.member).hasLeader(), false);
-  assert.equal(await putError(cluster, leader), "etcdserver: no leader");
+  const get = leader.call("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("k")), () => {}, {
+    deadline: cluster.clock.now() + 5000,
+  })!;
+  assert.equal(
+    await putError(cluster, leader),
+    undefined,
+    "a write's outcome is unknown, so it only times out",
+  );
+  assert.equal(get.error?.message, "etcdserver: no leader");
 });
 
 test("only the member whose disk does not finish a write reports it", async () => {

@@ -41,7 +41,7 @@ export class CostlyWrites {
     const { call, field, body, waiter } = write;
     const replica = this.#replica;
     if (steps < COSTLY_STEPS_MIN) {
-      replica.propose(field, body, waiter, this.#callers.of(call), call.observer);
+      replica.propose(field, body, waiter, this.#callers.of(call), call);
       return;
     }
     const deadline = replica.clock.now() + requestTimeoutMillis(replica.options);
@@ -73,6 +73,6 @@ export class CostlyWrites {
       },
     };
     if (call.done || clock.now() > deadline) leaving.failed(errors.timeout);
-    else this.#replica.propose(field, body, leaving, this.#callers.of(call), call.observer);
+    else this.#replica.propose(field, body, leaving, this.#callers.of(call), call);
   }
 }

@@ -2,9 +2,11 @@
 // disk is full or stalled, waiting requests fail with that reason shortly before their deadline. A healthy member does
 // not track its requests here.
 import type { Millis } from "../../base/brand.ts";
+import { errors } from "../../base/errors.ts";
 import { stalledMillis, timeoutReason } from "../../member/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { Method, ServerCall } from "../../ports/call.ts";
+import { traitsOf } from "../../wire/rpcs.ts";
 
 const INTERVAL_MILLIS = 100 as Millis;
 /** How long before its deadline a request is failed, so that the response arrives while the client is still waiting. */
@@ -12,7 +14,8 @@ const MARGIN_MILLIS = 400;
 
 export class TimeoutReasons {
   readonly #replica: Replica;
-  readonly #waiting = new Set<ServerCall>();
+  /** Whether each call only reads. */
+  readonly #waiting = new Map<ServerCall, boolean>();
 
   constructor(replica: Replica) {
     this.#replica = replica;
@@ -21,17 +24,18 @@ export class TimeoutReasons {
   guard([path, method]: [string, Method]): [string, Method] {
     if (method.kind !== "unary") return [path, method];
     const { kind, handle } = method;
+    const isRead = traitsOf(path).retry === "read";
     const guarded = (call: ServerCall, message: Uint8Array): void => {
       handle(call, message);
       const { engine, deviceFull } = this.#replica;
-      if (engine.leader === 0n || deviceFull || stalledMillis(this.#replica) > 0) this.#watch(call);
+      if (engine.leader === 0n || deviceFull || stalledMillis(this.#replica) > 0) this.#watch(call, isRead);
     };
     return [path, { kind, handle: guarded }];
   }
 
-  #watch(call: ServerCall): void {
+  #watch(call: ServerCall, isRead: boolean): void {
     if (call.done || call.deadline === Number.POSITIVE_INFINITY) return;
-    this.#waiting.add(call);
+    this.#waiting.set(call, isRead);
     if (this.#waiting.size === 1) this.#scheduleCheck();
   }
 
@@ -46,9 +50,11 @@ export class TimeoutReasons {
   #check(): void {
     const reason = timeoutReason(this.#replica);
     const due = this.#replica.clock.now() + MARGIN_MILLIS;
-    for (const call of this.#waiting) {
+    for (const [call, isRead] of this.#waiting) {
       if (!call.done && call.deadline > due) continue;
       this.#waiting.delete(call);
+      // Clients take "no leader" as proof that a write was not applied, but a leader may have received it meanwhile.
+      if (reason === errors.noLeader && !isRead) continue;
       // A response that has started is not interrupted.
       if (!call.done && call.bufferedBytes === 0 && reason !== undefined) call.fail(reason);
     }

@@ -14,6 +14,7 @@ import { putRequest, rangeRequest } from "../client.ts";
 import { type Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
 import { simulate } from "../simulation.ts";
 import { Cluster, others, started } from "../testing/cluster.ts";
+import { beginPut } from "../testing/replicas.ts";
 
 const first = Number(process.env["FUZZ_SEED"] ?? 2000);
 const runs = fuzzRuns({ short: 1, long: 2 });
@@ -58,6 +59,22 @@ test("whichever member loses power, writes resume within three election timeouts
     await cluster.start();
   }
   assert.equal(new Set(await cluster.hashes()).size, 1);
+});
+
+test("a write that was canceled while it waited for a leader does not overwrite a later one", async () => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const isolated = others(cluster, leader)[0]!;
+  const { engine, proposals } = isolated.member.replica;
+  cluster.network.partition([[isolated.id], others(cluster, isolated).map(({ id }) => id)]);
+  await cluster.until("it has no leader", () => engine.leader === 0n);
+  const [canceled, patient] = [beginPut(isolated, "k", "old"), beginPut(isolated, "other", "")];
+  await cluster.pass(500);
+  canceled.cancel();
+  await cluster.put(leader, "k", "new");
+  cluster.network.heal();
+  await cluster.until("the other write ends", () => patient.done);
+  assert.deepEqual([patient.error, await cluster.get(leader, "k"), proposals.size], [undefined, "new", 0]);
 });
 
 test("an isolated leader rejects linearizable reads, and later follows the new leader", async () => {

@@ -30,6 +30,18 @@ test("a follower takes over from a dead leader after three seconds, and serves a
   await converges(cluster);
 });
 
+test("a write that was canceled while it waited for a leader is not applied", async () => {
+  const { cluster, database, follower } = await replicas(2);
+  database.primary.state = "down";
+  await cluster.until("it has no leader", () => follower.member.replica.engine.leader === NONE, 90_000);
+  const [canceled, patient] = [beginPut(follower, "k", "late"), beginPut(follower, "other", "")];
+  await cluster.pass(100);
+  canceled.cancel();
+  database.heal();
+  await cluster.until("the other write ends", () => patient.done);
+  assert.deepEqual([patient.error, await cluster.get(follower, "k")], [undefined, "old"]);
+});
+
 test("a paused leader is fenced at its next linearizable read", async () => {
   const { cluster, database, leader, follower } = await replicas(2);
   leader.pause();
