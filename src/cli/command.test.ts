@@ -198,3 +198,23 @@ test("durations are parsed and printed as in Go", () => {
 test("strings are quoted like Go's %q", () => {
   assert.equal(goQuote('a"b\\\n\u0001é\u200b'), '"a\\"b\\\\\\n\\x01é\\u200b"');
 });
+
+test("a tool of cairn never repeats the password of a URL, and prints keys unchanged", async () => {
+  for (const [use, password] of [
+    ["cairn", "*"],
+    ["etcdctl", "secret"],
+  ] as const) {
+    let printed = "";
+    const tree = commandTree({
+      use,
+      commands: [{ use: "echo", run: ({ args, output }) => output.out(args.join(" ")) }],
+    });
+    await execute(tree, ["echo", "https://u:secret@h", "user:a@b"], {
+      out: (text) => {
+        printed += text;
+      },
+      err: assert.fail,
+    });
+    assert.equal(printed, `https://u:${password}@h user:a@b`);
+  }
+});

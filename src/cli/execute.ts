@@ -39,14 +39,23 @@ function isGroupAlone(command: Command): boolean {
   return !command.runnable && command.spec.args?.(command.flags.args, command) === undefined;
 }
 
+/** Only URLs are masked, because a key or an image may look like a login, and printed commands must work. */
+function withoutUrlPasswords(output: Output, args: readonly string[]): Output {
+  const urls = args.filter((arg) => arg.includes(":/"));
+  if (urls.length === 0) return output;
+  return {
+    out: (text) => output.out(typeof text === "string" ? hideInMessage(text, urls) : text),
+    err: (text) => output.err(hideInMessage(text, urls)),
+  };
+}
+
 /** Runs a command line, given without the program's name. Throws only on internal errors. */
 export async function execute(root: Command, given: readonly string[], output: Output): Promise<Outcome> {
   const { command, rest, error } = root.find(given);
   // etcd's tools quote their arguments unchanged, and scripts may compare that output.
-  const shown = (text: string): string =>
-    root.path().startsWith("cairn") ? hideInMessage(text, given) : text;
+  const hiddenArgs = root.path().startsWith("cairn") ? given : [];
   if (error !== undefined) {
-    output.err(`Error: ${shown(error)}\nRun '${command.path()} --help' for usage.\n`);
+    output.err(`Error: ${hideInMessage(error, hiddenArgs)}\nRun '${command.path()} --help' for usage.\n`);
     return { code: 1, error };
   }
   const parseError = command.flags.parse(rest);
@@ -57,14 +66,15 @@ export async function execute(root: Command, given: readonly string[], output: O
   }
   const refused = parseError ?? refusal(command);
   if (refused !== undefined) {
-    output.err(`Error: ${shown(refused)}\n${usageText(command)}\n`);
+    output.err(`Error: ${hideInMessage(refused, hiddenArgs)}\n${usageText(command)}\n`);
     return { code: 1, error: refused };
   }
+  const masked = withoutUrlPasswords(output, hiddenArgs);
   try {
-    await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output });
+    await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output: masked });
   } catch (failure) {
     if (!(failure instanceof ExitError)) throw failure;
-    output.err(`Error: ${shown(failure.message)}\n`);
+    masked.err(`Error: ${failure.message}\n`);
     return { code: failure.code, error: undefined };
   }
   return { code: 0, error: undefined };

@@ -145,6 +145,7 @@ test("a password is removed from a URL that is malformed or has no scheme", () =
     { "datastore-endpoint": "mysql://u:planted-a/ planted-b@tcp(h)/d" },
     "cannot reach https://u:planted-a@planted-b@h:1",
     "cannot reach https://u:planted-a/planted-b@h:1",
+    "history at u:planted-a@h:1",
     "started with postgres://h?p%61ssword=planted-a",
   ])
     assert.equal(JSON.stringify(withoutSecrets(value)).match(PLANTED), null);

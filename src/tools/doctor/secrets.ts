@@ -14,6 +14,8 @@ const PATTERNS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   // The user part of a URL, also if its password has an unescaped @ or /.
   [/\/\/[^/:\s"[]*:(?!\d+[/,])(?:(?!\/\/)[^\s"])*@/g, `//${MARK}@`],
   [/\/\/[^/\s"']+@/g, `//${MARK}@`],
+  // The same without a scheme. An image with a tag and a digest looks similar.
+  [/((?:^| )[\w.-]+:)(?!\/\/|\d+[/,])[^\s"]+@(?!sha256:)/g, `$1${MARK}@`],
   [/(journal[-_]url=)[^\s"]+/gi, `$1${MARK}`],
   [/([-_]user=[^\s:=]*:)[^\s"]+/gi, `$1${MARK}`],
   // JSON web tokens, and the value of an Authorization header.
