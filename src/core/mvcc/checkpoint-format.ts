@@ -34,6 +34,11 @@ export const IMAGE_ROW_WORDS = 9;
 export const IMAGE_FILE = 5;
 export const IMAGE_OFFSET = 6;
 export const IMAGE_LENGTH = 7;
+/**
+ * A row of the image has one word for its distance from the create revision, and one for its version. If either does not
+ * fit below this number, the row is "wide": both words have this value, and the numbers follow the rows.
+ */
+export const WIDE = 0xffff_ffff;
 export const WIDE_WORDS = 6;
 
 /**

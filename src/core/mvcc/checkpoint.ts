@@ -19,6 +19,7 @@ import {
   KEYS_MAX,
   TABLE_ENTRIES_MAX,
   VERSION,
+  WIDE,
   WIDE_WORDS,
 } from "./checkpoint-format.ts";
 import type { Compactor } from "./compactor.ts";
@@ -29,7 +30,6 @@ import {
   CHUNK_BITS,
   CHUNK_MASK,
   CHUNK_ROWS,
-  CREATE,
   FILE,
   KEY,
   LEASE,
@@ -181,8 +181,9 @@ export class RunningCheckpoint implements Checkpoint {
       if (words[at + KEY] === 0) continue;
       block[to] = words[at + MAIN]!;
       block[to + 1] = words[at + SUB]!;
-      block[to + 2] = words[at + CREATE]!;
-      block[to + 3] = words[at + ROW_VERSION]!;
+      const age = this.#ageOf(((chunk << CHUNK_BITS) | row) as Slot);
+      block[to + 2] = age;
+      block[to + 3] = age === WIDE ? WIDE : words[at + ROW_VERSION]!;
       block[to + 4] = words[at + LEASE]!;
       block[to + IMAGE_FILE] = words[at + FILE]!;
       block[to + IMAGE_OFFSET] = words[at + OFFSET]!;
@@ -191,14 +192,23 @@ export class RunningCheckpoint implements Checkpoint {
       to += IMAGE_ROW_WORDS;
     }
     if ((to & 1) !== 0) block[to++] = 0;
+    const numbers = float64s(block, 0, block.length / 2);
     for (const row of ranks.wide) {
       const slot = ((chunk << CHUNK_BITS) | row) as Slot;
-      const wide = rows.wideOf(slot);
       block[to] = this.#nameOf(slot);
-      float64s(block, to + 2, 2).set([wide.create, wide.version]);
+      block[to + 1] = 0;
+      numbers[to / 2 + 1] = rows.createOf(slot);
+      numbers[to / 2 + 2] = rows.versionOf(slot);
       to += WIDE_WORDS;
     }
     return block;
+  }
+
+  /** The distance of a row from its create revision, or WIDE. */
+  #ageOf(slot: Slot): number {
+    const { rows } = this.#tables;
+    const age = rows.mainOf(slot) - rows.createOf(slot);
+    return age >= 0 && age < WIDE && rows.versionOf(slot) < WIDE ? age : WIDE;
   }
 
   #usedOf(index: number, chunk: number): number {
@@ -212,7 +222,7 @@ export class RunningCheckpoint implements Checkpoint {
     let count = 0;
     for (let row = 0; row < used; row++) {
       if (words[row * ROW_WORDS + KEY] === 0) continue;
-      if (words[row * ROW_WORDS + ROW_VERSION] === -1) wide.push(row);
+      if (this.#ageOf(((chunk << CHUNK_BITS) | row) as Slot) === WIDE) wide.push(row);
       ranks[row] = count++;
     }
     this.#places[chunk] = index;

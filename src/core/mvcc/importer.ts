@@ -3,7 +3,7 @@
 import type { LeaseId } from "../../base/brand.ts";
 import type { FileNumber, Slot } from "./contract.ts";
 import { type KeyId, NO_KEY } from "./key-entry.ts";
-import { SUB_MASK } from "./row-table.ts";
+import { fitsRow, SUB_MASK } from "./row-table.ts";
 import { type Compactions, Store, type StoreOptions } from "./store.ts";
 import { Tables } from "./tables.ts";
 
@@ -88,6 +88,7 @@ export class Importer {
     if (row.main < this.#main || (row.main === this.#main && row.sub <= this.#sub && this.#main > 0))
       return `it is not later than the preceding revision ${this.#main}.${this.#sub}`;
     if (!(row.create >= 0 && row.version >= 0)) return "its create revision or version is negative";
+    if (!fitsRow(row.create, row.version)) return "its create revision or version is out of range";
     return undefined;
   }
 

@@ -24,8 +24,8 @@ import {
   CHUNK_BITS,
   CHUNK_MASK,
   CHUNK_ROWS,
-  CREATE,
   FILE,
+  fitsRow,
   KEY,
   LEASE,
   LENGTH,
@@ -33,7 +33,6 @@ import {
   NEXT,
   OFFSET,
   PREVIOUS,
-  VERSION as ROW_VERSION,
   ROW_WORDS,
   SUB,
 } from "./row-table.ts";
@@ -247,12 +246,14 @@ export class Restorer {
     if (!this.#copyRows(block, chunk, count))
       return void this.#fail("a row is out of order or has an invalid reference");
     rows.adoptRows(chunk, count);
+    const numbers = float64s(block, 0, block.length / 2);
     for (let at = wideStart; at < length; at += WIDE_WORDS) {
       const slot = block[at]! as Slot;
-      if (slot >>> CHUNK_BITS !== chunk || (slot & CHUNK_MASK) >= count)
+      const create = numbers[at / 2 + 1]!;
+      const version = numbers[at / 2 + 2]!;
+      if (slot >>> CHUNK_BITS !== chunk || (slot & CHUNK_MASK) >= count || !fitsRow(create, version))
         return void this.#fail("invalid wide row");
-      const [create, version] = float64s(block, at + 2, 2);
-      rows.setWide(slot, create!, version!);
+      rows.setCreateAndVersion(slot, create, version);
     }
   }
 
@@ -276,8 +277,8 @@ export class Restorer {
       before = main;
       words[at + MAIN] = main;
       words[at + SUB] = block[from + 1]!;
-      words[at + CREATE] = block[from + 2]!;
-      words[at + ROW_VERSION] = block[from + 3]!;
+      // The caller overwrites the numbers of wide rows.
+      rows.setCreateAndVersion(slot as Slot, base + main - (block[from + 2]! >>> 0), block[from + 3]! >>> 0);
       words[at + LEASE] = lease;
       words[at + KEY] = 0;
       words[at + PREVIOUS] = previous;

@@ -1,4 +1,4 @@
-// The revision table: one row of eleven words per revision of a key, ascending by (main, sub), in chunks of
+// The revision table: one row of twelve words per revision of a key, ascending by (main, sub), in chunks of
 // typed arrays. A Slot is a chunk number and a position in the chunk. Compaction leaves holes, and sparse
 // neighbouring chunks are merged, so that memory shrinks with the number of rows.
 import { assert } from "../../base/assert.ts";
@@ -14,8 +14,8 @@ export const CHUNK_MASK = CHUNK_ROWS - 1;
 /** The words of a row. */
 export const MAIN = 0; // minus the chunk's base
 export const SUB = 1; // bit 31: tombstone
-export const CREATE = 2; // main minus create revision; WIDE when that does not fit
-export const VERSION = 3; // WIDE when it does not fit
+export const CREATE = 2; // the low 32 bits
+export const VERSION = 3; // the low 32 bits
 export const LEASE = 4; // index in the lease table
 export const KEY = 5; // 0 = a hole
 export const PREVIOUS = 6; // the key's next older row, or −1
@@ -23,11 +23,15 @@ export const NEXT = 7; // the key's next newer row, or −1
 export const FILE = 8; // low half: index in the file table; high half: bits 32 to 47 of the offset
 export const OFFSET = 9;
 export const LENGTH = 10;
-export const ROW_WORDS = 11;
+const HIGH = 11; // bits 0 to 20: the high bits of the create revision; above them, those of the version
+export const ROW_WORDS = 12;
 
 export const TOMBSTONE = 0x8000_0000 | 0;
 export const SUB_MASK = 0x7fff_ffff;
-export const WIDE = -1;
+const CREATE_HIGH_BITS = 21;
+const CREATE_HIGH_MASK = (1 << CREATE_HIGH_BITS) - 1;
+/** A key reaches this version after 27 years of 10,000 writes a second. */
+const VERSION_MAX = 2 ** (64 - CREATE_HIGH_BITS) - 1;
 const DELTA_MAX = 0xffff_fffe;
 const TWO_32 = 2 ** 32;
 const NO_ROWS = new Int32Array(0);
@@ -35,12 +39,13 @@ const NO_ROWS = new Int32Array(0);
 const MERGED_ROWS_MAX = CHUNK_ROWS * 0.75;
 /** The number of rows between two shortcuts in a key's history. A search visits a few times this many rows. */
 const SHORTCUT_ROWS = 32;
+/** Shortcuts are on V8's heap, so they are discarded when this many keys have them. */
+const SHORTCUT_KEYS_MAX = 1 << 16;
 
-/**
- * Holds the fields of a "wide" row: one whose version, or distance from its create revision, is 2^32 or more and does
- * not fit into a word.
- */
-export type WideRow = { readonly create: number; readonly version: number };
+/** Whether a row can hold this create revision and version. Numbers from a file must be checked with it. */
+export function fitsRow(create: number, version: number): boolean {
+  return Number.isSafeInteger(create) && create >= 0 && version >= 0 && version <= VERSION_MAX;
+}
 
 export class RowTable {
   /** Indexed by chunk number. Public for the hot loops in this directory. */
@@ -54,7 +59,6 @@ export class RowTable {
   /** The number of times that existing slots have been renumbered. */
   renumberings = 0;
   readonly #freeNumbers: number[] = [];
-  readonly #wide = new Map<string, WideRow>();
   /**
    * Shortcuts into the history of each key that was read at a much older revision, newest first. Searches build these
    * lists, so writes do no extra work. The lists are discarded when any row is removed or moved.
@@ -107,9 +111,7 @@ export class RowTable {
       const slot = this.append(main, (sub + i) | TOMBSTONE, keys[i]!, previous);
       const words = this.words[slot >>> CHUNK_BITS]!;
       const at = (slot & CHUNK_MASK) * ROW_WORDS;
-      // Created at this revision, with version 0.
-      words[at + CREATE] = 0;
-      words[at + VERSION] = 0;
+      this.setCreateAndVersion(slot, main, 0);
       words[at + LEASE] = 0;
       words[at + FILE] = 0;
       words[at + OFFSET] = 0;
@@ -151,17 +153,9 @@ export class RowTable {
   setCreateAndVersion(slot: Slot, create: number, version: number): void {
     const words = this.words[slot >>> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * ROW_WORDS;
-    const age = this.bases[slot >>> CHUNK_BITS]! + (words[at + MAIN]! >>> 0) - create;
-    if (age >= 0 && age <= DELTA_MAX && version <= DELTA_MAX) {
-      words[at + CREATE] = age;
-      words[at + VERSION] = version;
-    } else this.setWide(slot, create, version);
-  }
-
-  setWide(slot: Slot, create: number, version: number): void {
-    this.setWord(slot, CREATE, WIDE);
-    this.setWord(slot, VERSION, WIDE);
-    this.#wide.set(this.#wideKey(slot), { create, version });
+    words[at + CREATE] = create;
+    words[at + VERSION] = version;
+    words[at + HIGH] = (create / TWO_32) | ((version / TWO_32) << CREATE_HIGH_BITS);
   }
 
   setPlace(slot: Slot, file: number, offset: number, length: number): void {
@@ -188,13 +182,11 @@ export class RowTable {
   }
 
   createOf(slot: Slot): number {
-    const age = this.word(slot, CREATE);
-    return age === WIDE ? this.#wide.get(this.#wideKey(slot))!.create : this.mainOf(slot) - (age >>> 0);
+    return joinWords(this.word(slot, HIGH) & CREATE_HIGH_MASK, this.word(slot, CREATE));
   }
 
   versionOf(slot: Slot): number {
-    const version = this.word(slot, VERSION);
-    return version === WIDE ? this.#wide.get(this.#wideKey(slot))!.version : version >>> 0;
+    return joinWords(this.word(slot, HIGH) >>> CREATE_HIGH_BITS, this.word(slot, VERSION));
   }
 
   isTombstone(slot: Slot): boolean {
@@ -207,15 +199,6 @@ export class RowTable {
 
   lengthOf(slot: Slot): number {
     return this.word(slot, LENGTH) >>> 0;
-  }
-
-  /** Create revision and version that do not fit into the row's words. */
-  wideOf(slot: Slot): WideRow {
-    return this.#wide.get(this.#wideKey(slot))!;
-  }
-
-  isWide(slot: Slot): boolean {
-    return this.word(slot, VERSION) === WIDE;
   }
 
   /**
@@ -260,6 +243,7 @@ export class RowTable {
       if (newer.length <= 1) return shortcuts;
       shortcuts = newer.concat(shortcuts);
     }
+    if (this.#shortcuts.size === SHORTCUT_KEYS_MAX) this.#shortcuts.clear();
     this.#shortcuts.set(key, shortcuts);
     return shortcuts;
   }
@@ -324,7 +308,6 @@ export class RowTable {
 
   /** Turns a row into a hole. The caller must have unlinked it. */
   drop(slot: Slot): void {
-    if (this.isWide(slot)) this.#wide.delete(this.#wideKey(slot));
     if (this.#shortcuts.size > 0) this.#shortcuts.clear();
     this.setWord(slot, KEY, 0);
     this.live[slot >>> CHUNK_BITS]!--;
@@ -410,8 +393,9 @@ export class RowTable {
     const rowMain = this.bases[chunk]! + (words[at + MAIN]! >>> 0);
     return rowMain < main || (rowMain === main && (words[at + SUB]! & SUB_MASK) < sub);
   }
+}
 
-  #wideKey(slot: Slot): string {
-    return `${this.mainOf(slot)}/${this.word(slot, SUB) & SUB_MASK}`;
-  }
+/** The test keeps small numbers out of floating-point arithmetic, whose results V8 may have to allocate. */
+function joinWords(high: number, low: number): number {
+  return high === 0 ? low >>> 0 : high * TWO_32 + (low >>> 0);
 }

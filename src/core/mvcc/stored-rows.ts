@@ -20,21 +20,7 @@ import {
   VALUE_TAG,
   VERSION_TAG,
 } from "./key-value.ts";
-import {
-  CHUNK_BITS,
-  CREATE,
-  FILE,
-  KEY,
-  LEASE,
-  LENGTH,
-  MAIN,
-  OFFSET,
-  ROW_WORDS,
-  SUB,
-  SUB_MASK,
-  VERSION,
-  WIDE,
-} from "./row-table.ts";
+import { CHUNK_BITS, FILE, KEY, LEASE, LENGTH, MAIN, OFFSET, ROW_WORDS, SUB, SUB_MASK } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
 
 const TWO_32 = 2 ** 32;
@@ -124,13 +110,9 @@ export class StoredRows {
     if (this.tombstone) return size;
     const main = this.main;
     const mainSize = 1 + sizeUint64Number(main);
-    let create = main - (words[at + CREATE]! >>> 0);
-    let version = words[at + VERSION]!;
-    if (version === WIDE) {
-      const wide = this.#tables.rows.wideOf(((this.#chunk << CHUNK_BITS) | (at / ROW_WORDS)) as Slot);
-      create = wide.create;
-      version = wide.version;
-    } else version >>>= 0;
+    const slot = ((this.#chunk << CHUNK_BITS) | (at / ROW_WORDS)) as Slot;
+    const create = this.#tables.rows.createOf(slot);
+    const version = this.#tables.rows.versionOf(slot);
     this.#create = create;
     this.#version = version;
     if (create > 0) size += create === main ? mainSize : 1 + sizeUint64Number(create);
