@@ -95,7 +95,7 @@ export class LoggedWrites {
     const newest = this.#certain[certain - 1]!;
     const sums = this.#sums.slice(0, countUpTo(this.#sumIndexes, index));
     const later = countUpTo(this.#possible, index) - countUpTo(this.#possible, newest);
-    return new RowCheck(new Set(sums), certain, {
+    return new RowCheck(Float64Array.from(sums).sort(), certain, {
       index: newest,
       sum: this.#sums[countUpTo(this.#sumIndexes, newest) - 1]!,
       later,
@@ -104,7 +104,7 @@ export class LoggedWrites {
 }
 
 /** How many of the ascending `indexes` are at most `index`. */
-function countUpTo(indexes: readonly number[], index: number): number {
+function countUpTo(indexes: ArrayLike<number>, index: number): number {
   let low = 0;
   let high = indexes.length;
   while (low < high) {
@@ -119,14 +119,15 @@ function countUpTo(indexes: readonly number[], index: number): number {
 type Newest = { readonly index: number; readonly sum: number; readonly later: number };
 
 export class RowCheck {
-  readonly #sums: ReadonlySet<number>;
+  /** In ascending order. A log can have more puts than fit into a Set. */
+  readonly #sums: Float64Array;
   readonly #certain: number;
   readonly #newest: Newest;
   /** The newest row that is not in the log, and where it is in the file. */
   #unknown = { main: 0, offset: 0 };
   #newestMain = 0;
 
-  constructor(sums: ReadonlySet<number>, certain: number, newest: Newest) {
+  constructor(sums: Float64Array, certain: number, newest: Newest) {
     this.#sums = sums;
     this.#certain = certain;
     this.#newest = newest;
@@ -135,7 +136,7 @@ export class RowCheck {
   /** Call it for each put, in order. */
   add(main: number, row: Put, offset: number): void {
     const sum = sumOf(row);
-    if (!this.#sums.has(sum)) this.#unknown = { main, offset };
+    if (this.#sums[countUpTo(this.#sums, sum) - 1] !== sum) this.#unknown = { main, offset };
     if (sum === this.#newest.sum) this.#newestMain = main;
   }
 

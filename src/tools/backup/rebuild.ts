@@ -1,6 +1,5 @@
 // Builds etcd's database file for one revision from a full snapshot and its deltas, with the original revisions.
 import { createHash } from "node:crypto";
-import { latin1FromBytes } from "../../base/bytes.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { BoltFile, type ByteSource, bucketName } from "../../storage/bbolt/reader.ts";
 import { type BucketSource, cursorOfRows, type Row } from "../../storage/bbolt/rows.ts";
@@ -10,6 +9,7 @@ import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { decodeRevision, KeyValueFields } from "../../storage/etcdfile/key-row.ts";
 import type { Lease } from "../../wire/generated/leasepb.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
+import { NewestRows } from "../datafile/newest-rows.ts";
 import type { Catalog } from "./catalog.ts";
 import { decodeRows, timeOf } from "./format/delta.ts";
 import type { FullSnapshot, Stored } from "./format/records.ts";
@@ -123,20 +123,17 @@ async function copyLog(
 }
 
 /** The positions of the rows that hold the keys at `revision`. */
-export function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<Set<number>> {
-  const newest = new Map<string, number>();
+export function* liveRows(rows: Iterable<Row>, revision: number, pace: Pace): Steps<NewestRows> {
+  const newest = new NewestRows();
   const fields = new KeyValueFields();
-  let position = 0;
   for (const { key, value } of rows) {
     const { main, tombstone } = decodeRevision(key);
     if (main > revision) break;
     fields.read(value, 0, value.length);
-    if (tombstone) newest.delete(latin1FromBytes(fields.key));
-    else newest.set(latin1FromBytes(fields.key), position);
-    position++;
+    newest.add(fields.key, tombstone);
     if (--pace.left <= 0) yield;
   }
-  return new Set(newest.values());
+  return newest;
 }
 
 export function* writeSnapshot(

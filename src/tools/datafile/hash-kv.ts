@@ -1,5 +1,5 @@
 // Computes etcd's HashKV of a database file, the same number that a running member returns.
-import { latin1FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { utf8ToBytes } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
@@ -7,6 +7,7 @@ import { Exit, ExitError } from "../../cli/exit.ts";
 import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
+import { NewestRows } from "./newest-rows.ts";
 
 export type HashKv = {
   readonly hash: number;
@@ -17,8 +18,6 @@ export type HashKv = {
 /** etcd's compact revision of a store that was never compacted. */
 const NEVER_COMPACTED = -1;
 const FIRST_REVISION = 1;
-/** Marks a key whose newest row is not kept. */
-const NOT_KEPT = -1;
 
 /** Returns the revisions that a member would have after a restore from this file. */
 function* revisionsOf(file: BoltFile, pace: Pace): Steps<{ current: number; compacted: number }> {
@@ -42,20 +41,15 @@ function* revisionsOf(file: BoltFile, pace: Pace): Steps<{ current: number; comp
  * tombstone. A key deleted at `revision` itself keeps no row, even if the same transaction wrote it again, because etcd
  * considers only the key's generation that the deletion ended.
  */
-function* keptRows(file: BoltFile, revision: number, pace: Pace): Steps<Set<number>> {
-  const newest = new Map<string, number>();
-  const ended = new Set<string>();
+function* keptRows(file: BoltFile, revision: number, pace: Pace): Steps<NewestRows> {
+  const kept = new NewestRows();
   const keys = new KeyCursor(file);
-  for (let position = 0; keys.next() && keys.revision.main <= revision; position++) {
+  while (keys.next() && keys.revision.main <= revision) {
     if (--pace.left <= 0) yield;
     const { main, tombstone } = keys.revision;
-    const name = latin1FromBytes(keys.fields.key);
-    if (tombstone && main === revision) ended.add(name);
-    newest.set(name, tombstone ? NOT_KEPT : position);
+    kept.add(keys.fields.key, tombstone);
+    if (tombstone && main === revision) kept.exclude(keys.fields.key);
   }
-  for (const name of ended) newest.delete(name);
-  const kept = new Set(newest.values());
-  kept.delete(NOT_KEPT);
   return kept;
 }
 
@@ -67,7 +61,7 @@ export function* hashKvSteps(file: BoltFile, revision: number, pace: Pace): Step
   if (revision > 0 && revision > current)
     throw new ExitError(Exit.Error, mvccText(errors.futureRevision.message));
   const at = revision === 0 ? current : revision;
-  const kept = compacted > 0 ? yield* keptRows(file, at, pace) : new Set<number>();
+  const kept = compacted > 0 ? yield* keptRows(file, at, pace) : new NewestRows();
   let hash = crc32c(utf8ToBytes(BucketName.Key));
   const keys = new KeyCursor(file);
   for (let position = 0; keys.next(); position++) {

@@ -14,9 +14,10 @@ import { DecodeError } from "../../wire/decode-error.ts";
 import { consoleLog } from "../datafile/console-log.ts";
 import { openDatabase, withDatabase } from "../datafile/database.ts";
 import { cairnDirectoryOf, openCurrent } from "../datafile/export.ts";
+import { NewestRows } from "../datafile/newest-rows.ts";
 import { printerOf, type SnapshotStatus } from "./printer.ts";
 
-type Counted = { hash: number; revision: number; readonly alive: Set<string>; version: string };
+type Counted = { hash: number; revision: number; readonly alive: NewestRows; version: string };
 
 function refuse(error: unknown, what: string): never {
   if (error instanceof FormatError || error instanceof DecodeError)
@@ -30,9 +31,7 @@ function countKey(rows: BucketCursor, fields: KeyValueFields, counted: Counted):
     const revision = decodeRevision(rows.key());
     counted.revision = revision.main;
     fields.read(rows.page, rows.valueAt, rows.valueAt + rows.valueLength);
-    const name = latin1FromBytes(fields.key);
-    if (revision.tombstone) counted.alive.delete(name);
-    else counted.alive.add(name);
+    counted.alive.add(fields.key, revision.tombstone);
   } catch (error) {
     const where = `error during bucket key iteration, name: "${BucketName.Key}" err`;
     refuse(error, `${where}: cannot parse the row ${hexFromBytes(rows.key())}`);
@@ -55,7 +54,7 @@ function countBucket(file: BoltFile, bucket: Bucket, counted: Counted): void {
 }
 
 export function statusOf(file: BoltFile): SnapshotStatus {
-  const counted: Counted = { hash: 0, revision: 0, alive: new Set(), version: "" };
+  const counted: Counted = { hash: 0, revision: 0, alive: new NewestRows(), version: "" };
   for (const bucket of file.buckets()) countBucket(file, bucket, counted);
   const { hash, revision, alive, version } = counted;
   return { hash, revision, totalKey: alive.size, totalSize: file.size, version };

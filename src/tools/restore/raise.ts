@@ -9,6 +9,7 @@ import { decodeRevision, encodeRevision, KeyValueFields } from "../../storage/et
 import { paced, type Work } from "../backup/progress.ts";
 import { keyRows, liveRows, writeSnapshot } from "../backup/rebuild.ts";
 import { ScratchFile } from "../backup/scratch-file.ts";
+import type { NewestRows } from "../datafile/newest-rows.ts";
 
 /** The rows of clients' keys. An earlier restore has left a row without a key, which only raised the revision. */
 function* clientRows(file: BoltFile): Generator<Row> {
@@ -20,7 +21,7 @@ function* clientRows(file: BoltFile): Generator<Row> {
 }
 
 /** The positions of the rows that hold the current keys. */
-function currentRows(file: BoltFile, work: Work): Promise<Set<number>> {
+function currentRows(file: BoltFile, work: Work): Promise<NewestRows> {
   return paced(work, (pace) => liveRows(clientRows(file), Number.POSITIVE_INFINITY, pace));
 }
 

@@ -9,7 +9,7 @@ import type { GetOptions } from "../../../client/services/kv.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { RangeResponse } from "../../../wire/generated/etcdserverpb.ts";
 import type { KeyState, KeyVersion } from "./copy.ts";
-import { type CopySource, UnreadableCopy } from "./sources.ts";
+import { type CopySource, requireRoomForKeys, UnreadableCopy } from "./sources.ts";
 
 export type ClusterCopyOptions = {
   readonly name?: string;
@@ -114,6 +114,7 @@ async function oldestRevision(get: Get, from: number, current: number): Promise<
 async function readKeys(get: Get, revision: number, keysOnly: boolean): Promise<Map<string, KeyVersion>> {
   const keys = new Map<string, KeyVersion>();
   for (let start = "\0", hasMore = true; hasMore; ) {
+    requireRoomForKeys(keys);
     const page = await get(latin1ToBytes(start), { fromKey: true, limit: PAGE_KEYS, revision, keysOnly });
     for (const { key, value, createRevision, modRevision, version, lease } of page.kvs) {
       const checksum = keysOnly ? undefined : crc32c(value);

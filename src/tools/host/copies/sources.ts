@@ -1,4 +1,5 @@
 // Reads the evidence that the comparison of two copies needs. A copy that cannot be read makes the result unknown.
+import { getHeapStatistics } from "node:v8";
 import { type Comparison, compareCopies, restoredAt } from "./compare.ts";
 import type { Copy, KeyState } from "./copy.ts";
 
@@ -15,6 +16,20 @@ export type CopySource = () => Promise<OpenCopy>;
 
 /** A source throws this if its copy becomes unreadable after it was opened. */
 export class UnreadableCopy extends Error {}
+
+/** V8 allows 2^24 entries in a Map. A page of keys must still fit after the check. */
+const KEYS_MAX = 16_000_000;
+const HEAP_SHARE_MAX = 0.75;
+
+/** Call it before adding a page to `keys`. It throws UnreadableCopy before V8 would end the process. */
+export function requireRoomForKeys(keys: { readonly size: number }): void {
+  if (keys.size > KEYS_MAX) throw new UnreadableCopy(`more than ${KEYS_MAX} keys cannot be compared`);
+  const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
+  if (used > HEAP_SHARE_MAX * limit)
+    throw new UnreadableCopy(
+      `its keys do not fit into this command's memory; set NODE_OPTIONS=--max-old-space-size=${Math.ceil((4 * limit) / 2 ** 20)}`,
+    );
+}
 
 export async function readAndCompare(givenUp: CopySource, stays: CopySource): Promise<Comparison> {
   // If both copies are running, the one that is read later can only have gained revisions.
