@@ -33,6 +33,7 @@ test("rows out of order or out of bounds are reported with their revision", () =
   assert.equal(importer.add(row(5, 3, "b")), "revision 5.3: it is not later than the preceding revision 5.3");
   assert.equal(importer.add(row(4, 9, "b")), "revision 4.9: it is not later than the preceding revision 5.3");
   assert.equal(importer.add(row(2 ** 53, 0, "b")), `revision ${2 ** 53}.0: the revision is out of range`);
+  assert.match(importer.add(row(99, 0, "b", { version: 2 ** 43 }))!, /version is out of range/);
   assert.equal(importer.add(row(6, -1, "b")), "revision 6.-1: the sub revision is out of range");
   assert.equal(
     importer.add(row(6, 0, "b", { version: -1 })),

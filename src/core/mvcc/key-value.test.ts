@@ -97,8 +97,8 @@ test("revisions, versions, leases, keys and values of any size are encoded as et
     const main = Math.max(1, n);
     for (const [create, version] of [
       [main, 1],
-      [0, n],
-      [Math.min(2, main), n],
+      [0, Math.min(n, 2 ** 43 - 1)],
+      [Math.min(2, main), Math.min(n, 2 ** 43 - 1)],
     ] as const) {
       const { store, slot, row } = oneRow({
         main,
