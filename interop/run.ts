@@ -13,6 +13,7 @@ import { differentialCases, mixedDifferentialCases } from "./cases/api/different
 import { framingCases } from "./cases/api/framing.ts";
 import { gatewayCases } from "./cases/api/gateway.ts";
 import { memoryCases } from "./cases/api/memory.ts";
+import { memoryQuotaCases } from "./cases/api/memory-quota.ts";
 import { metricsCases } from "./cases/api/metrics.ts";
 import { overloadCases } from "./cases/api/overload.ts";
 import { proxyCases } from "./cases/api/proxies.ts";
@@ -168,6 +169,7 @@ const all: readonly Case[] = [
   ...etcdFilesCases,
   ...diskErrorCases,
   ...memoryCases,
+  ...memoryQuotaCases,
   ...quotaCases,
   ...overloadCases,
   ...labCases,

@@ -345,6 +345,19 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", severity="warning"}', value: 1 }
 
+  - name: a member fills its memory quota
+    interval: 1m
+    input_series:
+      - series: cairn_memory_quota_used_ratio{job="cairn", instance="a"}
+        values: 0.79x9 0.81x50
+    alert_rule_test:
+      - { eval_time: 15m, alertname: CairnQuotaNearlyUsed, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 21m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnQuotaNearlyUsed", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", severity="warning"}', value: 1 }
+
   - name: one volume falls below a tenth of free space
     interval: 1m
     input_series:

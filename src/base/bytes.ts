@@ -21,8 +21,11 @@ export function allocate(size: number): Uint8Array {
   return Buffer.allocUnsafe(size);
 }
 
-/** Up to this length, a JavaScript loop is faster than a native call. */
-const LOOP_BYTES_MAX = 24;
+/**
+ * Up to this length, a JavaScript loop is faster than a native call. Beyond it, V8 would keep the result as a chain of
+ * partial strings, which takes several times the memory.
+ */
+const LOOP_BYTES_MAX = 12;
 
 export function latin1FromBytes(bytes: Uint8Array): string {
   const length = bytes.length;

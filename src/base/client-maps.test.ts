@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { IdMap, TextMap } from "./client-maps.ts";
+import { IdMap, LargeMap, TextMap } from "./client-maps.ts";
 
 type AnyMap<K> = Pick<Map<K, number>, "size" | "get" | "delete"> & {
   set(key: K, value: number): void;
@@ -46,4 +46,8 @@ test("V8 gets only strings whose content it hashes", () => {
   Map.prototype.set = set;
   assert.ok(given.length >= TEXTS.length + IDS.length);
   assert.ok(given.every((key) => typeof key === "string" && key.length <= 16_383));
+});
+
+test("a large map behaves like a Map when its entries are spread over several", () => {
+  behavesLikeMap(() => new LargeMap<string, number>(1), ["a", "b", "c", "d"]);
 });

@@ -5,9 +5,62 @@
 /** V8 hashes the content of strings up to this length. */
 const HASHED_LENGTH_MAX = 16_383;
 
+/** V8 throws when a Map needs room for more than 2^24 entries, and deleted entries can take up half of that room. */
+const MAP_ENTRIES_MAX = 1 << 23;
+
+/** A Map without V8's limit on entries. The order of insertion is kept only up to `entriesMax` entries. */
+export class LargeMap<K, V> {
+  readonly #first = new Map<K, V>();
+  readonly #entriesMax: number;
+  #rest: LargeMap<K, V> | undefined = undefined;
+
+  constructor(entriesMax = MAP_ENTRIES_MAX) {
+    this.#entriesMax = entriesMax;
+  }
+
+  get size(): number {
+    return this.#first.size + (this.#rest?.size ?? 0);
+  }
+
+  get(key: K): V | undefined {
+    return this.#first.get(key) ?? this.#rest?.get(key);
+  }
+
+  has(key: K): boolean {
+    return this.#first.has(key) || this.#rest?.has(key) === true;
+  }
+
+  set(key: K, value: V): void {
+    const hasRoom = this.#first.size < this.#entriesMax;
+    if (hasRoom ? this.#rest?.has(key) !== true : this.#first.has(key)) this.#first.set(key, value);
+    else {
+      this.#rest ??= new LargeMap(this.#entriesMax);
+      this.#rest.set(key, value);
+    }
+  }
+
+  delete(key: K): boolean {
+    return this.#first.delete(key) || this.#rest?.delete(key) === true;
+  }
+
+  clear(): void {
+    this.#first.clear();
+    this.#rest = undefined;
+  }
+
+  values(): IterableIterator<V> {
+    return this.#rest === undefined ? this.#first.values() : this.#allValues();
+  }
+
+  *#allValues(): IterableIterator<V> {
+    yield* this.#first.values();
+    yield* this.#rest?.values() ?? [];
+  }
+}
+
 /** A map from strings of any length. Long keys are iterated after the others. */
 export class TextMap<V> {
-  readonly #short = new Map<string, V>();
+  readonly #short = new LargeMap<string, V>();
   /** Maps the prefix of long keys to a map of their remainders. */
   #long: Map<string, TextMap<V>> | undefined = undefined;
   #longSize = 0;
@@ -84,7 +137,7 @@ function textOf(id: bigint): string {
 
 /** A map from 64-bit ids, in the order of insertion. */
 export class IdMap<Id extends bigint, V> {
-  readonly #values = new Map<string, V>();
+  readonly #values = new LargeMap<string, V>();
 
   get size(): number {
     return this.#values.size;

@@ -11,6 +11,8 @@ export const LIMIT_ADVICE = {
   "pending-reads": OVERLOADED,
   logins: "make clients reuse their auth tokens, or lower --bcrypt-cost",
   "unread-answers": "the client is not reading its responses: check the client and its network",
+  "long-reads":
+    "a snapshot, hash or list kept compaction from freeing space: check its client and where that writes, or raise --quota-backend-bytes",
   "answer-size": "read or delete the keys in smaller ranges",
   "header-size": FAULTY,
   "concurrent-calls": "raise --max-concurrent-streams",

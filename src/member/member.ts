@@ -321,6 +321,8 @@ export class Member implements EngineEvents {
     this.leases.tick();
     this.leaderWatch.check(now);
     this.replica.slowLog.stalled(stalledMillis(this.replica));
+    this.replica.longReads.check();
+    this.alarms.checkMemory();
     if (applyContext.alarms.has(AlarmType.NoSpace)) this.alarms.clearNoSpace();
     if (store.compactionPending && !store.compactionHeld) this.compaction.resume();
   }

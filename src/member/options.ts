@@ -1,5 +1,6 @@
 // The options of a member: plain values that the configuration has already checked. Names end in their units.
 
+import type { ProcessMemory } from "../core/apply/memory-quota.ts";
 import type { InitialCluster } from "./membership/initial-cluster.ts";
 
 export type AutoCompaction =
@@ -38,6 +39,8 @@ export type MemberOptions = {
   readonly preVote: boolean;
   /** Infinity means no quota. */
   readonly quotaBytes: number;
+  /** Without these limits, the member has no memory quota. */
+  readonly memory?: ProcessMemory;
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
   readonly learnersMax: number;

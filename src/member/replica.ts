@@ -22,6 +22,7 @@ import type { Log } from "../storage/log/log.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
 import type { Engine } from "./consensus/engine.ts";
+import { LongReads } from "./long-reads.ts";
 import { LONE_NETWORK, type Network } from "./network/network.ts";
 import { Counters } from "./observe/counters.ts";
 import { RangeTimer } from "./observe/range-timer.ts";
@@ -86,6 +87,7 @@ export class Replica {
   readonly slowLog: SlowLog;
   /** Runs long reads in slices. */
   readonly pacedWork: PacedWork;
+  readonly longReads: LongReads = new LongReads(this);
   readonly ownDamage: OwnDamage;
   readonly proposals = new Proposals();
   readonly appliedWaits = new AppliedWaits();

@@ -12,6 +12,7 @@ import type { KeyValueHash } from "../core/mvcc/key-value-hash.ts";
 import type { Callers } from "../member/callers.ts";
 import { transferLeadership } from "../member/consensus/leadership.ts";
 import { EtcdFault } from "../member/fault.ts";
+import { READ_ABORTED } from "../member/long-reads.ts";
 import {
   cancelDowngrade,
   type DowngradeWaiter,
@@ -105,16 +106,18 @@ export class MaintenanceService {
    * A backend hash or a snapshot starts by copying all leases, users and roles, so at most one of them starts per turn.
    */
   #inOwnTurn(call: ServerCall, begin: () => void): void {
-    const { pacedWork } = this.#replica;
+    const { pacedWork, longReads } = this.#replica;
     function* steps(): Steps<void> {
       yield;
       begin();
       pacedWork.pace.left = 0;
     }
-    pacedWork.run(
-      steps,
-      { abandoned: () => call.done, done: () => {}, failed: (error) => call.fail(error) },
-      { call },
+    longReads.admit(call, () =>
+      pacedWork.run(
+        steps,
+        { abandoned: () => call.done, done: () => {}, failed: (error) => call.fail(error) },
+        { call },
+      ),
     );
   }
 
@@ -158,19 +161,19 @@ export class MaintenanceService {
       return;
     }
     const replica = this.#replica;
-    const { engine, store, membership, options } = replica;
+    const { engine, membership, options } = replica;
     const { enabled, targetVersion } = membership.downgrade;
     call.send(
       encodeStatusResponse({
         header: this.#headers.current(),
         version: options.serverVersion,
-        dbSize: databaseBytes(store),
+        dbSize: databaseBytes(replica),
         leader: engine.leader,
         raftIndex: engine.committedIndex,
         raftTerm: engine.term,
         raftAppliedIndex: engine.appliedIndex,
         errors: this.#problems(),
-        dbSizeInUse: databaseBytes(store),
+        dbSizeInUse: databaseBytes(replica),
         isLearner: membership.local?.isLearner ?? false,
         storageVersion: storageVersionOf(replica) ?? "",
         dbSizeQuota: Number.isFinite(options.quotaBytes) ? options.quotaBytes : 0,
@@ -198,6 +201,10 @@ export class MaintenanceService {
 
   hashKv(call: ServerCall, message: Uint8Array): void {
     const { revision } = decodeHashKVRequest(message);
+    this.#replica.longReads.admit(call, () => this.#hashKvAt(call, revision));
+  }
+
+  #hashKvAt(call: ServerCall, revision: number): void {
     const job = this.#replica.store.hashKv(revision as never);
     if (isEtcdError(job)) {
       call.fail(job);
@@ -267,13 +274,31 @@ export class MaintenanceService {
   }
 
   #runHash(call: ServerCall, job: HashJob, durations: Histogram, reply: (hash: KeyValueHash) => void): void {
+    const { longReads, store } = this.#replica;
+    let isAborted = false;
+    const untrack = longReads.add({
+      store,
+      remoteAddress: call.peer.remoteAddress,
+      abort: () => {
+        isAborted = true;
+        job.cancel();
+        call.fail(READ_ABORTED);
+      },
+    });
     runHash(this.#replica, job, durations, {
-      abandoned: () => call.done,
+      abandoned: () => {
+        if (call.done) untrack();
+        return call.done || isAborted;
+      },
       done: (hash) => {
+        untrack();
         reply(hash);
         call.end();
       },
-      failed: (error) => call.fail(error),
+      failed: (error) => {
+        untrack();
+        call.fail(error);
+      },
     });
   }
 }

@@ -7,6 +7,7 @@ import { CopyArea } from "../base/copy-area.ts";
 import { Code, etcdError } from "../base/errors.ts";
 import { goDuration } from "../base/go/duration.ts";
 import { humanBytes } from "../base/go/human-bytes.ts";
+import { READ_ABORTED } from "../member/long-reads.ts";
 import type { Replica } from "../member/replica.ts";
 import { type Backup, openBackup } from "../member/snapshot/backup.ts";
 import type { ServerCall } from "../ports/call.ts";
@@ -64,6 +65,8 @@ class SnapshotStream {
   readonly #started: number;
   readonly #headBytes = new Uint8Array(64);
   readonly #next: () => void;
+  readonly #untrack: () => void;
+  #planningTurns = 0;
   #planned = false;
   #fillBytes = CHUNK_BYTES_FIRST;
   /** True if the next turn is already scheduled. */
@@ -84,6 +87,15 @@ class SnapshotStream {
       this.#waiting = false;
       this.run();
     };
+    this.#untrack = replica.longReads.add({
+      store: replica.store,
+      remoteAddress: call.peer.remoteAddress,
+      progress: () => this.#planningTurns + this.#sent - call.bufferedBytes,
+      abort: () => {
+        call.fail(READ_ABORTED);
+        this.#end();
+      },
+    });
     call.onDrain = () => this.#continue();
     call.onCancel = () => this.#end();
   }
@@ -128,6 +140,7 @@ class SnapshotStream {
   #plan(): void {
     const { clock } = this.#replica;
     const began = clock.now();
+    this.#planningTurns++;
     while (!this.#planned) {
       this.#planned = this.#backup.writer.plan(ROWS_PER_STEP);
       if (clock.now() - began >= TURN_MILLIS) break;
@@ -238,6 +251,7 @@ class SnapshotStream {
     const { clock, timings } = this.#replica;
     timings.snapshot.observe((clock.now() - this.#started) / 1000);
     this.#digest.cancel();
+    this.#untrack();
     this.#backup.release();
   }
 }

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { parse } from "yaml";
 import { SERVER_VERSION } from "../../src/base/version.ts";
+import { memoryForQuota } from "../../src/core/apply/memory-quota.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
 
 type Rule = { alert: string; expr: string; annotations: Record<string, string> };
@@ -64,4 +65,9 @@ test("the chart has the same alerts", () => {
   // symlinks.
   const [copy, original] = ["deploy/helm/cairn/files/alerts.yaml", "deploy/prometheus/alerts.yaml"];
   assert.ok(read(copy) === read(original), `run: cp ${original} ${copy}`);
+});
+
+test("the chart's memory limit holds its quota", () => {
+  const { quotaBytes, resources } = parse(read("deploy/helm/cairn/values.yaml"));
+  assert.ok(Number(resources.limits.memory.replace("Gi", "")) * 2 ** 30 >= memoryForQuota(quotaBytes));
 });

@@ -64,13 +64,13 @@ const EDGE: ReadonlySet<string> = new Set([
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
-  ["src/member/replica.ts", 33],
+  ["src/member/replica.ts", 34],
   // The fields of one Raft node, which the message handlers in other files operate on.
   ["src/core/raft/raft.ts", 39],
   ["src/core/raft/raft-log.ts", 31],
   // The columns of one table, and the store's whole interface.
   ["src/core/mvcc/row-table.ts", 33],
-  ["src/core/mvcc/store.ts", 55],
+  ["src/core/mvcc/store.ts", 58],
   // These are on the hot path, where another object per call or connection would be costly.
   ["src/server/grpc/call.ts", 35],
   ["src/server/http2/connection.ts", 31],

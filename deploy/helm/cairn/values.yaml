@@ -105,13 +105,14 @@ monitoring:
   # The names of alerts to disable.
   disabledAlerts: []
 
+# Keep the memory limit at twice quotaBytes, or small values raise NOSPACE below the quota; see docs/sizing.md.
 # Cairn derives its internal limits from the memory limit. A CPU limit would delay heartbeats.
 resources:
   requests:
     cpu: 250m
     memory: 512Mi
   limits:
-    memory: 2Gi
+    memory: 4Gi
 
 # required: one member per node. preferred: for a trial on fewer nodes, where one node can take the cluster down.
 antiAffinity: required

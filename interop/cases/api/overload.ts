@@ -1,7 +1,6 @@
 // Overload: one member with 512 MiB of memory under far more load than it can serve, and a flood of events concurrent
 // with other writes. The load runs in separate threads. The cases check that nothing crashes and that requests are
 // rejected cleanly; latencies depend on the host and are only printed.
-import { existsSync, mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal, type Settings, withServer } from "../../lib/case.ts";
 import { callOn, callOnce, fixedCount, openAll } from "../../lib/load/closed-loop.ts";
@@ -9,6 +8,7 @@ import { Connection } from "../../lib/load/connection.ts";
 import { type Flood, flood } from "../../lib/load/flood.ts";
 import { Histogram } from "../../lib/load/histogram.ts";
 import { leaseGrant, leaseKeepAlive, paths, put, range } from "../../lib/load/requests.ts";
+import { withLimitedServer } from "../../lib/memory-limit.ts";
 import { memoryMb } from "../../lib/process/process-usage.ts";
 import type { Server, ServerCommand } from "../../lib/server.ts";
 
@@ -25,19 +25,6 @@ const PROBE_PAUSE_MILLIS = 10;
  */
 const REFUSALS =
   /too many requests|stream reset with code 7|GOAWAY 11 too_much_memory|connection closed|ECONNRESET|request timed out/;
-
-/** The root of the memory controller, and the file that limits a group, in cgroup v2 or v1. */
-const CGROUP = existsSync("/sys/fs/cgroup/cgroup.controllers")
-  ? { root: "/sys/fs/cgroup", limit: "memory.max" }
-  : { root: "/sys/fs/cgroup/memory", limit: "memory.limit_in_bytes" };
-
-/** Runs a program in a cgroup with this much memory. Needs root. */
-function limited(command: ServerCommand, group: string): ServerCommand {
-  mkdirSync(group);
-  writeFileSync(`${group}/${CGROUP.limit}`, `${MEMORY_BYTES}`);
-  const enter = `echo $$ > ${group}/cgroup.procs; exec "$@"`;
-  return { label: command.label, argv: ["sh", "-c", enter, "sh", ...command.argv] };
-}
 
 /** Repeats a call on its own connection until `over`, with a pause after each, and returns the latency. */
 async function probe(
@@ -132,13 +119,7 @@ async function withSmallMemory(
   subject: ServerCommand,
   run: (server: Server) => Promise<void>,
 ): Promise<void> {
-  const group = `${CGROUP.root}/cairn-overload-${process.pid}`;
-  const command = limited(subject, group);
-  try {
-    await withServer(command, {}, run);
-  } finally {
-    rmdirSync(group);
-  }
+  await withLimitedServer(subject, { memoryBytes: MEMORY_BYTES }, run);
 }
 
 async function eventFlood({ subject, quick }: Settings): Promise<void> {

@@ -8,6 +8,7 @@ export const paths = {
   compact: "/etcdserverpb.KV/Compact",
   watch: "/etcdserverpb.Watch/Watch",
   leaseGrant: "/etcdserverpb.Lease/LeaseGrant",
+  leaseRevoke: "/etcdserverpb.Lease/LeaseRevoke",
   leaseKeepAlive: "/etcdserverpb.Lease/LeaseKeepAlive",
   hashKv: "/etcdserverpb.Maintenance/HashKV",
   defragment: "/etcdserverpb.Maintenance/Defragment",
@@ -22,8 +23,8 @@ export function keyOf(index: number): Buffer {
 export const keyPrefix = Buffer.from("/registry/configmaps/", "latin1");
 export const keyPrefixEnd = Buffer.from("/registry/configmaps0", "latin1");
 
-export function put(key: Buffer, value: Buffer): Buffer {
-  return message(bytesField(1, key), bytesField(2, value));
+export function put(key: Buffer, value: Buffer, lease = 0): Buffer {
+  return message(bytesField(1, key), bytesField(2, value), numberField(3, lease));
 }
 
 export function range(

@@ -257,8 +257,9 @@ export class Applier {
    * because other members may have had space for it.
    */
   #quotaError(cost: number, write?: PutRequest | TxnRequest): EtcdError | undefined {
-    const { store, quotaBytes } = this.context;
-    if (!exceedsQuota(store, cost, quotaBytes) || fitsReserve(store, cost, quotaBytes, write))
+    const { context } = this;
+    const { quotaBytes } = context;
+    if (!exceedsQuota(context, cost, quotaBytes) || fitsReserve(context, cost, quotaBytes, write))
       return undefined;
     return errors.noSpace;
   }

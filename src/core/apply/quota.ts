@@ -12,11 +12,17 @@ import { allTxns, hasNested, isTxn } from "./txn-tree.ts";
  * the database size, so it must not be zero.
  */
 const TABLES_BYTES = 20_480;
+/**
+ * What a revision and a lease add to the database size, besides key and value. Neither may exceed what it takes in etcd's
+ * file, or data that fits etcd's quota would not fit ours. memory-quota.ts covers the rest of their memory.
+ */
+const ROW_BYTES = 44;
+const LEASE_BYTES = 32;
 const KEY_OVERHEAD_BYTES = 256;
 const LEASE_OVERHEAD_BYTES = 64;
 
 /** Updates and leases may exceed the quota by this fraction, because they are needed to free space. */
-const RESERVE_SHARE = 0.1;
+export const RESERVE_SHARE = 0.1;
 /**
  * A write above the quota is accepted only if the reserve could hold this many writes of its size. Otherwise large
  * updates could exhaust the reserve, which small writes need: kube-apiserver writes a 20-byte key before it compacts.
@@ -31,20 +37,25 @@ const UPDATE_GROWTH_MAX = 4096;
 /** kube-apiserver updates this key before each compaction. Before the first compaction it has to create the key. */
 const COMPACTION_KEY = utf8ToBytes("compact_rev_key");
 
-type StoredValues = Pick<Store, "liveBytes" | "currentRevision" | "find" | "valueLengthOf">;
+type StoredValues = Pick<
+  Store,
+  "liveBytes" | "rows" | "keptTombstones" | "currentRevision" | "find" | "valueLengthOf"
+>;
+type Database = { readonly store: StoredValues; readonly lessor: { readonly size: number } };
 
 /** The database size that the quota uses and that clients see. */
-export function databaseBytes({ liveBytes }: { readonly liveBytes: number }): number {
-  return TABLES_BYTES + liveBytes;
+export function databaseBytes({ store, lessor }: Database): number {
+  return (
+    TABLES_BYTES +
+    store.liveBytes +
+    (store.rows - store.keptTombstones) * ROW_BYTES +
+    lessor.size * LEASE_BYTES
+  );
 }
 
 /** Whether a request exceeds the quota. Requests without cost never do. */
-export function exceedsQuota(
-  store: { readonly liveBytes: number },
-  cost: number,
-  quotaBytes: number,
-): boolean {
-  return cost > 0 && databaseBytes(store) + cost >= quotaBytes;
+export function exceedsQuota(database: Database, cost: number, quotaBytes: number): boolean {
+  return cost > 0 && databaseBytes(database) + cost >= quotaBytes;
 }
 
 /**
@@ -52,13 +63,14 @@ export function exceedsQuota(
  * lease.
  */
 export function fitsReserve(
-  store: StoredValues,
+  database: Database,
   cost: number,
   quotaBytes: number,
   write: PutRequest | TxnRequest | undefined,
 ): boolean {
-  if (exceedsQuota(store, RESERVE_WRITES_MIN * cost, (1 + RESERVE_SHARE) * quotaBytes)) return false;
+  if (exceedsQuota(database, RESERVE_WRITES_MIN * cost, (1 + RESERVE_SHARE) * quotaBytes)) return false;
   if (write === undefined) return true;
+  const { store } = database;
   return "compare" in write ? onlyUpdates(store, write) : isUpdate(store, write);
 }
 

@@ -19,31 +19,56 @@ const REMEMBERED_KEYS_MIN = 16;
  */
 const VERDICTS_MAX = 16;
 
+/** Heap bytes of a key besides its characters, and of an empty map (decision 311). */
+const KEY_HEAP_BYTES = 80;
+const MAP_HEAP_BYTES = 280;
+
 export class AttachedKeys {
-  readonly #keys = new TextMap<Key>();
+  /** Most leases have one key or none, and a map would double their memory. */
+  #keys: TextMap<Key> | Key | undefined = undefined;
+  #keyBytes = 0;
   #verdicts: Verdict[] | undefined = undefined;
 
   get size(): number {
-    return this.#keys.size;
+    const keys = this.#keys;
+    return typeof keys === "string" ? 1 : (keys?.size ?? 0);
+  }
+
+  /** An estimate of the memory that the keys take on V8's heap. */
+  get heapBytes(): number {
+    return this.#keyBytes + this.size * KEY_HEAP_BYTES + (this.#keys instanceof TextMap ? MAP_HEAP_BYTES : 0);
   }
 
   [Symbol.iterator](): IterableIterator<Key> {
-    return this.#keys.values();
+    const keys = this.#keys;
+    return (typeof keys === "string" ? [keys] : (keys ?? [])).values();
   }
 
   add(key: Key): void {
-    this.#keys.set(key, key);
+    if (this.#has(key)) return;
+    this.#keyBytes += key.length;
+    if (typeof this.#keys === "string") {
+      const only = this.#keys;
+      this.#keys = new TextMap();
+      this.#keys.set(only, only);
+    }
+    if (this.#keys === undefined) this.#keys = key;
+    else this.#keys.set(key, key);
     if (this.#verdicts === undefined) return;
     for (const verdict of this.#verdicts)
       if (verdict.failing === undefined && !verdict.test(key)) verdict.failing = key;
   }
 
   delete(key: Key): void {
-    this.#keys.delete(key);
+    if (!this.#has(key)) return;
+    this.#keyBytes -= key.length;
+    if (this.#keys instanceof TextMap) this.#keys.delete(key);
+    if (this.#keys === key || this.size === 0) this.clear();
   }
 
   clear(): void {
-    this.#keys.clear();
+    this.#keys = undefined;
+    this.#keyBytes = 0;
     this.#verdicts = undefined;
   }
 
@@ -54,14 +79,18 @@ export class AttachedKeys {
     if (verdict === undefined) {
       verdict = { test, failing: this.#findFailing(test) };
       if (this.#verdicts.push(verdict) > VERDICTS_MAX) this.#verdicts.shift();
-    } else if (verdict.failing !== undefined && !this.#keys.has(verdict.failing)) {
+    } else if (verdict.failing !== undefined && !this.#has(verdict.failing)) {
       verdict.failing = this.#findFailing(test);
     }
     return verdict.failing === undefined;
   }
 
+  #has(key: Key): boolean {
+    return this.#keys instanceof TextMap ? this.#keys.has(key) : this.#keys === key;
+  }
+
   #findFailing(test: KeyTest): Key | undefined {
-    for (const key of this.#keys.values()) if (!test(key)) return key;
+    for (const key of this) if (!test(key)) return key;
     return undefined;
   }
 }

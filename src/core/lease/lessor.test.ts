@@ -123,3 +123,19 @@ test("no checkpoint is due when checkpointing is off", () => {
   lessor.grant(id(1), 100_000, at(0));
   assert.deepEqual(lessor.dueCheckpoints(at(99_000_000), 10), []);
 });
+
+test("the estimate of the heap follows leases and keys, and returns to zero", () => {
+  const lessor = new Lessor(1);
+  for (const n of [1, 2, 3]) lessor.grant(id(n), 60, 0 as Millis);
+  const bare = lessor.heapBytes;
+  for (const n of [1, 2, 3]) for (const key of ["a", "b", "a"]) lessor.attach(id(n), key.repeat(1000) as Key);
+  assert.ok(lessor.heapBytes > bare + 6000 && lessor.heapBytes < bare + 9000);
+  for (const key of ["a", "b", "c"]) lessor.detach(id(1), key.repeat(1000) as Key);
+  assert.ok(lessor.detachAll(id(2), 2));
+  const replaced = new Lessor(1);
+  replaced.replaceBy(lessor);
+  replaced.revoke(id(3));
+  assert.equal(replaced.heapBytes, (2 * bare) / 3);
+  for (const n of [1, 2]) replaced.revoke(id(n));
+  assert.equal(replaced.heapBytes, 0);
+});

@@ -20,6 +20,8 @@ const REVOKE_RETRY_MILLIS = 3000;
 const CHECKPOINT_INTERVAL_MILLIS = 300_000;
 /** The heap may contain this many entries of removed leases before it is rebuilt. */
 const STALE_DUE_MAX = 1024;
+/** Heap bytes of a lease without keys on the primary (decision 311). */
+const LEASE_HEAP_BYTES = 400;
 
 export type Lease = {
   readonly id: LeaseId;
@@ -46,6 +48,7 @@ export class Lessor {
   readonly #ttlSecondsMin: number;
   readonly #checkpointing: boolean;
   #primary = false;
+  #keysHeapBytes = 0;
 
   /**
    * Shorter TTLs are raised to `ttlSecondsMin`; etcd uses ceil(1.5 × election timeout). If `checkpointing` is set,
@@ -58,6 +61,11 @@ export class Lessor {
 
   get size(): number {
     return this.#leases.size;
+  }
+
+  /** An estimate of the memory that the leases and their keys take on V8's heap. */
+  get heapBytes(): number {
+    return this.size * LEASE_HEAP_BYTES + this.#keysHeapBytes;
   }
 
   get isPrimary(): boolean {
@@ -74,6 +82,7 @@ export class Lessor {
 
   /** Restores a lease from a checkpoint, a snapshot or an import. Replaces an existing one; never fails. */
   restore(id: LeaseId, ttl: number, remainingTtl: number, now: Millis): void {
+    this.#keysHeapBytes -= this.#leases.get(id)?.keys.heapBytes ?? 0;
     this.#insert(newLease(id, ttl, remainingTtl), now);
   }
 
@@ -84,6 +93,7 @@ export class Lessor {
   replaceBy(other: Lessor): void {
     this.demote();
     this.#leases = other.#leases;
+    this.#keysHeapBytes = other.#keysHeapBytes;
     other.#leases = new IdMap();
   }
 
@@ -92,6 +102,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return errors.leaseNotFound;
     this.#leases.delete(id);
+    this.#keysHeapBytes -= lease.keys.heapBytes;
     return lease.keys;
   }
 
@@ -102,7 +113,9 @@ export class Lessor {
   attach(id: LeaseId, key: Key): void {
     const lease = this.#leases.get(id);
     assert(lease !== undefined, "a key is attached only to a lease that apply has checked");
+    const before = lease.keys.heapBytes;
     lease.keys.add(key);
+    this.#keysHeapBytes += lease.keys.heapBytes - before;
   }
 
   /**
@@ -110,13 +123,18 @@ export class Lessor {
    * keys.
    */
   detach(id: LeaseId, key: Key): void {
-    this.#leases.get(id)?.keys.delete(key);
+    const keys = this.#leases.get(id)?.keys;
+    if (keys === undefined) return;
+    const before = keys.heapBytes;
+    keys.delete(key);
+    this.#keysHeapBytes += keys.heapBytes - before;
   }
 
   /** Detaches all keys of the lease if it has exactly `expected` keys. */
   detachAll(id: LeaseId, expected: number): boolean {
     const keys = this.#leases.get(id)?.keys;
     if (keys?.size !== expected) return false;
+    this.#keysHeapBytes -= keys.heapBytes;
     keys.clear();
     return true;
   }

@@ -35,6 +35,12 @@ export class Compactor {
   holds = 0;
   /** Number of active checkpoints, during which no value may be relocated either. */
   checkpoints = 0;
+  /** The rows that the newest pass has kept because of pins, and the bytes of their keys and values. */
+  pinnedRows = 0;
+  pinnedBytes = 0;
+  /** The tombstones of the compacted revision itself, as of the last complete pass, and of the current one. */
+  keptTombstones = 0;
+  #tombstonesSeen = 0;
   readonly #tables: Tables;
   readonly #view: SlotView;
   readonly #queue: Job[] = [];
@@ -118,6 +124,9 @@ export class Compactor {
     this.#index = 0;
     this.#row = 0;
     this.#leftover = false;
+    this.#tombstonesSeen = 0;
+    this.pinnedRows = 0;
+    this.pinnedBytes = 0;
     this.#releasesSeen = this.pins.releases;
     return true;
   }
@@ -165,11 +174,14 @@ export class Compactor {
       // The hasher skips rows that survive only because of a pin, since etcd would have removed them.
       cost = job.hasher.write(slot, !gone, values);
     }
+    if (tombstone && !gone) this.#tombstonesSeen++;
     if (!gone) return cost;
     // A tombstone must stay as long as a pin holds older rows of its key, or the deleted key would reappear.
     const held = tombstone ? rows.word(slot, PREVIOUS) !== -1 : this.pins.covers(main, nextMain);
-    if (held) this.#leftover = true;
-    else cost += this.#tables.dropRow(slot) ? KEY_COST : 1;
+    if (!held) return cost + (this.#tables.dropRow(slot) ? KEY_COST : 1);
+    this.#leftover = true;
+    this.pinnedRows++;
+    this.pinnedBytes += this.#view.keyLengthOf(slot) + rows.lengthOf(slot);
     return cost;
   }
 
@@ -195,6 +207,7 @@ export class Compactor {
 
   #finish(job: Job): void {
     this.#job = undefined;
+    this.keptTombstones = this.#tombstonesSeen;
     if (!job.compacts) return;
     this.finished = job.revision;
     if (job.hasher !== undefined) this.hashes.add(job.hasher.result());

@@ -5,6 +5,8 @@ import { type LeaseId, NO_LEASE } from "../../base/brand.ts";
 import { IdMap } from "../../base/client-maps.ts";
 
 const BUCKETS = 256;
+/** Heap bytes of one id (decision 311). */
+const ID_HEAP_BYTES = 140;
 
 export class LeaseTable {
   /** Lease ids, by table index. */
@@ -13,6 +15,10 @@ export class LeaseTable {
   readonly #free: number[] = [];
   /** Split into many small maps, because resizing a single large map would block the event loop. */
   readonly #buckets: (IdMap<LeaseId, number> | undefined)[] = new Array(BUCKETS).fill(undefined);
+
+  get heapBytes(): number {
+    return (this.ids.length - 1 - this.#free.length) * ID_HEAP_BYTES;
+  }
 
   /** Counts one more row with lease `id`, and returns the lease's table index. */
   retain(id: LeaseId): number {

@@ -76,8 +76,9 @@ export class RowTable {
     return this.#rows;
   }
 
+  /** Includes a checksum for each row before it is cached, so that a hash cannot exhaust the memory quota. */
   get memoryBytes(): number {
-    return this.order.length * CHUNK_ROWS * ROW_WORDS * 4 + this.#checksums.memoryBytes;
+    return this.order.length * CHUNK_ROWS * (ROW_WORDS + 1) * 4;
   }
 
   /** Appends a row. The caller sets create revision, version, lease and value. */

@@ -122,6 +122,20 @@ export class Store implements ReadView {
     return this.#compactor.holds > 0;
   }
 
+  /** The share of the store that compaction has had to keep for pins: by rows or by bytes, whichever is larger. */
+  get pinnedShare(): number {
+    const { pinnedRows, pinnedBytes } = this.#compactor;
+    return Math.max(pinnedRows / (this.rows || 1), pinnedBytes / (this.liveBytes || 1));
+  }
+
+  /**
+   * The number of tombstones at the compacted revision. As in etcd, only a later compaction removes them, and that needs
+   * another write. The quotas therefore discount them, or deleting and compacting could leave a full store full.
+   */
+  get keptTombstones(): number {
+    return Math.min(this.#compactor.keptTombstones, this.rows);
+  }
+
   /** Number of active long reads: pinned revisions and holds. */
   get readers(): number {
     return this.#compactor.pins.size + this.#compactor.holds;
@@ -251,7 +265,12 @@ export class Store implements ReadView {
     return this.#tables.files.list();
   }
 
-  /** Memory used by the tables, in bytes. */
+  /** An estimate of the memory that the lease ids of all rows take on V8's heap. */
+  get heapBytes(): number {
+    return this.#tables.leases.heapBytes;
+  }
+
+  /** Memory used by the tables outside V8's heap, in bytes. */
   get memoryBytes(): number {
     return this.#tables.memoryBytes;
   }

@@ -6,7 +6,6 @@ import type { Slot } from "./contract.ts";
 export const NO_CHECKSUM = 0;
 
 export class ValueChecksums {
-  memoryBytes = 0;
   readonly #chunks: (Int32Array | undefined)[] = [];
   readonly #chunkBits: number;
 
@@ -27,13 +26,11 @@ export class ValueChecksums {
       if (checksum === NO_CHECKSUM) return;
       words = new Int32Array(1 << this.#chunkBits);
       this.#chunks[chunk] = words;
-      this.memoryBytes += words.byteLength;
     }
     words[slot & (words.length - 1)] = checksum;
   }
 
   clearChunk(chunk: number): void {
-    this.memoryBytes -= this.#chunks[chunk]?.byteLength ?? 0;
     this.#chunks[chunk] = undefined;
   }
 }

@@ -12,6 +12,7 @@ import { type Journal, JournalError, type JournalSnapshot, type SnapshotStore } 
 import type { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import { EtcdFault } from "../fault.ts";
+import { READ_ABORTED } from "../long-reads.ts";
 import type { Replica } from "../replica.ts";
 import { openBackup } from "../snapshot/backup.ts";
 import { installStaged, type StageWorld, stageOptions } from "../snapshot/replace-state.ts";
@@ -104,7 +105,7 @@ export class JournalSnapshots {
     const { replica, logBytesMin = LOG_BYTES_MIN } = this.#options;
     // Upload nothing during a CORRUPT alarm: snapshots of corrupt data would eventually replace the good snapshots.
     if (head === undefined || replica.applyContext.alarms.has(AlarmType.Corrupt)) return false;
-    return head.logBytes - this.#coveredBytes >= Math.max(logBytesMin, databaseBytes(replica.store));
+    return head.logBytes - this.#coveredBytes >= Math.max(logBytesMin, databaseBytes(replica));
   }
 
   async #maintain(head: () => Row | undefined): Promise<void> {
@@ -127,9 +128,18 @@ export class JournalSnapshots {
     this.#requireRunning();
     const backup = openBackup(replica, CHUNK_BYTES);
     const name = { id: seed() * 2 ** 21 + (seed() % 2 ** 21), seq: row.seq, hash: row.hash };
-    const chunks = this.#chunks(backup.writer);
+    let isAborted = false;
+    const abort = (): void => {
+      isAborted = true;
+      backup.release();
+    };
+    const untrack = replica.longReads.add({ store: replica.store, abort });
+    const chunks = this.#chunks(backup.writer, () => isAborted);
     const snapshot = await uploadSnapshot(this.#paced(journal.snapshots), name, chunks, digest).finally(
-      backup.release,
+      () => {
+        untrack();
+        backup.release();
+      },
     );
     if (!(await journal.snapshots.finish(snapshot))) throw new BadSnapshotError("the upload was discarded");
     replica.logger.info("saved a snapshot in the journal", {
@@ -155,10 +165,11 @@ export class JournalSnapshots {
     };
   }
 
-  async *#chunks(writer: BoltWriter): AsyncGenerator<Uint8Array> {
+  async *#chunks(writer: BoltWriter, isAborted: () => boolean): AsyncGenerator<Uint8Array> {
     const { replica } = this.#options;
     for (let isPlanned = false; ; ) {
       this.#requireRunning();
+      if (isAborted()) throw new BadSnapshotError(READ_ABORTED.message);
       const began = replica.clock.now();
       if (isPlanned) {
         const chunk = new Uint8Array(writer.nextChunkBytes());

@@ -127,7 +127,7 @@ function restoreMembership(membership: Membership, from: Membership): void {
 
 /**
  * Calls back when no request reads from this store any more. Long lists are aborted after a minute, because a slow
- * client must not keep the old files forever. Hashes and backups may run to completion.
+ * client must not keep the old files forever. LongReads decides how long hashes and backups may continue.
  */
 export function whenUnread(store: Store, clock: Clock, callback: () => void, checks = 0): void {
   if (checks === CHECKS_MAX) store.retire();

@@ -220,6 +220,7 @@ class PeerBody implements SnapshotBody {
   readonly #onEnd: (complete: boolean) => void;
   readonly #fields: Record<string, unknown>;
   readonly #started: number;
+  readonly #untrack: () => void;
   #sent = 0;
   #closed = false;
   #complete = false;
@@ -230,6 +231,8 @@ class PeerBody implements SnapshotBody {
     this.#onEnd = onEnd;
     this.#fields = { from: hexId(replica.localId), to: hexId(to), form: state.form };
     this.#started = replica.clock.now();
+    // Progress is not reported, because the transport ends a stalled transfer by itself.
+    this.#untrack = replica.longReads.add({ store: replica.store, abort: () => this.close() });
   }
 
   get bytesTotal(): number | undefined {
@@ -246,7 +249,7 @@ class PeerBody implements SnapshotBody {
     for (let began = clock.now(); !this.#state.plan(); ) {
       if (clock.now() - began < SLICE_MILLIS_MAX) continue;
       await pauseAfterSlice(this.#replica, clock.now() - began);
-      if (isObsolete()) return false;
+      if (this.#closed || isObsolete()) return false;
       began = clock.now();
     }
     logger.info("sending merged snapshot", { ...this.#fields, ...sizeOf(this.bytesTotal) });
@@ -273,6 +276,7 @@ class PeerBody implements SnapshotBody {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#untrack();
     this.#state.release();
     const { clock, logger } = this.#replica;
     const took = goDuration(clock.now() - this.#started);

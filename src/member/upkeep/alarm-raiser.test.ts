@@ -11,10 +11,11 @@ const QUOTA_BYTES = 1 << 20;
 
 function setup() {
   const alarms = new Alarms();
-  const store = { liveBytes: 0 };
+  const store = { liveBytes: 0, rows: 0, keptTombstones: 0 };
   const replica = fakeReplica({
     applyContext: { alarms },
     store,
+    lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });
   const raiser = new AlarmRaiser(replica);

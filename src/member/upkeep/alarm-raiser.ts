@@ -4,7 +4,8 @@
 import type { MemberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { databaseBytes, exceedsQuota, fitsReserve } from "../../core/apply/quota.ts";
+import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
+import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
 import { type Alarm, AlarmType, alarmName, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Fields } from "../../ports/logger.ts";
@@ -32,6 +33,11 @@ const QUOTA_CLEAR_SHARE_MIN = 0.5;
  * This many request timeouts after a start, all proposals of the previous process have been applied or lost.
  */
 const FROM_BEFORE_TIMEOUTS = 3;
+/**
+ * At this share of its memory quota a member stops all writes of the cluster. Members with more memory, and members of
+ * etcd, would otherwise keep admitting them.
+ */
+const MEMORY_STOP_SHARE = 1.15;
 
 export class AlarmRaiser {
   readonly #replica: Replica;
@@ -81,15 +87,18 @@ export class AlarmRaiser {
    */
   admits(cost: number, write?: PutRequest | TxnRequest): boolean {
     if (cost === 0) return true;
-    const { store, options, applyContext } = this.#replica;
+    const { options, applyContext } = this.#replica;
     const { quotaBytes } = options;
     if (this.#deviceFull) {
       this.raise(AlarmType.NoSpace);
       return false;
     }
-    if (exceedsQuota(store, cost, quotaBytes)) this.refused(cost);
+    const memoryUsed = memoryQuotaUsed(this.#replica);
+    if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
+    else if (memoryUsed >= 1) this.#memoryExceeded();
     else if (!this.#pending && !applyContext.alarms.stopsGrowth) return true;
-    return !applyContext.alarms.stopsWrites && fitsReserve(store, cost, quotaBytes, write);
+    if (memoryUsed >= 1 + RESERVE_SHARE) return false;
+    return !applyContext.alarms.stopsWrites && fitsReserve(this.#replica, cost, quotaBytes, write);
   }
 
   /**
@@ -107,7 +116,7 @@ export class AlarmRaiser {
    */
   refused(cost: number): void {
     if (this.#pending || this.#isRaised(AlarmType.NoSpace)) return;
-    const { logger, options, store } = this.#replica;
+    const { logger, options } = this.#replica;
     const { quotaBytes } = options;
     logger.warn("message exceeded backend quota; raising alarm", {
       "quota-size-bytes": quotaBytes,
@@ -116,7 +125,34 @@ export class AlarmRaiser {
     });
     // The alarm stays until space is freed, because the same request would otherwise be rejected again.
     const fitsAt = Math.max(QUOTA_CLEAR_SHARE * quotaBytes - cost, QUOTA_CLEAR_SHARE_MIN * quotaBytes);
-    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(store) - 1);
+    this.#clearAtBytes = Math.min(fitsAt, databaseBytes(this.#replica) - 1);
+    this.#raising = true;
+    this.#propose(STOP_GROWTH_ACTION, AlarmType.NoSpace);
+  }
+
+  /** Call periodically, because the writes that other members admit also take this member's memory. */
+  checkMemory(): void {
+    const { settled, store, engine } = this.#replica;
+    const used = memoryQuotaUsed(this.#replica);
+    if (used < 1 || !settled || engine.leader === 0n) return;
+    this.#memoryExceeded();
+    const isFreeing = store.compactionPending && !store.compactionHeld;
+    if (used >= MEMORY_STOP_SHARE && !isFreeing) this.raise(AlarmType.NoSpace);
+  }
+
+  #memoryExceeded(): void {
+    if (this.#pending || this.#isRaised(AlarmType.NoSpace)) return;
+    const { logger, options, store, lessor } = this.#replica;
+    const { limitBytes } = options.memory!;
+    logger.warn("keys, revisions and leases exceeded the memory quota; raising alarm", {
+      "memory-limit": humanBytes(limitBytes),
+      "memory-quota": humanBytes(memoryQuotaBytes(limitBytes)),
+      keys: store.keysAlive,
+      revisions: store.rows,
+      leases: lessor.size,
+      advice: "delete keys or revoke leases, and compact; or restart this member with more memory",
+    });
+    this.#clearAtBytes = Number.POSITIVE_INFINITY;
     this.#raising = true;
     this.#propose(STOP_GROWTH_ACTION, AlarmType.NoSpace);
   }
@@ -130,8 +166,10 @@ export class AlarmRaiser {
   /** Clears the alarm that this member raised, when there is enough space again. */
   clearNoSpace(): void {
     if (this.#pending || this.#byHand || !this.#isRaised(AlarmType.NoSpace) || this.#deviceFull) return;
-    const { store, options, logger } = this.#replica;
-    if (databaseBytes(store) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, this.#clearAtBytes)) return;
+    const { options, logger } = this.#replica;
+    if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, this.#clearAtBytes))
+      return;
+    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE) return;
     logger.info("space is available again; disarming the NOSPACE alarm of this member");
     this.#propose(AlarmAction.DEACTIVATE, AlarmType.NoSpace);
   }

@@ -4,6 +4,7 @@
 import type { Millis } from "../../base/brand.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { TimeBudget } from "../../base/time-budget.ts";
+import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import type { Replica } from "../replica.ts";
@@ -20,6 +21,13 @@ const ROWS_MIN = 32;
  */
 const SHARE = 0.2;
 const SHARE_BEHIND = 0.5;
+/**
+ * The duration of a slice above the memory quota, where compaction must outpace the applying of entries. Otherwise a
+ * replay of the log, which is faster than the clients were, would need more memory than the member had before.
+ */
+const URGENT_SLICE_MILLIS = 20;
+/** As in etcd, a physical compaction does not wait for the end of a snapshot. It returns after this time instead. */
+const HELD_WAIT_MILLIS = 2000;
 
 export class Compaction {
   readonly #replica: Replica;
@@ -34,7 +42,7 @@ export class Compaction {
   /** Rows to delete until the next pause of --compaction-sleep-interval. */
   #batchLeft: number;
   #budget = new TimeBudget(SHARE);
-  #waiters: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
   #started = 0;
   #dropped = 0;
   #busyMillis = 0;
@@ -69,7 +77,7 @@ export class Compaction {
     this.#replica.clock.endOfTurn(() => this.#slice());
   }
 
-  /** Calls back when the current compactions have deleted their rows. */
+  /** Calls back when the current compactions have deleted their rows, or a long read keeps them from it. */
   whenDone(callback: () => void): void {
     if (this.#running) this.#waiters.push(callback);
     else callback();
@@ -79,28 +87,32 @@ export class Compaction {
     const { stopped, store, clock, timings } = this.#replica;
     if (stopped) return;
     if (store.compactionHeld) {
+      if (this.#replica.longReads.blockedMillis >= HELD_WAIT_MILLIS) this.#callWaiters();
       clock.after(HELD_RETRY_MILLIS as Millis, () => this.#slice());
       return;
     }
     const started = clock.now();
-    if (!this.#budget.isDue(started)) {
+    const isUrgent = memoryQuotaUsed(this.#replica) >= 1;
+    if (!isUrgent && !this.#budget.isDue(started)) {
       clock.endOfTurn(() => this.#slice());
       return;
     }
     const rows = store.rows;
     const sliceRows = Math.min(this.#rowsPerSlice, this.#replica.options.compactionBatchLimit);
-    const done = this.#compactSlice(sliceRows);
+    let done = this.#compactSlice(sliceRows);
+    this.#adjustSliceRows(clock.now() - started);
+    while (isUrgent && !done && clock.now() - started < URGENT_SLICE_MILLIS)
+      done = this.#compactSlice(sliceRows);
     const ended = clock.now();
     const millis = ended - started;
     this.#budget.worked(millis, ended);
-    this.#adjustSliceRows(millis);
     const deleted = rows - store.rows;
     this.#dropped += deleted;
     this.#busyMillis += millis;
     this.#longestMillis = Math.max(this.#longestMillis, millis);
     timings.compactionPause.observe(millis);
     if (done) this.#finish();
-    else this.#continue(deleted);
+    else this.#continue(isUrgent ? 0 : deleted);
   }
 
   /** As in etcd, a compaction pauses after each batch, if the operator has set a pause. */
@@ -150,10 +162,12 @@ export class Compaction {
     // the index.
     timings.indexCompactionPause.observe(this.#longestMillis);
     if (store.finishedCompaction > 0) this.#logFinished();
-    const waiters = this.#waiters;
-    this.#waiters = [];
-    for (const waiter of waiters) waiter();
+    this.#callWaiters();
     this.#onDone();
+  }
+
+  #callWaiters(): void {
+    for (const waiter of this.#waiters.splice(0)) waiter();
   }
 
   #logFinished(): void {
@@ -165,7 +179,7 @@ export class Compaction {
       took: goDuration(this.#busyMillis),
       "number-of-keys-compacted": this.#dropped,
       hash: hash?.hash ?? 0,
-      ...sizeFields(databaseBytes(store)),
+      ...sizeFields(databaseBytes(this.#replica)),
     });
     if (hash === undefined) return;
     logger.info("storing new hash", {

@@ -15,7 +15,8 @@ function start(due: { reclaim: boolean; checkpoint: boolean }, reclaimError?: Er
     return new Promise((resolve) => replica.clock.after(WORK_MILLIS as never, resolve));
   };
   const replica = fakeReplica({
-    engine: { appliedIndex: 7 },
+    engine: { appliedIndex: 7, committedIndex: 9 },
+    settled: true,
     log: {
       reclaimDue: () => due.reclaim,
       get checkpointDue() {
@@ -30,7 +31,7 @@ function start(due: { reclaim: boolean; checkpoint: boolean }, reclaimError?: Er
   });
   const job = new Housekeeping(replica);
   job.start();
-  return { clock: replica.clock, job, begun };
+  return { clock: replica.clock, job, begun, replica };
 }
 
 test("reclaim runs before a checkpoint, never at the same time", async () => {
@@ -63,5 +64,15 @@ test("stopping waits for the running job and starts no other", async () => {
   assert.ok(!ended);
   await pass(clock, 60_000);
   assert.ok(ended);
+  assert.deepEqual(begun, ["checkpoint"]);
+});
+
+test("no checkpoint holds back compaction while the log is replayed", async () => {
+  const { clock, begun, replica } = start({ reclaim: false, checkpoint: true });
+  replica.settled = false;
+  await pass(clock, 3500);
+  assert.deepEqual(begun, []);
+  replica.settled = true;
+  await pass(clock, 1000);
   assert.deepEqual(begun, ["checkpoint"]);
 });

@@ -92,7 +92,9 @@ export class Housekeeping implements Job {
   }
 
   #runWhatIsDue(): Promise<void> {
-    const { log, timings } = this.#replica;
+    const { log, timings, settled, engine } = this.#replica;
+    // A checkpoint would hold back the compactions in the log that is being replayed, and their rows would pile up.
+    if (!settled && engine.appliedIndex < engine.committedIndex) return this.#running;
     if (!this.#isCorrupt && log.reclaimDue(this.source))
       this.#running = this.#timed(this.#reclaim(false), timings.reclaim);
     else if (log.checkpointDue) this.#running = this.#timed(this.checkpointNow(), timings.checkpoint);

@@ -48,29 +48,43 @@ export type ControlGroup = {
   readonly throttledMicros: number;
 };
 
-/** Reads the process's control group (version 2 or 1). Returns undefined if it has none. */
-export function controlGroup(pid: number): ControlGroup | undefined {
+export function cgroupDirectory(pid: number | "self", controller: string): string | undefined {
   const rows = readText(`/proc/${pid}/cgroup`)
     .trim()
     .split("\n")
     .map((row) => row.split(":"))
     // An empty file means that the process has exited.
     .filter((row) => row.length >= 3);
-  const directory = (controller: string): string | undefined => {
-    const one = rows.find(([, names]) => names!.split(",").includes(controller));
-    const unified = rows.find(([id]) => id === "0");
-    const places = [
-      ...(one === undefined ? [] : [`/sys/fs/cgroup/${controller}${one[2]}`, `/sys/fs/cgroup/${controller}`]),
-      ...(unified === undefined ? [] : [`/sys/fs/cgroup${unified[2]}`, "/sys/fs/cgroup"]),
-    ];
-    return places.find((path) => existsSync(`${path}/${controller}.stat`));
-  };
-  const memory = directory("memory");
+  const one = rows.find(([, names]) => names!.split(",").includes(controller));
+  const unified = rows.find(([id]) => id === "0");
+  const places = [
+    ...(one === undefined ? [] : [`/sys/fs/cgroup/${controller}${one[2]}`, `/sys/fs/cgroup/${controller}`]),
+    ...(unified === undefined ? [] : [`/sys/fs/cgroup${unified[2]}`, "/sys/fs/cgroup"]),
+  ];
+  return places.find((path) => existsSync(`${path}/${controller}.stat`));
+}
+
+/** The lowest memory limit of a cgroup and its parents, in bytes. Without one, it is undefined or impossibly large. */
+export function cgroupMemoryLimit(directory: string): number | undefined {
+  // Only version 1 has this field.
+  let lowest = field(`${directory}/memory.stat`, "hierarchical_memory_limit");
+  for (let path = directory; existsSync(`${path}/memory.max`); path += "/..") {
+    for (const name of ["memory.max", "memory.high"]) {
+      const limit = number(`${path}/${name}`);
+      if (limit !== undefined) lowest = Math.min(limit, lowest ?? limit);
+    }
+  }
+  return lowest;
+}
+
+/** Reads the process's control group (version 2 or 1). Returns undefined if it has none. */
+export function controlGroup(pid: number): ControlGroup | undefined {
+  const memory = cgroupDirectory(pid, "memory");
   if (memory === undefined) return undefined;
   const isFirst = existsSync(`${memory}/memory.usage_in_bytes`);
   const limit = number(`${memory}/${isFirst ? "memory.limit_in_bytes" : "memory.max"}`);
   const kills = field(`${memory}/${isFirst ? "memory.oom_control" : "memory.events"}`, "oom_kill");
-  const cpu = directory("cpu");
+  const cpu = cgroupDirectory(pid, "cpu");
   const throttled = cpu === undefined ? undefined : field(`${cpu}/cpu.stat`, "throttled_usec");
   const nanos = cpu === undefined ? undefined : field(`${cpu}/cpu.stat`, "throttled_time");
   return {

@@ -1,6 +1,7 @@
 // Opens a member together with its connections to peers: determines the initial cluster, and checks the
 // member's data before it may serve. Does not listen for clients.
 
+import { getHeapStatistics } from "node:v8";
 import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
 import type { Config } from "../../config/config.ts";
@@ -17,6 +18,7 @@ import { refuseIncomplete } from "../../member/start-check.ts";
 import { HEAL_MARKER_NAME, readHealMarker } from "../../member/upkeep/heal-marker.ts";
 import { finishHealing } from "../../member/upkeep/healing.ts";
 import type { World } from "../../member/world.ts";
+import { memoryLimit } from "../../node/host/memory-limit.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { urlTexts } from "../../node/net/urls.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -161,6 +163,7 @@ async function checkCorruption(member: Member, config: Config, logger: NodeLogge
 export function memberOptions(config: Config, cluster: InitialCluster | undefined): MemberOptions {
   return {
     ...config.member,
+    memory: { limitBytes: memoryLimit(), heapLimitBytes: getHeapStatistics().heap_size_limit },
     name: config.name,
     dataDirectory: config.dataDir,
     walDirectory: config.walDir,

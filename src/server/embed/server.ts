@@ -8,6 +8,7 @@ import type { Config } from "../../config/config.ts";
 import { registerFeatureMetrics } from "../../config/feature-metrics.ts";
 import { replicaName } from "../../config/journal.ts";
 import { clientTlsContext } from "../../config/listening.ts";
+import { memoryForQuota } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
@@ -126,6 +127,7 @@ async function startParts(
     },
   });
   removal.watch(member);
+  warnOfLowMemory(member.replica);
   registerMember(metrics, member);
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);
@@ -229,11 +231,24 @@ async function openEdge(
   }
 }
 
+function warnOfLowMemory({ options: { memory, quotaBytes }, logger }: Replica): void {
+  const needed = memoryForQuota(quotaBytes);
+  if (memory === undefined || !Number.isFinite(quotaBytes) || memory.limitBytes >= needed) return;
+  logger.warn(
+    "the memory limit cannot hold the backend quota; small values will raise NOSPACE before it is reached",
+    {
+      "memory-limit": humanBytes(memory.limitBytes),
+      "quota-size": humanBytes(quotaBytes),
+      advice: `give this member ${Math.ceil(needed / 2 ** 20)} MiB of memory, or lower --quota-backend-bytes; see docs/sizing.md`,
+    },
+  );
+}
+
 /** Logs etcd's "Skipping defragmentation" line if --bootstrap-defrag-threshold-megabytes is set. */
-function skipDefragmentation(config: Config, { store }: Replica, logger: NodeLogger): void {
+function skipDefragmentation(config: Config, replica: Replica, logger: NodeLogger): void {
   const threshold = config.bootstrapDefragThresholdMegabytes * 1024 * 1024;
   logger.info("Skipping defragmentation", {
-    ...sizeFields(databaseBytes(store)),
+    ...sizeFields(databaseBytes(replica)),
     "bootstrap-defrag-threshold-bytes": threshold,
     "bootstrap-defrag-threshold": humanBytes(threshold),
   });

@@ -2,6 +2,7 @@
 // measured in member/observe/timings.ts.
 
 import { SERVER_VERSION } from "../../base/version.ts";
+import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Member } from "../../member/member.ts";
@@ -28,6 +29,7 @@ export function registerMember(metrics: MetricsRegistry, member: Member): void {
   registerPromotions(metrics, member.replica);
   registerVersion2(metrics);
   registerDevice(metrics, member);
+  registerMemory(metrics, member.replica);
   registerRepairs(metrics, member);
   const { access } = member.replica.applyContext;
   gauge("etcd_debugging_auth_revision", () => access.store.revision);
@@ -74,6 +76,15 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
   );
 }
 
+function registerMemory(metrics: MetricsRegistry, replica: Replica): void {
+  const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";
+  metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);
+  const used = "The used share of the memory for keys, revisions and leases. At 1 the member raises NOSPACE.";
+  metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));
+  const held = "Seconds for which snapshots, hashes or unread lists have kept compaction from freeing space.";
+  metrics.observed("gauge", "cairn_compaction_held_seconds", held, () => replica.longReads.heldMillis / 1000);
+}
+
 function registerStore(member: Member, gauge: Observe, counter: Observe): void {
   const { counters } = member.replica;
   const { counts } = member.replica.applyContext;
@@ -83,8 +94,8 @@ function registerStore(member: Member, gauge: Observe, counter: Observe): void {
   counter("etcd_mvcc_txn_total", () => counts.txns);
   // The size that counts against the quota. Defragmentation is never needed, so allocated and used size are
   // equal.
-  gauge("etcd_mvcc_db_total_size_in_bytes", () => databaseBytes(member.replica.store));
-  gauge("etcd_mvcc_db_total_size_in_use_in_bytes", () => databaseBytes(member.replica.store));
+  gauge("etcd_mvcc_db_total_size_in_bytes", () => databaseBytes(member.replica));
+  gauge("etcd_mvcc_db_total_size_in_use_in_bytes", () => databaseBytes(member.replica));
   gauge("etcd_mvcc_db_open_read_transactions", () => member.replica.store.readers);
   gauge("etcd_disk_defrag_inflight", () => (counters.reclaims > 0 ? 1 : 0));
   gauge("etcd_disk_wal_write_bytes_total", () => member.replica.log.writer.appendedBytes);

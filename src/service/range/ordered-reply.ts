@@ -116,7 +116,7 @@ class OrderedReply implements PacedWaiter<Prepared> {
       const response = `range_response_count:${prepared.names.length} size:${total}`;
       slowLog.slowRead("range", busyMillis, describeRange(request), response);
     }
-    if (total > CHUNK_BYTES) call.sendFrom(rows);
+    if (total > CHUNK_BYTES) this.#stream(rows);
     else this.#sendWhole(rows);
     call.end();
     this.#over = true;
@@ -129,12 +129,17 @@ class OrderedReply implements PacedWaiter<Prepared> {
     this.#end();
   }
 
+  #stream(rows: OrderedSource): void {
+    const { replica, call, at } = this.#reply;
+    replica.longReads.send(call, rows, this.#store, at);
+  }
+
   #sendWhole(rows: OrderedSource): void {
     const { call } = this.#reply;
     const out = rows.next(CHUNK_BYTES, () => {});
     // The rows wait for a repair, which the call's sender can do.
     if (out === undefined) {
-      call.sendFrom(rows);
+      this.#stream(rows);
       return;
     }
     rows.release();

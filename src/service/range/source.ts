@@ -110,20 +110,18 @@ class List implements PacedWaiter<Measured> {
   }
 
   done(measured: Measured, busyMillis: number): void {
-    const { call } = this.#reply;
-    const cursor = this.#newCursor();
-    call.sendFrom(
-      new ListSource(
-        this.#reply,
-        this.#store,
-        cursor,
-        this.#shape,
-        measured,
-        this.#revision,
-        this.#pin,
-        busyMillis,
-      ),
+    const { call, replica, at } = this.#reply;
+    const source = new ListSource(
+      this.#reply,
+      this.#store,
+      this.#newCursor(),
+      this.#shape,
+      measured,
+      this.#revision,
+      this.#pin,
+      busyMillis,
     );
+    replica.longReads.send(call, source, this.#store, at);
     call.end();
   }
 

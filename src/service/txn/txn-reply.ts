@@ -137,7 +137,8 @@ export function serveLongTxn(
         const inner = encodeRangeResponse({ header: headerOf(revision), kvs: [], more: false, count: 0 });
         return new OrderedSource(replica, rows, range, prepared[i]!, inner, pin);
       });
-      call.sendFrom(new TxnSource(head, sources));
+      const oldest = ranges.reduce<number>((at, { rows }) => Math.min(at, rows.at), revision);
+      replica.longReads.send(call, new TxnSource(head, sources), store, oldest);
       call.end();
     },
     failed: (error) => {

@@ -9,6 +9,7 @@ import {
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
   encodeLeaseGrantRequest,
+  encodeLeaseRevokeRequest,
   encodePutRequest,
   encodeTxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
@@ -108,7 +109,7 @@ test("the reserve for updates is limited, and large updates leave space for the 
   assert.equal(error, NO_SPACE);
   assert.ok(updates > 10, `${updates} updates`);
   assert.equal(await update(cluster, machine, "small", "1"), undefined);
-  assert.ok(databaseBytes(machine.member.replica.store) < 1.1 * QUOTA_BYTES);
+  assert.ok(databaseBytes(machine.member.replica) < 1.1 * QUOTA_BYTES);
 });
 
 test("a member that restarts, and one that gets a snapshot, still reject new keys and have the same data", async () => {
@@ -130,4 +131,30 @@ test("a member that restarts, and one that gets a snapshot, still reject new key
 test("at full quota kube-apiserver can create the key that it needs for its first compaction", async () => {
   const cluster = await full();
   assert.equal(await put(cluster, cluster.machines[0]!, "compact_rev_key", "0"), undefined);
+});
+
+test("a follower that runs short of memory stops growth, then all writes, until memory is freed", async () => {
+  const cluster = await started(3);
+  const leader = await cluster.leader();
+  const [small] = others(cluster, leader) as [Machine];
+  await cluster.put(leader, "pod", POD);
+  await cluster.finish("a stop", small.stop());
+  // A quarter of this heap holds 20 leases.
+  small.memberOptions = { ...small.memberOptions, memory: { limitBytes: 2 ** 30, heapLimitBytes: 32_000 } };
+  await cluster.finish("a start", small.start());
+  const grant = (id: bigint) =>
+    errorOf(cluster, leader, "Lease/LeaseGrant", encodeLeaseGrantRequest({ id, ttl: 600 }));
+  for (let id = 1n; id <= 20n; id++) assert.equal(await grant(id), undefined);
+  await cluster.until("the alarm", () => cluster.machines.every(stopsGrowth));
+  assert.equal(await put(cluster, leader, "new", ""), NO_SPACE);
+  assert.equal(await put(cluster, small, "pod", POD), undefined);
+  for (let id = 21n; id <= 23n; id++) assert.equal(await grant(id), undefined);
+  const { alarms } = leader.member.replica.applyContext;
+  await cluster.until("the end of all writes", () => alarms.stopsWrites);
+  assert.equal(await grant(24n), NO_SPACE);
+  for (let id = 1n; id <= 5n; id++)
+    await errorOf(cluster, leader, "Lease/LeaseRevoke", encodeLeaseRevokeRequest({ id }));
+  await cluster.until("the end of the alarm", () => alarms.get(0).length === 0);
+  await cluster.put(leader, "new", "");
+  assert.equal(new Set(await cluster.hashes()).size, 1);
 });

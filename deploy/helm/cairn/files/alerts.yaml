@@ -250,6 +250,7 @@ groups:
             etcd_mvcc_db_total_size_in_bytes{job=~".*(cairn|etcd).*"}
             / (etcd_server_quota_backend_bytes{job=~".*(cairn|etcd).*"} > 0)
           ) > 0.8
+          or max by (cluster, namespace, job) (cairn_memory_quota_used_ratio{job=~".*(cairn|etcd).*"}) > 0.8
         for: 10m
         labels:
           severity: warning
@@ -258,7 +259,7 @@ groups:
             {{ $labels.job }} uses {{ $value | humanizePercentage }} of its quota.
           description: >-
             At the quota, new keys are rejected. Find what fills the database, check that it is compacted, or raise
-            --quota-backend-bytes.
+            --quota-backend-bytes. If cairn_memory_quota_used_ratio is what is high, raise the memory limit.
           runbook_url: docs/runbook.md#db-who
 
       - alert: CairnDiskNearlyFull

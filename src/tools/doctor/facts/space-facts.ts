@@ -7,6 +7,10 @@ import type { MemberView, Observation } from "../observation.ts";
 import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
 import { gauge } from "./metrics-view.ts";
 
+export const MEMORY_QUOTA_USED = "cairn_memory_quota_used_ratio";
+export const COMPACTION_HELD = "cairn_compaction_held_seconds";
+/** Below this share of the memory quota, the fixed costs of an index hide how it grows. */
+const MEMORY_SHARE_MIN = 0.1;
 const FULL_SHARE = 0.9;
 /**
  * etcd raises the alarm for a write that does not fit. Writes are limited to 1.5 MiB, unless
@@ -22,6 +26,8 @@ export type Space = {
   readonly inUse: number;
   readonly quota: number;
   readonly share: number;
+  /** True if Cairn's memory quota comes first. `quota` is then the database size at which that is reached. */
+  readonly isMemoryBound?: boolean;
 };
 
 export function isFull({ used, quota, share }: Space): boolean {
@@ -34,10 +40,14 @@ export function quotaOf({ status, metrics }: MemberView): number | undefined {
   return quota === undefined || quota <= 0 ? undefined : quota;
 }
 
-function spaceOf(member: MemberView): Space | undefined {
+export function spaceOf(member: MemberView): Space | undefined {
   const used = member.status?.dbSize ?? gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes");
   const quota = quotaOf(member);
-  if (used === undefined || quota === undefined) return undefined;
+  if (used === undefined) return undefined;
+  const memory = gauge(member.metrics, MEMORY_QUOTA_USED) ?? 0;
+  if (memory > Math.max(MEMORY_SHARE_MIN, used / (quota ?? Infinity)))
+    return { used, inUse: used, quota: used / memory, share: memory, isMemoryBound: true };
+  if (quota === undefined) return undefined;
   const inUse =
     member.status?.dbSizeInUse ?? gauge(member.metrics, "etcd_mvcc_db_total_size_in_use_in_bytes") ?? used;
   return { used, inUse, quota, share: used / quota };

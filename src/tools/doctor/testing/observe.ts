@@ -80,7 +80,13 @@ function build(kind: Kind): Observation {
     process_max_fds: 65_536,
     // Cairn has no debugging metrics.
     ...(kind === "cairn"
-      ? { cairn_device_full: 0, cairn_disk_stalled_seconds: 0 }
+      ? {
+          cairn_device_full: 0,
+          cairn_disk_stalled_seconds: 0,
+          cairn_memory_limit_bytes: 2 ** 34,
+          cairn_memory_quota_used_ratio: 0.001,
+          cairn_compaction_held_seconds: 0,
+        }
       : {
           etcd_debugging_mvcc_compact_revision: REVISION - 1000,
           etcd_debugging_mvcc_db_compaction_last: Date.parse(TAKEN_AT) / 1000 - 120,

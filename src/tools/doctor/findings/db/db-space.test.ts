@@ -124,3 +124,13 @@ test("a full database names what fills it, and has objects deleted first if a co
   assert.match(full(7 * GIB, GIB).fix[0]!.command!, /compact/);
   assert.doesNotMatch(full(1e7, 1e7).summary, /blobs/);
 });
+
+test("Cairn's alarm names a full memory quota or an open snapshot as its cause", () => {
+  const summary = (observation: Observation) =>
+    findingOf("db.nospace").check(observation).occurrences[0]!.summary;
+  const short = withMetrics(alarmed("cairn", 0.3), "b", { cairn_memory_quota_used_ratio: 1.02 });
+  assert.match(summary(short), /the memory limit of b/);
+  assert.deepEqual(findingOf("db.alarm-stale").check(short), { occurrences: [] });
+  const held = withMetrics(alarmed("cairn", 0.99), "c", { cairn_compaction_held_seconds: 30 });
+  assert.match(summary(held), /a snapshot or another long read of c/);
+});

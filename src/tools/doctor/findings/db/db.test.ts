@@ -90,6 +90,17 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
     withMetrics(etcd, "b", { etcd_mvcc_db_open_read_transactions: 9 }),
     "b warning",
   ],
+  [
+    findingOf("db.long-read"),
+    withMetrics(healthy("cairn"), "b", { cairn_compaction_held_seconds: 90 }),
+    "b warning",
+  ],
+  [
+    findingOf("mem.quota"),
+    withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB, cairn_memory_quota_used_ratio: 0.3 }),
+    "b warning",
+  ],
+  [findingOf("mem.quota"), withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB }), "b info"],
   [findingOf("db.retention-zero"), withStatus(etcd, "all", { revision: 30_000_000 }), "- critical"],
   [
     findingOf("req.too-large"),

@@ -1,24 +1,32 @@
 // Findings about the database's quota: the NOSPACE alarm, the way towards it, and what fills the database.
 import { shellQuote } from "../../../../base/shell-quote.ts";
+import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
+import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { contentEvidence, contentOf, fillerText, reduceStep } from "../../facts/content-facts.ts";
 import { gauge, gaugeBefore, historySeries } from "../../facts/metrics-view.ts";
 import {
+  COMPACTION_HELD,
   compactSteps,
   defragSteps,
   fullest,
   historyOf,
   isAllCairn,
   isFull,
+  MEMORY_QUOTA_USED,
   quotaOf,
+  spaceOf,
 } from "../../facts/space-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
-import { judged } from "../../judge.ts";
+import { eachMember, isCairn, type Judgement, judged } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 import { threshold } from "../../thresholds.ts";
 
 const SIZE = "etcd_mvcc_db_total_size_in_bytes";
+const MEMORY_LIMIT = "cairn_memory_limit_bytes";
+/** From this size on, a database shows how much memory its kind of data needs. */
+const REPRESENTATIVE_BYTES = 16 * 1024 ** 2;
 const GIB = 1024 ** 3;
 const HOUR = 3600;
 const NO_ALARMS = "no member reported its alarms";
@@ -54,7 +62,7 @@ export const quotaFindings: readonly Finding[] = [
       };
       return {
         severity: "critical",
-        summary: `the database is full and the cluster refuses writes: ${size}${fillerText(observation)}`,
+        summary: `the database is full and the cluster refuses writes: ${size}${causeText(observation)}`,
         evidence: [
           evidence("alarm NOSPACE", `raised by ${names.join(", ")}`, "none"),
           ...(space
@@ -117,7 +125,7 @@ export const quotaFindings: readonly Finding[] = [
           ...space,
           value: share,
           against,
-          filler: fillerText(observation),
+          filler: causeText(observation),
           evidence: contentEvidence(observation, 2),
         },
       ];
@@ -188,6 +196,17 @@ export const quotaFindings: readonly Finding[] = [
     fix: () => [{ text: `set --quota-backend-bytes=${8 * GIB} ${RESTART}` }],
     verify: () => "cairn doctor --all",
   }),
+  {
+    id: "mem.quota",
+    title: "The memory limit cannot hold the quota",
+    symptom: "Nothing yet; later, `mvcc: database space exceeded` although the database is below its quota.",
+    cause:
+      "Cairn keeps an index of all keys, revisions and leases in memory. If the values are small, it outgrows this member's memory before the database reaches --quota-backend-bytes.",
+    effect: "The member raises NOSPACE early, so that the kernel does not kill it.",
+    layer: "resource",
+    explains: ["space"],
+    check: (observation) => eachMember(observation, (member) => judgeMemory(observation, member)),
+  },
   {
     id: "db.quota-differs",
     title: "Members have different quotas",
@@ -312,6 +331,46 @@ function nospaceMembers({ members }: Observation): string[] | undefined {
     if (member === undefined) return [id];
     return gauge(member.metrics, "cairn_device_full") === 1 ? [] : [nameOf(member)];
   });
+}
+
+function judgeMemory(observation: Observation, member: MemberView): Judgement {
+  if (member.metrics !== undefined && !isCairn(member)) return undefined;
+  const subject = nameOf(member);
+  const limit = gauge(member.metrics, MEMORY_LIMIT);
+  if (limit === undefined) return `the memory limit of ${subject}`;
+  const [quota, space] = [quotaOf(member), spaceOf(member)];
+  if (quota === undefined || space === undefined) return undefined;
+  const used = gauge(member.metrics, MEMORY_QUOTA_USED) ?? 0;
+  const perByte = (used * memoryQuotaBytes(limit)) / space.used;
+  const needed = memoryForQuota(quota, space.isMemoryBound ? perByte : undefined);
+  if (limit >= needed) return undefined;
+  const hasLargeValues = space.used >= REPRESENTATIVE_BYTES && used < space.used / quota;
+  return {
+    severity: hasLargeValues ? "info" : "warning",
+    subject,
+    summary: `the memory limit of ${subject}, ${bytesText(limit)}, cannot hold a quota of ${bytesText(quota)} in small values`,
+    evidence: [
+      evidence("memory limit", bytesText(limit), `≥ ${bytesText(needed)}`),
+      evidence("used of the memory quota", percentText(used)),
+    ],
+    against: hasLargeValues ? ["the present values are large enough to reach the quota first"] : [],
+    fix: [
+      {
+        text: `restart the member with ${Math.ceil(needed / 1024 ** 2)} MiB of memory, or lower --quota-backend-bytes on all members; see docs/sizing.md.`,
+        on: subject,
+      },
+    ],
+    verify: showMetric(observation, member, MEMORY_LIMIT),
+  };
+}
+
+/** Continues a summary with the reason why the database is full. */
+function causeText(observation: Observation): string {
+  const held = observation.members.find(({ metrics }) => gauge(metrics, COMPACTION_HELD));
+  if (held !== undefined) return `; a snapshot or another long read of ${nameOf(held)} holds back compaction`;
+  const space = fullest(observation);
+  const memory = space?.isMemoryBound ? ` (the memory limit of ${nameOf(space.member)} allows no more)` : "";
+  return memory + fillerText(observation);
 }
 
 function disarmStep(observation: Observation): Step {

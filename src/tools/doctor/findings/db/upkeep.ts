@@ -6,6 +6,7 @@ import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, lasting, quantile } from "../../facts/metrics-view.ts";
 import {
   COMPACT_AT_ONCE_MAX,
+  COMPACTION_HELD,
   compactSteps,
   defragSteps,
   fullest,
@@ -14,7 +15,7 @@ import {
 import type { Finding } from "../../finding.ts";
 import { isCairn, judged } from "../../judge.ts";
 import type { MemberView, Observation, StatusView } from "../../observation.ts";
-import { memberThreshold, threshold, valued } from "../../thresholds.ts";
+import { type Measured, memberThreshold, threshold, valued } from "../../thresholds.ts";
 
 const COMPACTION_TIME = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds";
 const DEFRAGMENTING = "etcd_disk_defrag_inflight";
@@ -192,12 +193,27 @@ export const upkeepFindings: readonly Finding[] = [
     title: "Read transactions stay open",
     symptom: "The database file grows though it is compacted.",
     cause: "A backup or another long read hangs, often because its client does not read the response.",
-    effect: "Pages that compactions free cannot be reused.",
+    effect: "Compactions free no space. Cairn aborts such a read before the quota is reached; etcd does not.",
     what: "open read transactions",
-    measure: (member) =>
-      isCairn(member) || member.metrics?.seconds === 0 ? null : valued(lasting(member.metrics, OPEN_READS)),
+    measure: (member): Measured | string | undefined | null => {
+      const { metrics } = member;
+      if (!isCairn(member)) return metrics?.seconds === 0 ? null : valued(lasting(metrics, OPEN_READS));
+      const value = gauge(metrics, COMPACTION_HELD);
+      if (value === undefined) return `how long reads have held back compaction on ${nameOf(member)}`;
+      const against = ["a large backup takes this long, and ends by itself"];
+      return {
+        value,
+        what: "seconds of delayed compaction",
+        span: "now",
+        limits: { info: 1, warning: 60 },
+        against,
+      };
+    },
     limits: { warning: 6 },
-    summary: ({ subject }, shown) => `${shown} reads of the database of ${subject} have not ended`,
+    summary: ({ subject, member, value }, shown) =>
+      isCairn(member)
+        ? `a snapshot or another long read has held back compaction on ${subject} for ${secondsText(value)}`
+        : `${shown} reads of the database of ${subject} have not ended`,
     against: ["many short reads at once look the same: run the doctor again in five minutes"],
     fix: ({ subject, member }, observation) => [
       {
@@ -207,7 +223,8 @@ export const upkeepFindings: readonly Finding[] = [
       },
       restartStep(observation, subject, "if there is none, restart the member."),
     ],
-    verify: ({ member }, observation) => showMetric(observation, member, OPEN_READS),
+    verify: ({ member }, observation) =>
+      showMetric(observation, member, isCairn(member) ? COMPACTION_HELD : OPEN_READS),
   }),
 ];
 

@@ -1,0 +1,63 @@
+// The memory quota: the part of a member's memory limit that keys, revisions and leases may take (decision 311). It
+// raises NOSPACE before the kernel or V8 would end the process. Members may have different limits, so it must never
+// affect how an entry is applied.
+import type { Lessor } from "../lease/lessor.ts";
+import type { Store } from "../mvcc/store.ts";
+
+/** The limits of the process, in bytes. */
+export type ProcessMemory = {
+  /** That of its cgroup, or else the host's memory. */
+  readonly limitBytes: number;
+  readonly heapLimitBytes: number;
+};
+
+const MIB = 2 ** 20;
+/** The memory of a busy member without data. */
+const BASE_BYTES = 96 * MIB;
+/**
+ * The share of the remaining memory that is the quota. With the reserve for updates it is half, because a member that
+ * receives a snapshot has two indexes. At other times the second half is for requests, and for the tombstones that
+ * deleting adds before a compaction frees anything.
+ */
+const QUOTA_SHARE = 0.45;
+const QUOTA_BYTES_MIN = 16 * MIB;
+/** The index can address 16 GiB of keys. */
+const QUOTA_BYTES_MAX = 12 * 1024 * MIB;
+/** Objects on V8's heap count this many times, because garbage accumulates in proportion to them. */
+const HEAP_WEIGHT = 2;
+/** The share of V8's heap for leases. A start, a checkpoint and a snapshot each make a temporary copy of them. */
+const HEAP_SHARE = 0.25;
+/** Memory per byte of database size, if the database is a history of updates with 25 bytes of key and value. */
+const SMALL_UPDATE_MEMORY = 0.75;
+/** The discount for Store.keptTombstones. It is limited to this share of the index, because their memory is still in use. */
+const KEPT_SHARE_MAX = 0.2;
+
+type Data = {
+  readonly store: Pick<Store, "memoryBytes" | "rows" | "keptTombstones" | "heapBytes">;
+  readonly lessor: Pick<Lessor, "heapBytes">;
+  readonly options: { readonly memory?: ProcessMemory };
+};
+
+export function memoryQuotaBytes(limitBytes: number): number {
+  const bytes = Math.floor(QUOTA_SHARE * (limitBytes - BASE_BYTES));
+  return Math.min(QUOTA_BYTES_MAX, Math.max(QUOTA_BYTES_MIN, bytes));
+}
+
+/** The used share of the memory quota: 1 if it is reached, and 0 if the limits are unknown. */
+export function memoryQuotaUsed({ store, lessor, options: { memory } }: Data): number {
+  if (memory === undefined) return 0;
+  const heapBytes = store.heapBytes + lessor.heapBytes;
+  const keptShare = Math.min(KEPT_SHARE_MAX, store.keptTombstones / (store.rows || 1));
+  return Math.max(
+    ((1 - keptShare) * store.memoryBytes + HEAP_WEIGHT * heapBytes) / memoryQuotaBytes(memory.limitBytes),
+    heapBytes / (HEAP_SHARE * memory.heapLimitBytes),
+  );
+}
+
+/**
+ * The memory limit, in bytes, with which the storage quota is reached before the memory quota, if each byte of the
+ * database takes `memoryPerByte`. The default is that of small updates.
+ */
+export function memoryForQuota(quotaBytes: number, memoryPerByte: number = SMALL_UPDATE_MEMORY): number {
+  return BASE_BYTES + Math.ceil(Math.min(QUOTA_BYTES_MAX, memoryPerByte * quotaBytes) / QUOTA_SHARE);
+}
