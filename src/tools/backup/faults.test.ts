@@ -201,9 +201,51 @@ test("a different history under the same cluster id never continues the timeline
   await ahead.client().put("a", "missed");
   await ahead.faults.compact();
   await rig.once(ahead);
-  await rig.line(/timeline 4 begins.*compacted up to 5/);
+  await rig.line(/timeline 4 begins.*compacted revision 4/);
   // The last revision is the same, so only the hash shows that the earlier history differs.
-  await assert.rejects(rig.once(await withValues("x", "y", "z", "missed")), /give HashKV/);
+  await rig.once(await withValues("x", "y", "z", "missed"));
+  await rig.line(/timeline 5 begins.*revision 5 of the cluster differs/);
+});
+
+for (const variant of [
+  "stopped",
+  "running",
+  "compacted before the last write",
+  "compacted at the last write",
+])
+  test(`a fork that repeats the last write is never stored in the old timeline: ${variant}`, async (context) => {
+    const rig = new Rig(context);
+    const [old, fork] = [await rig.cluster(), await rig.cluster()];
+    for (const [at, cairn] of [old, fork].entries()) {
+      await cairn.client().put("differs", `${at}`);
+      for (const value of ["1", "2"]) await cairn.client().put("heartbeat", value);
+    }
+    await fork.client().put("later", "");
+    if (variant.startsWith("compacted")) await fork.client().kv.compact(variant.includes("before") ? 3 : 4);
+    await fork.members[0]!.stop();
+    let backup = rig.start({ endpoints: [old.endpoint, fork.endpoint] });
+    await rig.line(/test restore passed/);
+    if (variant !== "running") await backup.stop();
+    await old.members[0]!.kill();
+    await fork.members[0]!.start();
+    if (variant !== "running") backup = rig.start(fork, { proveMillis: 1 });
+    await rig.line(/timeline 2 begins/);
+    await rig.line(/test restore passed/);
+    await backup.stop();
+    const catalog = await Catalog.load(rig.repository);
+    assert.equal(catalog.witnessed(1), 4);
+    assert.deepEqual(
+      catalog.pins.map(({ timeline, revision }) => [timeline, revision]),
+      [[1, 4]],
+    );
+  });
+
+test("a compaction of what the backup has stored does not end its timeline", async (context) => {
+  const rig = new Rig(context);
+  const cairn = await threeRounds(rig);
+  await cairn.faults.compact();
+  for (let round = 0; round < 2; round++) await rig.once(cairn);
+  assert.equal((await Catalog.load(rig.repository)).records.timelines.length, 1);
 });
 
 test("the backup of another cluster, and a directory with other files, are left alone", async (context) => {

@@ -11,6 +11,7 @@ import { addPin } from "../pins.ts";
 import { progressLines } from "../progress.ts";
 import type { Repository } from "../repository.ts";
 import { accidentBefore } from "./accidents.ts";
+import { requireSameHistory } from "./continuity.ts";
 import { Health } from "./health.ts";
 import { LeaseTimes } from "./lease-times.ts";
 import { type AccidentPolicy, LogWriter } from "./log-writer.ts";
@@ -171,8 +172,12 @@ export class Backup {
   }
 
   #follow(log: LogWriter, stop: AbortSignal): Promise<void> {
-    const shipper = new Shipper(this.#source, log, this.health, this.#settings.flushMillis);
     const progress = progressLines(this.#settings.print);
+    const shipper = new Shipper(this.#source, log, this.health, {
+      flushMillis: this.#settings.flushMillis,
+      requireSameHistory: (signal) =>
+        requireSameHistory(this.#repository, log, this.#source, { signal, progress }),
+    });
     return together(stop, [
       (signal) => shipper.receive(signal),
       (signal) => shipper.store(signal, stop),

@@ -5,8 +5,9 @@ import { Condition, pause, whenAborted } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
-import { HistoryRewound, TimelineEnded } from "../errors.ts";
+import { BackupError, HistoryRewound, isExpected, TimelineEnded } from "../errors.ts";
 import { StoreError } from "../store/store.ts";
+import { compactedEnd } from "./continuity.ts";
 import type { Health } from "./health.ts";
 import type { LogWriter } from "./log-writer.ts";
 import type { Source } from "./source.ts";
@@ -14,25 +15,39 @@ import type { Source } from "./source.ts";
 /** The cluster's revision at a moment of the monotonic clock. */
 type Mark = { readonly at: number; readonly revision: number };
 
+type ShipperOptions = {
+  readonly flushMillis: number;
+  /** Rejects with TimelineEnded unless the cluster has the history up to the last stored revision. */
+  readonly requireSameHistory: (signal: AbortSignal) => Promise<void>;
+};
+
 const MARKS_MAX = 1000;
 const RETRY_MILLIS = 250;
+const COMPARE_RETRY_MILLIS_MAX = 60_000;
 
 export class Shipper {
+  /** The number of watches that were found to continue the timeline. */
+  watches = 0;
   readonly #source: Source;
   readonly #log: LogWriter;
   readonly #health: Health;
   readonly #flushMillis: number;
+  readonly #requireSameHistory: ShipperOptions["requireSameHistory"];
   readonly #state = new Condition();
   /** The marks whose revisions are not stored yet. */
   readonly #marks: Mark[] = [];
   /** Everything that was acknowledged before this moment is stored. */
   #safeAt = Number.NEGATIVE_INFINITY;
+  /** False until the current watch is known to continue the timeline. */
+  #isConfirmed = false;
+  #isAddingSnapshot = false;
 
-  constructor(source: Source, log: LogWriter, health: Health, flushMillis: number) {
+  constructor(source: Source, log: LogWriter, health: Health, options: ShipperOptions) {
     this.#source = source;
     this.#log = log;
     this.#health = health;
-    this.#flushMillis = flushMillis;
+    this.#flushMillis = options.flushMillis;
+    this.#requireSameHistory = options.requireSameHistory;
   }
 
   /** Resolves when the store has everything that the cluster acknowledged before the call. */
@@ -41,10 +56,28 @@ export class Shipper {
     await this.#until(() => this.#safeAt >= now, signal);
   }
 
+  /**
+   * Calls `write` once the deltas reach a downloaded snapshot. `watches` is the count from before the download: if the
+   * watch was interrupted since, the snapshot and the deltas may belong to different histories.
+   */
+  async addSnapshot<T>(watches: number, signal: AbortSignal, write: () => Promise<T>): Promise<T> {
+    await this.caughtUp(signal);
+    if (watches !== this.watches || !this.#isConfirmed)
+      throw new BackupError("the watch was interrupted during the snapshot, so another one is needed");
+    this.#isAddingSnapshot = true;
+    try {
+      return await write();
+    } finally {
+      this.#isAddingSnapshot = false;
+      this.#state.changed();
+    }
+  }
+
   /** Receives changes until the signal is aborted, surviving the loss of members. Rejects with TimelineEnded. */
   async receive(signal: AbortSignal): Promise<void> {
     for (let isFirst = true; !signal.aborted; isFirst = false) {
       try {
+        this.#isConfirmed = false;
         await this.#until(() => !this.#log.isFull, signal);
         if (!isFirst) await this.#source.choose(signal);
         await this.#mark(signal);
@@ -101,11 +134,11 @@ export class Shipper {
     whenAborted(signal, () => responses.cancel());
     for await (const { compactRevision, created, events } of responses) {
       if (signal.aborted) return;
-      if (compactRevision !== 0)
-        throw new TimelineEnded(
-          `the cluster is compacted up to ${compactRevision} but the backup ends at ${log.received}: the cluster was restored, or the backup was down for too long`,
-        );
-      if (created) this.#health.passed("cluster");
+      if (compactRevision !== 0) throw compactedEnd(log.received);
+      if (created) {
+        this.#health.passed("cluster");
+        await this.#confirm(signal);
+      }
       const time = this.#health.wallTime();
       for (const ofRevision of byRevision(events)) log.add(ofRevision, time);
       if (log.isFull) return;
@@ -113,11 +146,33 @@ export class Shipper {
     throw responses.error ?? new RpcError(Code.Unavailable, "the member ended the watch");
   }
 
+  /** The cluster may have been rolled back whenever no watch was open. */
+  async #confirm(signal: AbortSignal): Promise<void> {
+    const log = this.#log;
+    const isComparable = (): boolean =>
+      log.stored === log.received && (log.full !== undefined || !this.#isAddingSnapshot);
+    await this.#until(isComparable, signal);
+    for (let millis = RETRY_MILLIS; ; millis = Math.min(2 * millis, COMPARE_RETRY_MILLIS_MAX)) {
+      try {
+        await this.#requireSameHistory(signal);
+        break;
+      } catch (error) {
+        if (error instanceof TimelineEnded || !isExpected(error) || signal.aborted) throw error;
+        this.#health.failed("timeline", error);
+        await pause(systemClock, millis, signal);
+      }
+    }
+    signal.throwIfAborted();
+    this.#health.passed("timeline");
+    this.#isConfirmed = true;
+    this.watches++;
+  }
+
   /** Polls the cluster's revision. This also detects a hung member, whose watch would just stop delivering events. */
   async #poll(signal: AbortSignal): Promise<void> {
     const ask = async (own: AbortSignal): Promise<void> => {
       const mark = await this.#mark(own);
-      if (this.#marks.length < MARKS_MAX) this.#marks.push(mark);
+      if (this.#isConfirmed && this.#marks.length < MARKS_MAX) this.#marks.push(mark);
     };
     for (;;) {
       await pause(systemClock, this.#flushMillis / 2, signal);

@@ -20,6 +20,8 @@ const FOLLOWER_MILLIS = 300;
  */
 const SILENT_MILLIS = 400;
 const COUNT_MILLIS = 60_000;
+/** A member needs minutes to hash the largest databases. */
+const HASH_MILLIS = 600_000;
 
 export class Source {
   readonly #readTls: ReadTls | undefined;
@@ -69,6 +71,15 @@ export class Source {
    */
   head(signal: AbortSignal): Promise<Head> {
     return headOf(this.member, signal);
+  }
+
+  /** Returns the member's HashKV at a revision; 0 for the current one. */
+  async hash(
+    at: number,
+    signal: AbortSignal,
+  ): Promise<{ hash: number; revision: number; compactRevision: number }> {
+    const live = await this.member.maintenance.hashKv(at, { signal, timeoutMillis: HASH_MILLIS });
+    return { ...live, revision: at || live.hashRevision || live.header!.revision };
   }
 
   /**

@@ -24,8 +24,6 @@ import type { Source } from "./source.ts";
 const AUTH_MILLIS = 30_000;
 const RETRY_MILLIS_MIN = 1000;
 const RETRY_MILLIS_MAX = 600_000;
-/** A member needs minutes to hash the largest databases. */
-const HASH_MILLIS = 600_000;
 
 type Run = Work & { readonly timeline: number; readonly shipper: Shipper; readonly log: LogWriter };
 
@@ -104,21 +102,22 @@ export class Upkeep {
   async #takeFullSnapshot(run: Run, file: ScratchFile, authState: string): Promise<void> {
     const { member } = this.#source;
     const began = systemClock.now();
+    const { watches } = run.shipper;
     const facts = await downloadSnapshot(member, file, this.#settings.bytesPerSecond, run);
     const time = this.#health.wallTime();
-    // Confirms that the snapshot belongs to this timeline, and leaves no gap between the deltas and the snapshot.
-    await run.shipper.caughtUp(run.signal);
-    const number = (await Catalog.load(this.#repository)).nextNumber("bases");
-    const object = await this.#repository.writeSnapshot(number, file.content(), run);
-    const elapsedMillis = Math.floor(began - this.#fullSnapshotAt);
-    const full = await this.#repository.writeRecord("bases", {
-      ...facts,
-      number,
-      time,
-      timeline: run.timeline,
-      ...object,
-      authState,
-      elapsedMillis,
+    const full = await run.shipper.addSnapshot(watches, run.signal, async () => {
+      const number = (await Catalog.load(this.#repository)).nextNumber("bases");
+      const object = await this.#repository.writeSnapshot(number, file.content(), run);
+      const elapsedMillis = Math.floor(began - this.#fullSnapshotAt);
+      return await this.#repository.writeRecord("bases", {
+        ...facts,
+        number,
+        time,
+        timeline: run.timeline,
+        ...object,
+        authState,
+        elapsedMillis,
+      });
     });
     run.log.setFullSnapshot(full);
     this.#health.passed("contents");
@@ -130,7 +129,7 @@ export class Upkeep {
     this.#health.hasFullSnapshot = true;
     this.#health.fullSnapshotTime = time;
     this.#settings.print(
-      `full snapshot ${number} stored: revision ${facts.revision}, ${humanBytes(full.size)}, from ${member.endpoints[0]}`,
+      `full snapshot ${full.number} stored: revision ${facts.revision}, ${humanBytes(full.size)}, from ${member.endpoints[0]}`,
     );
   }
 
@@ -141,8 +140,8 @@ export class Upkeep {
   async #prove(run: Run): Promise<void> {
     const { signal, timeline } = run;
     const began = systemClock.now();
-    const live = await this.#source.member.maintenance.hashKv(0, { signal, timeoutMillis: HASH_MILLIS });
-    const revision = live.hashRevision || live.header!.revision;
+    const live = await this.#source.hash(0, signal);
+    const { revision } = live;
     await run.shipper.caughtUp(signal);
     const catalog = await Catalog.load(this.#repository);
     const fullSnapshots = catalog

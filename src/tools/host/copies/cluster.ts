@@ -45,9 +45,13 @@ export function clusterCopy(client: ServiceClient, options: ClusterCopyOptions =
       const { header } = await client.kv.get(ZERO_BYTE, { ...call, serializable, countOnly: true });
       const { clusterId, revision, raftTerm } = header!;
       const { raftIndex: index, dbSize } = await client.maintenance.status(call);
+      let problem: string | undefined;
+      const unread = (error: unknown): undefined => {
+        problem = problemOf(error);
+      };
       // etcd 3.4 has no AuthStatus.
-      const auth = await client.auth.status(call).catch((error: unknown) => void problemOf(error));
-      const listed = await client.lease.list(call).catch((error: unknown) => void problemOf(error));
+      const auth = await client.auth.status(call).catch(unread);
+      const listed = await client.lease.list(call).catch(unread);
       const get: Get = async (key, more) => {
         const response = await client.kv.get(key, {
           ...call,
@@ -63,6 +67,7 @@ export function clusterCopy(client: ServiceClient, options: ClusterCopyOptions =
         copy: {
           name,
           condition: "whole",
+          problem,
           clusterId,
           revision,
           term,
@@ -152,6 +157,6 @@ async function addNewestValues(
     );
 }
 
-function isCompacted(error: unknown): boolean {
+export function isCompacted(error: unknown): boolean {
   return error instanceof RpcError && error.is(errors.compacted);
 }
