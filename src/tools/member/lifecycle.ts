@@ -1,6 +1,8 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
 import { setTimeout as pause } from "node:timers/promises";
+import { probe } from "../host/cluster/survey.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
+import { doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
@@ -13,7 +15,14 @@ import { sameClusterSteps, start } from "./start.ts";
 import { allPeers, hasQuorumWithoutLocal } from "./surroundings.ts";
 
 export async function stop(procedure: Procedure): Promise<void> {
-  const { local, print, here } = procedure;
+  const { local, access, print, here, invocation } = procedure;
+  const twice = local.settings.defects?.find(({ reason }) => reason === "manifest-twice");
+  if (twice !== undefined && invocation.flags.string("stop-command") === "")
+    throw new Refusal(
+      `${twice.text}, so the kubelet would keep ${local.name} running. Check which of the two files names the right data directory, and keep only that one`,
+      { on: local.name, command: twice.command! },
+      procedure.again(),
+    );
   const found = await lookAround(procedure);
   const cluster = found.own?.state === "serving" ? servingCluster(procedure, [found.own]) : undefined;
   if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
@@ -26,6 +35,13 @@ export async function stop(procedure: Procedure): Promise<void> {
         throw new Refusal(
           `${local.name} was started again by a supervisor that this command does not know`,
           procedure.again("--stop-command=COMMAND", "--start-command=COMMAND"),
+        );
+      // Processes and locks show only who uses the directory in the settings, and only if this user may see them.
+      const { status, peerPort } = await probe(listedOf(local), access);
+      if (status !== undefined || peerPort?.members !== undefined)
+        throw new Refusal(
+          `a member still responds at the address of ${local.name}, although no process was seen to use ${local.dataDirectory}. Run this command as root, with the --data-dir of that member`,
+          doctorOn(local.name),
         );
     },
   };

@@ -100,6 +100,13 @@ test("a member whose files were deleted while it runs is not stopped before its 
   assert.match((await member(`stop --accept-loss --config-file=${file}`, "127.0.0.1:1")).text, /dry run/);
 });
 
+test("a stop fails if the member still responds, because it runs on another directory", async (t) => {
+  const one = await cluster(t, 1);
+  const { name, peerUrls } = (await one.client().cluster.memberList()).members[0]!;
+  const flags = `--name=${name} --initial-advertise-peer-urls=${peerUrls} --advertise-client-urls=${one.endpoint}`;
+  await refuses(/still responds/, `stop ${flags}`, one.endpoint);
+});
+
 test("a join without room for the cluster's data is refused before the cluster is changed", async (t) => {
   const one = await cluster(t, 1);
   const { status } = Maintenance.prototype;
