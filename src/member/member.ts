@@ -119,7 +119,8 @@ export class Member implements EngineEvents {
     this.random = parts.random;
     this.callers = new Callers({ replica, digest: parts.digest, signedTokens: parts.signedTokens });
     this.departure = new Departure(replica);
-    this.lineage = parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known);
+    this.lineage =
+      parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
     this.alarms = new AlarmRaiser(replica);
     this.fullDevice = new FullDevice(replica, this.alarms);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { formatLineage, type Lineage, parseLineage } from "../../core/cluster/lineage.ts";
 import { Membership } from "../../core/cluster/membership.ts";
+import { nodeDigest } from "../../node/digest.ts";
 import { LineageGuard } from "./lineage-guard.ts";
 
 function member(number: number, text: string) {
@@ -35,7 +36,11 @@ function member(number: number, text: string) {
       seen.saved = formatLineage(lineage);
     },
   };
-  return { id, seen, guard: new LineageGuard(replica as never, file as never, parseLineage(text)!) };
+  return {
+    id,
+    seen,
+    guard: new LineageGuard(replica as never, file as never, parseLineage(text)!, nodeDigest()),
+  };
 }
 
 function meet(a: ReturnType<typeof member>, b: ReturnType<typeof member>): boolean {

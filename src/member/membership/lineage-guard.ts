@@ -1,5 +1,6 @@
 // Blocks raft messages from members with a different history, and stops this member if those members are the majority
-// (decision 160). The guard never changes data: only the operator knows which history to keep.
+// (decision 160) or a restore has replaced its cluster (decision 155). The guard never changes data: only the operator
+// knows which history to keep.
 import type { MemberId } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -12,14 +13,20 @@ import {
   parseLineage,
 } from "../../core/cluster/lineage.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
+import type { Digest } from "../../ports/digest.ts";
 import type { LineageCheck } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import { advice, CannotContinueError, otherHistorySteps, rejoiningOf } from "./advice.ts";
 import type { LineageFile } from "./lineage-file.ts";
+import { findRestore } from "./restored-cluster.ts";
 
 /** A rejected member redials several times per second. After this long without an attempt, it counts as stopped. */
 const REFUSAL_MILLIS = 2000;
 const QUESTION_TIMEOUT_MILLIS = 5000;
+/** Machines that boot together start their members within this time of each other. */
+const STARTING_MILLIS = 300_000;
+/** The least time between two searches for a restore, while the member counts as starting and afterwards. */
+const SEARCH_MILLIS = { starting: 1000, later: 60_000 };
 
 type Guarded = Pick<Replica, "membership" | "options" | "logger" | "clock" | "network" | "stopped" | "fatal">;
 
@@ -29,11 +36,16 @@ export class LineageGuard implements LineageCheck {
   /** When each member of the configuration was last rejected. */
   readonly #refused = new Map<MemberId, number>();
   readonly #questioned = new Set<MemberId>();
+  readonly #digest: Digest;
+  readonly #startedAt: number;
+  #nextSearchAt = Number.NEGATIVE_INFINITY;
   #lineage: Lineage;
   /** The chain of pending writes. It is bounded, because a lineage only grows and has a size limit. */
   #saved: Promise<void> = Promise.resolve();
 
-  constructor(replica: Guarded, file: LineageFile, lineage: Lineage) {
+  constructor(replica: Guarded, file: LineageFile, lineage: Lineage, digest: Digest) {
+    this.#digest = digest;
+    this.#startedAt = replica.clock.now();
     this.#replica = replica;
     this.#file = file;
     this.#lineage = lineage;
@@ -63,6 +75,29 @@ export class LineageGuard implements LineageCheck {
     this.#refused.delete(id);
     this.#learn(merged(this.#lineage, other));
     return true;
+  }
+
+  metOtherCluster(): void {
+    if (this.#replica.clock.now() >= this.#nextSearchAt) void this.#searchRestore();
+  }
+
+  /**
+   * A member that has run for long only logs the restore. Its cluster has the newest writes, and must not be taken down
+   * by a node that boots with an abandoned restore.
+   */
+  async #searchRestore(): Promise<void> {
+    const { membership, network, clock, logger } = this.#replica;
+    const isStarting = clock.now() - this.#startedAt < STARTING_MILLIS;
+    this.#nextSearchAt = Number.POSITIVE_INFINITY;
+    const replaced = await findRestore(
+      membership,
+      { peers: network.peers, digest: this.#digest },
+      QUESTION_TIMEOUT_MILLIS,
+    );
+    this.#nextSearchAt = clock.now() + (isStarting ? SEARCH_MILLIS.starting : SEARCH_MILLIS.later);
+    if (replaced === undefined || this.#replica.stopped) return;
+    if (isStarting) this.#replica.fatal(replaced);
+    else logger.error(replaced.message, replaced.fields);
   }
 
   /** A restore keeps the names of the initial members and clears their client URLs. Later members have no name. */

@@ -59,6 +59,8 @@ export interface LineageCheck {
   readonly refusal?: string;
   /** Returns false if messages must not be exchanged. `text` is the other member's lineage; empty if it sent none. */
   admits(id: MemberId, text: string, isStream: boolean): boolean;
+  /** Called each time that a member of another cluster responds at the address of a peer. */
+  metOtherCluster?(): void;
 }
 
 /** Incoming messages and reports. */

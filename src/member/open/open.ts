@@ -22,6 +22,7 @@ import { type InitialCluster, newCluster } from "../membership/initial-cluster.t
 import { hasNeverHadLeader, initialLineage, LineageFile } from "../membership/lineage-file.ts";
 import { proposeMemberChange, raftChanges } from "../membership/member-change.ts";
 import { Reconfiguration } from "../membership/reconfiguration.ts";
+import { findRestore } from "../membership/restored-cluster.ts";
 import { refuseSecondCluster } from "../membership/second-cluster.ts";
 import { LONE_NETWORK } from "../network/network.ts";
 import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
@@ -49,6 +50,9 @@ import { newMember, openOnLog, type RecoveredState, recoverState } from "./assem
 import { refuseNewerFormats } from "./formats.ts";
 import { openJournalMember } from "./open-journal.ts";
 import { MemberPeerService } from "./peer-service.ts";
+
+/** A silent peer delays a restart by this long. If it responds later, the lineage guard finds the restore. */
+const RESTORE_QUESTION_MILLIS = 500;
 
 /** Thrown when the directory exists but has no durable data, because an earlier first start was interrupted. */
 export class NoDataError extends Error {
@@ -134,6 +138,14 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     await votes.update({ members: [], membersIndex: log.raft.lastIndex() }).catch(cannotOpen);
   if (!fresh && (rebuilding !== undefined || votes.record.membersIndex > state.applied))
     state.membership.remembered = votes.record.members;
+  if (!fresh && options.forceNewCluster !== true && world.peers !== undefined) {
+    const replaced = await findRestore(
+      state.membership,
+      { peers: world.peers, digest },
+      RESTORE_QUESTION_MILLIS,
+    );
+    if (replaced !== undefined) throw replaced;
+  }
   const repairHistory = await RepairHistory.read(options.dataDirectory, world.disk, clock);
   const firstRequestId = etcdRequestId(identity.memberId, clock.wall());
   const member = newMember(state, world, {

@@ -169,6 +169,7 @@ export class StreamReader {
       "local-member-cluster-id": hexId(introduction.clusterId),
       error: text,
     });
+    introduction.lineage?.metOtherCluster?.();
     return text;
   }
 
