@@ -2,7 +2,7 @@
 // copy to the commands `cairn member` and `cairn restore`. It never takes a copy that was not seen for empty, and leaves
 // it to the operator to give up a copy that the surviving history does not contain.
 import { quorumOf } from "../../../core/cluster/quorum.ts";
-import { compareCopies } from "../../host/copies/compare.ts";
+import { compareKnownParts } from "../../host/copies/compare.ts";
 import type { Copy as Contents } from "../../host/copies/copy.ts";
 
 /** One node's copy of the data. A fact that is not known is undefined. */
@@ -124,7 +124,7 @@ export function choose(copies: readonly Copy[]): Action {
   const doubtful = candidates.filter(
     (one) => one !== stays && (one.history !== stays!.history || !isWhole(one)),
   );
-  const reasons = doubtful.map((one) => compareCopies(one, stays!).text);
+  const reasons = doubtful.map((one) => compareKnownParts(one, stays!).text);
   return { do: "choose", names: names(candidates), reasons };
 }
 
@@ -154,14 +154,14 @@ function keptHistory({ copies, keep, backup }: Situation): readonly Copy[] | und
 
 /** Whether a plan may replace a copy unasked. `cairn member join` then compares the keys, and may still refuse. */
 function yields(copy: Copy, stays: Contents): boolean {
-  const { relation, isContained, isPlausible } = compareCopies(copy, stays);
+  const { relation, isContained, isPlausible } = compareKnownParts(copy, stays);
   // A member that serves is stopped before that comparison, so it takes a proof.
   if (isServing(copy)) return isContained;
   return isContained || isPlausible || (relation === "unknown" && copy.revision === undefined);
 }
 
 function lossOf(copy: Copy, stays: Contents, { keep }: Situation): Loss | undefined {
-  const { isContained, isPlausible, text } = compareCopies(copy, stays);
+  const { isContained, isPlausible, text } = compareKnownParts(copy, stays);
   const isAccepted = keep !== undefined;
   return isContained || (isPlausible && !isAccepted && copy.condition === "whole")
     ? undefined

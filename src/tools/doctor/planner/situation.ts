@@ -2,7 +2,7 @@
 // was replaced has another id, and sometimes another name.
 
 import { type Listed, sharesUrl } from "../../host/cluster/peer.ts";
-import { compareCopies } from "../../host/copies/compare.ts";
+import { compareKnownParts } from "../../host/copies/compare.ts";
 import { isPortClosed, nameOf, peerAt, runsAtPeerPort } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
 import { nodesOf } from "../facts/node-facts.ts";
@@ -97,7 +97,7 @@ function withHistories(copies: readonly Copy[]): Copy[] {
     const leader =
       related.find((one) => one.state === "serving") ?? (state === "stopped" ? bestFirst(stopped)[0] : copy);
     if (leader === copy) return copy;
-    const { relation } = compareCopies(copy, leader!);
+    const { relation } = compareKnownParts(copy, leader!);
     // The members that run were not read at the same instant, so one may only seem to be ahead.
     const isRunning = state === "serving" || state === "waiting";
     const isApart = relation === "forked" || (relation === "ahead" && !isRunning);

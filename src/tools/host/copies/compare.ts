@@ -43,9 +43,32 @@ const EXAMPLE_BYTES_MAX = 100;
 const LEAD_MAX = 100_000_000;
 
 export function compareCopies(givenUp: Copy, stays: Copy): Comparison {
+  const result = compareKnownParts(givenUp, stays);
+  if (!result.isContained || givenUp.condition === "empty") return result;
+  const unread = unreadPart(givenUp, stays.condition === "empty" ? { ...stays, ...NO_DATA } : stays);
+  if (unread === undefined) return result;
+  const text = `No key of ${givenUp.name} is missing from ${stays.name}, but ${unread}, so they may be lost. A running member shows them only while it has a quorum, and with authentication only to a --user with the root role.`;
+  return unknown(text, true);
+}
+
+/** The staying copy's users and leases matter only if the other copy has some. */
+function unreadPart(givenUp: Copy, stays: Copy): string | undefined {
+  const text = (part: string, copy: Copy): string =>
+    `the ${part} of ${copy.name} cannot be read${problemOf(copy)}`;
+  const isAuthUnread = (copy: Copy): boolean => copy.authRevision === undefined || copy.hasAuth === undefined;
+  if (isAuthUnread(givenUp)) return text("users and roles", givenUp);
+  if (isAuthUnread(stays) && (givenUp.hasAuth || givenUp.authRevision! > FIRST_AUTH_REVISION))
+    return text("users and roles", stays);
+  if (givenUp.leases === undefined) return text("leases", givenUp);
+  return stays.leases === undefined && givenUp.leases.length > 0 ? text("leases", stays) : undefined;
+}
+
+/** Ignores users and leases that were not read. That is enough to advise a command, but never to give up a copy. */
+export function compareKnownParts(givenUp: Copy, staying: Copy): Comparison {
   if (givenUp.condition === "empty")
-    return contained(stays.condition === "empty" ? "equal" : "behind", `${givenUp.name} has no data.`);
-  const result = compareData(givenUp, stays.condition === "empty" ? { ...stays, ...NO_DATA } : stays);
+    return contained(staying.condition === "empty" ? "equal" : "behind", `${givenUp.name} has no data.`);
+  const stays = staying.condition === "empty" ? { ...staying, ...NO_DATA } : staying;
+  const result = compareData(givenUp, stays);
   if (!result.isContained && !result.isPlausible) return result;
   if (Math.max(stays.authRevision ?? Infinity, FIRST_AUTH_REVISION) < (givenUp.authRevision ?? 0))
     return lost("ahead", `${givenUp.name} has changes to users or roles that ${stays.name} lacks.`);
@@ -66,6 +89,8 @@ export function compareCopies(givenUp: Copy, stays: Copy): Comparison {
 const NO_DATA = {
   revision: FIRST_REVISION,
   authRevision: FIRST_AUTH_REVISION,
+  hasAuth: false,
+  leases: [],
   states: [{ revision: FIRST_REVISION, keys: new Map() }],
 };
 

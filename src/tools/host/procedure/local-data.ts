@@ -65,7 +65,10 @@ export async function withLocalCopy<T>(
     if (endpoint !== undefined) {
       client ??= new ServiceClient({ ...access.options, endpoints: [endpoint] });
       const served = await clusterCopy(client, { name: `member ${local.name}`, serializable: true })();
-      if (served.copy.condition === "whole") return served;
+      if (served.copy.problem === undefined) return served;
+      // A member without a quorum does not show its users, but its files then stay unchanged while they are read.
+      const files = stored ?? (await directoryCopy(local)());
+      return served.copy.condition === "whole" && files.copy.condition !== "whole" ? served : files;
     }
     return stored ?? (await directoryCopy(local)());
   };
