@@ -1,7 +1,9 @@
 // `cairn journal` on a real PostgreSQL: round trips with a real etcd, and recovery after the database has lost or
 // corrupted acknowledged rows.
+
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { restoredIdentity } from "../../../src/tools/host/copies/origin.ts";
 import type { Postgres } from "../../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
 import { fillMixed, hashKv, type KvHash } from "../../lib/load/fill.ts";
@@ -73,9 +75,11 @@ async function roundTrip({ subject }: Settings, postgres: Postgres): Promise<voi
     equal(await withRestored(saved, everything), expected, "the content that was replaced");
     await replica.restart();
     equal(await etcdctl(replica, ROOT, "get", "t2"), "t2\nb\n", "a key of the imported file");
-    // A raised revision is the time of the import in microseconds (decision 220).
+    // A raised revision follows the clock (decision 220).
     const { revision } = JSON.parse(await etcdctl(replica, ROOT, "put", "a", "b", "-w", "json")).header;
-    check(revision > began * 1000 && revision < Date.now() * 1000, `the next write has revision ${revision}`);
+    const at = (time: number): number =>
+      restoredIdentity({ clusterId: undefined, revision: 1 }, 0, time).revision;
+    check(revision > at(began) && revision < at(Date.now()), `the next write has revision ${revision}`);
   });
 }
 

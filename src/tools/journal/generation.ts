@@ -68,14 +68,16 @@ export async function startGeneration(journal: Journal, plan: Plan, task: Task):
   const epoch = Math.max(1, state.tables.term, old?.state?.tables.term ?? 0);
   const row = firstRow(identity.generation, index, epoch, nodeDigest());
   const revisions = [state, old?.state, ...(head?.alarms ?? [])].map((each) => each?.revision ?? 0);
-  const raised =
+  const restored =
     raiseBecause === undefined
       ? undefined
       : restoredIdentity(
           { clusterId: undefined, revision: state.revision },
           Math.max(...revisions),
           Date.now(),
-        ).revision;
+        );
+  const raised = restored?.revision;
+  for (const warning of restored?.warnings ?? []) task.print(`Warning: ${warning}`);
   await journal.prepare();
   await ScratchFile.with(async (out) => {
     const first = await writeState(firstBuckets(state, row, raised), out, task);

@@ -63,7 +63,10 @@ export function backupSource(invocation: Invocation, wish: Wish): Source {
           await use({
             bytes,
             clusterId,
-            highest: highestRevision(catalog),
+            highest: Math.max(
+              highestRevision(catalog),
+              await lastStored(catalog, catalog.records.bases.at(-1)!.timeline),
+            ),
             loss: await lossOf(
               task,
               catalog,

@@ -72,13 +72,31 @@ test("a file is restored only with its loss accepted, and never twice by the sam
   assert.equal((await member.restore(...apply, "--again")).code, 0);
   const second = await member.running((client) => client.list());
   assert.deepEqual(shown(second), ["a=saved"]);
-  assert.ok(second.revision > revision);
+  assert.ok(second.revision > revision && second.revision < 1e14);
 
   rmSync(member.place.dataDirectory, { recursive: true });
   const withoutData = (await member.restore(file, "--apply")).text;
   assert.match(withoutData, /^May be lost: Any writes after the restored revision.*Restored to/ms);
   assert.doesNotMatch(withoutData, /Nothing will be lost/);
   assert.ok((await member.facts()).revision! > second.revision, "also without any trace of the last restore");
+});
+
+test("--bump-revision is added to the revision but never lowers it, and a large revision is restored again", async (context) => {
+  const member = memberIn(context, new Rig(context).directory);
+  await member.running((client) => client.put("a", "saved"));
+  const file = await member.save();
+  const restore = async (...args: string[]): Promise<string> =>
+    (await member.restore(file, "--again", "--accept-loss", "--apply", ...args)).text;
+  await restore("--bump-revision=1000", "--mark-compacted");
+  assert.match(await restore("--bump-revision=1000"), /must be above 1000. Nothing was changed/);
+  assert.match(await restore("--bump-revision=0"), /always raises/);
+  assert.match(await restore(`--bump-revision=${2 ** 53 - 1}`), /maximum revision/);
+  assert.equal((await member.facts()).revision, 1002);
+  assert.match(await restore(`--bump-revision=${1.7e15}`), /Warning: .* more than 14 digits/);
+  const large = await member.running((client) => client.put("b", ""));
+  assert.equal(large.revision, 1.7e15 + 3);
+  await restore();
+  assert.ok((await member.running((client) => client.put("b", ""))).revision > large.revision);
 });
 
 test("a damaged file, or a member without data, restores nothing", async (context) => {

@@ -33,6 +33,9 @@ import { fileSource, OWN_DATA } from "./source.ts";
 const CLUSTER_FLAGS: readonly FlagSpec[] = [
   bool("from-member", "restore from this member's own data, after a permanent loss of quorum"),
   bool("skip-hash-check", "accept a FILE without a valid checksum, such as a copy of member/snap/db"),
+  count("bump-revision", "add this to the restored revision, as etcdutl does (default: follow the clock)"),
+  // It is accepted because etcdutl requires it with --bump-revision.
+  { ...bool("mark-compacted", "always true", true), hidden: true },
   GONE,
   bool("only-here", "confirm that no other node is restored, for a member that you start by hand"),
   ACCEPT_LOSS,
@@ -60,7 +63,8 @@ join it. Without --apply it only prints its plan and what would be lost. If it i
 it again. Restoring a cluster needs Linux.
 
 The revision is raised and marked as compacted, so that running clients such as kube-apiserver
-list again. The old data is renamed, but only after the new data is verified.
+list again. It follows the clock, and stays below 10^14 unless it was above that already. The old
+data is renamed, but only after the new data is verified.
 
 For replicas on PostgreSQL, write a file with --snapshot-out and load it with cairn journal import.
 
@@ -115,6 +119,10 @@ async function run(invocation: Invocation): Promise<void> {
   if (kind === "part") return withCatalog(invocation, (task, catalog) => restorePart(task, catalog, wish));
   if (kind === "snapshot-out")
     return withCatalog(invocation, (task, catalog) => writeSnapshotFile(task, catalog, wish));
+  if ((flags.changed("bump-revision") && flags.number("bump-revision") <= 0) || !flags.bool("mark-compacted"))
+    refuse(
+      "a restore always raises the revision and marks it as compacted. To keep the revision, use etcdutl snapshot restore",
+    );
   await withLocalMember("restore", async (procedure) => {
     const [file] = files;
     const other = flags.changed("store") ? backupSource(invocation, wish) : OWN_DATA;

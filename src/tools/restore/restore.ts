@@ -6,14 +6,14 @@ import { utf8FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
-import { newCluster } from "../../member/membership/initial-cluster.ts";
+import { restoredCluster } from "../../member/membership/restored-cluster.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { progressLines, type Work } from "../backup/progress.ts";
 import { listed } from "../host/cluster/peer.ts";
 import type { Comparison } from "../host/copies/compare.ts";
-import { restoredIdentity } from "../host/copies/origin.ts";
+import { type RestoredIdentity, restoredIdentity } from "../host/copies/origin.ts";
 import { databaseCopy } from "../host/copies/snapshot.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -68,8 +68,11 @@ class Restore {
     this.#procedure = procedure;
     const { local, print, applies } = procedure;
     if (snapshot === undefined) this.#describeOwnData();
-    else await this.#describeSnapshot(snapshot.file);
-    requireRaisable(this.#facts.revision);
+    const revision =
+      snapshot === undefined ? this.#facts.revision : await this.#describeSnapshot(snapshot.file);
+    // A revision can never be lowered again, so its problems are reported before the member is stopped.
+    for (const warning of this.#identity(revision ?? this.#highest, Date.now()).warnings)
+      print(`Warning: ${warning}`);
     for (const link of linksIn(local))
       print(
         `Warning: ${link} is a symbolic link. It stays with the old data, and the new data is written to the volume of ${local.dataDirectory}.`,
@@ -171,13 +174,41 @@ class Restore {
     );
   }
 
-  async #describeSnapshot(file: BoltFile): Promise<void> {
+  /** Returns the snapshot's revision. */
+  async #describeSnapshot(file: BoltFile): Promise<number> {
     const { local, print } = this.#procedure;
     const { keys, bytes, revision } = await measure(file, this.#work);
-    requireRaisable(revision);
     print(`Data      ${keys} keys at revision ${revision}, ${humanBytes(bytes)}`);
     for (const line of userChanges(readTables(file), this.#facts.users ?? [])) print(line);
     requireRoom(local, roomForMember(bytes, this.#facts.format));
+    return revision;
+  }
+
+  /** The highest revision of which this node or the backup has a trace. */
+  get #highest(): number {
+    const receipt = readReceipt(this.#procedure.local.dataDirectory);
+    return Math.max(this.#facts.revision ?? 0, this.#snapshot?.highest ?? 0, receipt?.revision ?? 0);
+  }
+
+  /** `revision` is that of the restored data. */
+  #identity(revision: number, time: number): RestoredIdentity {
+    const { invocation, local } = this.#procedure;
+    const bump = invocation.flags.number("bump-revision") || undefined;
+    const { clusterId } = this.#snapshot ?? this.#facts;
+    try {
+      return restoredIdentity({ clusterId, revision }, this.#highest, time, bump);
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      if (bump !== undefined)
+        throw new Refusal(error.message, {
+          on: local.name,
+          command: "repeat this command with another --bump-revision, or without it",
+        });
+      throw new Refusal(`${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`, {
+        on: "any node",
+        command: "etcdctl make-mirror --help",
+      });
+    }
   }
 
   async #build(others: Others, report: Print): Promise<void> {
@@ -200,26 +231,10 @@ class Restore {
   async #stage(file: BoltFile, others: Others, report: Print): Promise<void> {
     const { local, acceptsLoss } = this.#procedure;
     const [facts, from] = [this.#facts, this.#snapshot];
-    const origin = {
-      clusterId: (from ?? facts).clusterId,
-      revision: (await measure(file, this.#work)).revision,
-    };
-    const known = [facts.revision, from?.highest, readReceipt(local.dataDirectory)?.revision];
+    const measured = await measure(file, this.#work);
     const time = Date.now();
-    const { clusterId, revision, isClockBehind } = restoredIdentity(
-      origin,
-      Math.max(...known.map((each) => each ?? 0)),
-      time,
-    );
-    if (isClockBehind)
-      report(
-        "Warning: this machine's clock is behind that of an earlier restore. Correct it before you restore again.",
-      );
-    const members = new Map([[local.name, local.peerUrls]]);
-    const cluster = {
-      ...newCluster(members, local.name, `restore-${revision}`, nodeDigest().sha1),
-      clusterId,
-    };
+    const { clusterId, revision } = this.#identity(measured.revision, time);
+    const cluster = restoredCluster(local, clusterId, nodeDigest());
     const restored = { clusterId: hexId(clusterId), revision };
     const receipt = {
       ...restored,
@@ -236,19 +251,6 @@ class Restore {
     );
     report(`Cluster ${restored.clusterId} continues at revision ${revision}, which is marked as compacted.`);
     await from?.onRestored?.(restored);
-  }
-}
-
-/** Fails before the member is stopped. Only an extreme --bump-revision leads to such a revision. */
-function requireRaisable(revision = 0): void {
-  try {
-    restoredIdentity({ clusterId: undefined, revision }, 0, Date.now());
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
-    throw new Refusal(`${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`, {
-      on: "any node",
-      command: "etcdctl make-mirror --help",
-    });
   }
 }
 

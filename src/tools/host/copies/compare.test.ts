@@ -11,6 +11,7 @@ import { type CopySource, readAndCompare } from "./sources.ts";
 
 const NOW = Date.UTC(2026, 11, 26);
 const SEEDS = 3000;
+const ONLY_KEYS = { authRevision: 1, hasAuth: false, leases: [] };
 
 /** One copy, with the state after each revision of its history and of the histories that it was restored from. */
 class Model {
@@ -67,6 +68,7 @@ class Model {
 
   source(name: string, more: Partial<Copy> = {}): CopySource {
     const copy = {
+      ...ONLY_KEYS,
       name,
       condition: "whole",
       clusterId: this.clusterId,
@@ -263,8 +265,24 @@ test("damage and changes to users are never overlooked", async () => {
   );
 });
 
+test("users and leases that cannot be read are not taken for contained", async () => {
+  const member = new Model().put("a");
+  const noAuth = { authRevision: undefined, hasAuth: undefined };
+  const cases: [mine: Partial<Copy>, theirs: Partial<Copy>, expected: string][] = [
+    [noAuth, {}, "unknown"],
+    [noAuth, noAuth, "unknown"],
+    [{ authRevision: 3 }, noAuth, "unknown"],
+    [{ leases: undefined }, {}, "unknown"],
+    [{ leases: [1n] }, { leases: undefined }, "unknown"],
+    [{}, { ...noAuth, leases: undefined }, "equal"],
+  ];
+  for (const [mine, theirs, expected] of cases)
+    assert.equal((await compare(member, member, mine, theirs)).relation, expected);
+});
+
 test("without keys, only a hash shows that a copy is contained", () => {
   const member: Copy = {
+    ...ONLY_KEYS,
     name: "m1",
     condition: "whole",
     clusterId: 7n,
@@ -309,7 +327,8 @@ test("a restored cluster's id records its origin, and its revision exceeds that 
   const origin = { clusterId: 7n, revision: 2 ** 50 + 3 };
   const first = restoredIdentity(origin, 0, NOW);
   // Existing clusters depend on this encoding.
-  assert.deepEqual(first, { clusterId: 0x82dbeac000000003n, revision: NOW * 1000, isClockBehind: false });
+  assert.deepEqual([first.clusterId, first.revision], [0x82dbeac000000003n, NOW * 1000]);
+  assert.match(first.warnings.join(), /more than 14 digits/);
   for (const distance of [-1e8, -4, 0, 1e8])
     assert.equal(
       originRevision(first.clusterId, { ...origin, revision: origin.revision + distance }),
@@ -320,8 +339,26 @@ test("a restored cluster's id records its origin, and its revision exceeds that 
   const second = restoredIdentity(origin, 0, NOW + 1000);
   assert.ok(second.clusterId !== first.clusterId && second.revision >= first.revision + 1e6);
   for (const now of [0, NOW, Date.UTC(2300, 0)]) {
-    const { revision, isClockBehind } = restoredIdentity(origin, second.revision, now);
-    assert.deepEqual([revision, isClockBehind], [second.revision + 1e9, true]);
+    const { revision, warnings } = restoredIdentity(origin, second.revision, now);
+    assert.ok(revision >= second.revision + 1e9);
+    assert.match(warnings.join(), /Check the clock/);
   }
   assert.throws(() => restoredIdentity(origin, 2 ** 53 - 2, NOW), /maximum revision/);
+});
+
+test("with any clock, a restored revision stays below 10^14, and a later restore is higher", () => {
+  for (const year of [1970, 2025, 2026, 2027, 2085, 2087, 2300, 9999])
+    for (const revision of [1, 3e9, 5e13, 9.9e13]) {
+      const restore = (millis: number) =>
+        restoredIdentity({ clusterId: 7n, revision }, 0, Date.UTC(year, 0) + millis).revision;
+      assert.ok(
+        revision < restore(0) && restore(0) + 1000 <= restore(1000) && restore(1000) < 1e14,
+        `${year}`,
+      );
+    }
+  const origin = { clusterId: 7n, revision: 9 };
+  assert.ok(restoredIdentity(origin, 1e14 - 100, NOW).revision < 1e14);
+  const { revision, warnings } = restoredIdentity(origin, 0, NOW);
+  // Later versions must not restore below this.
+  assert.deepEqual([revision, warnings], [1_551_880_000_000, []]);
 });

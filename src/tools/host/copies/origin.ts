@@ -11,8 +11,8 @@ export type RestoredIdentity = {
   readonly clusterId: ClusterId;
   /** The new cluster starts at this revision, which must be marked as compacted. */
   readonly revision: number;
-  /** If true, the revision does not come from the clock, and may be lower than that of an unknown earlier restore. */
-  readonly isClockBehind: boolean;
+  /** Whole sentences for the operator, if the revision may be too low, or is too high for some clients. */
+  readonly warnings: readonly string[];
 };
 
 /** From its highest bits down, a cluster id holds a checksum, a nonce, and the low bits of the origin's revision. */
@@ -21,23 +21,65 @@ const NONCE_BITS = 16n;
 const REVISION_BITS = 28n;
 /** More revisions than a cluster makes in a week at 1,000 writes per second: etcd's advice for --bump-revision. */
 const BUMP = 1_000_000_000;
-/** A clock that is set beyond the year 2200 would leave too few revisions below 2^53. */
-const CLOCK_MILLIS_MAX = Date.UTC(2200, 0);
+/** Lua prints numbers with 14 digits, so from here on lua-resty-etcd starts its watches at a rounded revision. */
+const ROUNDED_REVISION = 1e14;
+const REVISIONS_PER_MILLISECOND = 50;
+/** A clock outside these years counts as wrong. Their end is at revision 9.5e13. */
+const CLOCK_MILLIS_MIN = Date.UTC(2026, 0);
+const CLOCK_MILLIS_MAX = Date.UTC(2086, 0);
+const WRONG_CLOCK_PERIOD_MILLIS = 2 ** 32;
 
 /**
- * The new revision is the Unix time in microseconds. No cluster makes a million revisions per second, so it is above
- * everything that an earlier restore can have reached, even if no trace of that restore is left. `highest` is the
- * highest revision known from other copies, or 0.
+ * The new revision follows the clock, so it is above what an earlier restore has reached even if no trace of that restore
+ * is left. With a `bump`, it is the origin's revision plus that number instead. `highest` is the highest revision known
+ * from other copies, or 0. Throws a RangeError if the result is not above it, or not below 2^53.
  */
-export function restoredIdentity(origin: Origin, highest: number, nowMillis: number): RestoredIdentity {
+export function restoredIdentity(
+  origin: Origin,
+  highest: number,
+  nowMillis: number,
+  bump?: number,
+): RestoredIdentity {
   const known = Math.max(origin.revision, highest);
   const millis = Math.floor(nowMillis);
-  const isClockBehind = millis * 1000 <= known || millis > CLOCK_MILLIS_MAX;
-  const revision = isClockBehind ? known + BUMP : millis * 1000;
+  const chosen = bump === undefined ? revisionByClock(known, millis) : origin.revision + bump;
+  const revision = chosen ?? revisionAbove(known, millis);
   if (!Number.isSafeInteger(revision))
-    throw new RangeError(`revision ${known} cannot be bumped: the maximum revision is 2^53`);
+    throw new RangeError(`revision ${known} cannot be bumped that far: the maximum revision is 2^53`);
+  if (revision <= known)
+    throw new RangeError(
+      `clients may have seen revision ${known}, so --bump-revision must be above ${known - origin.revision}`,
+    );
+  const warnings: string[] = [];
+  if (chosen === undefined)
+    warnings.push(
+      `this machine's clock is wrong, or the clock is behind that of an earlier restore. The new revision is above ${known}, but may be below that of a restore which has left no trace here. Check the clock.`,
+    );
+  if (revision >= ROUNDED_REVISION)
+    warnings.push(
+      "the new revision has more than 14 digits. Clients in Lua, such as APISIX, round it, and their watches miss changes. Only a new cluster, filled by etcdctl make-mirror, has a lower one.",
+    );
   const nonce = BigInt.asUintN(Number(NONCE_BITS), BigInt(millis));
-  return { clusterId: clusterId(encode(origin, nonce)), revision, isClockBehind };
+  return { clusterId: clusterId(encode(origin, nonce)), revision, warnings };
+}
+
+/** Returns undefined if the clock is wrong, or gives no revision above `known`. */
+function revisionByClock(known: number, millis: number): number | undefined {
+  if (millis < CLOCK_MILLIS_MIN || millis > CLOCK_MILLIS_MAX) return undefined;
+  // Development builds restored to the Unix time in microseconds. Only that clock keeps up with such a cluster.
+  const revision =
+    known >= ROUNDED_REVISION
+      ? millis * 1000
+      : BUMP + (millis - CLOCK_MILLIS_MIN) * REVISIONS_PER_MILLISECOND;
+  return revision > known ? revision : undefined;
+}
+
+function revisionAbove(known: number, millis: number): number {
+  // Even a wrong clock advances, which usually puts a second restore of the same file above the first.
+  const bump = BUMP + (Math.max(0, millis) % WRONG_CLOCK_PERIOD_MILLIS);
+  return (
+    known + (known < ROUNDED_REVISION ? Math.min(bump, Math.ceil((ROUNDED_REVISION - known) / 2)) : bump)
+  );
 }
 
 /**
