@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { errorText } from "../src/base/error-text.ts";
 import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
-import { clientCases } from "./cases/api/clientv3.ts";
+import { clientCases, restoredClientCase } from "./cases/api/clientv3.ts";
 import { costCases } from "./cases/api/cost.ts";
 import { differentialCases, mixedDifferentialCases } from "./cases/api/differential.ts";
 import { framingCases } from "./cases/api/framing.ts";
@@ -44,7 +44,7 @@ import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
-import { apiserverCases } from "./cases/kubernetes/apiserver.ts";
+import { apiserverCases, restoredApiserverCase } from "./cases/kubernetes/apiserver.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
 import { chartObjectCases } from "./cases/kubernetes/chart-objects.ts";
 import { chartPodCases } from "./cases/kubernetes/chart-pods.ts";
@@ -124,6 +124,7 @@ const all: readonly Case[] = [
   ...rollbackCases,
   ...upgradeCases,
   ...clientCases,
+  restoredClientCase,
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
@@ -184,6 +185,7 @@ const all: readonly Case[] = [
   ...peerCases,
   ...bodyCases,
   ...apiserverCases,
+  restoredApiserverCase,
   ...costCases,
   ...controlPlaneCases,
   ...rigCases,

@@ -71,6 +71,14 @@ export async function mustRunOn(server: Server, args: readonly string[]): Promis
   return stdout;
 }
 
+/** Replaces the cluster of one member with a restore of its own data. */
+export async function restoreInPlace(server: Server): Promise<void> {
+  await server.stop();
+  const argv = [ownProgram("cairn"), "restore", "--from-member", "--apply", ...restoreFlags(server)];
+  match(await mustRun(argv, { timeoutMs: COMMAND_MILLIS }), /continues at revision \d{10}/, "the restore");
+  await server.restart();
+}
+
 /** Runs the commands with which the output of a restore ends. There must be one for each other member. */
 export async function joinOthers(
   cluster: Cluster,

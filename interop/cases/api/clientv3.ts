@@ -1,14 +1,17 @@
 // Runs the Go program of interop/go/clientv3 against the server under test, with and without TLS. The program
 // prints its own list of cases.
+import { restoreInPlace } from "../../lib/backup.ts";
 import { type Case, check, withServer } from "../../lib/case.ts";
 import { runCommand, tail } from "../../lib/process/command.ts";
 import { peer } from "../../peers.ts";
 
-function suite(tls: boolean): Case {
+function suite(tls: boolean, isRestored = false): Case {
   return {
-    name: `clientv3: etcd's Go client and its packages${tls ? " under TLS" : ""}`,
+    name: `clientv3: etcd's Go client and its packages${tls ? " under TLS" : ""}${isRestored ? " on a restored cluster" : ""}`,
+    repeats: isRestored,
     run: ({ subject, replica }) =>
       withServer(subject, { tls, name: "tested" }, async (server) => {
+        if (isRestored) await restoreInPlace(server);
         const certificates = server.options.tls;
         const argv = [await peer("clientv3-suite"), "-endpoint", server.clientUrl];
         argv.push("-name=tested", `-follower=${replica === "follower"}`);
@@ -34,3 +37,4 @@ function suite(tls: boolean): Case {
 }
 
 export const clientCases: readonly Case[] = [suite(false), suite(true)];
+export const restoredClientCase: Case = suite(false, true);

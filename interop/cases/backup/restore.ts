@@ -1,5 +1,5 @@
 // Tests `cairn restore` on one node, followed by the `cairn member join` commands that it prints, with real processes.
-import { rmSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import {
   alsoOnEtcd,
@@ -11,12 +11,14 @@ import {
   runOn,
   withBackup,
 } from "../../lib/backup.ts";
-import { type Case, check, equal, match } from "../../lib/case.ts";
+import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { freePort } from "../../lib/ports.ts";
-import { mustRun } from "../../lib/process/command.ts";
+import { needsRootAnd } from "../../lib/process/client-program.ts";
+import { mustRun, runCommand } from "../../lib/process/command.ts";
+import { ownProgram } from "../../lib/process/own-programs.ts";
 import { Server } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
 import { peer } from "../../peers.ts";
@@ -147,7 +149,65 @@ async function drill(cluster: Cluster): Promise<void> {
   });
 }
 
+async function oldMembersReturn(cluster: Cluster): Promise<void> {
+  const [a, ...old] = serversOf(cluster);
+  await put(a, "saved");
+  await cluster.equalHashes();
+  await Promise.all([a, ...old].map((server) => server.kill()));
+  const output = await mustRunOn(a, ["restore", "--from-member", "--apply"]);
+  const expectExits = async (count: number): Promise<void> => {
+    for (const server of old) {
+      check((await server.ended(90_000)) > 0, "an old member exits with an error");
+      equal(
+        server.log().match(/^.*replaced by a restore.*cairn member join/gm)?.length,
+        count,
+        "its refusals",
+      );
+    }
+  };
+  for (const server of old) server.spawn();
+  await expectExits(1);
+  // After a reboot of all nodes, the restored member may be the last to start.
+  await a.stop();
+  await Promise.all(old.map((server) => server.restart()));
+  await a.restart();
+  await expectExits(2);
+  await joinOthers(cluster, output);
+  for (const server of old) equal(await keysOn(server), ["saved"], "the keys after the join");
+}
+
+/** etcd.yaml names another directory than the member uses, because the kubelet runs a copy of the earlier manifest. */
+async function manifestTwice(server: Server, dir: string): Promise<void> {
+  const folder = join(dir, "etc/kubernetes/manifests");
+  mkdirSync(folder, { recursive: true });
+  const { dataDir } = server.options;
+  for (const [file, path] of Object.entries({ "etcd.yaml": join(dir, "other"), "etcd.yaml.bak": dataDir })) {
+    const container = {
+      command: ["etcd", ...server.flags()],
+      volumeMounts: [{ name: "data", mountPath: dataDir }],
+    };
+    const spec = { containers: [container], volumes: [{ name: "data", hostPath: { path } }] };
+    writeFileSync(join(folder, file), JSON.stringify({ metadata: { name: "etcd" }, spec }));
+  }
+  const onNode = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0/etc" /etc; exec "$@"', dir];
+  for (const command of ["restore --from-member", "member stop --apply"]) {
+    const { code, stderr } = await runCommand([...onNode, ownProgram("cairn"), ...command.split(" ")]);
+    match(stderr, /etcd.yaml.bak defines the same pod/, command);
+    equal([code, readdirSync(folder).length], [1, 2], "the exit code, and the manifests that are left");
+  }
+}
+
 export const restoreCases: readonly Case[] = [
+  {
+    name: "restore: old members do not serve beside the restored one, whichever starts first",
+    limitMs: 600_000,
+    run: ({ subject }) => withCluster(times(3, subject), oldMembersReturn),
+  },
+  {
+    name: "restore: a manifest that exists twice fails a restore and a stop",
+    cannotRun: () => needsRootAnd(),
+    run: ({ subject }) => withServer(subject, {}, manifestTwice),
+  },
   ...alsoOnEtcd({
     name: "restore: with kubeadm's flags, two restores of one file each give one cluster, and the revision never decreases",
     limitMs: 600_000,

@@ -1,7 +1,8 @@
 // Clients in other languages log in, write, renew leases, lock and elect. Each program must print the same on a
 // real etcd and on the server under test.
 import { ServiceClient } from "../../../src/client/services/service-client.ts";
-import { type Case, check, equal, withBoth } from "../../lib/case.ts";
+import { alsoOnEtcd, restoreInPlace } from "../../lib/backup.ts";
+import { type Case, check, equal, withBoth, withServer } from "../../lib/case.ts";
 import { buildClient, type ClientProgram, missingTool } from "../../lib/process/client-program.ts";
 import { mustRun } from "../../lib/process/command.ts";
 import { readTls, type Server } from "../../lib/server.ts";
@@ -35,21 +36,24 @@ async function createUser({ clientUrl, options: { tls } }: Server): Promise<void
   }
 }
 
-function suite(library: string, program: ClientProgram, repeats = false): Case {
+async function cannotBuild(program: ClientProgram): Promise<string | undefined> {
+  const tool = await missingTool(program);
+  return tool === undefined ? undefined : `"${tool}" does not work here`;
+}
+
+function suite(library: string, program: ClientProgram, { repeats = false, isRestored = false } = {}): Case {
   return {
-    name: `other clients: ${library} logs in, locks and elects`,
-    repeats,
+    name: `other clients: ${library} logs in, locks and elects${isRestored ? " on a restored cluster" : ""}`,
+    repeats: repeats || isRestored,
     limitMs: 1_000_000,
-    cannotRun: async () => {
-      const tool = await missingTool(program);
-      return tool === undefined ? undefined : `"${tool}" does not work here`;
-    },
+    cannotRun: () => cannotBuild(program),
     run: async ({ subject }) => {
       const cwd = await buildClient(program);
       const extras = { tls: program.tls === true, extra: ["--bcrypt-cost", "4"] };
       await withBoth(subject, extras, async (real, ours) => {
         const use = async (server: Server): Promise<string[]> => {
           await createUser(server);
+          if (isRestored) await restoreInPlace(server);
           const { tls } = server.options;
           const files = tls === undefined ? [] : [tls.ca, tls.clientCert, tls.clientKey];
           const argv = [...program.run, server.clientUrl, ...files];
@@ -103,9 +107,37 @@ venv/bin/pip install -q --disable-pip-version-check -r requirements.txt`,
   tls: true,
 };
 
+/** The packages are only unpacked, because installing them would start a service. */
+const nginx: ClientProgram = {
+  folder: "nginx",
+  needs: [["apt-cache", "show", "libnginx-mod-http-lua"]],
+  build: `apt-get download nginx libnginx-mod-http-lua libnginx-mod-http-ndk libluajit2-5.1-2 libpcre3 lua-resty-core lua-resty-lrucache lua-cjson
+for package in *.deb; do dpkg -x "$package" .; done
+mkdir -p libraries
+cp -a lib/*-linux-gnu/. usr/lib/*-linux-gnu/. libraries`,
+  run: ["sh", "-c", "ETCD_URL=$0 LD_LIBRARY_PATH=libraries exec usr/sbin/nginx -p . -c nginx.conf -e stderr"],
+};
+
+const luaWatch: Case = {
+  name: "other clients: Lua in nginx sees every change on a restored cluster",
+  limitMs: 300_000,
+  cannotRun: () => cannotBuild(nginx),
+  run: ({ subject }) =>
+    withServer(subject, {}, async (server) => {
+      await restoreInPlace(server);
+      const cwd = await buildClient(nginx);
+      const output = await mustRun([...nginx.run, server.clientUrl], { cwd, timeoutMs: 120_000 });
+      const expected = Array.from({ length: 100 }, (_, at) => `/routes/${at + 1}`);
+      equal(output.trimEnd().split("\n"), expected, "the changes");
+    }),
+};
+
 export const otherClientCases: readonly Case[] = [
-  suite("jetcd (Java)", jetcd),
-  suite("etcd-client (Rust)", etcdClient, true),
-  suite("etcd3 (npm)", npmEtcd3),
-  suite("etcd3 (Python)", pythonEtcd3),
+  ...[false, true].flatMap((isRestored) => [
+    suite("jetcd (Java)", jetcd, { isRestored }),
+    suite("etcd-client (Rust)", etcdClient, { isRestored, repeats: true }),
+    suite("etcd3 (npm)", npmEtcd3, { isRestored }),
+    suite("etcd3 (Python)", pythonEtcd3, { isRestored }),
+  ]),
+  ...alsoOnEtcd(luaWatch),
 ];

@@ -3,6 +3,7 @@
 // any other external test binary.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { restoreInPlace } from "../../lib/backup.ts";
 import { type Case, equal, match, type Settings, withServer } from "../../lib/case.ts";
 import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
@@ -338,3 +339,17 @@ export const apiserverCases: readonly Case[] = [
       withKubernetes(settings, false, (kubernetes, server) => killRounds(settings, kubernetes, server)),
   },
 ];
+
+export const restoredApiserverCase: Case = {
+  name: "kube-apiserver: everyday commands work on a restored cluster",
+  repeats: true,
+  limitMs: 900_000,
+  run: (settings) =>
+    withKubernetes(settings, true, async (kubernetes, server) => {
+      await restoreInPlace(server);
+      const isReady = async (): Promise<boolean> =>
+        (await kubernetes.tryKubectl(["get", "--raw=/readyz"])).code === 0;
+      await until(isReady, "the API server to be ready again", 120_000);
+      await everyday(kubernetes);
+    }),
+};

@@ -22,6 +22,8 @@ export interface ClientProgram {
 }
 
 const buildLimitMs = 900_000;
+/** Cases that run at the same time share one build of a folder. */
+const builds = new Map<string, Promise<string>>();
 
 /** Returns the first required command that fails on this host. */
 export async function missingTool({ needs }: Pick<ClientProgram, "needs">): Promise<string | undefined> {
@@ -43,7 +45,13 @@ export async function needsRootAnd(...tools: string[]): Promise<string | undefin
 }
 
 /** Builds the program if necessary, and returns the directory in which it runs. */
-export async function buildClient({ folder, build }: ClientProgram): Promise<string> {
+export function buildClient(program: ClientProgram): Promise<string> {
+  const built = builds.get(program.folder) ?? buildIfChanged(program);
+  builds.set(program.folder, built);
+  return built;
+}
+
+async function buildIfChanged({ folder, build }: ClientProgram): Promise<string> {
   const sources = join(projectRoot, "interop", "clients", folder);
   const target = join(cacheDir, "clients", folder);
   const stampFile = join(target, "stamp");
