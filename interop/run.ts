@@ -82,6 +82,7 @@ import { packageCases } from "./cases/release/package.ts";
 import { platformCases } from "./cases/release/platforms.ts";
 import { releaseCases } from "./cases/release/release.ts";
 import { shippedCases } from "./cases/release/shipped.ts";
+import { siteCases } from "./cases/release/site.ts";
 import { corruptionCases } from "./cases/storage/corruption.ts";
 import { crashCases } from "./cases/storage/crash.ts";
 import { diskErrorCases } from "./cases/storage/disk-errors.ts";
@@ -128,6 +129,7 @@ const all: readonly Case[] = [
   ...ownClientCases,
   ...otherClientCases,
   ...packageCases,
+  ...siteCases,
   ...platformCases,
   ...releaseCases,
   ...shippedCases,

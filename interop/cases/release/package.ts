@@ -237,9 +237,11 @@ export const packageCases: readonly Case[] = [
   {
     name: "package: TypeDoc finds no broken link",
     async run() {
-      const out = join(await userProject({}), "api");
-      await mustRun([node, join(projectRoot, "dist/scripts/build/docs.js"), out], { timeoutMs: 170_000 });
-      check(existsSync(join(out, "classes/cairnd-client.Client.html")), "the page of Client is missing");
+      const out = join(await userProject({}), "site");
+      await mustRun([node, join(projectRoot, "dist/scripts/build/docs.js"), "--api-only", out], {
+        timeoutMs: 170_000,
+      });
+      check(existsSync(join(out, "api/classes/cairnd-client.Client.html")), "the page of Client is missing");
     },
   },
 ];

@@ -7,6 +7,10 @@ import { outputDir } from "../paths.ts";
 
 const DESKTOP = { width: 1280, height: 860 };
 const PHONE = { width: 390, height: 844 };
+export const VIEWPORTS = [
+  ["phone", PHONE],
+  ["desktop", DESKTOP],
+] as const;
 
 function chromiumPath(): string | undefined {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
@@ -57,10 +61,7 @@ export async function press(
 
 /** Saves screenshots at both viewport sizes in .cache/screenshots, and checks that the page is not too wide. */
 export async function screenshot(page: Page, name: string): Promise<void> {
-  for (const [kind, size] of [
-    ["phone", PHONE],
-    ["desktop", DESKTOP],
-  ] as const) {
+  for (const [kind, size] of VIEWPORTS) {
     await page.setViewportSize(size);
     await page.screenshot({ path: join(outputDir, "screenshots", `${name}-${kind}.png`), caret: "initial" });
     check(

@@ -12,7 +12,7 @@ import { buildRelease } from "./release.ts";
 /** The compiler of the project itself. */
 export const currentTsc = [process.execPath, join(projectRoot, "node_modules/typescript/bin/tsc")];
 
-type ToolFolder = "package-users" | "runtimes" | "typedoc" | "windows";
+type ToolFolder = "package-users" | "runtimes" | "typedoc" | "vitepress" | "windows";
 const toolsInstalled = new Map<ToolFolder, Promise<string>>();
 let packageInstalled: Promise<string> | undefined;
 

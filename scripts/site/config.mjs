@@ -1,0 +1,65 @@
+// The settings of VitePress, which scripts/build/docs.ts runs in a copy of the pages. They make it read Markdown as
+// GitHub does: a page must never need syntax that only the site understands.
+import { readFileSync } from "node:fs";
+
+const base = process.env.SITE_BASE;
+// TypeDoc writes these pages. With a target, VitePress' router leaves the link to the browser.
+const API_REFERENCE = { text: "API reference", link: "/api/index.html", target: "_self" };
+
+/** The navigation is docs/README.md: each of its sections is a group, with the first link of each list item. */
+const sidebar = readFileSync("docs/index.md", "utf8")
+  .split(/^## /m)
+  .slice(1)
+  .map((section) => {
+    const [text] = section.split("\n", 1);
+    const items = [...section.matchAll(/^- \[([^\]]+)\]\(([^)]+)\.md\)/gm)].map(([, title, path]) => ({
+      text: title.replaceAll("`", ""),
+      link: new URL(path, "file:///docs/").pathname.replace(/index$/, ""),
+    }));
+    return { text, collapsed: false, items: text === "Reference" ? [...items, API_REFERENCE] : items };
+  });
+
+function gitHubAnchor(heading) {
+  return heading
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}_ -]/gu, "")
+    .replaceAll(" ", "-");
+}
+
+function extendMarkdown({ renderer: { rules }, utils: { escapeHtml } }) {
+  // Without v-pre, Vue would evaluate the {{ }} of a Helm or Prometheus template.
+  rules.code_inline = (tokens, i) => `<code v-pre>${escapeHtml(tokens[i].content)}</code>`;
+  const { fence } = rules;
+  rules.fence = (tokens, i, ...rest) =>
+    tokens[i].info === "mermaid"
+      ? `<MermaidDiagram source="${escapeHtml(tokens[i].content)}" />`
+      : fence(tokens, i, ...rest);
+}
+
+export default {
+  title: "Cairn",
+  description: "etcd in TypeScript: the same API, command lines, peer protocol and snapshot file",
+  base,
+  head: [["link", { rel: "icon", href: `${base}icon.svg` }]],
+  metaChunk: true,
+  ignoreDeadLinks: "localhostLinks",
+  markdown: { anchor: { slugify: gitHubAnchor }, attrs: { disable: true }, config: extendMarkdown },
+  themeConfig: {
+    logo: "/icon.svg",
+    nav: sidebar.map(({ text, items }) => ({ text, items })),
+    sidebar,
+    outline: [2, 3],
+    search: {
+      provider: "local",
+      options: {
+        miniSearch: {
+          searchOptions: {
+            // People paste error messages, and a section that has only one of their words does not help.
+            combineWith: "AND",
+            boostDocument: (id) => (id.includes("/decisions/") ? 0.001 : 1),
+          },
+        },
+      },
+    },
+  },
+};
