@@ -54,3 +54,12 @@ test("a silent, wiped or removed peer, or a stranger at its address, stops no me
   assert.deepEqual(await reactions({ a: restoredAs("a"), b: withoutA }), []);
   assert.deepEqual(await reactions({ a: restoredAs("drill") }), []);
 });
+
+test("a restore under a new name stops the members only if it has their cluster's data", async () => {
+  const from = (members: typeof OLD.members) =>
+    restoredCluster({ name: "new", peerUrls: ["http://a"] }, clusterId(5n), digest, members);
+  assert.deepEqual(await reactions({ a: from(OLD.members) }), ["exits"]);
+  assert.deepEqual(await reactions({ a: from(clusterOf("b").members) }), ["exits"]);
+  assert.deepEqual(await reactions({ a: from(clusterOf("x").members) }), []);
+  assert.deepEqual(await reactions({ a: from(OLD.members.map((each) => ({ ...each, name: "x" }))) }), []);
+});

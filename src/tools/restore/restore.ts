@@ -234,7 +234,7 @@ class Restore {
     const measured = await measure(file, this.#work);
     const time = Date.now();
     const { clusterId, revision } = this.#identity(measured.revision, time);
-    const cluster = restoredCluster(local, clusterId, nodeDigest());
+    const cluster = restoredCluster(local, clusterId, nodeDigest(), readTables(file).members);
     const restored = { clusterId: hexId(clusterId), revision };
     const receipt = {
       ...restored,
