@@ -8,6 +8,7 @@ import { op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
   encodeCompactionRequest,
+  encodePutRequest,
   encodeRangeRequest,
   encodeTxnRequest,
   SortOrder,
@@ -131,3 +132,25 @@ test("short snapshots that overlap do not block compaction forever", async () =>
   };
   for (let round = 0; round < 6; round++) await rewriteAndCompact(serving, KEYS, overlap);
 });
+
+for (const [garbage, keys, expected] of [
+  ["next to nothing", 1000, undefined],
+  ["a few large values", 10, READ_ABORTED],
+] as const)
+  test(`under NOSPACE, a paused snapshot that holds back ${garbage} ${expected ? "is aborted" : "completes"}`, async () => {
+    const serving = await filled();
+    const { store, applyContext } = serving.machine.member.replica;
+    const put = (key: string, value: string) =>
+      serving.until(serving.begin("KV/Put", encodePutRequest(putRequest(key, value))).ended);
+    await put("k0", "");
+    for (let n = 0; n < 15; n++) await put(`large${n % keys}`, "v".repeat(400_000));
+    await put("last", "v".repeat(400_000));
+    const call = await open(serving, SNAPSHOT, EMPTY);
+    assert.notDeepEqual(applyContext.alarms.get(0), []);
+    serving.begin(
+      "KV/Compact",
+      encodeCompactionRequest({ revision: store.currentRevision, physical: false }),
+    );
+    await serving.pass(20_000);
+    assert.equal(await readToEnd(serving, call), expected);
+  });

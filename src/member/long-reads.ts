@@ -1,10 +1,13 @@
 // Tracks the reads whose duration a client or a peer decides, and aborts them before the rows that they keep from being
 // compacted fill a quota (decision 312). A read that holds nothing back is never aborted, however slow it is.
+import type { Revision } from "../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../base/errors.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
 import { memoryQuotaUsed } from "../core/apply/memory-quota.ts";
 import { databaseBytes } from "../core/apply/quota.ts";
 import { AlarmType } from "../core/cluster/alarms.ts";
+import { NO_SLOT, type Slot } from "../core/mvcc/contract.ts";
+import { newSlotList } from "../core/mvcc/slot-list.ts";
 import type { Store } from "../core/mvcc/store.ts";
 import type { MessageSource, ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -25,8 +28,10 @@ const SPACE_SHARE = 0.9;
 const GROWTH_MIN = 0.02;
 /** How long a read may hold back compaction if it is stalled, or if the space is needed now. */
 const HELD_MILLIS_MAX = 600_000;
-/** Lists that together keep less than this share of the store are harmless. */
+/** Reads that together keep less than this share of the store are harmless. */
 const PINNED_SHARE_MIN = 0.01;
+/** The rows that one check examines to find out what a blocked compaction would free. */
+const SCAN_ROWS = 16_384;
 
 export type LongRead = {
   readonly store: Store;
@@ -53,6 +58,8 @@ type Blocked = {
   readonly used: number;
   readonly since: number;
   hasPriority: boolean;
+  /** The rows and bytes that it would free, counted over the changes before revision `next`. */
+  readonly garbage: { next: Revision; rows: number; bytes: number };
 };
 
 type ReplicaState = Pick<ApplyContext, "store" | "lessor"> & {
@@ -123,6 +130,7 @@ export class LongReads {
     const { store, clock, counters } = this.#replica;
     if (!store.compactionPending || store.finishedCompaction >= (this.#blocked?.revision ?? 0))
       this.#blocked = undefined;
+    if (this.#blocked !== undefined) this.#countGarbage(this.#blocked);
     this.heldMillis = 0;
     this.blockedMillis = 0;
     const now = clock.now();
@@ -156,9 +164,11 @@ export class LongReads {
     const before = Math.min(tracked.used, blocked?.used ?? used);
     const [growth, free] = [used - before, 1 - before];
     const isNeeded = read.store.retired || applyContext.alarms.has(AlarmType.NoSpace);
-    const isHarmful =
+    const isShortOfSpace =
       growth >= Math.max(GROWTH_MIN, SPACE_SHARE * free) ||
-      (idleMillis >= STALL_MILLIS && (isNeeded || growth >= STALLED_SPACE_SHARE * free)) ||
+      (idleMillis >= STALL_MILLIS && (isNeeded || growth >= STALLED_SPACE_SHARE * free));
+    const isHarmful =
+      (isShortOfSpace && (blocked === undefined || this.#freesSpace(blocked))) ||
       (heldMillis >= HELD_MILLIS_MAX && (isNeeded || idleMillis >= HELD_MILLIS_MAX));
     this.heldMillis = Math.max(this.heldMillis, heldMillis);
     if (blocked !== undefined && isHarmful) blocked.hasPriority = true;
@@ -170,8 +180,40 @@ export class LongReads {
     const { scheduledCompaction, finishedCompaction } = this.#replica.store;
     // A pass that only removes formerly pinned rows finishes no compaction, and ends when nothing is pending.
     const revision = Math.max(scheduledCompaction, finishedCompaction + 1);
-    this.#blocked ??= { revision, used, since, hasPriority: false };
+    if (this.#blocked === undefined) {
+      const garbage = { next: finishedCompaction, rows: 0, bytes: 0 };
+      this.#blocked = { revision, used, since, hasPriority: false, garbage };
+      this.#countGarbage(this.#blocked);
+    }
     return this.#blocked;
+  }
+
+  /** Continues the count. A compaction removes tombstones, and the row that each compacted change has superseded. */
+  #countGarbage(blocked: Blocked): void {
+    const { store } = this.#replica;
+    const { garbage } = blocked;
+    const end = store.scheduledCompaction + 1;
+    if (garbage.next >= end || this.#freesSpace(blocked)) return;
+    const count = (slot: Slot): void => {
+      if (slot === NO_SLOT) return;
+      garbage.rows++;
+      garbage.bytes += store.keyLengthOf(slot) + store.valueLengthOf(slot);
+    };
+    const changes = newSlotList();
+    garbage.next = Math.min(end, store.revisionsSince(garbage.next, SCAN_ROWS, changes)) as Revision;
+    for (let at = 0; at < changes.length; at++) {
+      const slot = changes.slots[at] as Slot;
+      if (store.mainOf(slot) >= end) break;
+      count(store.previousOf(slot));
+      if (store.isTombstone(slot)) count(slot);
+    }
+  }
+
+  #freesSpace({ garbage }: Blocked): boolean {
+    const { rows, liveBytes, pinnedShare } = this.#replica.store;
+    return (
+      Math.max(garbage.rows / (rows || 1), garbage.bytes / (liveBytes || 1), pinnedShare) >= PINNED_SHARE_MIN
+    );
   }
 
   #holdsBack({ store, pinned }: LongRead): boolean {
