@@ -2,6 +2,7 @@
 // format is converted as it arrives (copy-intake.ts). An etcd database file is first written beside the log, then
 // checked and imported. Meanwhile the member serves clients from its unchanged state. A failure leaves no files behind;
 // after a crash, the next start deletes the .tmp files.
+
 import type { ClusterId, Index, MemberId, Term } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
@@ -14,6 +15,7 @@ import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { type BackendTables, readTables } from "../../storage/etcdfile/backend.ts";
 import { BLOCK_BYTES, FileSource } from "../../storage/etcdfile/file-source.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
+import { describeUnreadable } from "../../storage/etcdfile/key-row.ts";
 import { snapDatabaseName } from "../../storage/etcdfile/snap-file.ts";
 import { describeV2Keys, needsV2Store, V2State } from "../../storage/etcdfile/v2-state.ts";
 import type { LogSource, WrittenImage } from "../../storage/log/contract.ts";
@@ -217,7 +219,7 @@ async function importBody(
     return { ...small, rows, image: undefined };
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
-    throw new Error(`the database is corrupt at offset ${error.offset}: ${error.message}`);
+    throw new Error(describeUnreadable("the database", error));
   }
 }
 

@@ -124,7 +124,7 @@ test("all fields of a KeyValue are read, and none keeps its value from the previ
 });
 
 test("a revision is the same after encoding and decoding", () => {
-  const number = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
+  const number = fc.integer({ min: 0, max: 8e15 });
   fc.assert(
     fc.property(number, number, fc.boolean(), (main, sub, tombstone) => {
       assert.deepEqual(decodeRevision(encodeRevision(main, sub, tombstone)), { main, sub, tombstone });

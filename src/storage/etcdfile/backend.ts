@@ -13,7 +13,7 @@ import type { ConfState } from "../../wire/generated/raftpb.ts";
 import { Reader } from "../../wire/reader.ts";
 import { type BoltFile, type Bucket, bucketName } from "../bbolt/reader.ts";
 import type { Row } from "../bbolt/rows.ts";
-import { decodeRevision } from "./key-row.ts";
+import { decodeCompactRevision } from "./key-row.ts";
 import { decodeConfState, decodeDowngrade, decodeMember, memberIdFromHex } from "./member-json.ts";
 
 /** The buckets of etcd 3.5–3.7, in the order etcd declares them. */
@@ -115,8 +115,8 @@ export function readTables(file: BoltFile): BackendTables {
       mapDefined(meta.get(MetaKey.ConsistentIndex), (v) => decodeUint64(v, MetaKey.ConsistentIndex)) ?? 0,
     term: mapDefined(meta.get(MetaKey.Term), (v) => decodeUint64(v, MetaKey.Term)) ?? 0,
     confState: mapDefined(meta.get(MetaKey.ConfState), (v) => decodeConfState(utf8FromBytes(v))),
-    scheduledCompactRevision: mapDefined(meta.get(MetaKey.ScheduledCompact), (v) => decodeRevision(v).main),
-    finishedCompactRevision: mapDefined(meta.get(MetaKey.FinishedCompact), (v) => decodeRevision(v).main),
+    scheduledCompactRevision: mapDefined(meta.get(MetaKey.ScheduledCompact), decodeCompactRevision),
+    finishedCompactRevision: mapDefined(meta.get(MetaKey.FinishedCompact), decodeCompactRevision),
     storageVersion: mapDefined(meta.get(MetaKey.StorageVersion), utf8FromBytes),
     members: mapRows(rows(BucketName.Members), BucketName.Members, (_, v) => decodeMember(utf8FromBytes(v))),
     removed: mapRows(rows(BucketName.MembersRemoved), BucketName.MembersRemoved, memberIdFromHex),

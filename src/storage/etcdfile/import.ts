@@ -1,6 +1,7 @@
 // Reads a data directory of etcd 3.4–3.7 the way etcd would recover it: the database, then the later WAL entries. The
 // database may be a leader's snapshot that was received but not yet moved into place. Nothing in the directory is
 // changed. Any inconsistency is an error that names the file, offset, cause and next step.
+
 import { EMPTY } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { parseVersion, shortVersion } from "../../core/cluster/versions.ts";
@@ -11,6 +12,7 @@ import { BoltFile } from "../bbolt/reader.ts";
 import { type BackendTables, readTables } from "./backend.ts";
 import { FileSource } from "./file-source.ts";
 import { KeyCursor } from "./key-cursor.ts";
+import { describeUnreadable, UnsupportedRevisionError } from "./key-row.ts";
 import { LoggedWrites, type RowCheck } from "./logged-writes.ts";
 import { decodeSnapFile, snapDatabaseName, snapName } from "./snap-file.ts";
 import { convertV2Request } from "./v2-request.ts";
@@ -247,6 +249,8 @@ async function readDatabase(disk: Disk, path: string, open: DiskFile[]): Promise
     const file = new BoltFile(source);
     return { path, file, tables: readTables(file) };
   } catch (error) {
+    if (error instanceof UnsupportedRevisionError)
+      throw new EtcdDataError("unsupported", path, `${describeUnreadable(path, error)}. Nothing was changed`);
     if (error instanceof FormatError) throw corrupt(path, error.offset, error.message);
     throw error;
   }

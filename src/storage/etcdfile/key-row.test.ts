@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { SeededRandom } from "../../sim/random.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { decodeKeyValue, encodeKeyValue } from "../../wire/generated/mvccpb.ts";
-import { KeyValueFields } from "./key-row.ts";
+import { decodeCompactRevision, describeUnreadable, encodeRevision, KeyValueFields } from "./key-row.ts";
 
 type Whole = {
   key: Uint8Array;
@@ -55,4 +55,13 @@ test("KeyValueFields reads and rejects the same rows as the generated decoder", 
     bytes[3 + random.below(row.length + 1)] = random.below(256);
     assertSame(bytes, 3, 3 + row.length);
   }
+});
+
+test("a compacted revision without headroom is unsupported, not corrupt", () => {
+  assert.equal(decodeCompactRevision(encodeRevision(2 ** 52 + 1e12, 0)), 2 ** 52 + 1e12);
+  for (const revision of [2 ** 53 - 2, 1.798e18])
+    assert.throws(
+      () => decodeCompactRevision(encodeRevision(revision, 0)),
+      (error) => /^db is unsupported.*make-mirror/.test(describeUnreadable("db", error as never)),
+    );
 });

@@ -2,7 +2,7 @@
 // revisions and decodes KeyValues; src/core/mvcc/key-value encodes KeyValues directly from the store.
 
 import { EMPTY } from "../../base/bytes.ts";
-import { malformed } from "../../base/format-error.ts";
+import { FormatError, malformed } from "../../base/format-error.ts";
 import { Reader } from "../../wire/reader.ts";
 
 export const REVISION_BYTES = 17;
@@ -52,6 +52,35 @@ export function decodeRevision(key: Uint8Array): RowRevision {
   const sub = readBig64(key, 9);
   if (!Number.isSafeInteger(main) || !Number.isSafeInteger(sub)) malformed(0, "a revision is above 2^53");
   return { main, sub, tombstone };
+}
+
+/** Revisions are exact below 2^53. At a million writes per second, a cluster that starts here gets there in 142 years. */
+export const BUMPED_REVISION_MAX: number = 2 ** 52;
+/** This is higher, so that the files of a cluster that was bumped to the maximum stay readable. It leaves 31 years. */
+const IMPORTED_REVISION_MAX = 8e15;
+
+/** The file is intact, but its revision is too high. */
+export class UnsupportedRevisionError extends FormatError {}
+
+/** Decodes the revision of a compaction, which every bump sets. Throws a FormatError or an UnsupportedRevisionError. */
+export function decodeCompactRevision(value: Uint8Array): number {
+  if (
+    value.length === REVISION_BYTES &&
+    value[8] === SEPARATOR &&
+    readBig64(value, 0) > IMPORTED_REVISION_MAX
+  )
+    throw new UnsupportedRevisionError(
+      0,
+      "its revision is above 8 * 10^15. Restore the original snapshot with a smaller --bump-revision, or run etcd on this data and copy the keys to a new cluster with etcdctl make-mirror. Then restart all clients",
+    );
+  return decodeRevision(value).main;
+}
+
+/** Says why a database cannot be read. `name` is the subject of the sentence. */
+export function describeUnreadable(name: string, error: FormatError): string {
+  const state =
+    error instanceof UnsupportedRevisionError ? "unsupported" : `corrupt at offset ${error.offset}`;
+  return `${name} is ${state}: ${error.message}`;
 }
 
 /** Tags of the KeyValue's varint fields. */

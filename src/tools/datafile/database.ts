@@ -1,5 +1,6 @@
 // Opens and writes etcd's database files. Files are opened read-only under bbolt's file lock. New files are
 // written beside the old one and then renamed, so that a crash leaves one of the two intact.
+
 import type { Hash } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -12,6 +13,7 @@ import { BoltFile, type ByteSource } from "../../storage/bbolt/reader.ts";
 import type { BucketSource } from "../../storage/bbolt/rows.ts";
 import { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { FileSource } from "../../storage/etcdfile/file-source.ts";
+import { describeUnreadable } from "../../storage/etcdfile/key-row.ts";
 
 const PLAN_ROWS = 1 << 20;
 /** The minimum size that bbolt can map. */
@@ -88,10 +90,7 @@ export async function withDatabase<T>(
     return await read(database);
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
-    throw new ExitError(
-      Exit.Error,
-      `${database.path} is corrupt at offset ${error.offset}: ${error.message}`,
-    );
+    throw new ExitError(Exit.Error, describeUnreadable(database.path, error));
   } finally {
     await database.close();
   }

@@ -10,7 +10,7 @@ import type { BoltFile } from "../../storage/bbolt/reader.ts";
 import type { Row } from "../../storage/bbolt/rows.ts";
 import { BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
-import { encodeRevision } from "../../storage/etcdfile/key-row.ts";
+import { BUMPED_REVISION_MAX, encodeRevision } from "../../storage/etcdfile/key-row.ts";
 import { encodeMember } from "../../storage/etcdfile/member-json.ts";
 import { encodeSnapFile, snapName } from "../../storage/etcdfile/snap-file.ts";
 import { encodeV2Store } from "../../storage/etcdfile/v2-store.ts";
@@ -40,14 +40,22 @@ function big64(value: number): Uint8Array {
   return bytes;
 }
 
+/** Exits if a bump to this revision would leave too few exact revisions. */
+export function requireHeadroom(revision: number): void {
+  if (revision > BUMPED_REVISION_MAX)
+    fail(
+      Exit.Error,
+      "--bump-revision is too large: the maximum revision after a restore is 2^52. Pass a smaller one, such as 1000000000",
+    );
+}
+
 /** Returns the row that raises the current revision: an empty key-value. */
 function bumpRow(file: BoltFile, bump: number, log: ConsoleLog): { row: Row; revision: number } {
   const keys = new KeyCursor(file);
   let latest = 0;
   while (keys.next()) latest = keys.revision.main;
   const revision = latest + bump;
-  if (!Number.isSafeInteger(revision))
-    fail(Exit.Error, `--bump-revision ${bump} is too large: the maximum revision is 2^53`);
+  requireHeadroom(revision);
   log("info", CALLER, "bumping latest revision", {
     "latest-revision": latest,
     "bump-amount": bump,

@@ -294,6 +294,10 @@ test("restore rejects the same input as etcdutl, and then leaves no files", asyn
     await refusal(snapshot, "--name", "x"),
     error(1, 'couldn\'t find local name "x" in the initial cluster configuration'),
   );
+  assert.match(
+    (await refusal(snapshot, "--mark-compacted", `--bump-revision=${2 ** 53 - 100}`)).err,
+    /too large/,
+  );
   const plain = join(directory, "plain.db");
   writeFileSync(plain, databaseBytes());
   assert.deepEqual(await refusal(plain), error(1, "snapshot missing hash but --skip-hash-check=false"));

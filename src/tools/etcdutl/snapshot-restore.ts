@@ -11,7 +11,7 @@ import { type OpenDatabase, openDatabase, syncDirectory, withDatabase } from "..
 import { openCurrent } from "../datafile/export.ts";
 import { initialCluster } from "../datafile/initial-cluster.ts";
 import { verifySnapshot } from "../datafile/verify-snapshot.ts";
-import { type Target, writeMember } from "../datafile/write-member.ts";
+import { requireHeadroom, type Target, writeMember } from "../datafile/write-member.ts";
 
 const CALLER = "tools/etcdutl/snapshot-restore.ts";
 
@@ -62,6 +62,7 @@ export async function snapshotRestore({ args, flags, output }: Invocation): Prom
   if (bump > 0 !== flags.bool("mark-compacted")) {
     throw new ExitError(Exit.BadArgs, "--mark-compacted required if --revision-bump > 0");
   }
+  requireHeadroom(bump);
   const name = flags.string("name");
   const dataDirectory = flags.string("data-dir") || `${name}.etcd`;
   const walDirectory = flags.string("wal-dir") || join(dataDirectory, "member", "wal");

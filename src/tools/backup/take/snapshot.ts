@@ -7,7 +7,7 @@ import { checkedSnapshot } from "../../../client/snapshot.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import type { Row } from "../../../storage/bbolt/rows.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
-import { decodeRevision } from "../../../storage/etcdfile/key-row.ts";
+import { decodeRevision, describeUnreadable } from "../../../storage/etcdfile/key-row.ts";
 import { BackupError } from "../errors.ts";
 import { encodeRows } from "../format/delta.ts";
 import { sha256 } from "../format/packing.ts";
@@ -41,7 +41,7 @@ export async function downloadSnapshot(
   } catch (error) {
     if (!(error instanceof FormatError)) throw error;
     throw new BackupError(
-      `the database of ${member.endpoints[0]} is corrupt at offset ${error.offset}: ${error.message}; run cairn doctor`,
+      `${describeUnreadable(`the database of ${member.endpoints[0]}`, error)}; run cairn doctor`,
     );
   }
 }

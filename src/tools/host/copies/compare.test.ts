@@ -362,3 +362,10 @@ test("with any clock, a restored revision stays below 10^14, and a later restore
   // Later versions must not restore below this.
   assert.deepEqual([revision, warnings], [1_551_880_000_000, []]);
 });
+
+test("a bump leaves headroom below 2^53, and warns just below 10^14", () => {
+  const bumped = (bump: number) => restoredIdentity({ clusterId: 7n, revision: 2 }, 0, NOW, bump);
+  assert.throws(() => bumped(2 ** 53 - 4), /maximum revision/);
+  assert.match(bumped(1e14 - 1000).warnings.join(), /after 998 writes.*Lua/);
+  assert.deepEqual(bumped(5e13).warnings, []);
+});

@@ -1,8 +1,10 @@
 // Chooses the cluster id and the revision of a restored cluster (decision 220). The id records the revision at which the
 // restored data ended, because the bump and later compactions erase it everywhere else. Clusters keep their ids for
 // years, so the encoding must never change.
+
 import { createHash } from "node:crypto";
 import { type ClusterId, clusterId } from "../../../base/brand.ts";
+import { BUMPED_REVISION_MAX } from "../../../storage/etcdfile/key-row.ts";
 
 /** The restored data before the bump. A snapshot file has no cluster id. */
 export type Origin = { readonly clusterId: bigint | undefined; readonly revision: number };
@@ -23,6 +25,8 @@ const REVISION_BITS = 28n;
 const BUMP = 1_000_000_000;
 /** Lua prints numbers with 14 digits, so from here on lua-resty-etcd starts its watches at a rounded revision. */
 const ROUNDED_REVISION = 1e14;
+/** This many revisions last for three years at 10,000 writes per second. */
+const ROUNDED_MARGIN = 1e12;
 const REVISIONS_PER_MILLISECOND = 50;
 /** A clock outside these years counts as wrong. Their end is at revision 9.5e13. */
 const CLOCK_MILLIS_MIN = Date.UTC(2026, 0);
@@ -32,7 +36,7 @@ const WRONG_CLOCK_PERIOD_MILLIS = 2 ** 32;
 /**
  * The new revision follows the clock, so it is above what an earlier restore has reached even if no trace of that restore
  * is left. With a `bump`, it is the origin's revision plus that number instead. `highest` is the highest revision known
- * from other copies, or 0. Throws a RangeError if the result is not above it, or not below 2^53.
+ * from other copies, or 0. Throws a RangeError if the result is not above it, or is above 2^52.
  */
 export function restoredIdentity(
   origin: Origin,
@@ -44,8 +48,10 @@ export function restoredIdentity(
   const millis = Math.floor(nowMillis);
   const chosen = bump === undefined ? revisionByClock(known, millis) : origin.revision + bump;
   const revision = chosen ?? revisionAbove(known, millis);
-  if (!Number.isSafeInteger(revision))
-    throw new RangeError(`revision ${known} cannot be bumped that far: the maximum revision is 2^53`);
+  if (revision > BUMPED_REVISION_MAX)
+    throw new RangeError(
+      `revision ${known} cannot be bumped that far: the maximum revision after a restore is 2^52`,
+    );
   if (revision <= known)
     throw new RangeError(
       `clients may have seen revision ${known}, so --bump-revision must be above ${known - origin.revision}`,
@@ -58,6 +64,10 @@ export function restoredIdentity(
   if (revision >= ROUNDED_REVISION)
     warnings.push(
       "the new revision has more than 14 digits. Clients in Lua, such as APISIX, round it, and their watches miss changes. Only a new cluster, filled by etcdctl make-mirror, has a lower one.",
+    );
+  else if (revision >= ROUNDED_REVISION - ROUNDED_MARGIN)
+    warnings.push(
+      `after ${ROUNDED_REVISION - revision} writes, the revision will have more than 14 digits. Clients in Lua, such as APISIX, then round it, and their watches miss changes. Pass a smaller --bump-revision, or fill a new cluster with etcdctl make-mirror.`,
     );
   const nonce = BigInt.asUintN(Number(NONCE_BITS), BigInt(millis));
   return { clusterId: clusterId(encode(origin, nonce)), revision, warnings };
