@@ -310,3 +310,34 @@ test("the backup switches from an unresponsive member when others respond, witho
   await rig.line(/alarm cleared: cluster/);
   await backup.stop();
 });
+
+test("a fork that differs only in its roles triggers a full snapshot", async (context) => {
+  const rig = new Rig(context);
+  const [old, fork] = [await rig.cluster(), await rig.cluster()];
+  for (const [at, cairn] of [old, fork].entries()) await cairn.client().auth.roleAdd(`role${at}`);
+  await rig.once(old);
+  await fork.client().put("later", "");
+  const backup = rig.start(fork, { proveMillis: 1 });
+  await rig.line(/test restore passed: revision 2/);
+  await backup.stop();
+  assert.equal((await Catalog.load(rig.repository)).records.bases.at(-1)!.revision, 2);
+});
+
+test("a lease that a fork has granted with another TTL is looked up again", async (context) => {
+  const rig = new Rig(context);
+  const [old, fork] = [await rig.cluster(), await rig.cluster()];
+  for (const [at, cairn] of [old, fork].entries()) await cairn.client().lease.grant(1000 + at, { id: 7n });
+  for (const key of ["a", "b"]) await fork.client().kv.put(key, "", { lease: 7n });
+  await fork.members[0]!.stop();
+  const backup = rig.start({ endpoints: [old.endpoint, fork.endpoint] }, { proveMillis: 1 });
+  await rig.line(/test restore passed/);
+  await old.client().kv.put("a", "", { lease: 7n });
+  await rig.line(/test restore passed: revision 2/);
+  await old.members[0]!.kill();
+  await fork.members[0]!.start();
+  await rig.line(/test restore passed: revision 3/);
+  await backup.stop();
+  const times: unknown[] = [];
+  for await (const { leases } of (await Catalog.load(rig.repository)).log(1, 1, 3)) times.push(leases["7"]);
+  assert.deepEqual(times, [1000, 1001]);
+});

@@ -35,6 +35,11 @@ export class LeaseTimes {
     return times;
   }
 
+  /** Call after a reconnection: a cluster that was rolled back may have granted the same ids with other TTLs. */
+  forget(): void {
+    this.#known.clear();
+  }
+
   #ask(id: bigint): Promise<void> | undefined {
     if (!this.#known.has(id) && !this.#asking.has(id)) this.#asking.set(id, this.#lookUp(id));
     return this.#asking.get(id);

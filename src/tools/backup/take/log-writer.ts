@@ -100,6 +100,10 @@ export class LogWriter {
     );
   }
 
+  forgetLeases(): void {
+    this.#leases.forget();
+  }
+
   get isFull(): boolean {
     return this.#waitingBytes >= WAITING_BYTES_MAX;
   }

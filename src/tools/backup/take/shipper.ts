@@ -164,6 +164,7 @@ export class Shipper {
     }
     signal.throwIfAborted();
     this.#health.passed("timeline");
+    log.forgetLeases();
     this.#isConfirmed = true;
     this.watches++;
   }

@@ -23,6 +23,9 @@ const COUNT_MILLIS = 60_000;
 /** A member needs minutes to hash the largest databases. */
 const HASH_MILLIS = 600_000;
 
+/** The results of `authState` for a cluster that has never had a user or a role. */
+export const UNUSED_AUTH_STATES: readonly string[] = ["false 0", "false 1"];
+
 export class Source {
   readonly #readTls: ReadTls | undefined;
   #options: ClientOptions;

@@ -18,7 +18,7 @@ import type { LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
 import type { Shipper } from "./shipper.ts";
 import { downloadSnapshot } from "./snapshot.ts";
-import type { Source } from "./source.ts";
+import { type Source, UNUSED_AUTH_STATES } from "./source.ts";
 
 /** The interval between checks for changed users and roles. In etcd each check is a write. */
 const AUTH_MILLIS = 30_000;
@@ -37,6 +37,8 @@ export class Upkeep {
   #authAt = Number.NEGATIVE_INFINITY;
   /** The auth state of the newest full snapshot. */
   #authState: string | undefined;
+  /** The shipper's count of watches at the newest full snapshot; 0 if an earlier process took it. */
+  #watches = 0;
   #failures = 0;
 
   constructor(catalog: Catalog, source: Source, health: Health, settings: BackupSettings) {
@@ -94,7 +96,9 @@ export class Upkeep {
     const isDue = once || !this.#health.hasFullSnapshot || now - this.#fullSnapshotAt >= fullSnapshotMillis;
     if (!isDue && now - this.#authAt < AUTH_MILLIS) return;
     const authState = await this.#source.authState(run.signal);
-    if (isDue || authState !== this.#authState)
+    // After a rollback, other users can have the same auth revision, and only a snapshot shows their passwords.
+    const mayHaveForked = run.shipper.watches !== this.#watches && !UNUSED_AUTH_STATES.includes(authState);
+    if (isDue || mayHaveForked || authState !== this.#authState)
       await ScratchFile.with((file) => this.#takeFullSnapshot(run, file, authState));
     this.#authAt = now;
   }
@@ -126,6 +130,7 @@ export class Upkeep {
       this.#proofAt = Number.NEGATIVE_INFINITY;
     this.#fullSnapshotAt = began;
     this.#authState = authState;
+    this.#watches = watches;
     this.#health.hasFullSnapshot = true;
     this.#health.fullSnapshotTime = time;
     this.#settings.print(
