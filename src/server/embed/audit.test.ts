@@ -6,18 +6,19 @@ import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { setImmediate as turn } from "node:timers/promises";
 import { WebSocket } from "ws";
+import type { Millis } from "../../base/brand.ts";
 import { Client } from "../../client/client.ts";
 import { compare, op } from "../../client/services/kv.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { parseLine, type RequestLine } from "../../service/audit/line.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { freePorts } from "../../tools/lab/engine/ports.ts";
+import { makeCa, writeCertificates } from "../../tools/lab-state/certificates.ts";
 import { fieldsOf, methodOf } from "../../wire/descriptor.ts";
 import { LOAD_PATH } from "../../wire/load.ts";
 import { RPCS } from "../../wire/rpcs.ts";
-import { startTestServer } from "./testing/test-server.ts";
+import { clientUrlFlags, startTestServer } from "./testing/test-server.ts";
 
 const SECRET = "s3cr3t";
 const EVERYTHING = "rules: [{ record: true }]";
@@ -38,9 +39,10 @@ async function start(t: TestContext, policy: string, ...flags: string[]) {
   });
   const text = (): string => readFileSync(path, "latin1");
   const lines = (): RequestLine[] => text().split("\n").slice(0, -1).map(parseLine) as RequestLine[];
+  /** Stops the server, which completes its log. */
   const lineOf = async (matches: (line: RequestLine) => boolean): Promise<RequestLine> => {
-    while (!lines().some(matches)) await turn();
-    return lines().find(matches)!;
+    await server.close();
+    return lines().find(matches) ?? assert.fail(`no line matches ${matches}:\n${text()}`);
   };
   return { server, client, text, lines, lineOf };
 }
@@ -124,7 +126,7 @@ test("in a random run with changes of leader, each revision has one line, and no
     ),
   );
   const calls = members.map(({ server }) => rawClient(t, server.endpoint));
-  const random = new SeededRandom(Number(process.env["SEED"] ?? 58));
+  const random = new SeededRandom(Number(process.env["FUZZ_SEED"] ?? 58));
   // Alarms would stop all writes. They, and changes that would lock the run out, are sent as empty requests.
   const isRisky = /Alarm|MemberAdd|Downgrade|AuthEnable/;
   const paths = Object.keys(RPCS).flatMap((path) =>
@@ -144,18 +146,30 @@ test("in a random run with changes of leader, each revision has one line, and no
       );
     }
   };
+  const { client } = members[0]!;
+  const replicas = members.map(({ server }) => server.member.replica);
+  const leaderAfter = (term: number) => replicas.find(({ engine }) => engine.isLeader && engine.term > term);
   for (let round = 0; round < 3; round++) {
-    const statuses = await Promise.all(members.map(({ client }) => client.maintenance.status()));
-    const at = statuses.findIndex(({ header, leader }) => header!.memberId === leader);
-    terms.add(statuses[at]!.raftTerm);
+    const term = Math.max(...replicas.map(({ engine }) => engine.term));
+    terms.add(term);
     const workers = Array.from({ length: 8 }, work);
-    await members[at]!.client.put("before the change", SECRET);
-    await members[at]!.client.maintenance.moveLeader(statuses[(at + 1) % 3]!.header!.memberId);
+    await client.put("before the change", SECRET);
+    // Raft may abandon a transfer, on which MoveLeader would time out. Any new leader will do here.
+    while (leaderAfter(term) === undefined) {
+      for (const [at, { engine }] of replicas.entries())
+        if (engine.isLeader) engine.transferLeader(replicas[(at + 1) % 3]!.localId);
+      await client.maintenance.status();
+    }
     await Promise.all(workers);
   }
-  const { client } = members[0]!;
-  await client.put("expires", SECRET, { lease: (await client.lease.grant(1)).id });
-  while ((await client.kv.get("expires")).count > 0);
+  await client.put("expires", SECRET, { lease: (await client.lease.grant(3600)).id });
+  // A short lease could expire before the put. Instead, the leader's leases are made two hours old.
+  while ((await client.kv.get("expires")).count > 0)
+    for (const { lessor, clock } of replicas)
+      if (lessor.isPrimary) {
+        lessor.demote();
+        lessor.promote((clock.now() - 7_200_000) as Millis, 0);
+      }
   for (const { id } of (await client.lease.list()).leases) await client.lease.revoke(id).catch(() => {});
   const last = (await client.kv.put("last", SECRET)).header!.revision;
   for (const member of members) await member.client.kv.get("last");
@@ -186,6 +200,8 @@ test("a write that is applied after its timeout gets the line of its revision th
     queueMicrotask(() => replica.proposals.failAll());
   });
   await assert.rejects(client.kv.put("late", ""));
+  t.mock.restoreAll();
+  await client.kv.put("applied after it", "");
   assert.equal((await lineOf(({ undecided }) => undecided === true)).result, "Unavailable");
   assert.equal((await lineOf(({ revision }) => revision === 2)).keys![0]!.key, "late");
 });
@@ -220,6 +236,8 @@ test("the gateway and its WebSockets name their client", async (t) => {
   const socket = new WebSocket(`ws://${server.endpoint}/v3/watch`, { headers });
   await once(socket, "open");
   socket.send(JSON.stringify({ create_request: { key: btoa("k") } }));
+  await once(socket, "message");
+  socket.terminate();
   for (const [name, way] of [
     ["Put", "gateway"],
     ["Watch", "websocket"],
@@ -228,7 +246,43 @@ test("the gateway and its WebSockets name their client", async (t) => {
     assert.deepEqual([via, userAgent, keys![0]!.key], [way, "probe", "k"]);
     assert.match(address!, /^127\.0\.0\.1:\d{4,}$/);
   }
-  socket.terminate();
+});
+
+test("a line names the client's certificate, and a rule can select it", async (t) => {
+  const directory = temporaryDirectory();
+  writeCertificates(directory, makeCa("test CA"), ["server", "recorded", "omitted"]);
+  const { server, lineOf, lines } = await start(
+    t,
+    "rules: [{ certificates: [omitted], record: false }]",
+    ...clientUrlFlags("https://127.0.0.1:0"),
+    `--cert-file=${join(directory, "server.crt")}`,
+    `--key-file=${join(directory, "server.key")}`,
+    `--trusted-ca-file=${join(directory, "ca.crt")}`,
+  );
+  const read = (name: string): Buffer => readFileSync(join(directory, name));
+  const url = `https://${server.endpoint}`;
+  for (const name of ["recorded", "omitted"]) {
+    const tls = { ca: read("ca.crt"), cert: read(`${name}.crt`), key: read(`${name}.key`) };
+    const client = new Client({ endpoints: url, tls });
+    await client.put("k", "").finally(() => client.close());
+    const session = connect(url, tls);
+    const request = session.request({ ":method": "POST", ":path": "/v3/kv/put" }).end('{"key":"YQ=="}');
+    await once(request, "response").finally(() => session.destroy());
+  }
+  for (const way of [undefined, "gateway"])
+    assert.equal((await lineOf(({ via }) => via === way)).certificate, "recorded");
+  assert.equal(lines().length, 2);
+});
+
+test("a snapshot is recorded as a read of all keys", async (t) => {
+  const { client, lineOf } = await start(
+    t,
+    "rules: [{ prefixes: [/secrets/], record: true }, { record: false }]",
+  );
+  for await (const _ of client.maintenance.snapshot());
+  assert.deepEqual((await lineOf(({ method }) => method === "Snapshot")).keys, [
+    { op: "get", key: "", end: "\0" },
+  ]);
 });
 
 test("failed logins and denied requests are recorded whatever the policy says, and tokens never", async (t) => {

@@ -120,6 +120,10 @@ test("a put overtakes costly transactions, and one whose client has left is neve
   const serving = await Serving.start({ txnOpsMax: 20_000 });
   const puts = Array.from({ length: 20_000 }, (_, i) => op.put(putRequest(`k${i}`, "v")));
   await serving.call("KV/Txn", txn(...puts), decodeTxnResponse);
+  // Slow fsyncs move to the background, so all transactions could enter the log during the fsync of the first.
+  serving.machine.diskMillis.flush = 200;
+  let before = 0;
+  for (let i = 0; i < 10; i++) before = await serving.put("slow", "");
   const all = {
     key: Buffer.from("k"),
     rangeEnd: Buffer.from("l"),
@@ -131,11 +135,11 @@ test("a put overtakes costly transactions, and one whose client has left is neve
   const calls = Array.from({ length: 10 }, () => serving.begin("KV/Txn", costly));
   await serving.until(Promise.race(calls.map(({ ended }) => ended)));
   calls.pop()!.cancel(errors.canceled);
-  assert.ok((await serving.put("cheap", "")) <= 6);
+  assert.ok((await serving.put("cheap", "")) <= before + 4);
   await serving.until(Promise.all(calls.map(({ ended }) => ended)));
   assert.ok(calls.every(({ error }) => error === undefined));
   await serving.pass(100);
-  assert.equal(serving.machine.member.replica.store.currentRevision, 12);
+  assert.equal(serving.machine.member.replica.store.currentRevision, before + 10);
 });
 
 for (const delay of [0, 700])
