@@ -47,6 +47,12 @@ export function fitsRow(create: number, version: number): boolean {
   return Number.isSafeInteger(create) && create >= 0 && version >= 0 && version <= VERSION_MAX;
 }
 
+function writeCreateAndVersion(words: Int32Array, at: number, create: number, version: number): void {
+  words[at + CREATE] = create;
+  words[at + VERSION] = version;
+  words[at + HIGH] = (create / TWO_32) | ((version / TWO_32) << CREATE_HIGH_BITS);
+}
+
 export class RowTable {
   /** Indexed by chunk number. Public for the hot loops in this directory. */
   readonly words: Int32Array[] = [];
@@ -112,7 +118,7 @@ export class RowTable {
       const slot = this.append(main, (sub + i) | TOMBSTONE, keys[i]!, previous);
       const words = this.words[slot >>> CHUNK_BITS]!;
       const at = (slot & CHUNK_MASK) * ROW_WORDS;
-      this.setCreateAndVersion(slot, main, 0);
+      writeCreateAndVersion(words, at, main, 0);
       words[at + LEASE] = 0;
       words[at + FILE] = 0;
       words[at + OFFSET] = 0;
@@ -152,11 +158,7 @@ export class RowTable {
   }
 
   setCreateAndVersion(slot: Slot, create: number, version: number): void {
-    const words = this.words[slot >>> CHUNK_BITS]!;
-    const at = (slot & CHUNK_MASK) * ROW_WORDS;
-    words[at + CREATE] = create;
-    words[at + VERSION] = version;
-    words[at + HIGH] = (create / TWO_32) | ((version / TWO_32) << CREATE_HIGH_BITS);
+    writeCreateAndVersion(this.words[slot >>> CHUNK_BITS]!, (slot & CHUNK_MASK) * ROW_WORDS, create, version);
   }
 
   setPlace(slot: Slot, file: number, offset: number, length: number): void {
