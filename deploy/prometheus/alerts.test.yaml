@@ -245,7 +245,7 @@ tests:
     interval: 1m
     input_series:
       - series: cairn_lost_values{job="cairn", instance="a"}
-        values: 0x9 2x50
+        values: 0x9 1x50
       - series: cairn_lost_values{job="cairn", instance="b"}
         values: 0x60
     alert_rule_test:

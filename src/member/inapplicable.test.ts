@@ -4,11 +4,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MemberId } from "../base/brand.ts";
+import type { MemberId, RequestId } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { ConfChangeType } from "../core/raft/conf-change.ts";
 import { encodeConfChange } from "../core/raft/conf-change-codec.ts";
+import { MessageType, newEntry, newMessage } from "../core/raft/message.ts";
+import { putRequest } from "../sim/client.ts";
 import { DATA_DIRECTORY } from "../sim/machine.ts";
+import { raftOf } from "../sim/raft-of.ts";
 import { Serving } from "../sim/testing/member.ts";
 import { type Entry, EntryType } from "../storage/log/contract.ts";
 import { filePath, logDirectory } from "../storage/log/files/paths.ts";
@@ -130,6 +133,33 @@ for (const [what, type, nodeId, context, why] of CHANGES) {
     assert.equal(serving.machine.member.replica.membership.members().length, 1);
   });
 }
+
+test("the rest of a batch is not applied after an entry that stops the member", async () => {
+  const change = encodeConfChange({
+    version: 1,
+    id: 1n,
+    type: 9,
+    nodeId: STRANGER,
+    context: utf8ToBytes("{}"),
+  });
+  const put = encodeRequest(
+    RequestField.Put,
+    encodePutRequest(putRequest("k", "v")),
+    2n as RequestId,
+    undefined,
+  );
+  for (const first of [
+    newEntry(0, 0, EntryType.Normal, CASES[0]![1]),
+    newEntry(0, 0, EntryType.ConfChange, change),
+  ]) {
+    const serving = await Serving.start();
+    const { engine, store, localId } = serving.machine.member.replica;
+    const entries = [first, newEntry(0, 0, EntryType.Normal, put)];
+    raftOf(engine).receive({ ...newMessage(MessageType.MsgProp, localId), entries });
+    await untilDead(serving);
+    assert.equal(store.currentRevision, 1);
+  }
+});
 
 test("a change of an unknown or removed member is rejected without reading the rest, as in etcd", async () => {
   const serving = await Serving.start();

@@ -36,6 +36,9 @@ async function thereAndBack(from: readonly ServerCommand[], { subject }: Setting
           await compareHashes(cluster, load);
         }
       };
+      // The load only puts, and the hashes must also cover a tombstone.
+      await cluster.etcdctl(["put", "deleted", "value"]);
+      await cluster.etcdctl(["del", "deleted"]);
       await replace("etcd", subject);
       await replace(subject.label, await realEtcd());
       await replace("etcd-3.6", subject);

@@ -11,8 +11,8 @@ import type { FileNumber } from "../mvcc/contract.ts";
 import { Importer } from "../mvcc/importer.ts";
 import { newSlotList } from "../mvcc/slot-list.ts";
 import { Store } from "../mvcc/store.ts";
-import { memoryQuotaUsed } from "./memory-quota.ts";
-import { databaseBytes } from "./quota.ts";
+import { memoryQuotaBytes, memoryQuotaUsed } from "./memory-quota.ts";
+import { databaseBytes, RESERVE_SHARE } from "./quota.ts";
 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
@@ -84,4 +84,11 @@ test("a compaction at the revision of a deletion frees enough of both quotas for
   while (!store.compactSlice(10_000, undefined));
   assert.ok(databaseBytes(data) < 0.5 * bytes);
   assert.ok(memoryQuotaUsed(data) < 0.9 * used);
+});
+
+test("the memory limit holds the process and two full indexes, as when a snapshot arrives", () => {
+  for (const limitMib of [160, 256, 768, 4096, 65_536]) {
+    const indexMib = ((1 + RESERVE_SHARE) * memoryQuotaBytes(limitMib * 2 ** 20)) / 2 ** 20;
+    assert.ok(96 + 2 * indexMib <= limitMib, `an index of ${indexMib} MiB in ${limitMib} MiB`);
+  }
 });

@@ -153,3 +153,34 @@ test("the gateway rejects a certificate with a common name over HTTP/2, too", ()
       assert.match(body, /^CommonName of client/);
     },
   ));
+
+test("a token is accepted in each header that client libraries use", () =>
+  withServer(
+    () => [],
+    async (server) => {
+      const endpoint = `127.0.0.1:${server.clientPorts[0]}`;
+      await enable({ endpoints: [endpoint] }, "u");
+      const login = await fetch(`http://${endpoint}/v3/auth/authenticate`, {
+        method: "POST",
+        body: '{"name":"u","password":"pw"}',
+      });
+      const { token } = (await login.json()) as { token: string };
+      const session = connect(`http://${endpoint}`);
+      const mayRead = async (headers: Record<string, string>): Promise<boolean> => {
+        const call = {
+          ":method": "POST",
+          ":path": "/etcdserverpb.KV/Range",
+          "content-type": "application/grpc",
+        };
+        const rangeOfA = Buffer.from("00000000030a0161", "hex");
+        return (await text(session.request({ ...call, ...headers }).end(rangeOfA))) !== "";
+      };
+      const reads = [
+        mayRead({}),
+        mayRead({ token }),
+        mayRead({ authorization: token }),
+        mayRead({ authorization: `Bearer ${token}` }),
+      ];
+      assert.deepEqual(await Promise.all(reads).finally(() => session.close()), [false, true, true, true]);
+    },
+  ));

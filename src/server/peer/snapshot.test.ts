@@ -9,6 +9,7 @@ import { type Message, MessageType, newSnapshot } from "../../core/raft/message.
 import { confState } from "../../core/raft/testing/lone-node.ts";
 import type { SnapshotBody } from "../../member/network/transport.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
+import { SNAPSHOTS_PER_PEER_MAX } from "./limits.ts";
 import { connectedPair, message, TEST_TIMINGS, TestMember } from "./testing/test-member.ts";
 
 const CHUNK_BYTES = 64 * 1024;
@@ -205,4 +206,13 @@ test("a ticket only works for members of the cluster, and only once", async () =
   assert.equal(await ask("/raft/snapshot/00", {}), "HTTP/1.1 412 Precondition Failed");
   assert.equal(await ask("/raft/snapshot/00", member), "HTTP/1.1 404 Not Found");
   await Promise.all([a.close(), b.close()]);
+});
+
+test("a snapshot above the limit of transfers is closed and reported as failed", async (t) => {
+  const [a, b] = await connectedPair();
+  t.after(() => Promise.all([a.close(), b.close()]));
+  const bodies = Array.from({ length: SNAPSHOTS_PER_PEER_MAX + 1 }, () => new CountingBody(1));
+  for (const body of bodies) a.network.transport.sendSnapshot(snapshotTo(a, b), body);
+  await a.logged("snapshot report", { failed: false }, SNAPSHOTS_PER_PEER_MAX);
+  assert.deepEqual([bodies.at(-1)!.closed, a.count("snapshot report", { failed: true })], [1, 1]);
 });

@@ -108,6 +108,27 @@ test("a deposed leader that wakes up does not append in the place of its success
   await assertRepaired(all);
 });
 
+test("a deposed leader waits for the replica with the lost rows, even if another responds first", async () => {
+  const all = await replicas(3);
+  const { cluster, database, follower } = all;
+  const behind = cluster.machines.filter((machine) => machine !== follower);
+  for (const machine of behind) machine.pause();
+  cluster.network.partition([behind.map(({ id }) => id), [follower.id]]);
+  await cluster.pass(100);
+  const lagging = database.primary.tables;
+  await cluster.leader([follower]);
+  await cluster.put(follower, "k", "new");
+  follower.pause();
+  await cluster.pass(100);
+  database.primary.commit(lagging);
+  cluster.network.heal();
+  for (const machine of behind) machine.resume();
+  await cluster.pass(500);
+  assert.equal(lastSeq(database.primary.tables), lastSeq(lagging));
+  follower.resume();
+  await assertRepaired(all);
+});
+
 test("lost rows without entries are no loss, even if other rows have taken their place", async () => {
   const all = await replicas(2);
   const { cluster, database, leader, follower } = all;

@@ -52,6 +52,23 @@ for (const millis of [
   });
 }
 
+test("an fsync that spans a long apply is not taken for a stalled disk", async () => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const { engine } = leader.member.replica;
+  const { term } = engine;
+  // Slow fsyncs move to the background. That of the next put begins just before the long apply.
+  for (const machine of cluster.machines) machine.diskMillis.flush = machine === leader ? 250 : 252;
+  for (let i = 0; i < 10; i++) await cluster.put(leader, "k", "v");
+  await cluster.pass(1000);
+  await applySlowly(cluster, [3000, 3000, 3000]);
+  // A blocked process learns of a completed fsync only after its overdue tick, but the simulated disk would not wait.
+  leader.diskMillis.flush = 3010;
+  leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("next", "1")), () => {});
+  await cluster.pass(6000);
+  assert.deepEqual([engine.isLeader, engine.term], [true, term]);
+});
+
 test("when the leader dies while all apply a long entry, the others elect a new one", async () => {
   const cluster = await started();
   const leader = await applySlowly(cluster, [3000, 3000, 3000]);

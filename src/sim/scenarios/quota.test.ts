@@ -13,7 +13,7 @@ import {
   encodePutRequest,
   encodeTxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
-import { deleteRequest, putRequest } from "../client.ts";
+import { deleteRequest, op, putRequest } from "../client.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
 
@@ -80,6 +80,18 @@ test("at full quota updates, leases and deletions succeed on every member, and n
     assert.equal(await put(cluster, machine, "pod", POD), undefined);
     const lease = encodeLeaseGrantRequest({ id: 0n, ttl: 60 });
     assert.equal(await errorOf(cluster, machine, "Lease/LeaseGrant", lease), undefined);
+  }
+  const [updates, creates] = [[op.put(putRequest("pod", POD))], [op.put(putRequest("new", ""))]];
+  for (const branches of [
+    { success: creates, failure: updates },
+    { success: updates, failure: creates },
+  ]) {
+    const txn = encodeTxnRequest({ compare: [], ...branches });
+    assert.equal(
+      await errorOf(cluster, cluster.machines[0]!, "KV/Txn", txn),
+      NO_SPACE,
+      "either branch counts",
+    );
   }
   const remove = encodeDeleteRangeRequest(deleteRequest("pod", ""));
   assert.equal(await errorOf(cluster, cluster.machines[0]!, "KV/DeleteRange", remove), undefined);

@@ -237,14 +237,16 @@ test("nothing is fetched while the CORRUPT alarm is raised", async () => {
 
 test("the scrubber finds damage in every file that a start needs, and few damaged files are kept", async () => {
   const { cluster, follower } = await filled(3, { scrubMillis: 1000 });
+  await cluster.put(follower, "in the open segment", "");
   const { disk, member } = follower;
   const { repair } = member.replica.log;
   const sealed = () => repair.files.find((file) => file.sealed)!;
   const faults = [
+    // The open segment is the newest file only until a repair writes another.
+    () => disk.flipBit(repair.files.find((file) => !file.sealed)!.disk.path, 70, 0),
     () => disk.flipBit(sealed().disk.path, 9, 0),
     () => disk.flipBit(sealed().disk.path, sealed().sealedBytes - 20, 0),
     () => disk.remove(sealed().disk.path),
-    () => disk.flipBit(repair.files.find((file) => !file.sealed)!.disk.path, 70, 0),
     () => disk.flipBit(`${DIRECTORY}/MANIFEST`, 40, 0),
     async () =>
       disk.flipBit(

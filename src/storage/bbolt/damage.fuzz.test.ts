@@ -8,7 +8,7 @@ import { FormatError } from "../../base/format-error.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { checkFile } from "./check.ts";
 import { PAGE_SIZE } from "./page.ts";
-import { BoltFile, bytesSource } from "./reader.ts";
+import { BoltFile, type ByteSource } from "./reader.ts";
 import { bucketOfRows, type Row } from "./rows.ts";
 import { BoltWriter } from "./writer.ts";
 
@@ -44,9 +44,20 @@ function damage(file: Uint8Array, random: SeededRandom): void {
   }
 }
 
+/** A source on disk allocates the length that it is asked for, so a read beyond the end could exhaust the memory. */
+function strictSource(file: Uint8Array): ByteSource {
+  return {
+    size: file.length,
+    read(offset, length) {
+      assert.ok(offset + length <= file.length, "a read ends inside the file");
+      return file.subarray(offset, offset + length);
+    },
+  };
+}
+
 /** Counts all rows. More rows than were written would mean that some are read twice. */
 function countRows(file: Uint8Array): number {
-  const bolt = new BoltFile(bytesSource(file));
+  const bolt = new BoltFile(strictSource(file));
   let rows = 0;
   for (const bucket of bolt.buckets()) {
     const cursor = bolt.rows(bucket);
@@ -63,7 +74,7 @@ test("a damaged file is either read to its end or rejected with a FormatError", 
     const rows = countRows(file);
     damage(file, random);
     try {
-      const findings = checkFile(new BoltFile(bytesSource(file)), bytesSource(file));
+      const findings = checkFile(new BoltFile(strictSource(file)), strictSource(file));
       const found = countRows(file);
       assert.ok(
         findings.length > 0 || found <= rows + HEADER_AREA_BYTES,

@@ -137,6 +137,8 @@ test("the members in the data must be stopped or declared gone, whatever --initi
   assert.match(await restore(gone), RegExp(`Next, on ${running}: cairn member stop --apply`));
   await new Promise((resolve) => listener.close(resolve));
   assert.match(await restore(), RegExp(`${unreachable} cannot be reached.*--gone=${unreachable}\n$`, "s"));
+  const plan = await member.restore("--from-member", gone);
+  assert.match(plan.text, RegExp(`^May be lost: Any writes that only .*${running}`, "m"));
   const text = await restore(`--gone=${unreachable}`);
   assert.match(text, RegExp(`^May be lost: Any writes that only ${unreachable} had received`, "m"));
   assert.doesNotMatch(text, /Nothing will be lost/);

@@ -95,6 +95,14 @@ export class SafetyChecker {
     this.highestCommit = Math.max(this.highestCommit, index);
   }
 
+  /**
+   * A leader advances its commit index only to an entry of its own term. Random faults almost never complete the
+   * sequence in which an older entry is then lost (figure 8), so the rule itself is checked.
+   */
+  checkCommitRule(term: number, index: number, log: ShadowLog): void {
+    assert(log.get(index)?.term === term, `the leader of term ${term} committed the older entry ${index}`);
+  }
+
   /** State machine safety: all members that have applied index i have the same state. */
   checkApply(index: number, state: string): void {
     assert(index <= this.highestCommit, `${index} was applied before any leader committed it`);

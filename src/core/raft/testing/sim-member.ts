@@ -127,8 +127,11 @@ export class SimMember {
   with(body: (raw: RawNode) => void): void {
     const raw = this.#raw;
     if (raw === undefined) return;
+    const committedAsLeader = raw.state === StateType.Leader ? raw.log.committed : Number.POSITIVE_INFINITY;
     body(raw);
     if (raw.state !== StateType.Leader) return;
+    if (raw.log.committed > committedAsLeader)
+      this.#safety.checkCommitRule(raw.term, raw.log.committed, this.#shadow);
     this.#safety.checkLeader(this.id, raw.term, this.#shadow);
     this.#safety.checkCommit(raw.term, raw.log.committed, this.#shadow);
   }
