@@ -1,13 +1,16 @@
-// Tests the simulation itself: plants one known bug at a time (planted-bugs.ts) in a copy of the built program, and
-// runs seeds of clusters until one fails. Prints a table row for each bug. Fails when a bug was not found.
+// Tests the tests: plants one known bug at a time in a copy of the built program. For a bug of planted-bugs.ts, it runs
+// seeds of simulated clusters until one fails, and for one of planted-guarantees.ts, the test that the guarantee cites.
+// Prints a table row for each bug. Fails when a bug was not found.
 
 import { type ChildProcess, execFile } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { transformSync } from "esbuild";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
+import { GUARANTEE_BUGS, type GuaranteeBug } from "./planted-guarantees.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 /**
@@ -15,34 +18,37 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
  */
 const SEEDS_MAX = 600;
 const SEEDS_AT_ONCE = 20;
+/** Only a test that hangs reaches this limit, and that does not count as finding the bug. */
+const TEST_MILLIS_MAX = 600_000;
 
-const USAGE = `node dist/scripts/check/planted.js [options]   checks that the simulation finds each planted bug
+const USAGE = `node dist/scripts/check/planted.js [options]   checks that the tests find each planted bug
 
   --seeds N     the most seeds to try for each bug (${SEEDS_MAX})
+  --guarantees  only the bugs against docs/guarantees.md
   --only WORDS  only the bugs whose names contain the words`;
 
 const { values } = readCommandLine(USAGE, {
-  options: { seeds: { type: "string" }, only: { type: "string" } },
+  options: { seeds: { type: "string" }, only: { type: "string" }, guarantees: { type: "boolean" } },
 });
 
 function copyOfTheBuild(): string {
   const directory = mkdtempSync(join(tmpdir(), "planted-"));
-  cpSync(join(ROOT, "dist"), join(directory, "dist"), { recursive: true });
-  cpSync(join(ROOT, "package.json"), join(directory, "package.json"));
+  for (const name of ["dist", "package.json", "bin", "deploy", "docs", "interop", "src"])
+    cpSync(join(ROOT, name), join(directory, name), { recursive: true });
   symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
   return directory;
+}
+
+function withBug(text: string, { file, from, to }: PlantedBug | GuaranteeBug): string {
+  if (text.split(from).length !== 2) throw new Error(`${file} does not contain exactly once: ${from}`);
+  return text.replace(from, () => to);
 }
 
 /** Plants the bug, and returns true if the simulation finds it. */
 async function plant(directory: string, bug: PlantedBug, seeds: number): Promise<boolean> {
   const path = join(directory, "dist/src", bug.file);
   const original = readFileSync(path, "utf8");
-  if (original.split(bug.from).length !== 2)
-    throw new Error(`${bug.file} does not contain exactly once: ${bug.from}`);
-  writeFileSync(
-    path,
-    original.replace(bug.from, () => bug.to),
-  );
+  writeFileSync(path, withBug(original, bug));
   let found: Found | undefined;
   let run = 0;
   for (; found === undefined && run < seeds; run += SEEDS_AT_ONCE)
@@ -61,7 +67,7 @@ async function plant(directory: string, bug: PlantedBug, seeds: number): Promise
 
 type Found = { readonly failed: string; readonly seed: string; readonly message: string };
 
-/** The process that runs the current seeds. */
+/** The process that runs the current seeds or test. */
 let child: ChildProcess | undefined;
 
 /** Runs SEEDS_AT_ONCE seeds, beginning with `from`. */
@@ -81,6 +87,48 @@ async function search(directory: string, bug: PlantedBug, from: number): Promise
   return { failed, seed, message: message.slice(0, 110).replaceAll("|", "/") };
 }
 
+const builtPath = (file: string): string => (file.endsWith(".ts") ? `dist/${file.slice(0, -2)}js` : file);
+
+/** Does not check types, because a bug may leave a variable unused. */
+function compile(source: string): string {
+  const { code } = transformSync(source, { loader: "ts", target: "node20" });
+  return code.replaceAll('.ts";', '.js";');
+}
+
+/** Returns true if the cited test passes without the bug, and fails with it. */
+async function breakGuarantee(directory: string, bug: GuaranteeBug): Promise<boolean> {
+  const path = join(directory, builtPath(bug.file));
+  const original = readFileSync(path);
+  const source = readFileSync(join(ROOT, bug.file), "utf8");
+  const outcomes: Outcome[] = [];
+  for (const text of [source, withBug(source, bug)]) {
+    writeFileSync(path, bug.file.endsWith(".ts") ? compile(text) : text);
+    outcomes.push(await runTest(directory, bug));
+  }
+  writeFileSync(path, original);
+  console.log(`| ${[bug.name, `\`${bug.test}\`: ${bug.words}`, ...outcomes].join(" | ")} |`);
+  return outcomes[0] === "passes" && outcomes[1] === "fails";
+}
+
+type Outcome = "passes" | "fails" | "no result";
+
+function runTest(directory: string, { test, words }: GuaranteeBug): Promise<Outcome> {
+  const command =
+    test === "interop"
+      ? ["dist/interop/run.js", "--quick", words]
+      : ["--test-reporter=tap", `--test-name-pattern=${words}`, builtPath(test)];
+  const env = { ...process.env, TMPDIR: directory };
+  const options = { cwd: directory, env, maxBuffer: 64 << 20, timeout: TEST_MILLIS_MAX };
+  return new Promise((resolve) => {
+    child = execFile(process.execPath, command, options, (error, text) => {
+      if (/^(not ok|FAILED) /m.test(text)) resolve("fails");
+      else resolve(error === null && /^(# pass [1-9]|[1-9]\d* passed)/m.test(text) ? "passes" : "no result");
+    });
+    // A failed test may leave a server open, which would keep its process alive.
+    child.stdout?.on("data", (text: string) => /^not ok /m.test(text) && child?.kill());
+  });
+}
+
 const seeds = Number(values.seeds ?? SEEDS_MAX);
 const only = values.only ?? "";
 const directory = copyOfTheBuild();
@@ -91,9 +139,14 @@ for (const signal of ["SIGINT", "SIGTERM"])
     process.exit(1);
   });
 let missed = 0;
-console.log("| Planted bug | File | Failed | Seed | Message |\n|---|---|---|---|---|");
-for (const bug of PLANTED_BUGS.filter(({ name }) => name.includes(only)))
-  if (!(await plant(directory, bug, seeds))) missed++;
+if (!values.guarantees) {
+  console.log("| Planted bug | File | Failed | Seed | Message |\n|---|---|---|---|---|");
+  for (const bug of PLANTED_BUGS.filter(({ name }) => name.includes(only)))
+    if (!(await plant(directory, bug, seeds))) missed++;
+}
+console.log("\n| Planted bug | Test | Without the bug | With it |\n|---|---|---|---|");
+for (const bug of GUARANTEE_BUGS.filter(({ name }) => name.includes(only)))
+  if (!(await breakGuarantee(directory, bug))) missed++;
 rmSync(directory, { recursive: true });
 console.log(`${missed} not found`);
 process.exitCode = missed > 0 ? 1 : 0;
