@@ -137,8 +137,9 @@ test("in a random run with changes of leader, each revision has one line, and no
     for (let step = 0; step < 40; step++) {
       const path = random.pick(paths);
       const message = isRisky.test(path) ? Buffer.alloc(0) : someMessage(random, methodOf(path)!.request);
-      // Some clients leave before their write is applied. A lock may never be granted.
-      const leaves = random.once(5) || /Lock$|Campaign|Observe|Watch/.test(path);
+      // Some clients leave before their write is applied. A lock may never be granted, and Raft drops a membership
+      // change while another is pending.
+      const leaves = random.once(5) || /Lock$|Campaign|Observe|Watch|Member[RUP]/.test(path);
       await random.pick(calls)(
         path,
         message,
