@@ -12,6 +12,7 @@ import { deleteRequest, op, putRequest, rangeRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import {
+  createCompare,
   decodeTxnResponse,
   encodeAlarmRequest,
   encodeAuthRoleAddRequest,
@@ -129,7 +130,8 @@ test("a request that would stop an etcd member is not proposed", async () => {
   for (const request of [
     txn([deleteFromL, keep]),
     txn([keep, deleteFromB]),
-    txn([op.txn(txn([deleteFromB], [keep]))]),
+    txn([], [deleteFromB, keep]),
+    txn([op.txn({ ...txn([deleteFromB], [keep]), compare: [{ ...createCompare(), key: hex("00") }] })]),
   ])
     assert.equal(await serving.fails("KV/Txn", encodeTxnRequest(request)), OK);
 });

@@ -15,14 +15,15 @@ type OpenTxn = {
 };
 
 /**
- * Assumes that any branch can be taken. Only deletes with an open range end matter, because the check for duplicate
+ * Assumes that any compare can fail. Only deletes with an open range end matter, because the check for duplicate
  * keys has rejected the others.
  */
 export function mayKeepDeleted(request: TxnRequest): boolean {
   const open: OpenTxn[] = [{ txn: request, before: undefined, afterSuccess: undefined, next: 0 }];
   let from: DeletedFrom;
   for (let top = open.at(-1); top !== undefined; top = open.at(-1)) {
-    const { success, failure } = top.txn;
+    const { compare, success } = top.txn;
+    const failure = compare.length === 0 ? [] : top.txn.failure;
     const place = top.next++;
     if (place === success.length) [top.afterSuccess, from] = [from, top.before];
     const op = (success[place] ?? failure[place - success.length])?.request;
