@@ -57,7 +57,7 @@ export const quotaFindings: readonly Finding[] = [
         ? `${bytesText(space.used)} of ${bytesText(space.quota)} are used`
         : "the quota is reached";
       const clears = {
-        text: "the alarm clears itself as soon as less than 95 % of the quota is used; there is nothing to defragment.",
+        text: "the alarm clears itself once space is freed and the rejected write fits into 95 % of the quota; there is nothing to defragment.",
         command: etcdctl(observation, "alarm list"),
       };
       return {
@@ -382,7 +382,10 @@ function freeingSteps(observation: Observation, ...last: Step[]): Step[] {
   const steps = [...compactSteps(observation), ...defragSteps(observation), ...last];
   const liveBytes = observation.keys?.prefixes.reduce((sum, one) => sum + (one.liveBytes ?? 0), 0) ?? 0;
   const isLive = liveBytes > 0.75 * (fullest(observation)?.quota ?? Infinity);
-  return isLive ? [reduceStep(observation), ...steps] : [...steps, reduceStep(observation)];
+  const again = {
+    text: "if you have deleted keys, run `cairn doctor` again: a compaction needs the new revision.",
+  };
+  return isLive ? [reduceStep(observation), again, ...steps] : [...steps, reduceStep(observation)];
 }
 
 /** The steepest growth of at least an hour in Prometheus, or else that between the two readings. */
