@@ -167,7 +167,7 @@ export class Replica {
   }
 
   /**
-   * Proposes a request. `body` must come from our own encoder, and is not kept.
+   * Proposes a request. `body` must be the canonical encoding, and is not kept.
    * The waiter is called exactly once, possibly
    * before this returns. `by` is the caller whose permissions are checked when the request is applied; the
    * member's own requests are permitted. Use "leader" for a decision that only the current leader may make: it

@@ -1,18 +1,10 @@
 // Encodes proposals as an InternalRaftRequest, and creates the request ids that match results to callers. A client's own
-// bytes must never become an entry: the decoders of etcd's versions agree only on the canonical encoding (decision 310).
+// bytes may become an entry only if they are canonical: etcd's versions decode any others differently (decision 310).
 import type { RequestId } from "../base/brand.ts";
 import { allocate } from "../base/bytes.ts";
 import { type Caller, NOBODY } from "../ports/call.ts";
 import { encodeRequestHeader } from "../wire/generated/raft-internal.ts";
-import { forgetSizes } from "../wire/nested-writer.ts";
-import {
-  assertWritten,
-  sizeBigint,
-  sizeDelimited,
-  sizeVarint32,
-  writeBigint,
-  writeVarint32,
-} from "../wire/writer.ts";
+import { sizeBigint, sizeDelimited, sizeVarint32, writeBigint, writeVarint32 } from "../wire/writer.ts";
 
 /** Field numbers of InternalRaftRequest. */
 export const RequestField = {
@@ -52,22 +44,6 @@ const LENGTH_DELIMITED = 2;
 
 function tagOf(field: number): number {
   return field * 8 + LENGTH_DELIMITED;
-}
-
-/** Nearly all of Kubernetes' objects fit here. */
-const BODY_SCRATCH = new Uint8Array(64 << 10);
-
-/** Encodes a request for `encodeRequest`, usually without an allocation. The result is valid until the next call. */
-export function encodeBody<Request>(
-  request: Request,
-  size: (request: Request) => number,
-  write: (request: Request, out: Uint8Array, at: number) => number,
-): Uint8Array {
-  const length = size(request);
-  const body = length <= BODY_SCRATCH.length ? BODY_SCRATCH.subarray(0, length) : allocate(length);
-  assertWritten(write(request, body, 0), body);
-  forgetSizes();
-  return body;
 }
 
 /**

@@ -1,5 +1,5 @@
 // The KV service: Range, RangeStream, Put, DeleteRange, Txn, Compact. Requests are checked in etcd's order; writes are
-// encoded again for the log, and reads are served in the same turn if leadership allows it. This is the
+// proposed in their canonical encoding, and reads are served in the same turn if leadership allows it. This is the
 // hot path: no promises, and no message objects for the responses of Put and of a Range of one key.
 
 import { copyBytes } from "../base/bytes.ts";
@@ -21,10 +21,11 @@ import { describeRange, describeTxn } from "../member/observe/describe-request.t
 import type { PacedWaiter } from "../member/paced-work.ts";
 import type { Waiter } from "../member/proposals.ts";
 import type { Replica } from "../member/replica.ts";
-import { encodeBody, RequestField } from "../member/request.ts";
+import { RequestField } from "../member/request.ts";
 import type { AlarmRaiser } from "../member/upkeep/alarm-raiser.ts";
 import type { Compaction } from "../member/upkeep/compaction.ts";
 import type { ServerCall, UnaryMethod } from "../ports/call.ts";
+import { isCanonical, layoutOf } from "../wire/canonical.ts";
 import {
   type CompactionResponse,
   type DeleteRangeResponse,
@@ -37,17 +38,15 @@ import {
   encodeCompactionResponse,
   encodeDeleteRangeRequest,
   encodeDeleteRangeResponse,
+  encodePutRequest,
   encodePutResponse,
+  encodeTxnRequest,
   encodeTxnResponse,
   type PutRequest,
   type PutResponse,
   type RangeRequest,
-  sizePutRequest,
-  sizeTxnRequest,
   type TxnRequest,
   type TxnResponse,
-  writePutRequest,
-  writeTxnRequest,
 } from "../wire/generated/etcdserverpb.ts";
 import { CostlyWrites } from "./admission/costly-writes.ts";
 import { checkDelete, checkPut, checkRange, checkTxn } from "./check-request.ts";
@@ -62,6 +61,9 @@ import { LaterRowsWaiter } from "./txn/later-rows.ts";
 import { type Admission, admitTxn, SHORT_TXN_BYTES } from "./txn/txn-admission.ts";
 import { isLongTxn, serveLongTxn } from "./txn/txn-reply.ts";
 import { TxnWaiter } from "./txn/txn-waiter.ts";
+
+const PUT_LAYOUT = layoutOf("etcdserverpb.PutRequest", 0);
+const TXN_LAYOUT = layoutOf("etcdserverpb.TxnRequest", 2);
 
 /** The parts of a member that this service needs. */
 type KvParts = {
@@ -146,7 +148,7 @@ export class KvService {
     const replier = new PutWaiter(call, this.#headers, this.#scratch);
     const waiter = request.prevKv ? new LaterRowsWaiter(this.#replica, call, replier) : replier;
     const steps = request.prevKv ? valueSteps(this.#replica.store, request.key) : 0;
-    const body = encodeBody(request, sizePutRequest, writePutRequest);
+    const body = isCanonical(PUT_LAYOUT, message) ? message : encodePutRequest(request);
     this.#writes.propose({ call, field: RequestField.Put, body, waiter }, steps);
   }
 
@@ -191,14 +193,15 @@ export class KvService {
     else {
       readCompared(this.#replica.applyContext, request);
       const noSpace = this.#quota(costOfTxn(request), request);
-      if (noSpace === undefined) this.#proposeTxn(call, request, plainSteps(request));
+      if (noSpace === undefined) this.#proposeTxn(call, message, request, plainSteps(request));
       else this.#refuse(call, noSpace);
     }
   }
 
-  #proposeTxn(call: ServerCall, request: TxnRequest, steps: number): void {
-    const logged = mayHaveOlderMembers(this.#replica.membership) ? withGuards(request) : request;
-    const body = encodeBody(logged, sizeTxnRequest, writeTxnRequest);
+  #proposeTxn(call: ServerCall, message: Uint8Array, request: TxnRequest, steps: number): void {
+    let body = message;
+    if (mayHaveOlderMembers(this.#replica.membership)) body = encodeTxnRequest(withGuards(request));
+    else if (!isCanonical(TXN_LAYOUT, message)) body = encodeTxnRequest(request);
     const waiter = new LaterRowsWaiter(
       this.#replica,
       call,
@@ -222,7 +225,8 @@ export class KvService {
       },
       done: (admission) => {
         if (admission.kind === "refused") failed(admission.error);
-        else if (admission.kind === "write") this.#proposeTxn(call, admission.request, admission.steps);
+        else if (admission.kind === "write")
+          this.#proposeTxn(call, message, admission.request, admission.steps);
         else if (admission.kind === "read") this.#readTxn(call, message, admission.request);
         else if (isCurrent || replica.engine.canReadNow) failed(admission.error);
         else replica.read({ ready: () => this.#txnInSteps(call, message, true), failed });
