@@ -1,67 +1,105 @@
-// `npm test`: runs the compiled tests with Node's test runner. The last line is `N passed, N failed`.
+// `npm test`: runs the compiled tests with Node's test runner, and shows its progress. The last line is
+// `N passed, N failed`.
 import { mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { run } from "node:test";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
+import { entryOf, groupTests } from "./test-groups.ts";
 
-const USAGE = `npm test -- [WORD...]   runs the test files whose source path contains one of the words, or all
+const USAGE = `npm test -- [WORD...] [options]   runs the test files whose source path contains one of the words, or all
+
+  --isolate    gives each file its own process; by default, most files of a folder share one
+  --slowest N  how many of the slowest files to list (5)
 
 For example: npm test -- mvcc src/core/lease/lessor.test.ts
 With the variable CI set, a test that skips itself fails.`;
 
-/** These take longest. They start first, so that no CPU is idle while the last file runs. */
-const SLOW = /\/tools\/(backup|dashboard\/server|lab)\/|\/sim\/|odd-lines|\.fuzz\./;
-
-const isSlow = (file: string): number => Number(SLOW.test(sourceOf(file)));
-const words = readCommandLine(USAGE, { allowPositionals: true }).positionals;
-const files = selectTests(words).sort((a, b) => isSlow(b) - isSlow(a));
-
-const isCi = Boolean(process.env["CI"]);
-let passed = 0;
-let failed = 0;
-let skipped = 0;
-const started = Date.now();
-
-/** A test file that exceeds this limit is stopped and counts as failed. */
-const FILE_LIMIT_MILLIS = 240_000;
-
+/** A process that exceeds this limit is stopped and counts as failed. Only a test that hangs reaches it. */
+const PROCESS_LIMIT_MILLIS = 600_000;
 /** In CI, a test that takes this long is listed, so that the run can name its slowest cases. */
 const REPORTED_SECONDS = 5;
+const isTerminal = process.stdout.isTTY;
+const PROGRESS_MILLIS = isTerminal ? 500 : 10_000;
+const CLEAR_LINE = isTerminal ? "\r\u001b[K" : "";
+
+const { values, positionals } = readCommandLine(USAGE, {
+  allowPositionals: true,
+  options: { isolate: { type: "boolean", default: false }, slowest: { type: "string", default: "5" } },
+});
+const files = selectTests(positionals);
+const waiting = values.isolate ? files.map((file) => [file]) : groupTests(files);
+const isCi = Boolean(process.env["CI"]);
+const counts = { passed: 0, failed: 0, skipped: 0 };
+const secondsByFile = new Map<string, number>();
 
 // All temporary files of the tests are created here and deleted at the end.
 const scratch = mkdtempSync(join(tmpdir(), "cairn-test-"));
 process.env[process.platform === "win32" ? "TEMP" : "TMPDIR"] = scratch;
-// Otherwise Node would spend a tenth of a second parsing these certificates for each test file.
+// Otherwise Node would spend a tenth of a second parsing these certificates in each process.
 delete process.env["NODE_EXTRA_CA_CERTS"];
+// Node 20 warns that its mock timers are experimental. The test processes inherit this flag.
+process.execArgv.push("--disable-warning=ExperimentalWarning");
+// Each call of `run` adds listeners to this process.
+process.setMaxListeners(0);
 
-// One more than the number of CPUs, because some files mostly wait for processes and sockets.
-const concurrency = availableParallelism() + 1;
-const stream = run({ files, concurrency, timeout: FILE_LIMIT_MILLIS });
-stream.on("test:pass", (event) => {
-  if (event.details.type === "suite") return;
-  const excuse = event.skip ?? event.todo;
-  if (excuse !== undefined) {
-    if (isCi) failed++;
-    else skipped++;
-    console.log(`${isCi ? "FAILED, because CI must run it" : "skipped"}: ${event.name} (${String(excuse)})`);
-    return;
-  }
-  passed++;
-  const seconds = event.details.duration_ms / 1000;
-  if (isCi && seconds >= REPORTED_SECONDS) console.log(`slow    ${event.name} (${seconds.toFixed(1)} s)`);
-});
-stream.on("test:fail", (event) => {
-  if (event.details.type === "suite") return;
-  failed++;
-  console.log(`${failureText(event)}\n  replay: npm test -- ${sourceOf(event.file ?? "")}`);
-});
-stream.on("test:stderr", (event) => process.stderr.write(withSourcePositions(event.message)));
-stream.on("end", () => {
-  rmSync(scratch, { recursive: true, force: true });
-  console.log(`${files.length} files, ${((Date.now() - started) / 1000).toFixed(1)} s`);
-  console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`);
-  process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
-});
-stream.resume();
+const print = (text: string): void => console.log(CLEAR_LINE + text);
+
+function showProgress(): void {
+  const failures = counts.failed > 0 ? `, ${counts.failed} FAILED` : "";
+  const text = `${process.uptime().toFixed(0).padStart(4)} s  ${Math.min(secondsByFile.size, files.length)} of ${files.length} files, ${counts.passed} tests${failures}`;
+  process.stdout.write(isTerminal ? CLEAR_LINE + text : `${text}\n`);
+}
+
+/** Each group has a run of its own, because a run holds back a process's results until all earlier ones have ended. */
+function runGroup(group: readonly string[]): Promise<void> {
+  const sources = group.map(sourceOf);
+  const stream = run({ files: [entryOf(group, scratch)], timeout: PROCESS_LIMIT_MILLIS });
+  stream.on("test:pass", ({ name, file = "", nesting, details, skip, todo }) => {
+    const seconds = details.duration_ms / 1000;
+    if (nesting === 0) secondsByFile.set(sourceOf(file), (secondsByFile.get(sourceOf(file)) ?? 0) + seconds);
+    if (details.type === "suite") return;
+    const excuse = skip ?? todo;
+    if (excuse !== undefined) {
+      counts[isCi ? "failed" : "skipped"]++;
+      print(`${isCi ? "FAILED, because CI must run it" : "skipped"}: ${name} (${String(excuse)})`);
+      return;
+    }
+    counts.passed++;
+    if (isCi && seconds >= REPORTED_SECONDS) print(`slow    ${name} (${seconds.toFixed(1)} s)`);
+  });
+  stream.on("test:fail", (event) => {
+    if (event.details.type === "suite") return;
+    counts.failed++;
+    const source = sourceOf(event.file ?? "");
+    print(
+      `${failureText(event)}\n  replay: npm test -- ${sources.includes(source) ? source : sources.join(" ")}`,
+    );
+  });
+  stream.on("test:stderr", (event) => process.stderr.write(withSourcePositions(event.message)));
+  return new Promise((resolve) => stream.on("end", resolve).resume());
+}
+
+async function work(): Promise<void> {
+  for (let group = waiting.shift(); group !== undefined; group = waiting.shift()) await runGroup(group);
+}
+
+print(`test files: ${files.length}, processes: ${waiting.length}`);
+const progress = setInterval(showProgress, PROGRESS_MILLIS).unref();
+// More than the number of CPUs, because some files mostly wait for processes and sockets.
+await Promise.all(Array.from({ length: availableParallelism() + 2 }, work));
+clearInterval(progress);
+rmSync(scratch, { recursive: true, force: true });
+
+const { passed, failed, skipped } = counts;
+if (files.length > 1) {
+  print("The slowest files:");
+  for (const [file, seconds] of [...secondsByFile]
+    .sort((a, b) => b[1] - a[1])
+    .slice(0, Number(values.slowest)))
+    print(`${seconds.toFixed(1).padStart(6)} s  ${file}`);
+}
+print(`${files.length} files, ${process.uptime().toFixed(1)} s`);
+print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`);
+process.exitCode = failed > 0 || passed === 0 ? 1 : 0;

@@ -15,6 +15,8 @@ test("snapshot save fails if the directory's fsync fails, but not if that is uns
   const server = await startTestServer(temporaryDirectory());
   const directory = temporaryDirectory();
   const { fsync } = fs;
+  // The command logs its progress there.
+  t.mock.method(process.stderr, "write", () => true);
   try {
     for (const [code, expected] of [
       ["EIO", Exit.Interrupted],
