@@ -1,6 +1,7 @@
 // `npm run fuzz`: repeats the seeded tests (cluster faults, power losses, model tests), each round with new seeds. A
 // failure prints the command that reproduces it. The last line is `N passed, N failed`.
 import { readFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { run } from "node:test";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { failureText, selectTests, sourceOf } from "../check/test-files.ts";
@@ -20,7 +21,7 @@ const { values, positionals: filters } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: { minutes: { type: "string" }, seed: { type: "string" } },
 });
-const files = selectTests(filters, (file) => /FUZZ_SEED|IS_LONG_FORM/.test(readFileSync(file, "utf8")));
+const files = selectTests(filters, (file) => /FUZZ_SEED|fuzz-runs/.test(readFileSync(file, "utf8")));
 
 type Round = { passed: number; failed: number };
 
@@ -28,7 +29,7 @@ type Round = { passed: number; failed: number };
 function runRound(seed: number): Promise<Round> {
   process.env["FUZZ_SEED"] = String(seed);
   const round: Round = { passed: 0, failed: 0 };
-  const stream = run({ files, concurrency: 1 });
+  const stream = run({ files, concurrency: availableParallelism() });
   stream.on("test:pass", () => {
     round.passed++;
   });

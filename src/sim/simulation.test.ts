@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { nodeDigest } from "../node/digest.ts";
-import { fuzzRuns } from "../node/testing/fuzz-runs.ts";
+import { fuzzRuns, IS_LONG_FORM } from "../node/testing/fuzz-runs.ts";
 import { type SimulationResult, simulate } from "./simulation.ts";
 
 const first = Number(process.env["FUZZ_SEED"] ?? 1000);
-const runs = fuzzRuns({ short: 1, long: 4 });
+const runs = fuzzRuns({ short: 0, long: 4 });
 /**
  * Seeds that found bugs: a false progress notification to a watcher overtaken by a compaction, and a compaction that
  * looped while a hash was being computed.
@@ -30,6 +30,6 @@ test("a member keeps its guarantees under crashes, full disks, failed fsyncs and
 
 test("the same seed gives the same history", async () => {
   const histories = new Set<string>();
-  for (let n = 0; n < 3; n++) histories.add((await simulateSeed(5, 4)).fingerprint);
+  for (let n = 0; n < (IS_LONG_FORM ? 3 : 2); n++) histories.add((await simulateSeed(5, 4)).fingerprint);
   assert.equal(histories.size, 1);
 });

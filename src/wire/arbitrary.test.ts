@@ -3,12 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { fuzzRuns } from "../node/testing/fuzz-runs.ts";
 import { DecodeError } from "./decode-error.ts";
 import { type FieldDescriptor, fieldsOf } from "./descriptor.ts";
 import { codecs } from "./generated/codecs.ts";
 import type { AnyMessage } from "./rows.ts";
 
-const runs = Number(process.env["FUZZ_RUNS"] ?? 8);
+const runs = fuzzRuns({ short: 3, long: 8 });
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 const parameters = { numRuns: runs, seed };
 

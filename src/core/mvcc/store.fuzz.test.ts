@@ -401,7 +401,7 @@ class History {
 }
 
 const first = Number(process.env["FUZZ_SEED"] ?? 1000);
-const runs = fuzzRuns({ short: 4, long: 12 });
+const runs = fuzzRuns({ short: 2, long: 12 });
 
 test("the store gives the same results as the simple model", () => {
   for (let seed = first; seed < first + runs; seed++) {

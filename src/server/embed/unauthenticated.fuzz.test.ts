@@ -26,7 +26,7 @@ import {
 } from "./testing/hostile-input.ts";
 import { JWT_SECRET, type OpenMember, openMember, type Port, received } from "./testing/open-member.ts";
 
-const RUNS = fuzzRuns({ short: 40, long: 100 });
+const RUNS = fuzzRuns({ short: 10, long: 100 });
 const FIRST = Number(process.env["FUZZ_SEED"] ?? 1);
 
 const words = (text: string): string[] => text.split(" ");

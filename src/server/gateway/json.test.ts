@@ -6,6 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { type EtcdError, isEtcdError } from "../../base/errors.ts";
 import { InputAccount } from "../../base/input-account.ts";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { type FieldDescriptor, fieldsOf, methodOf } from "../../wire/descriptor.ts";
 import { codecs } from "../../wire/generated/codecs.ts";
 import {
@@ -21,7 +22,7 @@ import { ResponseJson } from "./response-json.ts";
 import { gatewayRoutes } from "./routes.ts";
 import { WireBuilder } from "./wire-builder.ts";
 
-const runs = Number(process.env["FUZZ_RUNS"] ?? 8);
+const runs = fuzzRuns({ short: 2, long: 8 });
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 
 /** Decodes a body with a queue that grants one slice at a time, and counts the slices. */

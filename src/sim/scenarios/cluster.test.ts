@@ -8,7 +8,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import type { Millis } from "../../base/brand.ts";
 import { transferLeadership } from "../../member/consensus/leadership.ts";
 import { nodeDigest } from "../../node/digest.ts";
-import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { fuzzRuns, IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { encodePutRequest, encodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { putRequest, rangeRequest } from "../client.ts";
 import { type Machine, SIM_MEMBER_OPTIONS } from "../machine.ts";
@@ -148,7 +148,7 @@ test("a leader transfers its leadership before it stops, which saves an election
 });
 
 test("a member can start after a power loss at any point of its first start", async () => {
-  for (let operations = 1; operations < 60; operations += 2) {
+  for (let operations = 1; operations < 60; operations += IS_LONG_FORM ? 2 : 7) {
     const cluster = new Cluster(3);
     const [machine] = cluster.machines as [Machine, ...Machine[]];
     let left = operations;
@@ -206,7 +206,8 @@ test("the same seed gives the same history of a cluster", async () => {
   const histories = new Set<string>();
   for (let n = 0; n < 2; n++)
     histories.add(
-      (await simulate({ seed: 5, members: 3, digest: nodeDigest(), turn, seconds: 4 })).fingerprint,
+      (await simulate({ seed: 5, members: 3, digest: nodeDigest(), turn, seconds: IS_LONG_FORM ? 4 : 1 }))
+        .fingerprint,
     );
   assert.equal(histories.size, 1);
 });

@@ -3,6 +3,7 @@
 // other. FUZZ_RUNS=200 is the long form; FUZZ_SEED=seed FUZZ_RUNS=1 repeats a failure.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { fileKind } from "../file-kind.ts";
 import { usedBytes } from "../flips.ts";
 import { DATA_DIRECTORY, type Machine } from "../machine.ts";
@@ -10,7 +11,7 @@ import { SeededRandom } from "../random.ts";
 import { others, started } from "../testing/cluster.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
-const RUNS = Number(process.env["FUZZ_RUNS"] ?? 10);
+const RUNS = fuzzRuns({ short: 3, long: 10 });
 const DIRECTORY = `${DATA_DIRECTORY}/member/cairn`;
 const KEYS = 30;
 const PUTS = 90;

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { nodeDigest } from "../../node/digest.ts";
+import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { countOperations, makeDirectory, tryDiskError } from "../disk-errors.ts";
 import type { DriverOptions } from "../driver.ts";
 import { fileKind } from "../file-kind.ts";
@@ -13,14 +14,14 @@ import { SeededRandom } from "../random.ts";
 
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 const options: DriverOptions = { seed, digest: nodeDigest(), turn };
-const FLIPS_PER_KIND = 4;
+const FLIPS_PER_KIND = IS_LONG_FORM ? 4 : 1;
 
 test("a failed operation on any kind of file loses nothing, and the member names the file", async () => {
   const random = new SeededRandom(seed);
   const counts = await countOperations(options);
   for (const kind of ["write segment", "write run", "write image", "write new MANIFEST", "sync segment"])
     assert.ok(counts.has(kind), `the history has a ${kind}`);
-  for (const [key, count] of counts) {
+  for (const [key, count] of [...counts].filter((_, at) => IS_LONG_FORM || at % 3 === 0)) {
     const [operation, ...words] = key.split(" ");
     const plan = {
       operation: operation as never,

@@ -10,11 +10,12 @@ import type { JournalEngine } from "../../member/journal/journal-engine.ts";
 import { decodeEnvelope, type JournalMessage, shortMark, WireType } from "../../member/journal/messages.ts";
 import { decodeRow, nextRow, type Row } from "../../member/journal/row.ts";
 import { nodeDigest } from "../../node/digest.ts";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../random.ts";
 import { beginGet, converges, names, replicas, responseOf } from "../testing/replicas.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
-const RUNS = Number(process.env["FUZZ_RUNS"] ?? 3);
+const RUNS = fuzzRuns({ short: 1, long: 3 });
 const MESSAGES = 300;
 
 function randomMessage(random: SeededRandom, to: MemberId): Message {

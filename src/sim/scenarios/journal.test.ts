@@ -6,13 +6,14 @@ import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { isSameRow } from "../../member/journal/row.ts";
 import { nodeDigest } from "../../node/digest.ts";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import type { Journal, JournalError, JournalRow } from "../../ports/journal.ts";
 import { failover } from "../fault/database.ts";
 import { type SimulationOptions, type SimulationResult, simulate } from "../simulation.ts";
 import { registers } from "../workload/registers.ts";
 
 const FIRST = Number(process.env["FUZZ_SEED"] ?? 1000);
-const RUNS = Number(process.env["FUZZ_RUNS"] ?? 4);
+const RUNS = fuzzRuns({ short: 1, long: 4 });
 const TRAP_SEEDS_MAX = 40;
 
 function run(seed: number, options: Partial<SimulationOptions>): Promise<SimulationResult> {

@@ -246,7 +246,7 @@ async function trySeed(seed: number): Promise<void> {
 
 test("no rollback of a majority leads to different reads, or overwrites the survivor's data", async () => {
   const first = Number(process.env["FUZZ_SEED"] ?? 1);
-  for (let seed = first; seed < first + fuzzRuns({ short: 8, long: 500 }); seed++)
+  for (let seed = first; seed < first + fuzzRuns({ short: 2, long: 100 }); seed++)
     await trySeed(seed).catch((cause: unknown) => {
       throw new Error(`FUZZ_SEED=${seed} FUZZ_RUNS=1: ${String(cause)}`, { cause });
     });

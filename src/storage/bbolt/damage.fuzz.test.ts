@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concatBytes, copyBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { checkFile } from "./check.ts";
 import { PAGE_SIZE } from "./page.ts";
@@ -13,7 +14,7 @@ import { bucketOfRows, type Row } from "./rows.ts";
 import { BoltWriter } from "./writer.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
-const RUNS = Number(process.env["FUZZ_RUNS"] ?? 400);
+const RUNS = fuzzRuns({ short: 100, long: 400 });
 /** Size of a page's header and first elements. */
 const HEADER_AREA_BYTES = 80;
 

@@ -2,6 +2,7 @@
 // all sizes, truncated at every byte and randomly damaged, are read by both.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { DecodeError } from "../../wire/decode-error.ts";
 import { decodeKeyValue, encodeKeyValue } from "../../wire/generated/mvccpb.ts";
@@ -40,7 +41,7 @@ test("KeyValueFields reads and rejects the same rows as the generated decoder", 
   const random = new SeededRandom(24);
   const numbers = [0, 1, 127, 128, 10_000, 2 ** 28 - 1, 2 ** 28, 2 ** 31, 2 ** 40];
   const pick = (): number => numbers[random.below(numbers.length)]!;
-  for (let round = 0; round < 200; round++) {
+  for (let round = 0; round < fuzzRuns({ short: 30, long: 200 }); round++) {
     const row = encodeKeyValue({
       key: random.bytes(random.below(60)),
       createRevision: pick(),

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, millis, term } from "../../base/brand.ts";
 import { nodeClock } from "../../node/clock.ts";
+import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { entryFor, LogModel } from "../../sim/log-model.ts";
@@ -18,6 +19,8 @@ import { openTestLog } from "./testing/open-test-log.ts";
 const directory = "/data/member/cairn";
 const identity = { memberId: memberId(11n), clusterId: clusterId(22n) };
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
+/** The long form cuts the power at every operation. */
+const STRIDE = IS_LONG_FORM ? 1 : 7;
 
 const small: LogLimits = {
   ...LOG_LIMITS,
@@ -272,12 +275,12 @@ test("records that a killed process wrote but did not fsync are made durable bef
 
 test("a power loss at any disk operation loses nothing acknowledged and leaves no corrupt value", async () => {
   let operation = 1;
-  while (await historyCutAt(operation)) operation++;
+  while (await historyCutAt(operation)) operation += STRIDE;
   assert.ok(operation > 200, `the history has ${operation} operations`);
 });
 
 test("a power loss during a checkpoint loses nothing, however much was appended meanwhile", async () => {
   let operation = 1;
-  while (await historyDuringCheckpoints(operation)) operation++;
+  while (await historyDuringCheckpoints(operation)) operation += STRIDE;
   assert.ok(operation > 200, `the history has ${operation} operations`);
 });

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as clockTurn } from "node:timers/promises";
 import { clusterId, index, memberId, term } from "../../base/brand.ts";
+import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { SimDisk } from "../../sim/disk.ts";
 import { entryFor, LogModel } from "../../sim/log-model.ts";
 import { SeededRandom } from "../../sim/random.ts";
@@ -90,10 +91,11 @@ function isReported(error: unknown): boolean {
 }
 
 /**
- * Positions to damage: every byte of headers, footers and the manifest, and some bytes of values and zeros.
+ * Positions to damage: every byte of headers, footers and the manifest, and some bytes of values and zeros. The short
+ * form takes a fifth of them.
  */
 function* positionsIn(name: string, bytes: Uint8Array): Generator<number> {
-  for (let at = 0; at < bytes.length; at++) {
+  for (let at = 0; at < bytes.length; at += IS_LONG_FORM || stride === 1 ? 1 : 5) {
     if (name === "MANIFEST" || at < 64 || at >= bytes.length - 24 || (at + seed) % stride === 0) yield at;
   }
 }

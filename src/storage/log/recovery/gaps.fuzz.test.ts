@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, term } from "../../../base/brand.ts";
+import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { usedBytes } from "../../../sim/flips.ts";
 import { entryFor, LogModel } from "../../../sim/log-model.ts";
@@ -15,7 +16,7 @@ import type { Log } from "../log.ts";
 import { openTestLog } from "../testing/open-test-log.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
-const RUNS = Number(process.env["FUZZ_RUNS"] ?? 100);
+const RUNS = fuzzRuns({ short: 20, long: 100 });
 const directory = "/data";
 const identity = { memberId: memberId(11n), clusterId: clusterId(22n) };
 const limits = {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId, term } from "../../../base/brand.ts";
 import { nodeDigest } from "../../../node/digest.ts";
+import { fuzzRuns } from "../../../node/testing/fuzz-runs.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { entryFor } from "../../../sim/log-model.ts";
 import { SeededRandom } from "../../../sim/random.ts";
@@ -17,7 +18,7 @@ import { sizeWithOneFlip } from "./bit-flip.ts";
 const directory = "/data";
 const identity = { memberId: memberId(11n), clusterId: clusterId(22n) };
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
-const runs = Number(process.env["FUZZ_RUNS"] ?? 150);
+const runs = fuzzRuns({ short: 40, long: 150 });
 const segmentBytes = 64 << 10;
 const acknowledged = 12;
 
