@@ -96,6 +96,7 @@ import { upgradeCases } from "./cases/storage/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { readCommandLine } from "./lib/command-line.ts";
 import { withFailureLogs } from "./lib/failure-logs.ts";
+import { runPooled } from "./lib/job-pool.ts";
 import { outputDir } from "./lib/paths.ts";
 import { withOwnChildren } from "./lib/process/children.ts";
 import { executableDir, ownProgram, PROGRAMS_VARIABLE } from "./lib/process/own-programs.ts";
@@ -206,7 +207,8 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --list            prints the names of the cases
   --quick           as in CI: the short form of each case, and only one of several similar cases
   --except WORD     leaves out the cases whose names contain the word
-  --jobs N          cases that run concurrently (1); those that measure time always run alone
+  --jobs N          cases that run concurrently (1), more than one per CPU only while the CPUs have
+                    idle time; those that measure time always run alone
   --seed S          seed for random choices (default: random; 1 with --quick)
   --ops N           operations of the differential case, and chains of the certificate fuzzer (100,000)
   --rounds N        rounds of kills, failovers and replacements (50; under Patroni 10)
@@ -316,15 +318,6 @@ class Outcome {
     if (await passes(one, settings)) this.passed++;
     else this.failed++;
   }
-
-  /** Runs the cases in order, `jobs` at the same time. */
-  async runAll(cases: readonly Case[], jobs: number, settings: Settings): Promise<void> {
-    const waiting = [...cases];
-    const worker = async (): Promise<void> => {
-      for (let one = waiting.shift(); one !== undefined; one = waiting.shift()) await this.run(one, settings);
-    };
-    await Promise.all(Array.from({ length: jobs }, worker));
-  }
 }
 
 function indent(text: string): string {
@@ -332,7 +325,7 @@ function indent(text: string): string {
   return lines.map((line) => `        ${line}`).join("\n");
 }
 
-function count(option: "nodes" | "churn" | "minutes" | "kill-seconds"): number {
+function count(option: "jobs" | "nodes" | "churn" | "minutes" | "kill-seconds"): number {
   if (!/^[1-9]\d*$/.test(values[option])) throw new Error(`--${option} must be a positive integer`);
   return Number(values[option]);
 }
@@ -370,8 +363,8 @@ async function main(): Promise<void> {
   const outcome = new Outcome();
   const alone = chosen.filter((one) => one.alone === true);
   const together = chosen.filter((one) => one.alone !== true);
-  await outcome.runAll(together, Number(values.jobs), settings);
-  await outcome.runAll(alone, 1, settings);
+  await runPooled(together, count("jobs"), (one) => outcome.run(one, settings));
+  for (const one of alone) await outcome.run(one, settings);
   const { passed, failed, notRun } = outcome;
   console.log(`${passed} passed, ${failed} failed${notRun > 0 ? `, ${notRun} not run` : ""}`);
   process.exitCode = failed > 0 || passed + notRun === 0 ? 1 : 0;

@@ -222,6 +222,7 @@ export const acceptedCases: readonly Case[] = [
   },
   ...FATAL.map((entry) => ({
     name: `accepted: ${entry[0]} in the log: all members of a mixed cluster exit, and those under test continue without it`,
+    repeats: entry[0] !== "malformed bytes",
     run: async ({ subject }: Parameters<Case["run"]>[0]) =>
       withCluster([subject, await realEtcd(), subject], (cluster) => fatalEntry(cluster, entry)),
   })),

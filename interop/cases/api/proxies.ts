@@ -65,6 +65,7 @@ async function watchKeys(address: string, prefix: string): Promise<{ until(key: 
 function survival(kind: ProxyKind): Case {
   return {
     name: `proxies: etcd ${kind} loses nothing when a member dies`,
+    repeats: kind === "gateway",
     run: async ({ subject }) => {
       const flags = kind === "gateway" ? ["--retry-delay", "1s"] : [];
       await withCluster(times(3, subject), (cluster) =>

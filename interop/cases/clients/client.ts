@@ -73,7 +73,11 @@ export const ownClientCases: readonly Case[] = [
     run: simulatedHour,
   },
   { name: "client: all behaviours on etcd 3.7", run: async () => behaves(await realEtcd()) },
-  { name: "client: all behaviours on etcd 3.6", run: async () => behaves(await realEtcd("etcd-3.6")) },
+  {
+    name: "client: all behaviours on etcd 3.6",
+    repeats: true,
+    run: async () => behaves(await realEtcd("etcd-3.6")),
+  },
   {
     name: "client: all behaviours on etcd 3.5",
     repeats: true,

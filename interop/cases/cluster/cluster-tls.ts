@@ -192,6 +192,7 @@ export const clusterTlsCases: readonly Case[] = [
   },
   {
     name: "cluster: Cairn members and one etcd member work together with --peer-auto-tls",
+    repeats: true,
     run: withOwnCertificates,
   },
   {

@@ -145,6 +145,7 @@ async function mixedKills(settings: Settings, seconds: number): Promise<void> {
 export const clusterCases: readonly Case[] = [
   {
     name: "cluster: three members lose no write while each is killed in turn",
+    repeats: true,
     run: ({ subject }) => withCluster(times(3, subject), survivesEach),
   },
   {

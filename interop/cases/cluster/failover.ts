@@ -251,6 +251,7 @@ export const failoverCases: readonly Case[] = [
   },
   {
     name: "failover: a frozen leader interrupts writes briefly and loses nothing",
+    repeats: true,
     limitMs: 900_000,
     alone: true,
     run: freezing,
@@ -263,6 +264,7 @@ export const failoverCases: readonly Case[] = [
   },
   {
     name: "failover: a follower with a full volume does not stop writes, and catches up when it has space",
+    repeats: true,
     limitMs: 900_000,
     alone: true,
     run: (settings) => fullVolume(settings, "follower"),

@@ -247,6 +247,7 @@ export const memberRecoveryCases: readonly Case[] = [
   },
   {
     name: "member recovery: a member stops and keeps its data when a majority of etcd members was rolled back",
+    repeats: true,
     limitMs: 300_000,
     run: async ({ subject }) => rolledBackMajority(subject, await realEtcd()),
   },

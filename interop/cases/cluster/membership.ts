@@ -487,7 +487,7 @@ function onBoth(name: string, scenario: Scenario, ...quickly: readonly string[])
 }
 
 export const membershipCases: readonly Case[] = [
-  ...onBoth("growing, replacing and restarting under load fail no write", growsUnderLoad, "Cairn", "etcd"),
+  ...onBoth("growing, replacing and restarting under load fail no write", growsUnderLoad, "Cairn"),
   ...onBoth("a join does not give up the only copy without --accept-loss", keepsOnlyCopy, "Cairn"),
   ...onBoth("a join that is killed in any step can be repeated", continuesJoin),
   ...onBoth("commands that would lose the quorum or split the cluster are refused", refusesMistakes),

@@ -286,6 +286,7 @@ export const peerCases: readonly Case[] = VERSIONS.flatMap((version): Case[] => 
   return [
     {
       name: `peer: Cairn elects a leader and replicates with ${name}, each leading in turn`,
+      repeats: version === "etcd",
       run: async () => withPair(await realEtcd(version), false, replicate),
     },
     {

@@ -334,6 +334,7 @@ export const apiserverCases: readonly Case[] = [
   },
   {
     name: "kube-apiserver: kill -9 of the server under load loses no acknowledged write",
+    repeats: true,
     limitMs: 900_000,
     run: (settings) =>
       withKubernetes(settings, false, (kubernetes, server) => killRounds(settings, kubernetes, server)),

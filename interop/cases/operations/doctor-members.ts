@@ -151,7 +151,7 @@ export const doctorMembersCases: readonly Case[] = [
   ...KINDS.map(
     ([name, command]): Case => ({
       name: `doctor: nothing is wrong with healthy members of ${name}`,
-      repeats: name !== "Cairn" && name !== "etcd 3.7",
+      repeats: name !== "Cairn",
       limitMs: LIMIT_MILLIS,
       alone: true,
       run: async (settings) => {

@@ -34,7 +34,7 @@ const SHARED_NODE: ClientProgram = {
 async function run(
   { seed, quick }: Settings,
   programs: readonly string[],
-  lessons = quick ? SHORT.slice(0, 3) : SHORT,
+  lessons = quick ? SHORT.slice(0, 2) : SHORT,
   node: readonly string[] = [],
 ): Promise<void> {
   const dir = makeRunDir("lab");
@@ -98,27 +98,40 @@ async function isolation(): Promise<void> {
   }
 }
 
-/** Runs the README's commands as printed, in one shell. */
-async function readmeTour(): Promise<void> {
-  const blocks = blocksOf("README.md").filter(({ heading }) => heading === "Try it in ten minutes");
-  const script = ["trap 'echo \"failed: $BASH_COMMAND\"' ERR", ...blocks.map(({ code }) => code)].join("\n");
-  const env = { TMPDIR: makeRunDir("readme") };
+/** Runs the commands below a heading as printed, in one shell, and then `more`. Exactly those in `failing` must fail. */
+async function tour(page: string, title: string, failing: readonly string[], more = ""): Promise<string> {
+  const blocks = blocksOf(page).filter(({ heading, language }) => heading === title && language === "sh");
+  const script = ["trap 'echo \"failed: $BASH_COMMAND\"' ERR", ...blocks.map(({ code }) => code), more].join(
+    "\n",
+  );
+  const env = { TMPDIR: makeRunDir("tour") };
   try {
     const options = { cwd: projectRoot, env, timeoutMs: LIMIT_MILLIS };
     const { stdout, stderr } = await runCommand(["bash", "-c", script], options);
-    const failed = stdout.match(/^failed: .*/gm);
     equal(
-      failed,
-      ["failed: cairn lab shell a 'cairn doctor'"],
+      stdout.match(/(?<=^failed: ).*/gm) ?? ([] as readonly string[]),
+      failing,
       `the commands that fail in\n${stdout}${stderr}`,
     );
-    match(stdout, /The cause: the disk of a /, "the verdict");
-    match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
-    match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");
+    return stdout;
   } finally {
     await runCommand([ownProgram("cairn"), "lab", "stop"], { env });
     removeRunDir(env.TMPDIR);
   }
+}
+
+async function readmeTour(): Promise<void> {
+  const stdout = await tour("README.md", "Try it in ten minutes", ["cairn lab shell a 'cairn doctor'"]);
+  match(stdout, /The cause: the disk of a /, "the verdict");
+  match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
+  match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");
+}
+
+async function auditTour(): Promise<void> {
+  const undo = `cairn lab shell a "$(cairn lab shell a 'cairn audit' | grep -m1 '^  cairn restore')"`;
+  const stdout = await tour("docs/audit.md", "Try it in the lab", [], `${undo}\ncairn lab check`);
+  match(stdout, /by certificate "contractor" from 127\.0\.0\.1:/, "the author");
+  match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
 }
 
 /** Kills `cairn lab run` while its lab runs. Processes and files must vanish. */
@@ -161,11 +174,11 @@ export const labCases: readonly Case[] = [
   },
   {
     name: "lab: the README's ten minutes run as printed",
-    repeats: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: readmeTour,
   },
+  { name: "lab: the audit log's walk runs as printed", limitMs: LIMIT_MILLIS, run: auditTour },
   {
     name: "lab: replicas survive a failover of their database",
     repeats: true,

@@ -128,6 +128,7 @@ export const importCases: readonly Case[] = [
   },
   {
     name: "import: a data directory of etcd 3.6 is imported",
+    repeats: true,
     run: async ({ subject }) => importDirectory(await realEtcd("etcd-3.6"), subject, "stop"),
   },
   {

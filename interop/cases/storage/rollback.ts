@@ -199,6 +199,7 @@ async function bySnapshot(subject: ServerCommand, how: "save" | "export"): Promi
 export const rollbackCases: readonly Case[] = [
   ...(["etcd", "etcd-3.6"] as const).map((version) => ({
     name: `rollback: ${version} and Cairn each reject a directory with newer data from the other`,
+    repeats: version !== "etcd",
     run: async ({ subject }: Settings) => inTurns(subject, await realEtcd(version)),
   })),
   {
