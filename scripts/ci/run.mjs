@@ -5,15 +5,19 @@ import { randomInt } from "node:crypto";
 import { statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { changedPaths, planFor } from "./changed.mjs";
 import { runStage, stopSteps, summary } from "./runner.mjs";
-import { stages } from "./stages.mjs";
+import { casesStage, stages } from "./stages.mjs";
 
 const describe = ({ name, about, needs }) =>
   `  ${name.padEnd(13)}${about}${needs === "" ? "" : `\n${" ".repeat(15)}needs ${needs}`}`;
-const USAGE = `.ci/run [STAGE...] [--seed N]   runs the named stages of continuous integration, or all
+const USAGE = `.ci/run [STAGE...] [options]   runs the named stages of continuous integration, or all
 
 ${stages(1).map(describe).join("\n")}
 
+  --changed    runs the stages that the changed paths need, and their interop cases in full form
+  --base REF   what --changed compares with (the upstream branch, or else main)
+  --dry-run    only prints what would run
   --seed N     the first seed of the random tests (1); "new" draws one
 
 Each stage installs the Debian packages and builds the programs that it needs. After a failure the other steps still run.
@@ -25,7 +29,13 @@ function refuse(problem) {
 }
 
 function readCommandLine() {
-  const options = { seed: { type: "string", default: "1" }, help: { type: "boolean", short: "h" } };
+  const options = {
+    seed: { type: "string", default: "1" },
+    changed: { type: "boolean" },
+    base: { type: "string" },
+    "dry-run": { type: "boolean" },
+    help: { type: "boolean", short: "h" },
+  };
   try {
     return parseArgs({ options, allowPositionals: true });
   } catch (error) {
@@ -44,6 +54,26 @@ function install() {
   process.exit(1);
 }
 
+/** Returns the stages that the changed paths need, and those that are named. */
+function stagesOfChange() {
+  const hasUpstream = spawnSync("git", ["rev-parse", "@{upstream}"]).status === 0;
+  const base = values.base ?? (hasUpstream ? "@{upstream}" : "main");
+  let paths;
+  try {
+    paths = changedPaths(base);
+  } catch (error) {
+    refuse(`${error.message.trim()}\nName a commit to compare with in --base.`);
+  }
+  const plan = planFor(
+    paths,
+    all.map(({ name }) => name),
+  );
+  console.log(`paths changed since ${base}: ${paths.length}`);
+  for (const command of plan.byHand) console.log(`not included, because it takes long: ${command}`);
+  const chosen = all.filter(({ name }) => plan.stages.includes(name) || names.includes(name));
+  return plan.words.length === 0 ? chosen : [...chosen, casesStage(plan.words, seed)];
+}
+
 const { values, positionals: names } = readCommandLine();
 if (values.help) {
   console.log(USAGE);
@@ -54,14 +84,22 @@ const seed = values.seed === "new" ? randomInt(2, 1e9) : Number(values.seed);
 const all = stages(seed);
 const unknown = names.find((name) => !all.some((stage) => stage.name === name));
 if (unknown !== undefined) refuse(`There is no stage "${unknown}".`);
+if (values.base !== undefined && !values.changed) refuse("--base needs --changed.");
 
 process.chdir(fileURLToPath(new URL("../..", import.meta.url)));
 if (seed !== 1) console.log(`seed ${seed}`);
+const chosen = values.changed
+  ? stagesOfChange()
+  : all.filter(({ name }) => names.length === 0 || names.includes(name));
+if (values["dry-run"]) {
+  for (const { name, steps } of chosen)
+    for (const step of steps.flat()) console.log(`${name.padEnd(13)}${step}`);
+  process.exit(0);
+}
 install();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => stopSteps(signal));
 const results = [];
-for (const stage of all)
-  if (names.length === 0 || names.includes(stage.name)) results.push(await runStage(stage, console.log));
+for (const stage of chosen) results.push(await runStage(stage, console.log));
 console.log(summary(results).join("\n"));
 const isFailure = ({ outcome }) => outcome === "FAILED" || (outcome === "not run" && names.length > 0);
 process.exitCode = results.some(isFailure) ? 1 : 0;

@@ -1,4 +1,4 @@
-// The stages of `.ci/run`. Together they must stay under an hour on two cores with empty caches, and with the default
+// The stages of `.ci/run`. Together they must stay under 40 minutes on two cores with built peers, and with the default
 // seed their result must depend only on the commit.
 
 /**
@@ -64,7 +64,7 @@ export function stages(seed) {
       about: "the short interop cases, with real clients, etcd and kube-apiserver",
       needs: "root, Debian 12, Go, micromamba",
       setup: [".ci/tools interop", "node dist/interop/peers.js"],
-      steps: [`node dist/interop/run.js --quick --jobs 2 --seed ${seed} --except ${NODES}`],
+      steps: [`node dist/interop/run.js --quick --jobs 5 --seed ${seed} --except ${NODES}`],
     },
     {
       name: "nodes",
@@ -95,4 +95,22 @@ export function stages(seed) {
       steps: [`node dist/bench/run.js --quick --only ${WORKLOADS}`],
     },
   ];
+}
+
+/**
+ * The stage that `--changed` adds. It leaves out the cases on real nodes, which take hours.
+ *
+ * @param {readonly string[]} words
+ * @param {number} seed
+ * @returns {Stage}
+ */
+export function casesStage(words, seed) {
+  const selection = words.map((word) => `"${word}"`).join(" ");
+  return {
+    name: "cases",
+    about: "the interop cases of a change, in their full form",
+    needs: "root, Debian 12, Go, micromamba, Rust",
+    setup: [".ci/tools long"],
+    steps: [`node dist/interop/run.js --jobs 5 --seed ${seed} --except nodes: ${selection}`],
+  };
 }

@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { moduleUrl } from "../../src/node/process/module-url.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
 
@@ -62,6 +62,12 @@ function interopCases(...flags: string[]): string[] {
   const argv = [fileURLToPath(moduleUrl("../../interop/run.ts", import.meta.url)), "--list", ...flags];
   return execFileSync(process.execPath, argv, { encoding: "utf8" }).split("\n");
 }
+
+test("each word that .ci/run --changed can choose selects an interop case", async () => {
+  const { RULES } = await import(pathToFileURL(join(ROOT, "scripts/ci/changed.mjs")).href);
+  const names = interopCases().join("\n");
+  for (const { words = [] } of RULES) for (const word of words) assert.ok(names.includes(word), word);
+});
 
 test("each guarantee names tests that exist, and CI runs one of them", () => {
   const [cases, quickCases, ci] = [interopCases(), interopCases("--quick"), read("scripts/ci/stages.mjs")];
