@@ -71,9 +71,15 @@ function someMessage(random: SeededRandom, type: string, depth = 0): Buffer {
 
 /** Returns a function that makes a call, and cancels it at its first response or when `patience` resolves. */
 function rawClient(t: TestContext, endpoint: string) {
-  const session = connect(`http://${endpoint}`).on("error", () => {});
-  t.after(() => session.destroy());
+  const open = () => {
+    const opened = connect(`http://${endpoint}`).on("error", () => {});
+    t.after(() => opened.destroy());
+    return opened;
+  };
+  let session = open();
   return async (path: string, message: Buffer, patience: Promise<unknown>): Promise<void> => {
+    // A member sends GOAWAY if a change of leader takes long.
+    if (session.closed || session.destroyed) session = open();
     const stream = session.request({
       ":method": "POST",
       ":path": path,
