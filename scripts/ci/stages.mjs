@@ -1,4 +1,4 @@
-// The stages of `.ci/run`. Together they must stay under 40 minutes on two cores with built peers, and with the default
+// The stages of `.ci/run`. Together they must stay near 40 minutes on two cores with built peers, and with the default
 // seed their result must depend only on the commit.
 
 /**
