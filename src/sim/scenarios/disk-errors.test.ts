@@ -21,7 +21,7 @@ test("a failed operation on any kind of file loses nothing, and the member names
   const counts = await countOperations(options);
   for (const kind of ["write segment", "write run", "write image", "write new MANIFEST", "sync segment"])
     assert.ok(counts.has(kind), `the history has a ${kind}`);
-  for (const [key, count] of [...counts].filter((_, at) => IS_LONG_FORM || at % 3 === 0)) {
+  for (const [key, count] of counts) {
     const [operation, ...words] = key.split(" ");
     const plan = {
       operation: operation as never,
