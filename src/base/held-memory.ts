@@ -85,6 +85,8 @@ export class HeldMemory {
   running = 0;
   responses = 0;
   lists = 0;
+  /** The current cache of encoded rows. */
+  rowCache: { readonly bytes: number } = { bytes: 0 };
   /** When the oldest input arrived that still waits to be handled. Renewals of leases may be behind it. */
   inputWaitsSince: number = Number.POSITIVE_INFINITY;
 

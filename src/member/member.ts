@@ -79,6 +79,7 @@ export type Replication = {
 
 export class Member implements EngineEvents {
   readonly replica: Replica;
+  readonly clientMemory: HeldMemory;
   readonly digest: Digest;
   readonly passwords: Passwords;
   readonly signedTokens: SignedTokens | undefined;
@@ -119,6 +120,7 @@ export class Member implements EngineEvents {
     });
     const { options } = replica;
     this.replica = replica;
+    this.clientMemory = parts.clientMemory;
     this.digest = parts.digest;
     this.passwords = parts.passwords;
     this.signedTokens = parts.signedTokens;

@@ -14,7 +14,6 @@ import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
 import { isReadOnlyTxn, isSerializableTxn, readTxn } from "../core/apply/txn.ts";
 import { mayCostMuch, readCompared } from "../core/apply/txn-cost.ts";
-import type { Store } from "../core/mvcc/store.ts";
 import type { ReadWaiter } from "../member/applied-waits.ts";
 import type { Callers } from "../member/callers.ts";
 import { describeRange, describeTxn } from "../member/observe/describe-request.ts";
@@ -332,30 +331,25 @@ class MemberRanges implements Ranges {
   readonly callers: Callers;
   readonly headers: Headers;
   readonly memory: HeldMemory;
-  #store: Store;
-  #rowBlocks: RowBlockCache;
+  rowBlocks: RowBlockCache;
 
   constructor({ replica, callers }: KvParts, headers: Headers, memory: HeldMemory) {
     this.replica = replica;
     this.callers = callers;
     this.headers = headers;
     this.memory = memory;
-    this.#store = replica.store;
-    this.#rowBlocks = new RowBlockCache(
-      replica.store,
-      replica.reader,
-      replica.clock,
-      memory.limits.rowCacheBytesMax,
-    );
+    this.rowBlocks = this.#newCache();
+    // The old cache would keep the whole index of the old store in memory.
+    replica.replaced.add(() => {
+      this.rowBlocks = this.#newCache();
+    });
   }
 
-  get rowBlocks(): RowBlockCache {
+  #newCache(): RowBlockCache {
     const { store, reader, clock } = this.replica;
-    if (store !== this.#store) {
-      this.#store = store;
-      this.#rowBlocks = new RowBlockCache(store, reader, clock, this.memory.limits.rowCacheBytesMax);
-    }
-    return this.#rowBlocks;
+    const cache = new RowBlockCache(store, reader, clock, this.memory.limits.rowCacheBytesMax);
+    this.memory.rowCache = cache;
+    return cache;
   }
 }
 

@@ -1,10 +1,12 @@
 // Metrics of the process, the runtime and the operating system, read at each scrape. Metrics with Go's names
 // have the value of the closest equivalent in Node, or 0 if there is none.
 
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type IntervalHistogram, monitorEventLoopDelay, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
+import type { Worker } from "node:worker_threads";
 import { readText } from "../read-text.ts";
 import { GO_GC_SECONDS, GO_METRICS, PROCESS_METRICS, PROXY_METRICS } from "./catalog.ts";
 import { formatFloat } from "./format.ts";
@@ -33,6 +35,7 @@ export function registerProcessMetrics(metrics: MetricsRegistry): ProcessMetrics
   registerGo(observe);
   metrics.gauge("go_info", "", { version: `node${process.versions.node}` }).set(1);
   const stopCollections = registerCollections(metrics);
+  const stopWorkers = registerWorkers(metrics);
   const loop = registerLoop(metrics);
   const inFlight = metrics.gauge("promhttp_metric_handler_requests_in_flight", "");
   const scrapes = ["200", "500", "503"].map((code) =>
@@ -47,6 +50,7 @@ export function registerProcessMetrics(metrics: MetricsRegistry): ProcessMetrics
     serving: () => loop.reset(),
     stop: () => {
       stopCollections();
+      stopWorkers();
       loop.disable();
     },
   };
@@ -129,7 +133,8 @@ function readLimits(): { openFiles: number; addressBytes: number } {
   return { openFiles: soft("Max open files"), addressBytes: soft("Max address space") };
 }
 
-function statusBytes(name: string): number {
+/** A size from /proc/self/status, or 0 if the system has no such file. */
+export function statusBytes(name: string): number {
   const value = new RegExp(`^${name}:\\s+(\\d+) kB`, "m").exec(readText("/proc/self/status"))?.[1];
   return value === undefined ? 0 : Number(value) * 1024;
 }
@@ -152,6 +157,17 @@ function networkBytes(column: number): number {
     if (line.includes(":")) bytes += Number(numbers[column] ?? 0);
   }
   return bytes;
+}
+
+/** Counts the worker threads that start from now on. Returns a function that stops counting. */
+function registerWorkers(metrics: MetricsRegistry): () => void {
+  const running = metrics.gauge("cairn_worker_threads", "Threads that check passwords or hash a snapshot.");
+  const started = (message: unknown): void => {
+    running.add(1);
+    (message as { worker: Worker }).worker.once("exit", () => running.add(-1));
+  };
+  subscribe("worker_threads", started);
+  return () => unsubscribe("worker_threads", started);
 }
 
 /** Exports garbage collection pauses as Go's summary metric. Returns a function that stops the measurement. */

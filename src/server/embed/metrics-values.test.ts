@@ -139,3 +139,13 @@ test("a member exports the probes of Node's internals, with and without a TLS li
       assert.equal(reading(text, series("certificate-screening")), 0);
     });
 });
+
+test("memory is reported by part, and a running thread is counted", () =>
+  withServer(["--bcrypt-cost=4"], async (client, server) => {
+    agree(await scrape(server), { cairn_worker_threads: 0, 'cairn_memory_bytes{part="list_cache"}': 0 });
+    await client.auth.userAdd("someone", "secret");
+    const text = await scrape(server);
+    agree(text, { cairn_worker_threads: 1 });
+    for (const part of ["index", "log_entries", "block_cache", "heap_old", "heap_code"])
+      assert.ok(reading(text, `cairn_memory_bytes{part="${part}"}`)! > 0, part);
+  }));

@@ -10,6 +10,7 @@ import { stalledMillis } from "../../member/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { labelList } from "../../node/metrics/format.ts";
+import { registerMemoryParts } from "../../node/metrics/memory.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import type { Counter, Metrics } from "../../ports/metrics.ts";
 import { registerCluster } from "./cluster.ts";
@@ -29,7 +30,7 @@ export function registerMember(metrics: MetricsRegistry, member: Member): void {
   registerPromotions(metrics, member.replica);
   registerVersion2(metrics);
   registerDevice(metrics, member);
-  registerMemory(metrics, member.replica);
+  registerMemory(metrics, member);
   registerRepairs(metrics, member);
   const { access } = member.replica.applyContext;
   gauge("etcd_debugging_auth_revision", () => access.store.revision);
@@ -76,7 +77,13 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
   );
 }
 
-function registerMemory(metrics: MetricsRegistry, replica: Replica): void {
+function registerMemory(metrics: MetricsRegistry, { replica, clientMemory }: Member): void {
+  registerMemoryParts(metrics, () => ({
+    index: replica.store.memoryBytes,
+    log_entries: replica.log.entryTableBytes,
+    block_cache: replica.log.values.bytes,
+    list_cache: clientMemory.rowCache.bytes,
+  }));
   const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";
   metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);
   const used = "The used share of the memory for keys, revisions and leases. At 1 the member raises NOSPACE.";

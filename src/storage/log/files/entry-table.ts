@@ -4,6 +4,8 @@ import { assert } from "../../../base/assert.ts";
 import type { Index, Term } from "../../../base/brand.ts";
 
 const CHUNK_ENTRIES = 4096;
+/** The size of one entry in all columns of a chunk. */
+const ENTRY_BYTES = 21;
 
 class Chunk {
   readonly terms = new Float64Array(CHUNK_ENTRIES);
@@ -48,6 +50,10 @@ export class EntryTable {
   /** Total size of the retained entries' data. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  get memoryBytes(): number {
+    return this.#chunks.length * CHUNK_ENTRIES * ENTRY_BYTES;
   }
 
   /** Adds the entry at `index`. Existing entries from `index` on are dropped. */
