@@ -94,20 +94,22 @@ test("no thread has a lower priority than the host's other processes", {
     assert.equal(getPriority(Number(thread)), getPriority());
 });
 
-test("a thread that is kept ready starts before the first login, and keeps running while idle", async ({
-  mock,
-}) => {
+test("an idle thread exits, and only an unknown password starts another", async ({ mock }) => {
   mock.timers.enable({ apis: ["setTimeout"] });
   const fresh = passwordThread();
-  fresh.keepReady(true);
-  const [worker] = await once(process, "worker");
+  const [password, hashed] = OF_GO[0]!;
+  const [[worker]] = await Promise.all([once(process, "worker"), matches(password, hashed, fresh)]);
   const terminate = mock.method(worker, "terminate");
-  await matches("wrong", OF_GO[0]![1], fresh);
-  mock.timers.tick(3_600_000);
+  mock.timers.tick(9_999);
   assert.equal(terminate.mock.callCount(), 0);
-  fresh.keepReady(false);
-  mock.timers.tick(3_600_000);
+  mock.timers.tick(1);
   assert.equal(terminate.mock.callCount(), 1);
+  const started = mock.fn();
+  process.once("worker", started);
+  assert.equal(await matches(password, hashed, fresh), true);
+  assert.equal(started.mock.callCount(), 0);
+  assert.equal(await matches("wrong", hashed, fresh), false);
+  assert.equal(started.mock.callCount(), 1);
 });
 
 test("a login leaves the queue when its last caller has gone", async () => {

@@ -13,10 +13,8 @@ const WORKER = moduleUrl("./password-worker.ts", import.meta.url);
 const WAITING_MAX = 1024;
 /** Maximum number of users whose last password is cached. */
 const RECOGNIZED_MAX = 10_000;
-/** The thread exits after this idle time, unless keepReady(true) was called. */
-const IDLE_MILLIS = 60_000;
-/** Just enough work for V8 to optimize bcrypt. */
-const WARM_UP: PasswordJob = { password: "warm-up", cost: 6 };
+/** The thread exits after this idle time. Starting it again this often would cost less than 1% of a CPU core. */
+const IDLE_MILLIS = 10_000;
 /** The queue key of jobs that are not logins. */
 const NO_HOST = "";
 
@@ -24,15 +22,8 @@ type Done = (result: string | boolean | EtcdError) => void;
 type Waiting = { readonly job: PasswordJob; readonly done: Done };
 type Check = { readonly callers: Set<Done>; readonly dequeue: () => boolean };
 
-export interface ThreadPasswords extends Passwords {
-  /**
-   * If `isKept` is true, starts the thread and keeps it running, because starting it costs almost as much as a hash.
-   */
-  keepReady(isKept: boolean): void;
-}
-
 /** Tests pass a `worker` script that fails. */
-export function passwordThread(worker: URL = WORKER): ThreadPasswords {
+export function passwordThread(worker: URL = WORKER): Passwords {
   const thread = new PasswordThread(worker);
   const recognized = new RecognizedPasswords();
   /** The callers that wait for each running password check. Identical concurrent logins share one hash computation. */
@@ -47,7 +38,6 @@ export function passwordThread(worker: URL = WORKER): ThreadPasswords {
     return { callers, dequeue };
   };
   return {
-    keepReady: (isKept) => thread.keepReady(isKept),
     hash: (password, cost, done) => thread.run(NO_HOST, { password, cost }, done as Done),
     matches(password, hash, host, done): Withdraw {
       const digest = recognized.digest(password, hash);
@@ -98,7 +88,6 @@ class PasswordThread {
   #running: Waiting | undefined;
   #worker: Worker | undefined;
   #idle: NodeJS.Timeout | undefined;
-  #isKept = false;
 
   constructor(program: URL) {
     this.#program = program;
@@ -119,13 +108,6 @@ class PasswordThread {
       if (own.length === 0) this.#queues.delete(host);
       return true;
     };
-  }
-
-  keepReady(isKept: boolean): void {
-    if (isKept === this.#isKept) return;
-    this.#isKept = isKept;
-    if (isKept && this.#worker === undefined) this.run(NO_HOST, WARM_UP, () => {});
-    else if (this.#running === undefined) this.#next();
   }
 
   /** When the queue is over its limit, rejects the newest job of the host with the most waiting jobs. */
@@ -149,7 +131,7 @@ class PasswordThread {
       this.#running = undefined;
       // A thread without work does not keep the process alive.
       this.#worker?.unref();
-      if (!this.#isKept) this.#idle = setTimeout(() => this.#end(), IDLE_MILLIS).unref();
+      this.#idle = setTimeout(() => this.#end(), IDLE_MILLIS).unref();
       return;
     }
     const [host, jobs] = first;

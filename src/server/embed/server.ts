@@ -146,7 +146,6 @@ async function startParts(
   registerTransport(metrics, edge.grpc.stats);
   const stopVolumes = await registerVolumes(metrics, { data: config.dataDir, wal: config.walDir });
   processMetrics.serving();
-  member.batchReplied.add(() => world.passwords.keepReady(member.replica.applyContext.access.enabled));
   if (journal === undefined)
     void healIfRequested(member, world).catch((error: unknown) => member.replica.fatal(error));
   const ready = Promise.all([Promise.race([edge.publish(), removal.promise]), probed]).then(() =>
@@ -167,7 +166,6 @@ async function startParts(
     await member.close();
     await peers.close();
     await audit?.file.close();
-    world.passwords.keepReady(false);
     processMetrics.stop();
     stopVolumes();
     logger.info("closed etcd server", fields);

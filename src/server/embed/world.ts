@@ -4,7 +4,7 @@ import { HeldMemory, memoryLimits, memoryShare } from "../../base/held-memory.ts
 import type { Config } from "../../config/config.ts";
 import { advice, CannotContinueError } from "../../member/membership/advice.ts";
 import type { World } from "../../member/world.ts";
-import { passwordThread, type ThreadPasswords } from "../../node/auth/password-thread.ts";
+import { passwordThread } from "../../node/auth/password-thread.ts";
 import { nodeClock } from "../../node/clock.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
 import { nodeDigest } from "../../node/digest.ts";
@@ -31,7 +31,7 @@ export function nodeWorld(
   logger: NodeLogger,
   metrics: MetricsRegistry,
   signedTokens: SignedTokens | undefined,
-): World & { readonly passwords: ThreadPasswords; readonly clientMemory: HeldMemory } {
+): World & { readonly clientMemory: HeldMemory } {
   return {
     disk: nodeDisk({ flushes: !config.unsafeNoFsync }),
     clock: nodeClock(),
