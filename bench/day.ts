@@ -9,18 +9,19 @@ import {
   writtenMb,
 } from "../interop/lib/process/process-usage.ts";
 import { peer } from "../interop/peers.ts";
+import { MemorySampler } from "./memory.ts";
+import { monitor } from "./monitoring.ts";
 import type { Measures, Session } from "./session.ts";
 
 export const ORDINARY_RATE = 300;
-const DAYS = {
+export const DAYS = {
+  small: ["--pods=500", "--nodes=50", "--rates=15"],
   ordinary: ["--pods=20000", `--rates=${ORDINARY_RATE}`],
   busy: ["--pods=50000", "--rates=1000", "--busy"],
 } as const;
 const CURVE_RATES = [250, 500, 1000, 2000, 3000, 4000, 6000];
-/**
- * The kernel does not track peak anonymous memory, so it is sampled. More frequent samples would affect tail latency.
- */
-const SAMPLE_MS = 2_000;
+/** For the fill, the wait for other clusters, and a server that falls behind. */
+const SPARE_SECONDS = 1_200;
 
 /** What processes have used since they started. */
 type Usage = { readonly pids: readonly number[] } & Record<"cpu" | "written" | "calls" | "switches", number>;
@@ -54,52 +55,65 @@ export function dayTimes({
   return { warmUp: quick ? 1 : 5, seconds: seconds ?? (quick ? 5 : 30) };
 }
 
-/** The arguments of interop/go/dayload. */
-function dayFlags(session: Session, kind: keyof typeof DAYS): string[] {
-  const { warmUp, seconds } = dayTimes(session);
-  return [...DAYS[kind], `--warm-up=${warmUp}s`, `--duration=${seconds}s`];
-}
-
 export async function day(session: Session, kind: keyof typeof DAYS): Promise<Measures> {
   const pids = session.cluster.members.map(({ server }) => server.pid);
-  const largest = (field: "VmHWM" | "RssAnon"): number =>
-    Math.max(...pids.map((pid) => memoryMb(pid, field)));
   let before = usageOf(pids);
-  let unreclaimable = 0;
-  let sampler: NodeJS.Timeout | undefined;
-  const [result] = await dayload(session, dayFlags(session, kind), () => {
+  let memory: MemorySampler | undefined;
+  let stopMonitoring: (() => void) | undefined;
+  const onStart = (): void => {
     session.log(`measuring, process ids ${pids.join(" ")}`);
     before = usageOf(pids);
-    sampler = setInterval(() => {
-      unreclaimable = Math.max(unreclaimable, largest("RssAnon"));
-    }, SAMPLE_MS);
-  }).finally(() => clearInterval(sampler));
+    memory = new MemorySampler(session);
+    if (kind === "small") stopMonitoring = monitor(session);
+  };
+  const [result] = await dayload(session, DAYS[kind], { ...dayTimes(session), onStart }).finally(() => {
+    memory?.stop();
+    stopMonitoring?.();
+  });
   const { requests, lagP99, ...latencies } = result!;
   const used = usedSince(before, requests!);
   session.log(`${requests} requests; the generator was ${lagP99!.toFixed(2)} ms late at p99`);
-  return { ...latencies, ...used, rss: largest("VmHWM"), unreclaimable };
+  const rss = Math.max(...pids.map((pid) => memoryMb(pid, "VmHWM")));
+  return { ...latencies, ...used, rss, ...memory!.summary() };
 }
 
 /** Runs the `day` workload at increasing request rates. The metrics have names such as `writeP99@500`. */
 export async function curve(session: Session): Promise<Measures> {
-  const times = session.quick ? ["--warm-up=200ms", "--duration=1s"] : ["--warm-up=2s", "--duration=8s"];
-  const results = await dayload(session, [...DAYS.ordinary, `--rates=${CURVE_RATES.join(",")}`, ...times]);
+  const times = session.quick ? { warmUp: 0.2, seconds: 1 } : { warmUp: 2, seconds: 8 };
+  const results = await dayload(session, [...DAYS.ordinary, `--rates=${CURVE_RATES.join(",")}`], times);
   const found: Measures = {};
   for (const metric of ["writeP50", "writeP99"])
     for (const [i, rate] of CURVE_RATES.entries()) found[`${metric}@${rate}`] = results[i]![metric]!;
   return found;
 }
 
-/** One result per rate. */
-async function dayload(
-  { cluster, seconds = 0 }: Session,
+interface DayloadOptions extends Record<"warmUp" | "seconds", number> {
+  /** Called after each warm-up. */
+  readonly onStart?: () => void;
+  /** Ends the measurement early. */
+  readonly signal?: AbortSignal;
+}
+
+/** Fills the store, waits for `session.ready`, and returns one result per rate. */
+export async function dayload(
+  { cluster, ready }: Session,
   args: readonly string[],
-  onStart?: () => void,
+  { warmUp, seconds, onStart, ...stop }: DayloadOptions,
 ): Promise<Measures[]> {
   const results: Measures[] = [];
-  await mustRun([await peer("dayload"), ...cluster.clientFlags, ...args], {
-    timeoutMs: 600_000 + seconds * 1000,
-    onLine: (line) => (line === "start" ? onStart?.() : results.push(JSON.parse(line) as Measures)),
+  const flags = [...args, "--hold", `--warm-up=${warmUp}s`, `--duration=${seconds}s`];
+  let hasExited = false;
+  await mustRun([await peer("dayload"), ...cluster.clientFlags, ...flags], {
+    ...stop,
+    timeoutMs: (2 * seconds + SPARE_SECONDS) * 1000,
+    onLine: (line) => {
+      const [word, pid] = line.split(" ");
+      if (word === "filled") void ready().then(() => hasExited || process.kill(Number(pid), "SIGUSR1"));
+      else if (word === "start") onStart?.();
+      else results.push(JSON.parse(line) as Measures);
+    },
+  }).finally(() => {
+    hasExited = true;
   });
   return results;
 }

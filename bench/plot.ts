@@ -1,12 +1,15 @@
-// Draws write latency against offered load from the JSON of the workload `day-curve`. Every measured point is drawn,
+// Draws the benchmark's JSON: write latency against offered load, or memory over time. Every measured point is drawn,
 // even where a server did not keep up.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { projectRoot } from "../interop/lib/paths.ts";
+import type { MemorySeries } from "./session.ts";
 
-const USAGE = `node dist/bench/plot.js RESULTS.json [OUT.svg]   draws latency.svg in docs by default
+const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg
 
-It needs results of both servers: npm run bench -- --only day-curve --json RESULTS.json`;
+  latency   write latency against offered load, from one file with day-curve of both servers
+  memory    memory over time, from idle, the days and the bursts: a panel for each workload, a line for each run`;
 
 interface Results {
   readonly machine: { readonly cores: number; readonly node: string | null };
@@ -15,10 +18,13 @@ interface Results {
     readonly ours: number;
     readonly peer: number | null;
   }[];
+  readonly memory?: readonly MemorySeries[];
 }
 
 const [WIDTH, HEIGHT] = [760, 420];
 const [LEFT, RIGHT, TOP, BOTTOM] = [80, 610, 74, 364];
+/** A panel of the memory plot, and the part of it between its title and its time axis. */
+const [PANEL_HEIGHT, PANEL_TOP, PANEL_BOTTOM] = [200, 26, 160];
 const SERVERS = [
   { side: "peer", name: "etcd", colour: "#d55e00" },
   { side: "ours", name: "Cairn", colour: "#0072b2" },
@@ -34,7 +40,7 @@ function seriesOf({ workloads }: Results) {
       const points = workloads
         .filter((row) => row.metric.startsWith(prefix) && row[side] !== null)
         .map((row) => ({ rate: Number(row.metric.slice(prefix.length)), ms: row[side]! }));
-      if (points.length < 2) exitWithUsage();
+      if (points.length < 2) refuse(USAGE, `the file has no results of day-curve for ${name}`);
       return { label: `${name} ${label}`, colour, dashes, points };
     }),
   );
@@ -56,50 +62,122 @@ function text(x: number, y: number, content: string, anchor = "start"): string {
   return `<text x="${x}" y="${y}" text-anchor="${anchor}">${content}</text>`;
 }
 
-function draw(results: Results): string {
-  const series = seriesOf(results);
-  const rates = series[0]!.points.map(({ rate }) => rate);
-  const ticks = powersOfTenAround(series.flatMap(({ points }) => points.map(({ ms }) => ms)));
-  const [x, y] = [logScale(rates, LEFT, RIGHT), logScale(ticks, BOTTOM, TOP)];
-  const { cores, node } = results.machine;
-  const title = "Write latency against offered load (lower is better)";
+/** Round values from zero to at least `most`, in at most six steps. */
+function ticksUpTo(most: number): number[] {
+  const power = 10 ** Math.floor(Math.log10(most / 6));
+  const step = power * [1, 2, 5, 10].find((factor) => factor * power * 6 >= most)!;
+  return Array.from({ length: Math.ceil(most / step) + 1 }, (_, i) => Number((i * step).toPrecision(3)));
+}
+
+function linearScale(most: number, from: number, to: number): (value: number) => number {
+  return (value) => Math.round(from + ((to - from) * value) / most);
+}
+
+function gridLine(y: number, label: string): string {
+  return `<path d="M${LEFT} ${y}H${RIGHT}" stroke="#ddd"/>${text(LEFT - 10, y + 4, label, "end")}`;
+}
+
+function strokeOf(colour: string, width: number, dashes = "none"): string {
+  return `fill="none" stroke="${colour}" stroke-width="${width}" stroke-dasharray="${dashes}"`;
+}
+
+function line(points: readonly (readonly [x: number, y: number])[], stroke: string): string {
+  return `<polyline points="${points.join(" ")}" ${stroke}/>`;
+}
+
+function legend(row: number, label: string, stroke: string): string {
+  const y = TOP + 10 + 22 * row;
+  return `<path d="M${RIGHT + 22} ${y}h23" ${stroke}/>${text(RIGHT + 52, y + 4, label)}`;
+}
+
+function setting({ machine: { cores, node } }: Results): string {
+  return `${cores} cores, mutual TLS${node === null ? "" : `, Node ${node}`}`;
+}
+
+function picture(title: string, subtitle: string, height: number, parts: readonly string[]): string {
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${HEIGHT}" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="13" fill="#333">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="13" fill="#333">`,
     `<title>${title}</title>`,
     // An opaque background keeps the plot readable on a dark page.
     `<rect width="100%" height="100%" fill="#fff"/>`,
     `<g font-size="16" font-weight="bold">${text(LEFT, 28, title)}</g>`,
-    text(
-      LEFT,
-      50,
-      `Three members and the client on ${cores} cores, mutual TLS${node === null ? "" : `, Node ${node}`}`,
-    ),
-    ...ticks.flatMap((ms) => [
-      `<path d="M${LEFT} ${y(ms)}H${RIGHT}" stroke="#ddd"/>`,
-      text(LEFT - 10, y(ms) + 4, ms < 1000 ? `${ms} ms` : `${ms / 1000} s`, "end"),
-    ]),
-    ...rates.map((rate) => text(x(rate), BOTTOM + 20, rate.toLocaleString("en"), "middle")),
-    text((LEFT + RIGHT) / 2, BOTTOM + 44, "Requests per second (both axes are logarithmic)", "middle"),
-    ...series.flatMap(({ label, colour, dashes, points }, i) => {
-      const stroke = `fill="none" stroke="${colour}" stroke-width="2" stroke-dasharray="${dashes}"`;
-      const legendY = TOP + 10 + 22 * i;
-      return [
-        `<polyline points="${points.map(({ rate, ms }) => `${x(rate)},${y(ms)}`).join(" ")}" ${stroke}/>`,
-        ...points.map(({ rate, ms }) => `<circle cx="${x(rate)}" cy="${y(ms)}" r="3" fill="${colour}"/>`),
-        `<path d="M${RIGHT + 22} ${legendY}h23" ${stroke}/>`,
-        text(RIGHT + 52, legendY + 4, label),
-      ];
-    }),
+    text(LEFT, 50, subtitle),
+    ...parts,
     "</svg>\n",
   ].join("\n");
 }
 
-function exitWithUsage(): never {
-  console.error(USAGE);
-  process.exit(2);
+function drawLatency(results: Results): string {
+  const series = seriesOf(results);
+  const rates = series[0]!.points.map(({ rate }) => rate);
+  const ticks = powersOfTenAround(series.flatMap(({ points }) => points.map(({ ms }) => ms)));
+  const [x, y] = [logScale(rates, LEFT, RIGHT), logScale(ticks, BOTTOM, TOP)];
+  const subtitle = `Three members and the client on ${setting(results)}`;
+  return picture("Write latency against offered load (lower is better)", subtitle, HEIGHT, [
+    ...ticks.map((ms) => gridLine(y(ms), ms < 1000 ? `${ms} ms` : `${ms / 1000} s`)),
+    ...rates.map((rate) => text(x(rate), BOTTOM + 20, rate.toLocaleString("en"), "middle")),
+    text((LEFT + RIGHT) / 2, BOTTOM + 44, "Requests per second (both axes are logarithmic)", "middle"),
+    ...series.flatMap(({ label, colour, dashes, points }, i) => [
+      line(
+        points.map(({ rate, ms }) => [x(rate), y(ms)]),
+        strokeOf(colour, 2, dashes),
+      ),
+      ...points.map(({ rate, ms }) => `<circle cx="${x(rate)}" cy="${y(ms)}" r="3" fill="${colour}"/>`),
+      legend(i, label, strokeOf(colour, 2, dashes)),
+    ]),
+  ]);
 }
 
-const [input, output = join(projectRoot, "docs/latency.svg")] = process.argv.slice(2);
-if (input === undefined || input.startsWith("-")) exitWithUsage();
-writeFileSync(output, draw(JSON.parse(readFileSync(input, "utf8")) as Results));
+function memoryPanel(runs: readonly MemorySeries[], top: number): string[] {
+  const all = runs.flatMap(({ samples }) => samples);
+  const minutes = all.reduce((most, { seconds }) => Math.max(most, seconds), 1) / 60;
+  const ticks = ticksUpTo(all.reduce((most, { mib }) => Math.max(most, ...mib), 1));
+  // A run ends a little before or after its nominal time, which should still be the last label.
+  const times = ticksUpTo(minutes * 0.97).filter((time) => time <= minutes * 1.03);
+  const x = linearScale(Math.max(minutes, ...times), LEFT, RIGHT);
+  const y = linearScale(ticks.at(-1)!, top + PANEL_BOTTOM, top + PANEL_TOP);
+  return [
+    `<g font-weight="bold">${text(LEFT, top + 14, runs[0]!.workload)}</g>`,
+    ...ticks.map((mib) => gridLine(y(mib), `${mib} MiB`)),
+    ...times.map((time) => text(x(time), y(0) + 20, `${time} min`, "middle")),
+    ...runs.map(({ side, samples }) =>
+      line(
+        samples.map(({ seconds, mib }) => [x(seconds / 60), y(Math.max(...mib))]),
+        strokeOf(SERVERS.find((server) => server.side === side)!.colour, 1),
+      ),
+    ),
+  ];
+}
+
+function drawMemory(files: readonly Results[]): string {
+  const runs = files.flatMap(({ memory }) => memory ?? []);
+  if (runs.length === 0) refuse(USAGE, "the files have no results of idle, a day or a burst");
+  const names = [...new Set(runs.map(({ workload }) => workload))];
+  const subtitle = `RssAnon of the largest member, or of the one that gets the burst; ${setting(files[0]!)}`;
+  return picture(
+    "Unreclaimable memory over time (lower is better)",
+    subtitle,
+    TOP + names.length * PANEL_HEIGHT,
+    [
+      ...SERVERS.map(({ name, colour }, i) => legend(i + 1, name, strokeOf(colour, 2))),
+      ...names.flatMap((name, i) =>
+        memoryPanel(
+          runs.filter(({ workload }) => workload === name),
+          TOP + i * PANEL_HEIGHT,
+        ),
+      ),
+    ],
+  );
+}
+
+const { values, positionals } = readCommandLine(USAGE, {
+  options: { out: { type: "string" } },
+  allowPositionals: true,
+});
+const [plot, ...inputs] = positionals;
+if (!(plot === "memory" || (plot === "latency" && inputs.length === 1)))
+  refuse(USAGE, "name a plot and its results");
+const files = inputs.map((input) => JSON.parse(readFileSync(input, "utf8")) as Results);
+const output = values.out ?? join(projectRoot, `docs/${plot}.svg`);
+writeFileSync(output, plot === "memory" ? drawMemory(files) : drawLatency(files[0]!));
 console.log(output);

@@ -1,11 +1,11 @@
-// `npm run bench`: compares Cairn with a real etcd 3.7.5. Both run the same workload in turn, on the same
+// `npm run bench`: compares Cairn with a real etcd 3.7.5. Both run the same workload, on the same
 // machine and disk, with new data each time.
 //   npm run bench -- --help
 // Each ratio is the median over all pairs of runs. A ratio above 1 always means that Cairn is better.
 
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type Certificates, makeCertificates } from "../interop/lib/certificates.ts";
 import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { makeRunDir } from "../interop/lib/paths.ts";
@@ -15,9 +15,10 @@ import { median } from "../interop/lib/statistics.ts";
 import { NODE_VERSION } from "../scripts/executable/node-binary.ts";
 import { errorText } from "../src/base/error-text.ts";
 import { postgresWorkloads } from "./postgres.ts";
-import { type Measures, withSession } from "./session.ts";
+import { type Measures, type MemorySeries, type Session, withSession } from "./session.ts";
 import { cairnOnShippedNode, shippedNode } from "./shipped-node.ts";
 import { startWorkload } from "./start.ts";
+import { together } from "./together.ts";
 import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
 
 interface Row {
@@ -37,17 +38,25 @@ interface Row {
   readonly pairs: number;
 }
 
+/** What `--json` writes, besides the description of the machine. */
+interface Report {
+  readonly workloads: Row[];
+  readonly failed: string[];
+  readonly memory: MemorySeries[];
+}
+
 const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a ratio above 1 means that Cairn is better
 
   --list         prints the names of the workloads
   --only WORDS   runs the workloads whose names contain one of the words (comma-separated)
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
-  --seconds N    how long the ordinary and the busy day are measured (30)
-  --json FILE    also writes the results as JSON
+  --seconds N    how long idle and the days are measured (30), or the time before and after a burst (300)
+  --together     runs both sides of all pairs at the same time; for idle, the days and the bursts
+  --json FILE    also writes the results as JSON, with memory over time
   --alone        does not run etcd
   --no-floor     does not run the floor
-  --logs DIR     stops the members cleanly, and keeps their output there
+  --logs DIR     stops the members cleanly, and keeps their output and last metrics there
   --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
   --ours COMMAND measures another server instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships`;
 
@@ -60,6 +69,7 @@ const OPTIONS = {
   pairs: { type: "string" },
   quick: { type: "boolean", default: false },
   seconds: { type: "string" },
+  together: { type: "boolean", default: false },
   json: { type: "string" },
   ours: { type: "string" },
   alone: { type: "boolean", default: false },
@@ -130,43 +140,75 @@ function printRow(row: Row): void {
 
 async function runWorkload(
   workload: Workload | StandaloneWorkload,
-  ours: ServerCommand,
-  peer: ServerCommand,
+  commands: Record<keyof Comparison, ServerCommand>,
   tls: Certificates,
+  report: Report,
 ): Promise<Row[]> {
   const pairs = Number(values.pairs ?? (values.quick ? 1 : (workload.pairs ?? 3)));
   if ("compare" in workload) {
     const log = (text: string): void => console.error(`  ${workload.name}: ${text}`);
-    return rowsOf(workload, await workload.compare({ command: ours, pairs, quick: values.quick, log }));
+    return rowsOf(
+      workload,
+      await workload.compare({ command: commands.ours, pairs, quick: values.quick, log }),
+    );
   }
-  const sides: [ServerCommand, Measures[]][] = [
-    [ours, []],
-    [peer, []],
-  ];
+  const sides = values.alone ? (["ours"] as const) : (["ours", "peer"] as const);
+  const logOf =
+    (pair: number, who: string) =>
+    (text: string): void =>
+      console.error(`  ${workload.name}, pair ${pair} of ${pairs}, ${who}: ${text}`);
+  const measure = (pair: number, side: keyof Comparison, ready?: Session["ready"]): Promise<Measures> => {
+    const log = logOf(pair, side);
+    const options = {
+      quick: values.quick,
+      seconds,
+      members: workload.members ?? 1,
+      log,
+      logPrefix: values.logs && join(values.logs, `${workload.name}-${commands[side].label}-${pair}`),
+      ready,
+      ...(workload.tls === true ? { tls } : {}),
+    };
+    log("starting");
+    return withSession(commands[side], options, async (session) => {
+      const measures = await workload.run(session);
+      if (session.memory.length > 0)
+        report.memory.push({ workload: workload.name, side, pair, samples: session.memory });
+      return measures;
+    });
+  };
+  const numbers = Array.from({ length: pairs }, (_, i) => i + 1);
+  const comparison: Comparison = { ours: [], peer: [] };
   const floors: Measures[] = [];
-  for (let pair = 0; pair < pairs; pair++) {
-    for (const [command, measured] of values.alone ? sides.slice(0, 1) : sides) {
-      const who = `${workload.name}, pair ${pair + 1} of ${pairs}, ${command === ours ? "ours" : "peer"}`;
-      const log = (text: string): void => console.error(`  ${who}: ${text}`);
-      const { members = 1 } = workload;
-      const logPrefix = values.logs && join(values.logs, `${workload.name}-${command.label}-${pair + 1}`);
-      const options = {
-        quick: values.quick,
-        seconds,
-        members,
-        log,
-        logPrefix,
-        ...(workload.tls === true ? { tls } : {}),
-      };
-      log("starting");
-      measured.push(await withSession(command, options, (session) => workload.run(session)));
+  if (values.together) {
+    const runs = numbers.flatMap((pair) =>
+      sides.map(
+        (side) => (ready: Session["ready"]) =>
+          measure(pair, side, ready).catch((error) =>
+            fail(report, `${workload.name}, pair ${pair}, ${side}`, error),
+          ),
+      ),
+    );
+    const results = await together(runs, workload.spacingMs!);
+    // The other pairs of a long run are still worth reporting if one has failed.
+    while (results.length > 0) {
+      const pair = results.splice(0, sides.length);
+      if (!pair.includes(undefined)) for (const [i, side] of sides.entries()) comparison[side].push(pair[i]!);
     }
+    return comparison.ours.length === 0 ? [] : rowsOf(workload, comparison);
+  }
+  for (const pair of numbers) {
+    for (const side of sides) comparison[side].push(await measure(pair, side));
     if (workload.floor === undefined || values["no-floor"]) continue;
-    const log = (text: string): void =>
-      console.error(`  ${workload.name}, pair ${pair + 1} of ${pairs}, floor: ${text}`);
+    const log = logOf(pair, "floor");
     floors.push(await workload.floor({ node: shippedNode(), tls, quick: values.quick, seconds, log }));
   }
-  return rowsOf(workload, { ours: sides[0]![1], peer: sides[1]![1] }, floors);
+  return rowsOf(workload, comparison, floors);
+}
+
+function fail(report: Report, what: string, error: unknown): undefined {
+  report.failed.push(what);
+  console.log(`${what} FAILED: ${errorText(error)}`);
+  process.exitCode = 1;
 }
 
 async function main(): Promise<void> {
@@ -182,6 +224,15 @@ async function main(): Promise<void> {
     return;
   }
   if (chosen.length === 0) refuse(USAGE, `no workload matches ${values.only}; --list shows all`);
+  const heavy = chosen.find((one) => !("spacingMs" in one));
+  if (values.together && heavy !== undefined)
+    refuse(
+      USAGE,
+      `${heavy.name} needs the machine to itself; leave out --together, or choose others with --only`,
+    );
+  // A missing directory must not be noticed only at the end of a long run.
+  for (const dir of [values.logs, values.json && dirname(values.json)])
+    if (dir) mkdirSync(dir, { recursive: true });
   if (process.platform !== "linux")
     refuse(USAGE, "the bench reads CPU and memory from /proc, so it runs on Linux only");
   const ours =
@@ -196,26 +247,19 @@ async function main(): Promise<void> {
   );
   console.log(LEGEND);
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}${"floor".padStart(12)}`);
-  const rows: Row[] = [];
-  const failed: string[] = [];
+  const machine = { cores: availableParallelism(), model: cpus()[0]?.model ?? "unknown", node };
+  const report: Report = { workloads: [], failed: [], memory: [] };
   for (const workload of chosen) {
     try {
-      const found = await runWorkload(workload, ours, peer, tls);
+      const found = await runWorkload(workload, { ours, peer }, tls, report);
       for (const row of found) printRow(row);
-      rows.push(...found);
+      report.workloads.push(...found);
     } catch (error) {
-      failed.push(workload.name);
-      console.log(`${workload.name} FAILED: ${errorText(error)}`);
+      fail(report, workload.name, error);
     }
+    if (values.json !== undefined)
+      writeFileSync(values.json, `${JSON.stringify({ machine, ...report }, null, 2)}\n`);
   }
-  const machine = {
-    cores: availableParallelism(),
-    model: cpus()[0]?.model ?? "unknown",
-    node,
-  };
-  if (values.json !== undefined)
-    writeFileSync(values.json, `${JSON.stringify({ machine, workloads: rows, failed }, null, 2)}\n`);
-  if (failed.length > 0) process.exitCode = 1;
 }
 
 await runProgram(main);

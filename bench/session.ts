@@ -1,13 +1,13 @@
 // Starts a new server or cluster for one workload, and generates load with etcd's `benchmark` tool or our closed-loop
 // clients. Cairn and etcd must get exactly the same calls.
-import { cpSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import type { Certificates } from "../interop/lib/certificates.ts";
 import { Cluster } from "../interop/lib/cluster.ts";
 import { closedLoop, fixedCount, type LoopOptions } from "../interop/lib/load/closed-loop.ts";
 import type { Target } from "../interop/lib/load/connection.ts";
 import { keyOf, paths, txnPut } from "../interop/lib/load/requests.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
-import { mustRun } from "../interop/lib/process/command.ts";
+import { mustRun, tail } from "../interop/lib/process/command.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
 import { readTls, type Server, type ServerCommand } from "../interop/lib/server.ts";
 import { peer } from "../interop/peers.ts";
@@ -17,6 +17,17 @@ export type Measures = Record<string, number>;
 
 /** Calls per second, latencies in ms, CPU time per call in µs, and memory in MiB. */
 export type LoadMeasures = Record<"rate" | "p50" | "p99" | "cpu" | "rss" | "unreclaimable", number>;
+
+/** `RssAnon` of each sampled member, `seconds` after the start of the measurement. */
+export type MemorySample = { readonly seconds: number; readonly mib: readonly number[] };
+
+/** The samples of one run, as `--json` lists them. */
+export interface MemorySeries {
+  readonly workload: string;
+  readonly side: "ours" | "peer";
+  readonly pair: number;
+  readonly samples: readonly MemorySample[];
+}
 
 export interface Session {
   /** The only member, or the first of the cluster. */
@@ -30,6 +41,10 @@ export interface Session {
   /** How long a day is measured, if not for its default time. */
   readonly seconds?: number | undefined;
   readonly log: (text: string) => void;
+  /** Filled by workloads that follow memory over time. */
+  readonly memory: MemorySample[];
+  /** Called between the fill and the warm-up. With `--together`, it waits for the other clusters. */
+  readonly ready: () => Promise<void>;
 }
 
 export async function withSession<T>(
@@ -37,11 +52,12 @@ export async function withSession<T>(
   options: {
     readonly tls?: Certificates;
     readonly members: number;
-    /** The path prefix of the files to which the members' output is copied. */
+    /** The path prefix of the files to which the members' output and last metrics are copied. */
     readonly logPrefix?: string | undefined;
     readonly quick: boolean;
     readonly seconds?: number | undefined;
     readonly log: (text: string) => void;
+    readonly ready?: Session["ready"] | undefined;
   },
   body: (session: Session) => Promise<T>,
 ): Promise<T> {
@@ -63,7 +79,7 @@ export async function withSession<T>(
     ...secure,
   }));
   try {
-    return await body({
+    const result = await body({
       server,
       cluster,
       target: targets[0]!,
@@ -71,9 +87,17 @@ export async function withSession<T>(
       quick: options.quick,
       seconds: options.seconds,
       log: options.log,
+      memory: [],
+      ready: options.ready ?? (async () => undefined),
     });
+    // A member that has exited would be measured as using nothing.
+    for (const { name, server } of cluster.members)
+      if (server.pid !== 0 && !server.running) throw new Error(`${name} has exited:\n${tail(server.log())}`);
+    return result;
   } finally {
     if (options.logPrefix !== undefined) {
+      for (const { name, server } of cluster.members)
+        writeFileSync(`${options.logPrefix}-${name}.metrics`, await server.httpText("/metrics"));
       for (const { name, server } of cluster.members) {
         // Node writes its profiles only at a clean exit.
         await server.stop();

@@ -9,6 +9,7 @@ import { type FloorOptions, floor } from "./floor/floor.ts";
 import { keepAliveStreams } from "./keepalive.ts";
 import { kubernetesWrites } from "./kubernetes-writes.ts";
 import { million } from "./million.ts";
+import { idle, idleBurst, smallDayBurst } from "./quiet.ts";
 import { etcdBenchmark, fill, type Measures, ownLoad, type Session } from "./session.ts";
 import { fanOut, watchLatency } from "./watch.ts";
 
@@ -30,6 +31,13 @@ export const metrics: Readonly<Record<string, Metric>> = {
   readP50: { unit: "ms", lessIsBetter: true },
   readP99: { unit: "ms", lessIsBetter: true },
   unreclaimable: { unit: "MiB", lessIsBetter: true },
+  steady: { unit: "MiB", lessIsBetter: true },
+  before: { unit: "MiB", lessIsBetter: true },
+  peak: { unit: "MiB", lessIsBetter: true },
+  after: { unit: "MiB", lessIsBetter: true },
+  afterOverBefore: { unit: "× of memory before", lessIsBetter: true },
+  cpuShare: { unit: "% of a core/member", lessIsBetter: true },
+  wakeUps: { unit: "per second/member", lessIsBetter: true },
   writeBytes: { unit: "MiB", lessIsBetter: true },
   readsAndWrites: { unit: "system calls/op", lessIsBetter: true },
   switches: { unit: "context switches/op", lessIsBetter: true },
@@ -80,15 +88,17 @@ export interface Workload {
   readonly main?: string;
   /** The number of Cairn/etcd pairs of runs if `--pairs` is not given; 3 by default. */
   readonly pairs?: number;
+  /** Marks a long workload that runs only if `--only` contains its full name. */
+  readonly onlyByName?: true;
+  /** Allows `--together`, and is the time between the starts of two measurements. `run` must call `session.ready`. */
+  readonly spacingMs?: number;
   run(session: Session): Promise<Measures>;
   /** Measures what bare Node needs for the same messages and fsyncs. */
   readonly floor?: (options: FloorOptions) => Promise<Measures>;
 }
 
 /** A workload that starts its own servers and does not compare Cairn with etcd. */
-export interface StandaloneWorkload extends Pick<Workload, "name" | "main" | "pairs"> {
-  /** Marks a long workload that runs only if `--only` contains its full name. */
-  readonly onlyByName?: true;
+export interface StandaloneWorkload extends Pick<Workload, "name" | "main" | "pairs" | "onlyByName"> {
   compare(options: ComparisonOptions): Promise<Comparison>;
 }
 
@@ -113,8 +123,13 @@ const mixedArgs = ["txn-mixed", "--key-size=40", "--val-size=256", "--key-space-
 // With the default of one key, a transaction would write nothing.
 const stmArgs = ["stm", `--keys=${keySpace}`, "--keys-per-txn=4", "--val-size=256"];
 
+/** The spacing keeps the equal requests, probes and compactions of different clusters from coinciding. */
+const dayCluster = { tls: true, members: 3, spacingMs: 1_500 };
+/** The spacing lets one burst end before the next begins. */
+const burstCluster = { ...dayCluster, spacingMs: 11_500, onlyByName: true } as const;
+
 function dayWorkload(kind: "ordinary" | "busy", members: number): Workload {
-  return { name: `day-${kind}-${members}`, tls: true, members, run: (session) => day(session, kind) };
+  return { name: `day-${kind}-${members}`, ...dayCluster, members, run: (session) => day(session, kind) };
 }
 
 /** `benchmark range` of one existing key. */
@@ -198,6 +213,10 @@ async function mixed(session: Session): Promise<Measures> {
 }
 
 export const workloads: readonly Workload[] = [
+  { name: "idle", ...dayCluster, run: idle },
+  { name: "idle-burst", ...burstCluster, run: idleBurst },
+  { name: "day-small", ...dayCluster, run: (session) => day(session, "small") },
+  { name: "day-small-burst", ...burstCluster, run: smallDayBurst },
   dayWorkload("ordinary", 1),
   { ...dayWorkload("ordinary", 3), floor },
   dayWorkload("busy", 1),

@@ -1,6 +1,7 @@
 // Loads a cluster as a Kubernetes control plane does, in an open loop: time counts from when a request was due,
 // so a pause of the server counts for every request that it delays. For each rate it prints the line "start" and
 // then its measurements as a line of JSON. A failed call, a wrong response or a missing event fails the run.
+// SIGTERM ends the measurement early.
 package main
 
 import (
@@ -11,6 +12,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"os/signal"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -25,7 +27,6 @@ import (
 )
 
 const (
-	nodeCount  = 5000
 	leaseBytes = 500
 	podBytes   = 5000
 	eventBytes = 700
@@ -46,6 +47,8 @@ type controlPlane struct {
 	leases, pods, events   *resource
 	eventLease             clientv3.LeaseID
 	random                 *rand.Rand
+	stopping               context.Context
+	compactor              sync.Mutex
 	compacted              int64
 	writes, reads, watches latencies
 	// How late the generator was. It is part of every other latency.
@@ -59,6 +62,9 @@ func main() {
 	flag.StringVar(&files.CertFile, "cert", "", "client certificate")
 	flag.StringVar(&files.KeyFile, "key", "", "its key")
 	pods := flag.Int("pods", 20000, "number of pods")
+	nodes := flag.Int("nodes", 5000, "number of nodes, each with a Lease object")
+	compaction := flag.Duration("compaction-interval", 5*time.Minute, "as kube-apiserver's --etcd-compaction-interval")
+	hold := flag.Bool("hold", false, "after the fill, print \"filled PID\" and wait for SIGUSR1")
 	rates := flag.String("rates", "300", "requests per second, separated by commas: one measurement each")
 	warmUp := flag.Duration("warm-up", 5*time.Second, "before each measurement, at its rate")
 	duration := flag.Duration("duration", 30*time.Second, "of each measurement")
@@ -73,7 +79,7 @@ func main() {
 	}
 	c := &controlPlane{
 		pods:   newResource(config, "pods", *pods, podBytes),
-		leases: newResource(config, "leases", nodeCount, leaseBytes),
+		leases: newResource(config, "leases", *nodes, leaseBytes),
 		events: newResource(config, "events", 0, eventBytes),
 		// Every server gets the same requests at the same times.
 		random: rand.New(rand.NewPCG(1, 1)),
@@ -81,6 +87,16 @@ func main() {
 	c.eventLease = must(c.events.client.Grant(ctx, 24*3600)).ID
 	c.pods.watch(&c.watches)
 	c.leases.watch(&c.watches)
+	if *hold {
+		released := make(chan os.Signal, 1)
+		signal.Notify(released, syscall.SIGUSR1)
+		fmt.Println("filled", os.Getpid())
+		<-released
+	}
+	stopping, cancel := signal.NotifyContext(ctx, syscall.SIGTERM)
+	defer cancel()
+	c.stopping = stopping
+	go c.compactEvery(*compaction)
 	for text := range strings.SplitSeq(*rates, ",") {
 		rate := must(strconv.ParseFloat(text, 64))
 		c.measure(rate, *warmUp, false)
@@ -97,9 +113,9 @@ func (c *controlPlane) measure(rate float64, duration time.Duration, busy bool) 
 		group.Go(func() { c.chores(duration/choreCount, &lists) })
 	}
 	inFlight := make(chan struct{}, inFlightMax)
-	requests := int(rate * duration.Seconds())
+	requests := 0
 	due := now()
-	for range requests {
+	for ; requests < int(rate*duration.Seconds()) && c.stopping.Err() == nil; requests++ {
 		// Independent clients form a Poisson process.
 		due += time.Duration(c.random.ExpFloat64() / rate * float64(time.Second))
 		request := c.nextRequest(due)
@@ -148,14 +164,29 @@ func (c *controlPlane) chores(interval time.Duration, lists *latencies) {
 		c.pods.list()
 		lists.add(began)
 		time.Sleep(start + interval*7/10 - now())
-		// A watcher that is behind the compaction would correctly be cancelled.
-		c.pods.awaitEvents()
-		c.leases.awaitEvents()
-		if revision > c.compacted {
-			must(c.events.client.Compact(ctx, revision))
-			c.compacted = revision
-		}
+		c.compact(revision)
 		time.Sleep(start + interval - now())
+	}
+}
+
+// compactEvery compacts as kube-apiserver does: after each interval, up to the revision at its start.
+func (c *controlPlane) compactEvery(interval time.Duration) {
+	for {
+		revision := c.pods.get(0)
+		time.Sleep(interval)
+		c.compact(revision)
+	}
+}
+
+func (c *controlPlane) compact(revision int64) {
+	c.compactor.Lock()
+	defer c.compactor.Unlock()
+	// A watcher that is behind the compaction would correctly be cancelled.
+	c.pods.awaitEvents()
+	c.leases.awaitEvents()
+	if revision > c.compacted {
+		must(c.events.client.Compact(ctx, revision))
+		c.compacted = revision
 	}
 }
 

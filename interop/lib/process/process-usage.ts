@@ -43,10 +43,19 @@ export function readsAndWrites(pid: number): number {
 
 /** Context switches of all live threads, voluntary or not. */
 export function contextSwitches(pid: number): number {
-  const files = processTree(pid).flatMap((one) =>
+  const files = threadStatusFiles(pid);
+  return sumOf("voluntary_ctxt_switches", files) + sumOf("nonvoluntary_ctxt_switches", files);
+}
+
+/** How often the live threads went to sleep, and so had to be woken. */
+export function wakeUps(pid: number): number {
+  return sumOf("voluntary_ctxt_switches", threadStatusFiles(pid));
+}
+
+function threadStatusFiles(pid: number): string[] {
+  return processTree(pid).flatMap((one) =>
     readdirSync(`/proc/${one}/task`).map((thread) => `/proc/${one}/task/${thread}/status`),
   );
-  return sumOf("voluntary_ctxt_switches", files) + sumOf("nonvoluntary_ctxt_switches", files);
 }
 
 function sumOf(field: string, files: readonly string[]): number {
