@@ -1,5 +1,6 @@
 // Applies committed entries: decodes the request, checks it in etcd's order (corrupt, no space, quota), and
 // executes it. Must be deterministic: the same entries must produce the same state on every member.
+
 import { EMPTY } from "../../base/bytes.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { inapplicable } from "../../base/inapplicable.ts";
@@ -25,6 +26,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { AlarmType, STOP_GROWTH_ACTION } from "../cluster/alarms.ts";
+import { clearSlots } from "../mvcc/slot-list.ts";
 import { type AuthResponse, applyAuth } from "./auth.ts";
 import type { ApplyContext, EntryAtHand } from "./context.ts";
 import { headerOf } from "./header.ts";
@@ -82,7 +84,8 @@ export class Applier {
   apply(entry: EntryAtHand): Applied {
     const { context } = this;
     context.entry = entry;
-    context.changed.length = 0;
+    clearSlots(context.changed);
+    clearSlots(context.scratch);
     const data = entry.data;
     const write = plainWrite(data);
     if (write !== undefined) return this.#applyWrite(write);

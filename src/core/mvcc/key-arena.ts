@@ -22,6 +22,13 @@ import {
 } from "./key-entry.ts";
 
 const SLAB_WORDS = 131_072;
+/**
+ * A slab starts with this size and doubles, because a small store has few keys in each of many size classes.
+ * Growth copies the words, so a view of a key's bytes stays valid.
+ */
+const SLAB_WORDS_FIRST = 2048;
+/** In a larger arena, slabs start with their full size, which saves the copies. */
+const SMALL_ARENA_BYTES = 4 << 20;
 const SLABS_MAX = 1 << 15;
 const NO_WORDS = new Int32Array(0);
 
@@ -249,7 +256,7 @@ export class KeyArena {
       const number = this.#slabWithSpace(units);
       const slab = this.#slabs[number]!;
       assert(slab.free === -1, "no key was removed");
-      const end = Math.min(count, i + slab.capacity - slab.used);
+      const end = Math.min(count, i + this.#reserveFresh(number, slab));
       const id = idOf(number, slab.fresh);
       const next = batch.fill(block, i, end, this.#words[number]!, id, units, this.#seed);
       slab.fresh += (next - i) * units;
@@ -423,11 +430,25 @@ export class KeyArena {
     let unit = slab.free;
     if (unit !== -1) slab.free = this.#words[number]![unit << 1]!;
     else {
+      this.#reserveFresh(number, slab);
       unit = slab.fresh;
       slab.fresh += units;
     }
     this.#use(slab, 1);
     return idOf(number, unit);
+  }
+
+  /** Makes space for at least one never-used entry in a slab that is not full. Returns how many fit. */
+  #reserveFresh(number: number, { fresh, units }: Slab): number {
+    let words = this.#words[number]!;
+    if (2 * (fresh + units) > words.length) {
+      const grown = new Int32Array(words.length * 2);
+      grown.set(words);
+      this.#bytes += grown.byteLength - words.byteLength;
+      this.#words[number] = grown;
+      words = grown;
+    }
+    return Math.floor((words.length / 2 - fresh) / units);
   }
 
   /** Counts new entries in a slab that #slabWithSpace returned. */
@@ -440,7 +461,8 @@ export class KeyArena {
 
   #addSlab(units: number, list: number[]): number {
     const capacity = units > CLASS_UNITS_MAX ? 1 : Math.floor(SLAB_WORDS / 2 / units);
-    const words = new Int32Array(capacity === 1 ? units * 2 : SLAB_WORDS);
+    const first = this.#bytes < SMALL_ARENA_BYTES ? SLAB_WORDS_FIRST : SLAB_WORDS;
+    const words = new Int32Array(capacity === 1 ? units * 2 : first);
     const slab: Slab = { units, capacity, used: 0, fresh: 0, free: -1, listed: true };
     let number = this.#freeNumbers.pop();
     if (number === undefined) {

@@ -33,7 +33,10 @@ for (const depthMax of [0, 1, 20]) {
       if (step % 7 === 0) compare(`key${random.below(20_000)}`);
     }
     for (let i = 0; i < 20_000; i++) compare(`key${i}`);
-    for (const [key, id] of there) hash.remove(arena.probe(latin1ToBytes(key)), id);
+    for (const [key, id] of there) {
+      compare(key);
+      hash.remove(arena.probe(latin1ToBytes(key)), id);
+    }
     there.clear();
     for (let i = 0; i < 20_000; i += 9) compare(`key${i}`);
   });

@@ -16,6 +16,8 @@ const COUNT_MASK = 0xff;
 const ONE_SKIPPED = 0x100;
 const SEGMENT_BUCKETS = 256;
 const FILL_MAX = 0.8;
+/** The two halves of a split are merged again when they have at most this many keys together. */
+const MERGED_KEYS_MAX = 512;
 /** At this depth a segment doubles instead of splitting, so that keys crafted to collide cost time but not memory. */
 const DEPTH_MAX = 20;
 const TAG_SHIFT = 8;
@@ -142,6 +144,7 @@ export class KeyHash {
         words[at + last] = NO_KEY;
         words[at + STATE]!--;
         segment.count--;
+        this.#mergeIfSparse(segment, hash);
         return;
       }
       assert(words[at + STATE]! >= ONE_SKIPPED, "a removed key is in the hash");
@@ -178,6 +181,20 @@ export class KeyHash {
     const high = this.#segment(segment.depth + 1, buckets);
     this.#move(segment, low, high, 1 << (31 - segment.depth));
     this.#replace(segment, hash, low, high);
+  }
+
+  #mergeIfSparse(segment: Segment, hash: number): void {
+    const { count, depth } = segment;
+    if (count > MERGED_KEYS_MAX || depth === 0) return;
+    const other = this.#segmentOf(hash ^ (1 << (32 - depth)));
+    if (other.depth !== depth || count + other.count > MERGED_KEYS_MAX) return;
+    const merged = this.#segment(depth - 1, SEGMENT_BUCKETS);
+    for (const half of [segment, other]) {
+      this.#buckets -= half.mask + 1;
+      this.#move(half, merged, merged, 0);
+    }
+    this.#replace(merged, hash, merged, merged);
+    this.#mergeIfSparse(merged, hash);
   }
 
   #move(from: Segment, low: Segment, high: Segment, bit: number): void {

@@ -35,8 +35,8 @@ export type TreeBuild = { nodes: number[]; firsts: KeyId[]; alive: number[] };
 
 export class KeyTree {
   readonly #arena: KeyArena;
-  readonly #leaves = new NodePool(LEAF_WORDS, 9);
-  readonly #inners = new NodePool(INNER_WORDS, 6);
+  readonly #leaves = new NodePool(LEAF_WORDS, 7);
+  readonly #inners = new NodePool(INNER_WORDS, 4);
   #root: number;
   /** 0 when the root is a leaf. */
   #height = 0;

@@ -1,13 +1,17 @@
 // Allocates fixed-size nodes of 32-bit words for the key tree, in chunks of typed arrays. Freed nodes are
-// reused; chunks are never freed.
+// reused; a chunk is freed with its last node.
+
+const NO_NODES = new Int32Array(0);
 
 export class NodePool {
   readonly chunks: Int32Array[] = [];
   readonly bits: number;
   readonly mask: number;
   readonly stride: number;
-  readonly #free: number[] = [];
-  #count = 0;
+  /** The free nodes of each chunk that has any, by chunk number. */
+  readonly #free = new Map<number, number[]>();
+  /** The numbers of freed chunks. */
+  readonly #vacant: number[] = [];
 
   /** `1 << bits` nodes of `stride` words in each chunk. */
   constructor(stride: number, bits: number) {
@@ -17,18 +21,35 @@ export class NodePool {
   }
 
   get memoryBytes(): number {
-    return this.chunks.length * this.stride * (1 << this.bits) * 4;
+    return (this.chunks.length - this.#vacant.length) * this.stride * (1 << this.bits) * 4;
   }
 
   allocate(): number {
-    const freed = this.#free.pop();
-    if (freed !== undefined) return freed;
-    const node = this.#count++;
-    if (node >>> this.bits === this.chunks.length) this.chunks.push(new Int32Array(this.stride << this.bits));
+    const free: number[] = this.#free.values().next().value ?? this.#addChunk();
+    const node = free.pop()!;
+    if (free.length === 0) this.#free.delete(node >>> this.bits);
     return node;
   }
 
+  /** The node must not be read afterwards. */
   release(node: number): void {
-    this.#free.push(node);
+    const chunk = node >>> this.bits;
+    const free = this.#free.get(chunk) ?? [];
+    free.push(node);
+    this.#free.set(chunk, free);
+    if (free.length < 1 << this.bits) return;
+    this.#free.delete(chunk);
+    this.chunks[chunk] = NO_NODES;
+    this.#vacant.push(chunk);
+  }
+
+  /** Returns the nodes of the new chunk, in descending order. */
+  #addChunk(): number[] {
+    const chunk = this.#vacant.pop() ?? this.chunks.length;
+    this.chunks[chunk] = new Int32Array(this.stride << this.bits);
+    const free: number[] = [];
+    for (let i = this.mask; i >= 0; i--) free.push((chunk << this.bits) | i);
+    this.#free.set(chunk, free);
+    return free;
   }
 }

@@ -1,8 +1,17 @@
 // Functions for SlotList, a growable list that callers reuse so that ranges create no garbage.
 import type { Slot, SlotList } from "./contract.ts";
 
+/** Filling a longer list costs far more than allocating it again. */
+const KEPT_SLOTS_MAX = 16_384;
+
 export function newSlotList(capacity = 64): SlotList {
   return { slots: new Int32Array(capacity), length: 0 };
+}
+
+/** Empties a long-lived list, and frees the memory that one large operation has added to it. */
+export function clearSlots(list: SlotList): void {
+  list.length = 0;
+  if (list.slots.length > KEPT_SLOTS_MAX) list.slots = new Int32Array(KEPT_SLOTS_MAX);
 }
 
 /** Reserves space for `more` further slots. */

@@ -188,3 +188,19 @@ test("counting at an older revision is correct with both methods", () => {
   }
   for (const [at, count] of counts) assert.equal(store.count(FROM, FROM, at), count);
 });
+
+test("a small store has a small index, also after a burst of keys was deleted and compacted", () => {
+  const filled = new Filled(7, 0);
+  for (let i = 0; i < 500; i++) filled.put(`/registry/${"x".repeat(i % 100)}${i}`);
+  const before = filled.store.memoryBytes;
+  assert.ok(before < 512 << 10, `${before} bytes`);
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < 20_000; i++) filled.put(`z${i}`);
+    for (let i = 0; i < 20_000; i++) filled.delete(`z${i}`);
+    filled.put("/registry/0");
+    filled.compact(2000);
+    filled.compare();
+    // The newest chunk of rows is never merged, and takes 208 KiB.
+    assert.ok(filled.store.memoryBytes < before + (220 << 10), `${before}, then ${filled.store.memoryBytes}`);
+  }
+});

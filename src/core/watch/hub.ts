@@ -6,6 +6,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
 import { RoundRobin } from "../../base/round-robin.ts";
 import { NO_SLOT, type ReadView, type Slot, type SlotList } from "../mvcc/contract.ts";
+import { clearSlots } from "../mvcc/slot-list.ts";
 import { Slice, type SliceResult } from "./slice.ts";
 import { type Group, WatcherGroups, type WatchRange } from "./watcher-group.ts";
 
@@ -333,6 +334,7 @@ export class WatchHub {
     }
     this.#unfinished = undefined;
     slice.hold?.release();
+    clearSlots(this.#rows);
     const isFull = slice.until - slice.from >= REVISIONS_PER_SLICE;
     const revision = isFull ? this.#view.currentRevision : slice.until - 1;
     for (const watcher of slice.chosen) {

@@ -107,6 +107,8 @@ export class AuditFile implements AuditSink {
     if (this.#refused.count > 0 || this.#waitingBytes + size > WAITING_BYTES_MAX) {
       this.#drop(this.#refused, 1, this.#time, "the output is too slow");
     } else {
+      // A buffer that fills slowly would reach V8's old generation, where only a full collection frees it.
+      if (this.#waitingBytes === 0) [this.#start, this.#end] = [0, 0];
       if (this.#end + size > BUFFER_BYTES) {
         this.#seal();
         [this.#buffer, this.#start, this.#end] = [Buffer.allocUnsafe(BUFFER_BYTES), 0, 0];

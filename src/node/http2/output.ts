@@ -10,13 +10,30 @@ const COPY_BYTES_MAX = 2048;
 const OUTPUT_SLAB_BYTES = 8 << 10;
 /** Free slabs that a server keeps for reuse. */
 const OUTPUT_SLABS_KEPT = 512;
+/** Unused slabs that survive a trim, so that a light load allocates none. */
+const SPARE_SLABS = 8;
 
 /** Free slabs for all connections of a server. An idle connection holds none. */
 export class SlabPool {
   readonly #slabs: Buffer[] = [];
+  /** The number of slabs, at the start of the array, that have not been taken since the last trim. */
+  #unused = 0;
 
   take(): Buffer {
-    return this.#slabs.pop() ?? Buffer.allocUnsafeSlow(OUTPUT_SLAB_BYTES);
+    const slab = this.#slabs.pop() ?? Buffer.allocUnsafeSlow(OUTPUT_SLAB_BYTES);
+    this.#unused = Math.min(this.#unused, this.#slabs.length);
+    return slab;
+  }
+
+  /** Frees the slabs that have not been needed since the last call, except for a few. */
+  trim(): void {
+    this.#slabs.splice(0, Math.max(0, this.#unused - SPARE_SLABS));
+    this.#unused = this.#slabs.length;
+  }
+
+  clear(): void {
+    this.#slabs.length = 0;
+    this.#unused = 0;
   }
 
   give(slab: Buffer): void {

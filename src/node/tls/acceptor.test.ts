@@ -246,3 +246,11 @@ test("while the CRL file cannot be read, every client is rejected", async () => 
   write("crl", der);
   await expectVerdict(/admitted/, [own]);
 });
+
+test("the buffers that a connection keeps are not parts of Node's pool", async ({ mock }) => {
+  const { poolSize } = Buffer;
+  const screen = mock.method(Verifier.prototype, "screen");
+  await expectVerdict(/admitted/, [own], ["TLSv1.3"]);
+  assert.ok(screen.mock.calls[0]!.arguments[0][0]!.buffer.byteLength < poolSize / 2);
+  assert.equal(Buffer.poolSize, poolSize);
+});

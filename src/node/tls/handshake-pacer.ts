@@ -103,7 +103,8 @@ export class HandshakePacer {
    * accepting.
    */
   #turn(): void {
-    if (!this.#hasAccepted || performance.now() >= this.#acceptUntil) this.#runSlice();
+    if (!this.#hasAccepted || performance.now() >= this.#acceptUntil)
+      withoutBufferPool(() => this.#runSlice());
     this.#hasAccepted = false;
     this.#isScheduled = this.#queues.size > 0;
     if (this.#isScheduled) setImmediate(() => this.#turn());
@@ -121,6 +122,20 @@ export class HandshakePacer {
       if (handshake.isLeftToNode || performance.now() - started >= SLICE_MILLIS) break;
     }
     this.#acceptUntil = 2 * performance.now() - started;
+  }
+}
+
+/**
+ * Small buffers of a handshake live as long as the connection. Taken from Node's pool, each could keep a whole block of
+ * that pool in memory.
+ */
+function withoutBufferPool(run: () => void): void {
+  const { poolSize } = Buffer;
+  Buffer.poolSize = 0;
+  try {
+    run();
+  } finally {
+    Buffer.poolSize = poolSize;
   }
 }
 

@@ -262,6 +262,7 @@ export class GrpcServer implements ConnectionHost<Connection>, CallHost {
     this.#connections.delete(connection);
     this.uploads.endReservation(connection);
     if (this.#connections.size > 0) return;
+    this.slabs.clear();
     this.#sweepTimer?.cancel();
     this.#sweepTimer = undefined;
     this.#onDrained?.();
@@ -283,6 +284,7 @@ export class GrpcServer implements ConnectionHost<Connection>, CallHost {
       for (const connection of this.#connections)
         connection.sweep(now, keepaliveIntervalMs, keepaliveTimeoutMs);
       this.#closeSlowReaders();
+      this.slabs.trim();
       if (this.#connections.size > 0) this.#armSweep();
       else this.#sweepTimer = undefined;
     });

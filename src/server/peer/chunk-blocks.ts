@@ -1,6 +1,6 @@
 // Output buffer of a stream writer. Messages are written consecutively into blocks of memory, which are framed as HTTP
-// chunks. Written bytes never change, so they go to the socket without a copy. The unused rest of a block is used for
-// the next flush.
+// chunks. Written bytes do not change until `rewind`, so they go to the socket without a copy. The unused rest of a
+// block is used for the next flush.
 
 const BLOCK_BYTES = 64 * 1024;
 /**
@@ -42,6 +42,16 @@ export class ChunkBlocks {
     const taken = this.#closed;
     this.#closed = [];
     return taken;
+  }
+
+  /**
+   * Reuses the block from its start. Only allowed when the socket has finished all chunks that were taken. Without this,
+   * a block that fills slowly would reach V8's old generation, where only a full collection frees it.
+   */
+  rewind(): void {
+    if (this.#chunk >= 0) return;
+    this.at = 0;
+    if (this.bytes.length > BLOCK_BYTES) this.bytes = Buffer.alloc(0);
   }
 
   #close(): void {

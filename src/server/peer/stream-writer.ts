@@ -234,6 +234,7 @@ function writeBacklog(attached: Attached): void {
     socket.write(bytes, () => {
       attached.waitingMessages -= messages;
       attached.waitingBytes -= bytes.length;
+      if (attached.waitingBytes === 0) attached.blocks.rewind();
       attached.blockedMillis = 0;
       attached.unheardMillis = 0;
       writeBacklog(attached);

@@ -18,14 +18,10 @@ const SAMPLES_PER_RATE = 128;
 const ROWS_MAX = 50;
 const CALLER_LENGTH_MAX = 200;
 
-/** One sample represents `weight` requests. */
-type Sample = {
-  readonly flow: string;
-  readonly caller: string;
-  readonly bytes: number;
-  readonly weight: number;
-};
-type Window = { readonly start: number; readonly samples: Sample[] };
+/** The estimated number and size of the requests of one caller in one flow. */
+type Total = { readonly flow: string; readonly caller: string; bytes: number; requests: number };
+/** Samples are summed at once, because objects that live for a minute would fill V8's old generation. */
+type Window = { readonly start: number; readonly totals: Map<string, Total>; samples: number };
 
 export class LoadCounter implements Stage {
   readonly #clock: Pick<Clock, "now">;
@@ -73,10 +69,10 @@ export class LoadCounter implements Stage {
     this.#expire(now);
     const since = Math.min(this.#windows[0]?.start ?? now, Math.max(this.#started, now - REPORT_MILLIS));
     const seconds = Math.max(1, (now - since) / 1000);
-    const samples = this.#windows.flatMap((window) => window.samples);
-    const rows = (nameOf: (sample: Sample) => string): LoadRow[] =>
+    const totals = this.#windows.flatMap((window) => [...window.totals.values()]);
+    const rows = (nameOf: (total: Total) => string): LoadRow[] =>
       busiestRows(
-        samples.map((sample) => rowOf(nameOf(sample), sample, seconds)),
+        totals.map((total) => rowOf(nameOf(total), total, seconds)),
         ROWS_MAX,
       );
     return {
@@ -88,7 +84,7 @@ export class LoadCounter implements Stage {
   #isSampled(now: number): boolean {
     if (now >= this.#windowEnd) {
       this.#expire(now);
-      this.#windows.push({ start: now, samples: [] });
+      this.#windows.push({ start: now, totals: new Map(), samples: 0 });
       this.#windowEnd = now + WINDOW_MILLIS;
       this.#weight = 1;
     }
@@ -101,13 +97,17 @@ export class LoadCounter implements Stage {
   }
 
   #add({ caller, peer }: ServerCall, flow: string, bytes: number): void {
-    const { samples } = this.#windows.at(-1)!;
+    const window = this.#windows.at(-1)!;
     const client = clientOf({
       remoteAddress: peer.remoteAddress,
       commonName: caller?.name || peer.commonName,
-    });
-    samples.push({ flow, caller: client.slice(0, CALLER_LENGTH_MAX), bytes, weight: this.#weight });
-    if (samples.length % SAMPLES_PER_RATE === 0) this.#weight *= 2;
+    }).slice(0, CALLER_LENGTH_MAX);
+    const name = `${flow.length} ${flow}${client}`;
+    const total = window.totals.get(name) ?? { flow, caller: client, bytes: 0, requests: 0 };
+    window.totals.set(name, total);
+    total.requests += this.#weight;
+    total.bytes += bytes * this.#weight;
+    if (++window.samples % SAMPLES_PER_RATE === 0) this.#weight *= 2;
   }
 
   #expire(now: number): void {
@@ -116,9 +116,9 @@ export class LoadCounter implements Stage {
 }
 
 /** A request that cannot be decoded has an empty flow, and counts as a read. */
-function rowOf(name: string, { flow, bytes, weight }: Sample, seconds: number): LoadRow {
-  const rate = weight / seconds;
-  const row = { name, reads: 0, lists: 0, writes: 0, bytes: bytes * rate };
+function rowOf(name: string, { flow, bytes, requests }: Total, seconds: number): LoadRow {
+  const rate = requests / seconds;
+  const row = { name, reads: 0, lists: 0, writes: 0, bytes: bytes / seconds };
   row[flow.startsWith("write") ? "writes" : flow.startsWith("list") ? "lists" : "reads"] = rate;
   return row;
 }

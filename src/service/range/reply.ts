@@ -108,6 +108,7 @@ function sendLong(reply: Reply, more: boolean, count: number): void {
   rowBlocks.plan(scratch, plan);
   const total = headers.size(revision) + plan.bytes + rangeTailSize(more, count);
   if (!mayBeWhole(reply, total, plan.freshBytes)) {
+    plan.releaseBlocks();
     streamRange(reply);
     return;
   }

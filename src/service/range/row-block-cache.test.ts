@@ -69,6 +69,7 @@ class Listed {
     this.rowBlocks.plan(list, plan);
     const parts: Uint8Array[] = [];
     this.rowBlocks.gather(list, plan, parts);
+    assert.ok(!plan.kept.some(Boolean), "the plan keeps no block in memory");
     const bytes = concatBytes(parts);
     assert.equal(bytes.length, plan.bytes);
     assert.ok(

@@ -104,7 +104,10 @@ export class RowBlockCache {
     return at;
   }
 
-  /** Appends the encoded blocks of the plan to `out`. The caller must not modify these buffers. */
+  /**
+   * Appends the encoded blocks of the plan to `out`. The caller must not modify these buffers. A plan can be gathered
+   * only once.
+   */
   gather(list: SlotList, plan: BlockPlan, out: Uint8Array[]): void {
     for (let i = 0; i < plan.length; i++) {
       let bytes = plan.kept[i];
@@ -115,6 +118,7 @@ export class RowBlockCache {
       }
       out.push(bytes);
     }
+    plan.releaseBlocks();
   }
 
   #encode(list: SlotList, from: number, count: number, size: number): Uint8Array {
@@ -214,8 +218,13 @@ export class BlockPlan {
   /** Whether the end of the list is at a boundary. Only valid if the last block is not open. */
   aligned = false;
 
-  clear(): void {
+  /** An unused plan must not keep blocks in memory after the cache has evicted them. */
+  releaseBlocks(): void {
     for (let i = 0; i < this.length; i++) this.kept[i] = undefined;
+  }
+
+  clear(): void {
+    this.releaseBlocks();
     this.length = 0;
     this.bytes = 0;
     this.freshBytes = 0;

@@ -37,11 +37,12 @@ test("writes, scans and infrequent reads leave the cache small", () => {
   const { cache, file, read, wait } = setUp();
   for (let block = 2000; block < 4000; block++) cache.unpin(cache.takeBlock(file, block));
   read(2000, 3);
+  assert.equal(cache.bytes, 4 * MIB);
   for (let second = 0; second < 20; second++) {
     read(200, 1);
     wait(1000);
   }
-  assert.equal(cache.bytes, 4 * MIB);
+  assert.equal(cache.bytes, MIB / 4);
 });
 
 test("the cache grows to what is read often, and shrinks afterwards", () => {
@@ -53,7 +54,7 @@ test("the cache grows to what is read often, and shrinks afterwards", () => {
     read(200, 1);
     assert.equal(cache.misses, misses);
     wait(11_000);
-    assert.equal(cache.bytes, 4 * MIB);
+    assert.equal(cache.bytes, MIB / 4);
   }
 });
 
@@ -72,6 +73,27 @@ test("a burst of writes keeps its blocks until they are flushed, and no longer",
   assert.equal(cache.misses, 0);
   for (const slot of slots) cache.unpin(slot);
   wait(11_000);
-  assert.equal(cache.bytes, 4 * MIB);
+  assert.equal(cache.bytes, MIB / 4);
   read(160, 2);
+});
+
+test("the cache grows at once with the rate of writes, and shrinks while slow writes continue", () => {
+  const { cache, file, wait } = setUp();
+  let block = 0;
+  const write = (blocksPerSecond: number, seconds: number): number => {
+    for (let i = 0; i < blocksPerSecond * seconds; i++) {
+      cache.unpin(cache.takeBlock(file, block++));
+      wait(1000 / blocksPerSecond);
+    }
+    return cache.bytes / BLOCK_BYTES;
+  };
+  assert.deepEqual([write(1, 100), write(100, 1), write(100, 20), write(1, 21)], [4, 25, 25, 4]);
+});
+
+test("the copy of a large value is freed", () => {
+  const { cache, file, wait } = setUp();
+  cache.readValue(file.number, 0, MIB);
+  assert.equal(cache.bytes, MIB + MIB / 4);
+  wait(11_000);
+  assert.equal(cache.bytes, MIB / 4);
 });

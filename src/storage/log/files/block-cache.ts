@@ -65,7 +65,7 @@ export class BlockCache implements ValueReader {
   }
 
   get bytes(): number {
-    return this.#allocated * BLOCK_BYTES;
+    return this.#allocated * BLOCK_BYTES + this.#spanning.length;
   }
 
   get #allocated(): number {
@@ -128,6 +128,7 @@ export class BlockCache implements ValueReader {
     }
     if (this.#spanning.length < length || this.#spanning.length > 4 * Math.max(length, BLOCK_BYTES)) {
       this.#spanning = new Uint8Array(Math.max(BLOCK_BYTES, length));
+      if (length > BLOCK_BYTES) this.#size.noteAllocated(this.bytes / BLOCK_BYTES);
     }
     this.#copySpanning(file, offset, length, this.#spanning, 0);
     return this.#spanning.subarray(0, length);
@@ -236,6 +237,7 @@ export class BlockCache implements ValueReader {
   takeBlock(file: LogFile, block: number): number {
     file.ensureBlock(block);
     assert(file.slots[block] === -1, "the appender's block is not cached yet");
+    this.#size.noteWrite();
     const slot = this.#claim(file, block);
     this.#loaded[slot] = ALL_PAGES;
     this.#verified[slot] = ALL_PAGES;
@@ -392,8 +394,9 @@ export class BlockCache implements ValueReader {
     return slot;
   }
 
-  /** Frees the unpinned buffers that exceed the current capacity. */
+  /** Frees the unpinned buffers that exceed the current capacity, and the copy of a large value. */
   #trim(): void {
+    if (this.#spanning.length > BLOCK_BYTES) this.#spanning = EMPTY;
     while (this.#allocated > this.#size.blocks) {
       const slot = this.#free.pop() ?? this.#evict();
       if (slot === undefined) break;

@@ -1,12 +1,14 @@
 // Decides how many blocks the block cache may hold (decision 186). The kernel caches the same files, so a miss
 // costs only microseconds: the cache grows when that would avoid thousands of misses per second, and shrinks when
-// reads become rare. Writes and scans must never make it grow.
+// reads become rare. Scans must never make it grow, and writes only as far as RECENT_BYTES_MAX.
 import type { Millis } from "../../../base/brand.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import { BLOCK_BYTES, type LogFile } from "./log-file.ts";
 
-/** The minimum size, enough to hold the newest entries until they are applied and sent to followers and watchers. */
-const BYTES_MIN = 4 << 20;
+const BLOCKS_MIN = 4;
+/** The cache holds the writes of this period, which are about to be applied and sent to followers and watchers. */
+const RECENT_MILLIS = 250;
+const RECENT_BYTES_MAX = 4 << 20;
 /** The size doubles after this many misses within SAMPLE_MILLIS_MAX, if half of them were avoidable. */
 const SAMPLE_MISSES = 256;
 const SAMPLE_MILLIS_MAX = 125;
@@ -16,10 +18,9 @@ const BUSY_READS_MIN = 20_000;
 
 export class CacheSize {
   /** The current capacity in blocks. */
-  blocks: number;
+  blocks: number = BLOCKS_MIN;
   /** Reads since the last check. The cache counts them. */
   reads = 0;
-  readonly #blocksMin: number;
   readonly #blocksMax: number;
   readonly #clock: Clock;
   readonly #trim: () => void;
@@ -28,16 +29,31 @@ export class CacheSize {
   #misses = 0;
   #avoidable = 0;
   #sampleBegan = 0;
+  /** The blocks that were written in the current period of RECENT_MILLIS, and the end of that period. */
+  #written = 0;
+  #periodEnd = 0;
+  /** The capacity that writes have needed since the last check. */
+  #blocksForWrites = BLOCKS_MIN;
   #timer: Timer | undefined;
 
   /** `trim` frees the blocks beyond `blocks`. */
   constructor(bytesMax: number, clock: Clock, trim: () => void) {
-    this.#blocksMax = Math.max(4, Math.floor(bytesMax / BLOCK_BYTES));
-    this.#blocksMin = Math.min(this.#blocksMax, BYTES_MIN / BLOCK_BYTES);
-    this.blocks = this.#blocksMin;
+    this.#blocksMax = Math.max(BLOCKS_MIN, Math.floor(bytesMax / BLOCK_BYTES));
     this.#evicted = new Int32Array(this.#blocksMax).fill(-1);
     this.#clock = clock;
     this.#trim = trim;
+  }
+
+  /** Records that the appender starts another block. */
+  noteWrite(): void {
+    const now = this.#clock.now();
+    if (now >= this.#periodEnd) {
+      this.#periodEnd = now + RECENT_MILLIS;
+      this.#written = 0;
+    }
+    const needed = Math.min(++this.#written, RECENT_BYTES_MAX / BLOCK_BYTES, this.#blocksMax);
+    this.#blocksForWrites = Math.max(this.#blocksForWrites, needed);
+    this.blocks = Math.max(this.blocks, needed);
   }
 
   noteEviction(file: LogFile, block: number): void {
@@ -61,11 +77,12 @@ export class CacheSize {
    * again.
    */
   noteAllocated(blocks: number): void {
-    if (blocks <= this.#blocksMin || this.#timer !== undefined) return;
+    if (blocks <= BLOCKS_MIN || this.#timer !== undefined) return;
     this.reads = 0;
     this.#timer = this.#clock.after(CHECK_INTERVAL, () => {
       this.#timer = undefined;
-      if (this.reads < BUSY_READS_MIN) this.blocks = this.#blocksMin;
+      if (this.reads < BUSY_READS_MIN) this.blocks = this.#blocksForWrites;
+      this.#blocksForWrites = BLOCKS_MIN;
       this.#trim();
     });
   }
