@@ -1,4 +1,5 @@
-// The interface of a member's background jobs, and the repeating timer that they share.
+// The interface of a member's background jobs, and a repeating timer for those that need a whole interval between two
+// runs. Short, frequent checks use the replica's metronome, which saves their wake-ups.
 import type { Millis } from "../base/brand.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 

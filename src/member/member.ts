@@ -19,7 +19,7 @@ import { ApplyLoop } from "./apply-loop.ts";
 import { Callers } from "./callers.ts";
 import type { Engine, EngineEvents } from "./consensus/engine.ts";
 import { transferBeforeStop } from "./consensus/leadership.ts";
-import { every, type Job } from "./job.ts";
+import type { Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
 import type { LineageFile } from "./membership/lineage-file.ts";
 import { LineageGuard } from "./membership/lineage-guard.ts";
@@ -301,12 +301,11 @@ export class Member implements EngineEvents {
   }
 
   #newSweep(): Job {
-    const { clock, options } = this.replica;
+    const { metronome, options } = this.replica;
     let timer: Timer | undefined;
     return {
       start: () => {
-        timer = every(
-          clock,
+        timer = metronome.every(
           options.heartbeatMillis,
           () => this.#sweep(),
           (error) => this.replica.fatal(error),

@@ -8,6 +8,7 @@ import type { Disk } from "../ports/disk.ts";
 import type { Journal } from "../ports/journal.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
+import type { Metronome } from "../ports/metronome.ts";
 import type { Random } from "../ports/random.ts";
 import type { LogLimits } from "../storage/log/disk-budget.ts";
 import type { Connect } from "./network/network.ts";
@@ -18,6 +19,8 @@ import type { ObserveExpiry } from "./upkeep/lease-keeper.ts";
 export type World = {
   readonly disk: Disk;
   readonly clock: Clock;
+  /** Shared with the periodic work outside the member. If undefined, the member has its own. */
+  readonly metronome?: Metronome;
   readonly digest: Digest;
   readonly random: Random;
   readonly passwords: Passwords;

@@ -11,7 +11,8 @@ import type { Clock, Timer } from "../ports/clock.ts";
  */
 const DELAY_MAX = 2 ** 31 - 1;
 
-export function nodeClock(): Clock {
+/** `onTurnEnded` is called in each turn in which this clock has run callbacks or continued a long job. */
+export function nodeClock(onTurnEnded?: () => void): Clock {
   const turn = new Batch();
   const last = new Batch();
   /** True if the end of the turn is scheduled, or is running and still accepts lastOfTurn callbacks. */
@@ -26,6 +27,7 @@ export function nodeClock(): Clock {
     scheduled = false;
     if (!turn.empty) schedule();
     last.run();
+    onTurnEnded?.();
   };
   return {
     now: () => performance.now() as Millis,
@@ -43,7 +45,13 @@ export function nodeClock(): Clock {
       last.add(callback);
       schedule();
     },
-    yield: () => new Promise((resolve) => setImmediate(resolve)),
+    yield: () =>
+      new Promise((resolve) =>
+        setImmediate(() => {
+          onTurnEnded?.();
+          resolve();
+        }),
+      ),
   };
 }
 

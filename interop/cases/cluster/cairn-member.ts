@@ -13,6 +13,7 @@ import { ETCD_METRICS } from "../../../src/node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../../src/node/metrics/registry.ts";
 import { nodeRandom } from "../../../src/node/random.ts";
 import type { Fields, Logger } from "../../../src/ports/logger.ts";
+import { Metronome } from "../../../src/ports/metronome.ts";
 import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../../../src/server/peer/network.ts";
 import { SIM_MEMBER_OPTIONS } from "../../../src/sim/machine.ts";
 import { hashKv } from "../../lib/load/fill.ts";
@@ -67,6 +68,7 @@ export class CairnMember {
       tls,
       dialTimeoutMillis: 2000,
       clock: nodeClock(),
+      metronome: new Metronome(nodeClock()),
       logger,
       metrics,
       onRemoved: () => lines.push("learned that it was removed"),

@@ -1,5 +1,5 @@
-// Goal: a repeated acknowledgement is delayed, replaced by a newer one, and never lost. Method: the class
-// alone, on a simulated clock.
+// Goal: a repeated acknowledgement is delayed, replaced by a newer one, and never lost if the leader needs it. Method:
+// the class alone, on a simulated clock.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
@@ -64,4 +64,21 @@ test("while entries keep arriving, only the last repeated acknowledgement is sen
   assert.deepEqual(late, []);
   clock.step();
   assert.deepEqual(late, [9]);
+});
+
+test("only the repeated response to the announcement of its commit is dropped", () => {
+  const isAnswered = (append: Partial<Message>, committedIndex: number, acknowledged = 5): boolean => {
+    const clock = new SimClock();
+    const all = new Acknowledgements(clock, () => {});
+    const announcement = response(5, { type: MessageType.MsgApp, commit: 5 });
+    all.shouldSendNow(response(acknowledged));
+    all.received(announcement, 4);
+    all.received({ ...announcement, ...append }, committedIndex);
+    return all.shouldSendNow(response(5)) || clock.step();
+  };
+  assert.equal(isAnswered({}, 4), false);
+  assert.equal(isAnswered({}, 4, 4), true, "it is the first acknowledgement");
+  assert.equal(isAnswered({}, 5), true, "the leader asks again");
+  assert.equal(isAnswered({ commit: 4 }, 3), true, "a write may be waiting");
+  assert.equal(isAnswered({ commit: 6 }, 4), true, "the follower is behind");
 });

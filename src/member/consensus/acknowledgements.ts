@@ -1,7 +1,7 @@
-// Delays a follower's repeated acknowledgements. A leader announces each commit with an empty MsgApp, and raft responds
-// with an index that it has already acknowledged; with sequential puts these are half of a follower's messages. Usually
-// the next entry's acknowledgement arrives within the delay and replaces the repeated one. A repeated acknowledgement
-// must not simply be dropped, because the leader may have missed the first response.
+// Saves a follower's repeated acknowledgements. A leader announces each commit with an empty MsgApp, and raft responds
+// with an index that it has already acknowledged; with sequential puts these are half of a follower's messages. That
+// response is dropped if all of its entries are committed. Any other repetition is only delayed, so that the next
+// entry's acknowledgement can replace it: the leader may be asking because it has missed the first response.
 import { type Millis, millis } from "../../base/brand.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -19,6 +19,8 @@ export class Acknowledgements {
   #repetition: Message | undefined;
   /** The acknowledged index when the timer started; undefined if no timer is running. */
   #waitingAt: number | undefined;
+  /** The index of the last MsgApp, if that did nothing but announce the commit of this index. */
+  #announced: number | undefined;
 
   /** `send` is called with a delayed acknowledgement if no newer one has replaced it. */
   constructor(clock: Clock, send: (message: Message) => void) {
@@ -26,16 +28,22 @@ export class Acknowledgements {
     this.#send = send;
   }
 
-  /**
-   * True when the response must be sent now. Otherwise this object sends it later, or a newer one replaces
-   * it.
-   */
+  /** Call before raft handles `message`, with the commit index at that time. */
+  received({ type, entries, index, commit }: Message, committedIndex: number): void {
+    if (type !== MessageType.MsgApp) return;
+    const isAnnouncement = entries.length === 0 && index === commit && commit > committedIndex;
+    this.#announced = isAnnouncement ? index : undefined;
+  }
+
+  /** True when the response must be sent now. Otherwise this object sends it later, unless it is not needed. */
   shouldSendNow(response: Message): boolean {
     if (response.type !== MessageType.MsgAppResp) return true;
     const last = this.#last;
     this.#repetition = undefined;
     this.#last = response;
     if (last === undefined || !covers(response, last) || response.index > last.index) return true;
+    // No write waits for this response. A leader that has missed the first one asks again after its next heartbeat.
+    if (response.index === this.#announced) return false;
     this.#repetition = response;
     if (this.#waitingAt === undefined) this.#wait(response);
     return false;

@@ -27,6 +27,7 @@ import { payloadsSize } from "../../core/raft/sizes.ts";
 import { describeStatus, type Status } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
 import { confStateToBytes } from "../conf-state.ts";
 import type { Transport } from "../network/transport.ts";
@@ -68,6 +69,7 @@ export type RaftEngineOptions = {
   readonly storage: RaftStorage;
   readonly writer: LogWriter;
   readonly clock: Clock;
+  readonly metronome: Metronome;
   readonly random: (bound: number) => number;
   readonly logger: Logger;
   /** Read from the log; undefined on the first start. */
@@ -176,6 +178,7 @@ export class RaftEngine implements Engine {
     this.#leaderLog = new LeaderLog(options.id, options.logger);
     this.#ticker = new Ticker({
       clock,
+      metronome: options.metronome,
       logger: options.logger,
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: options.electionTicks,
@@ -291,6 +294,7 @@ export class RaftEngine implements Engine {
       this.#receivedBytes += bytes;
     }
     this.#probes.received(message);
+    this.#acknowledgements.received(message, this.committedIndex);
     this.#staleProgress?.received(message);
     if (message.type === MessageType.MsgProp) this.#transferIfRemoved(message.entries);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them

@@ -1,9 +1,9 @@
 // Raft's clock: one tick per heartbeat interval. A leader steps down if its process or disk was stalled for an election
 // timeout, because the other members may not notice the stall (decision 018). Applying an entry with very many keys is
 // not a stall: all members apply that entry at the same time, and extend their timeouts (decision 046).
-import type { Millis } from "../../base/brand.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { Metronome, PeriodicTimer } from "../../ports/metronome.ts";
 
 /** A tick that is later than this many heartbeats counts as a stall. */
 const TICKS_LATE_MAX = 2;
@@ -19,6 +19,7 @@ const APPLY_TIME_RATIO_MAX = 3;
 
 export type TickerOptions = {
   readonly clock: Clock;
+  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
@@ -41,8 +42,7 @@ export type TickerOptions = {
 export class Ticker {
   readonly #options: TickerOptions;
   readonly #electionMillis: number;
-  #timer: Timer | undefined;
-  #due = 0;
+  #timer: PeriodicTimer | undefined;
   #inTime = false;
   /** When this member last sent heartbeats as the leader; undefined if it is not the leader. */
   #heartbeatAt: number | undefined;
@@ -59,13 +59,12 @@ export class Ticker {
   }
 
   start(): void {
-    this.#due = this.#options.clock.now();
-    this.#tickLater();
+    const { metronome, heartbeatMillis } = this.#options;
+    this.#timer = metronome.every(heartbeatMillis, () => this.#tick());
   }
 
   stop(): void {
     this.#timer?.cancel();
-    this.#timer = undefined;
   }
 
   /**
@@ -88,22 +87,14 @@ export class Ticker {
     extendElectionTimeout(ticks);
   }
 
-  #tickLater(): void {
-    const { clock, heartbeatMillis } = this.#options;
-    const now = clock.now();
-    this.#due = nextTickDue(this.#due, now, heartbeatMillis);
-    this.#timer = clock.after((this.#due - now) as Millis, () => {
-      this.#tick();
-      if (this.#timer !== undefined) this.#tickLater();
-    });
+  get #due(): number {
+    return this.#timer?.due ?? 0;
   }
 
   #tick(): void {
-    if (this.#options.clock.jumps === true) {
-      this.#due = this.#options.clock.now();
-      this.#heartbeatAt = undefined;
-    }
-    const late = this.#options.clock.now() - this.#due;
+    const { clock } = this.#options;
+    if (clock.jumps === true) this.#heartbeatAt = undefined;
+    const late = clock.jumps === true ? 0 : clock.now() - this.#due;
     this.#checkHeartbeat();
     const applying = this.#applyingMillis;
     this.#applyingMillis = 0;
@@ -164,13 +155,4 @@ export class Ticker {
     });
     stepDown();
   }
-}
-
-/**
- * Keeps a fixed schedule, like Go's ticker: a late tick does not delay the next ones. Otherwise the delays on a busy
- * host would add up in every election timeout. Missed ticks are skipped.
- */
-export function nextTickDue(due: number, now: number, heartbeatMillis: number): number {
-  const next = due + heartbeatMillis;
-  return next > now ? next : now + heartbeatMillis - ((now - next) % heartbeatMillis);
 }

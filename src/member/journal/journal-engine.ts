@@ -12,7 +12,6 @@ import { type Journal, JournalError, type JournalIdentity } from "../../ports/jo
 import type { Random } from "../../ports/random.ts";
 import type { Engine, EngineEvents, EngineProblem, MemberProgress } from "../consensus/engine.ts";
 import { ReadRounds } from "../consensus/read-rounds.ts";
-import { every } from "../job.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { backoffMillis } from "./backoff.ts";
@@ -182,9 +181,8 @@ export class JournalEngine implements Engine {
   }
 
   start(): void {
-    const { clock, options } = this.#replica;
-    this.#timer = every(
-      clock,
+    const { metronome, options } = this.#replica;
+    this.#timer = metronome.every(
       options.heartbeatMillis,
       () => this.#tick(),
       (error) => this.#replica.fatal(error),

@@ -23,7 +23,7 @@ import {
   encodeDowngradeInfoSetRequest,
 } from "../../wire/generated/membershippb.ts";
 import { etcdErrorOf } from "../fault.ts";
-import { every, type Job } from "../job.ts";
+import type { Job } from "../job.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { RequestField } from "../request.ts";
@@ -110,8 +110,8 @@ export class VersionMonitor implements Job {
   }
 
   #every(intervalMillis: number, act: () => void): void {
-    const { clock } = this.#replica;
-    this.#timers.push(every(clock, intervalMillis, act, (error) => this.#replica.fatal(error)));
+    const { metronome } = this.#replica;
+    this.#timers.push(metronome.every(intervalMillis, act, (error) => this.#replica.fatal(error)));
   }
 
   #decide(): void {

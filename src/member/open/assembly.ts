@@ -19,6 +19,7 @@ import { Store } from "../../core/mvcc/store.ts";
 import { type ConfState, EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import { WatchHub } from "../../core/watch/hub.ts";
 import { silentMetrics } from "../../ports/metrics.ts";
+import { Metronome } from "../../ports/metronome.ts";
 import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
@@ -87,6 +88,7 @@ export function newMember(state: RecoveredState, world: World, given: GivenParts
     ...given,
     ...partsOf(state, given.options, given.log),
     clock,
+    metronome: world.metronome ?? new Metronome(clock),
     digest,
     logger,
     passwords,

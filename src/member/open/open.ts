@@ -282,6 +282,7 @@ function newEngine(
       writer: log.writer,
       gate: guard,
       clock: world.clock,
+      metronome: replica.metronome,
       random: (bound) => world.random.below(bound),
       logger: world.raftLogger ?? world.logger,
       hardState: log.hardState,

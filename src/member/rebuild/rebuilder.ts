@@ -9,7 +9,7 @@ import type { Disk } from "../../ports/disk.ts";
 import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Engine } from "../consensus/engine.ts";
 import { transferBeforeStop } from "../consensus/leadership.ts";
-import { every, type Job } from "../job.ts";
+import type { Job } from "../job.ts";
 import { advice, CannotContinueError, ReopenError } from "../membership/advice.ts";
 import type { RepairHistory } from "../repair/history.ts";
 import type { Replica } from "../replica.ts";
@@ -58,8 +58,8 @@ export class Rebuilder implements Job {
   }
 
   start(): void {
-    const { clock, options } = this.#replica;
-    this.#timer = every(clock, options.heartbeatMillis, () => this.#poll(), this.#fail);
+    const { metronome, options } = this.#replica;
+    this.#timer = metronome.every(options.heartbeatMillis, () => this.#poll(), this.#fail);
   }
 
   async stop(): Promise<void> {

@@ -31,7 +31,8 @@ export class ExpiryTime {
   tick(inputWaitsSince: number): void {
     const now = this.#clock.now();
     if (++this.#ticks === this.#stalls[0]?.untilTick) this.#stalls.shift();
-    const untilTick = this.#ticks + Math.ceil(GRACE_MILLIS / this.#tickMillis);
+    // Ticks keep their schedule, so the one after a late tick may follow immediately.
+    const untilTick = this.#ticks + 1 + Math.ceil(GRACE_MILLIS / this.#tickMillis);
     const isInputLate = this.#clock.jumps !== true && now - inputWaitsSince > STALL_MILLIS;
     if (this.#isOverdue(now) || isInputLate)
       this.#stalls.push({ since: Math.min(this.#tickedAt, inputWaitsSince), untilTick });

@@ -11,7 +11,7 @@ import type { WriteObserver } from "../../ports/call.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { encodeLeaseCheckpointRequest, encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { EtcdFault, etcdErrorOf } from "../fault.ts";
-import { every, type Job } from "../job.ts";
+import type { Job } from "../job.ts";
 import { callLeader } from "../network/leader-calls.ts";
 import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Waiter } from "../proposals.ts";
@@ -70,8 +70,7 @@ export class LeaseKeeper implements Job {
   }
 
   start(): void {
-    this.#timer = every(
-      this.#replica.clock,
+    this.#timer = this.#replica.metronome.every(
       EXPIRY_INTERVAL_MILLIS,
       () => this.proposeWhatIsDue(),
       (error) => this.#replica.fatal(error),

@@ -4,18 +4,19 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
-import { type IntervalHistogram, monitorEventLoopDelay, PerformanceObserver } from "node:perf_hooks";
+import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 import type { Worker } from "node:worker_threads";
+import { Metronome } from "../../ports/metronome.ts";
+import { nodeClock } from "../clock.ts";
 import { readText } from "../read-text.ts";
 import { GO_GC_SECONDS, GO_METRICS, PROCESS_METRICS, PROXY_METRICS } from "./catalog.ts";
+import { registerEventLoop } from "./event-loop.ts";
 import { formatFloat } from "./format.ts";
 import type { MetricsRegistry } from "./registry.ts";
 
 /** Number of recent garbage collection pauses kept for the quantiles. */
 const GC_PAUSES_MAX = 512;
-/** Sampling interval. Each sample wakes the process (decision 188). A stall can be underreported by up to this much. */
-const LOOP_RESOLUTION_MILLIS = 20;
 
 export type ProcessMetrics = {
   /** Call these before and after each response to a scrape. */
@@ -23,10 +24,15 @@ export type ProcessMetrics = {
   scrapeEnded(): void;
   /** Called when the server starts to serve clients. Discards earlier event loop stalls, which delayed no client. */
   serving(): void;
+  /** Pass it to the clock that serves requests, so that blocks of the event loop are measured turn by turn. */
+  readonly turnEnded: () => void;
   stop(): void;
 };
 
-export function registerProcessMetrics(metrics: MetricsRegistry): ProcessMetrics {
+export function registerProcessMetrics(
+  metrics: MetricsRegistry,
+  metronome: Metronome = new Metronome(nodeClock()),
+): ProcessMetrics {
   metrics.declare(PROCESS_METRICS.filter((one) => (one.labels ?? []).length === 0));
   metrics.declare(GO_METRICS);
   metrics.declare(PROXY_METRICS);
@@ -36,7 +42,7 @@ export function registerProcessMetrics(metrics: MetricsRegistry): ProcessMetrics
   metrics.gauge("go_info", "", { version: `node${process.versions.node}` }).set(1);
   const stopCollections = registerCollections(metrics);
   const stopWorkers = registerWorkers(metrics);
-  const loop = registerLoop(metrics);
+  const loop = registerEventLoop(metrics, metronome);
   const inFlight = metrics.gauge("promhttp_metric_handler_requests_in_flight", "");
   const scrapes = ["200", "500", "503"].map((code) =>
     metrics.counter("promhttp_metric_handler_requests_total", scrapeHelp(), { code }),
@@ -47,11 +53,12 @@ export function registerProcessMetrics(metrics: MetricsRegistry): ProcessMetrics
       inFlight.set(0);
       scrapes[0]!.add(1);
     },
+    turnEnded: loop.turnEnded,
     serving: () => loop.reset(),
     stop: () => {
       stopCollections();
       stopWorkers();
-      loop.disable();
+      loop.stop();
     },
   };
 }
@@ -196,34 +203,4 @@ function registerCollections(metrics: MetricsRegistry): () => void {
     return `${lines}go_gc_duration_seconds_sum ${formatFloat(sum)}\ngo_gc_duration_seconds_count ${count}\n`;
   });
   return () => watcher.disconnect();
-}
-
-/**
- * Exports how long the event loop was delayed since the last scrape, and its longest block since the start.
- */
-function registerLoop(metrics: MetricsRegistry): IntervalHistogram {
-  const loop = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MILLIS });
-  loop.enable();
-  let longest = 0;
-  const beyond = (nanos: number): number => Math.max(0, nanos / 1e9 - LOOP_RESOLUTION_MILLIS / 1000);
-  const gauge = (name: string, help: string, read: () => number): void => {
-    metrics.observed("gauge", name, help, read);
-  };
-  gauge("cairn_event_loop_delay_mean_seconds", "Mean delay of the event loop since the last scrape.", () =>
-    Number.isNaN(loop.mean) ? 0 : beyond(loop.mean),
-  );
-  gauge(
-    "cairn_event_loop_delay_p99_seconds",
-    "99th percentile of the event loop's delay since the last scrape.",
-    () => beyond(loop.percentile(99)),
-  );
-  gauge("cairn_event_loop_longest_block_seconds", "Longest block of the event loop since the start.", () => {
-    longest = Math.max(longest, loop.count === 0 ? 0 : beyond(loop.max));
-    return longest;
-  });
-  gauge("cairn_event_loop_block_seconds_max", "Longest block of the event loop since the last scrape.", () =>
-    loop.count === 0 ? 0 : beyond(loop.max),
-  );
-  metrics.afterScrape(() => loop.reset());
-  return loop;
 }

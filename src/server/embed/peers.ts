@@ -13,7 +13,7 @@ import { openPeerNetwork, type PeerNetwork, type PeerNetworkOptions } from "../p
 import { warnOfOpenPeerPort } from "./peer-exposure.ts";
 import { cannotStartFor } from "./start-error.ts";
 
-type Hooks = Pick<PeerNetworkOptions, "onRemoved" | "audit">;
+type Hooks = Pick<PeerNetworkOptions, "onRemoved" | "audit" | "metronome">;
 
 /**
  * Returns the network, and the configuration with the peer URLs that are in use. Rejects if an address or the TLS files

@@ -17,6 +17,7 @@ import { ReopenError } from "../../member/membership/advice.ts";
 import type { Replica } from "../../member/replica.ts";
 import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
+import { nodeClock } from "../../node/clock.ts";
 import type { OpenDashboard } from "../../node/dashboard-host.ts";
 import { swapProblem } from "../../node/host/swap.ts";
 import { probeInternals } from "../../node/internals.ts";
@@ -28,6 +29,7 @@ import { isSecure, urlTexts } from "../../node/net/urls.ts";
 import { hidePasswords } from "../../node/process/hidden-passwords.ts";
 import type { SignedTokens } from "../../ports/credentials.ts";
 import type { Journal } from "../../ports/journal.ts";
+import { Metronome } from "../../ports/metronome.ts";
 import { HealthService } from "../../service/health.ts";
 import { registerCertificates } from "../metrics/certificates.ts";
 import { JournalMetrics } from "../metrics/journal.ts";
@@ -96,7 +98,8 @@ async function startParts(
     );
   if (given.memoryMlock) requireUnswappedMemory();
   const tracing = given.tracing === undefined ? undefined : await openTracing(given.tracing, logger);
-  const { metrics, processMetrics } = serverMetrics(given);
+  const metronome = new Metronome(nodeClock());
+  const { metrics, processMetrics } = serverMetrics(given, metronome);
   const world = nodeWorld(given, logger, metrics, await signedTokens(given, logger));
   const tls = await clientTlsContext(given, logger).catch((error: unknown) =>
     cannotStartFor("listener failed", error),
@@ -107,6 +110,7 @@ async function startParts(
   const { peers, config } = await openPeers(given, logger, metrics, {
     onRemoved: () => removal.report(),
     audit: audit?.file,
+    metronome,
   }).catch(cannotStart);
   // Check the addresses before the data directory is created, so that an invalid flag changes nothing.
   await probeAddresses(config).catch(async (error: unknown) => {
@@ -120,6 +124,8 @@ async function startParts(
   });
   const member = await openNetworkedMember(peers, config, logger, {
     ...world,
+    clock: nodeClock(processMetrics.turnEnded),
+    metronome,
     auditExpiries: audit && auditExpiries(audit),
     journal: journalMetrics?.measured,
     onFatal: (error) => {
@@ -187,11 +193,14 @@ async function startParts(
 }
 
 /** The metrics that exist before the member does. */
-export function serverMetrics(config: Config): Pick<ClientEdgeOptions, "metrics" | "processMetrics"> {
+export function serverMetrics(
+  config: Config,
+  metronome?: Metronome,
+): Pick<ClientEdgeOptions, "metrics" | "processMetrics"> {
   const metrics = new MetricsRegistry();
   metrics.declare(ETCD_METRICS);
   registerFeatureMetrics(metrics, config.featureGates);
-  const processMetrics = registerProcessMetrics(metrics);
+  const processMetrics = registerProcessMetrics(metrics, metronome);
   return { metrics, processMetrics };
 }
 

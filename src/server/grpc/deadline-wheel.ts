@@ -1,6 +1,6 @@
 // The deadlines of all calls of a server, in a timer wheel with linked lists and a single timer. Setting and
-// clearing a deadline costs a few assignments. A deadline fires up to one tick late, never early. No timer
-// runs while no call has a deadline.
+// clearing a deadline costs a few assignments. A deadline fires up to one tick late, never early. The timer
+// skips empty slots, so a call that ends in time usually causes no wake-up.
 
 import { millis } from "../../base/brand.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
@@ -26,6 +26,8 @@ export class DeadlineWheel {
   /** All ticks up to this one are processed. */
   #tick = 0;
   #timer: Timer | undefined = undefined;
+  /** The tick for which the timer is set. */
+  #timerTick = 0;
   readonly #onTimer: () => void;
 
   constructor(clock: Pick<Clock, "now" | "after">) {
@@ -33,7 +35,7 @@ export class DeadlineWheel {
     this.#onTimer = () => {
       this.#timer = undefined;
       this.#advance();
-      if (this.#count > 0) this.#arm();
+      if (this.#count > 0) this.#arm(this.#nextUsedTick());
     };
   }
 
@@ -53,7 +55,7 @@ export class DeadlineWheel {
     if (first !== undefined) first.wheelPrevious = call;
     this.#slots[slot] = call;
     this.#count++;
-    if (this.#timer === undefined) this.#arm();
+    if (this.#timer === undefined || tick < this.#timerTick) this.#arm(tick);
   }
 
   remove(call: Deadlined): void {
@@ -71,8 +73,18 @@ export class DeadlineWheel {
    * The timer is not cancelled when the last call ends, because creating a timer per call would cost more than one idle
    * tick.
    */
-  #arm(): void {
-    this.#timer = this.#clock.after(millis(TICK_MS), this.#onTimer);
+  #arm(tick: number): void {
+    this.#timer?.cancel();
+    this.#timerTick = Math.min(tick, this.#tick + SLOTS);
+    const delay = Math.ceil(this.#timerTick * TICK_MS - this.#clock.now());
+    this.#timer = this.#clock.after(millis(Math.max(1, delay)), this.#onTimer);
+  }
+
+  /** The wheel must not be empty. */
+  #nextUsedTick(): number {
+    let tick = this.#tick + 1;
+    while (this.#slots[tick & SLOT_MASK] === undefined) tick++;
+    return tick;
   }
 
   #advance(): void {

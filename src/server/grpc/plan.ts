@@ -164,6 +164,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 function clientVersion(head: RequestHead): string | undefined {
   const value = head.value("client-api-version");
   if (value === undefined) return "unknown";
+  if (!/[\x80-\xff]/.test(value)) return value;
   try {
     return utf8.decode(Buffer.from(value, "latin1"));
   } catch {

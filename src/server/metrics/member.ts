@@ -168,12 +168,21 @@ function registerVersion2(metrics: Metrics): void {
 /** Returns a function that finds the request counter for a client API version. */
 export function clientRequestCounters(metrics: Metrics): (stream: boolean, version: string) => Counter {
   const known = new Set<string>();
-  return (stream, version) => {
-    if (known.size < CLIENT_VERSIONS_MAX) known.add(version);
-    return metrics.counter("etcd_server_client_requests_total", "", {
-      type: stream ? "stream" : "unary",
-      client_api_version: known.has(version) ? version : "unknown",
-    });
+  // A lookup in the registry formats the labels, which is too costly for every request.
+  const counters = { stream: new Map<string, Counter>(), unary: new Map<string, Counter>() };
+  return (stream, given) => {
+    if (known.size < CLIENT_VERSIONS_MAX) known.add(given);
+    const type = stream ? "stream" : "unary";
+    const version = known.has(given) ? given : "unknown";
+    let counter = counters[type].get(version);
+    if (counter === undefined) {
+      counter = metrics.counter("etcd_server_client_requests_total", "", {
+        type,
+        client_api_version: version,
+      });
+      counters[type].set(version, counter);
+    }
+    return counter;
   };
 }
 

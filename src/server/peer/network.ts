@@ -15,6 +15,7 @@ import type { Expiry } from "../../node/tls/watched-cas.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metrics } from "../../ports/metrics.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import type { AuditSink } from "../../service/audit/auditor.ts";
 import { PeerAuditor } from "../../service/audit/peer-auditor.ts";
 import { PeerAccess } from "./access.ts";
@@ -56,6 +57,7 @@ export type PeerNetworkOptions = {
   /** etcd's value: the election timeout plus one second. */
   readonly dialTimeoutMillis: number;
   readonly clock: Clock;
+  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /**
@@ -170,7 +172,7 @@ export class PeerNetwork {
    * it can be passed as a callback.
    */
   readonly connect: Connect = (receiver, service) => {
-    const { logger, clock, onRemoved, audit } = this.#options;
+    const { logger, clock, metronome, onRemoved, audit } = this.#options;
     this.#auditor = audit && new PeerAuditor(audit, clock, () => service.revision);
     this.#access = new PeerAccess(new PeerGate(receiver.localId, service, clock), this.#auditor);
     const introduction: Introduction = {
@@ -199,7 +201,7 @@ export class PeerNetwork {
       bodies: this.#account,
       onLimit: this.#onLimit,
     });
-    this.#transport.start({ ...common, clock, onRemoved, auditor: this.#auditor });
+    this.#transport.start({ ...common, clock, metronome, onRemoved, auditor: this.#auditor });
     return { transport: this.#transport, peers: this.#client };
   };
 

@@ -9,6 +9,7 @@ import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { SnapshotBody, TransportReceiver } from "../../member/network/transport.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import type { PeerAuditor } from "../../service/audit/peer-auditor.ts";
 import type { Introduction } from "./compatibility.ts";
 import type { Dialer } from "./dialer.ts";
@@ -33,6 +34,7 @@ export type PeerContext = {
   readonly offers: SnapshotOffers;
   readonly metrics: PeerMetrics;
   readonly clock: Clock;
+  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly timings: PeerTimings;
   readonly auditor: PeerAuditor | undefined;
@@ -89,6 +91,7 @@ export class Peer {
         ...common,
         kind,
         activity,
+        metronome: context.metronome,
         linkHeartbeat,
         local: introduction.localId,
         onLost: onUnreachable,
@@ -107,6 +110,7 @@ export class Peer {
         ...common,
         kind,
         activity,
+        metronome: context.metronome,
         proposals: kind === "message" ? this.#received : undefined,
         deliver,
         onRemoved,
@@ -263,17 +267,16 @@ export function receiveChecked(
   logger: Logger,
   message: Message,
 ): string | undefined {
-  const local = hexId(introduction.localId);
   if (message.to !== introduction.localId && !receiver.isRemoved(message.from)) {
     logger.warn("rejected Raft message to mismatch member", {
-      "local-member-id": local,
+      "local-member-id": hexId(introduction.localId),
       "mismatch-member-id": hexId(message.to),
     });
     return MISMATCHED_MEMBER;
   }
   if (!receiver.isRemoved(message.from) && receiver.receive(message) === undefined) return undefined;
   logger.warn("rejected Raft message from removed member", {
-    "local-member-id": local,
+    "local-member-id": hexId(introduction.localId),
     "removed-member-id": hexId(message.from),
   });
   return REMOVED_SENDER;

@@ -5,7 +5,9 @@ import type { MemberId } from "../../base/brand.ts";
 import { latin1FromBytes } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import {
   CAIRN_HEARTBEAT_HEADER,
   CAIRN_POSITION_HEADER,
@@ -45,6 +47,7 @@ export type StreamReaderOptions = {
   readonly metrics: PeerMetrics;
   readonly logger: Logger;
   readonly timings: PeerTimings;
+  readonly metronome: Metronome;
   readonly activity: LinkActivity;
   /** Undefined for the stream of appends. */
   readonly proposals: ReceivedProposals | undefined;
@@ -69,7 +72,7 @@ type Stream = {
   readonly get: HttpGet;
   /** Undefined unless the writer sends lost proposals again. */
   readonly proposals: ReceivedProposals | undefined;
-  readonly ticks: NodeJS.Timeout;
+  readonly ticks: Timer;
   /** Counted in ticks instead of elapsed time, because data may have arrived unread while this process was blocked. */
   silentMillis: number;
   /** The last bytes completed no message. */
@@ -246,7 +249,7 @@ export class StreamReader {
   }
 
   #read({ headers }: ResponseHead): Body {
-    const { activity, proposals, timings } = this.#options;
+    const { activity, proposals, timings, metronome } = this.#options;
     this.#retire();
     const start = parsePosition(headerText(headers, CAIRN_POSITION_HEADER));
     if (start !== undefined) proposals?.resume(start);
@@ -256,7 +259,7 @@ export class StreamReader {
     const stream: Stream = {
       get: this.#request!,
       proposals: start === undefined ? undefined : proposals,
-      ticks: setInterval(() => this.#tick(stream, tickMillis, stallMillis), tickMillis).unref(),
+      ticks: metronome.every(tickMillis, () => this.#tick(stream, tickMillis, stallMillis)),
       silentMillis: 0,
       isMidMessage: false,
       stalls: activity.stalls,
@@ -397,6 +400,6 @@ function stopHedging(stream: Stream): void {
 function close(stream: Stream | undefined): void {
   if (stream === undefined) return;
   stopHedging(stream);
-  clearInterval(stream.ticks);
+  stream.ticks.cancel();
   stream.get.destroy();
 }

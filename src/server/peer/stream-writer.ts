@@ -5,7 +5,9 @@ import type { Socket } from "node:net";
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import { ChunkBlocks } from "./chunk-blocks.ts";
 import { type PeerTimings, STREAM_QUEUE_BYTES_MAX, STREAM_QUEUE_MESSAGES_MAX } from "./limits.ts";
 import { MessageEncoder, type StreamEncoder } from "./message-codec.ts";
@@ -42,6 +44,7 @@ export type StreamWriterOptions = {
   readonly series: PeerSeries;
   readonly logger: Logger;
   readonly timings: PeerTimings;
+  readonly metronome: Metronome;
   /** `reads` grows whenever bytes arrive from the member. */
   readonly activity: { readonly reads: number };
   readonly linkHeartbeat: () => Message;
@@ -54,7 +57,7 @@ type Attached = {
   readonly socket: Socket;
   readonly encoder: StreamEncoder;
   readonly blocks: ChunkBlocks;
-  readonly heartbeat: NodeJS.Timeout;
+  readonly heartbeat: Timer;
   /** Encoded messages and bytes that are not flushed yet. */
   messages: number;
   bytes: number;
@@ -88,7 +91,7 @@ export class StreamWriter {
    * older connection.
    */
   attach(socket: Socket, missed: readonly Message[] = []): void {
-    const { kind, logger, status, timings, local, remote } = this.#options;
+    const { kind, logger, status, timings, metronome, local, remote } = this.#options;
     if (this.#detach()) logger.warn("closed TCP streaming connection with remote peer", this.#fields());
     logger.info("set message encoder", {
       from: hexId(local),
@@ -99,7 +102,7 @@ export class StreamWriter {
       socket,
       encoder: kind === "msgappv2" ? new MsgAppEncoder() : new MessageEncoder(),
       blocks: new ChunkBlocks(),
-      heartbeat: setInterval(() => this.#beat(attached), timings.heartbeatIntervalMillis).unref(),
+      heartbeat: metronome.every(timings.heartbeatIntervalMillis, () => this.#beat(attached)),
       messages: 0,
       bytes: 0,
       backlog: [],
@@ -204,7 +207,7 @@ export class StreamWriter {
     const attached = this.#attached;
     if (attached === undefined) return false;
     this.#attached = undefined;
-    clearInterval(attached.heartbeat);
+    attached.heartbeat.cancel();
     const { socket, waitingMessages } = attached;
     if (waitingMessages > 0 || !socket.writable) {
       socket.destroy();

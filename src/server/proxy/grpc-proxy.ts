@@ -104,7 +104,7 @@ class GrpcProxy {
       processMetrics,
       enablePprof: flags.bool("enable-pprof"),
     });
-    const server = grpcServer(flags, methods, metrics, handler, logger);
+    const server = grpcServer(flags, methods, metrics, handler, logger, processMetrics.turnEnded);
     const listeners = await listen(flags, own, server, handler, { logger, metrics });
     const stop = new AbortController();
     const registered = registration.prefix === "" ? Promise.resolve() : register(registration, stop.signal);
@@ -236,13 +236,14 @@ function grpcServer(
   metrics: MetricsRegistry,
   handler: RequestHandler,
   logger: NodeLogger,
+  onTurnEnded: () => void,
 ): GrpcServer {
   const minTimeMs = flags.durationMillis("grpc-keepalive-min-time");
   return new GrpcServer({
     methods: methods.table,
     memory: new HeldMemory({}, limitReporter(logger, metrics)),
     methodStats: new GrpcMetrics(metrics, false).method,
-    clock: nodeClock(),
+    clock: nodeClock(onTurnEnded),
     maxReceiveBytes: RECEIVE_BYTES_MAX,
     maxConcurrentStreams: flags.number("max-concurrent-streams"),
     pingLimits: minTimeMs > 0 ? { minTimeMs, permitWithoutStream: false } : undefined,

@@ -25,6 +25,7 @@ import { MetricsRegistry } from "../../../node/metrics/registry.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Fields, Logger } from "../../../ports/logger.ts";
+import { Metronome } from "../../../ports/metronome.ts";
 import type { AuditSink } from "../../../service/audit/auditor.ts";
 import { PEER_TIMINGS, type PeerTimings } from "../limits.ts";
 import { openPeerNetwork, type PeerNetwork, type PeerTlsOptions } from "../network.ts";
@@ -81,6 +82,7 @@ export class TestMember implements TransportReceiver, PeerService, Logger {
       audit: options.audit,
       dialTimeoutMillis: 2000,
       clock: options.clock ?? nodeClock(),
+      metronome: new Metronome(nodeClock()),
       logger: this,
       metrics: this.metrics,
       onRemoved: () => {
