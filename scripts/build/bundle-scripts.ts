@@ -1,8 +1,8 @@
 // Bundles etcdctl and etcdutl, which scripts call in loops, into one script each, and the loader that runs them with
 // V8's code cache (decision 232).
 import { execFileSync } from "node:child_process";
-import { renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { type BuildOptions, build } from "esbuild";
 
 export const SCRIPTS = ["etcdctl", "etcdutl"] as const;
@@ -43,25 +43,26 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
     ...loader.outputFiles,
     ...scripts.outputFiles.map(({ path, text }) => ({
       path,
-      text: path.endsWith(".map") ? text : prepared(text),
+      // Defers the named imports of Node's modules; `lazily_` is as long as `require`, so the source map stays true.
+      text: path.endsWith(".map") ? text : text.replaceAll('= require("node:', '= lazily_("node:'),
     })),
   ];
-  for (const { path, text } of files) {
-    // A command that starts meanwhile must not read half a file.
-    writeFileSync(`${path}.part`, text);
-    renameSync(`${path}.part`, path);
-  }
+  writeBundles(files);
   return { inputs: Object.keys(scripts.metafile.inputs), outputs: files.map(({ path }) => path) };
 }
 
 /**
- * Defers the named imports of Node's modules; `lazily_` is as long as `require`, so the source map stays true. The
- * loader reads ASCII, and esbuild leaves other characters in comments and regular expressions.
+ * Writes esbuild's output as ASCII, which is what the loader of the scripts reads. esbuild leaves other characters in
+ * comments and regular expressions, and a single one makes V8 keep the whole source with two bytes per character.
  */
-function prepared(code: string): string {
-  return code
-    .replaceAll('= require("node:', '= lazily_("node:')
-    .replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+export function writeBundles(files: readonly { readonly path: string; readonly text: string }[]): void {
+  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  for (const { path, text } of files) {
+    mkdirSync(dirname(path), { recursive: true });
+    // A command that starts meanwhile must not read half a file.
+    writeFileSync(`${path}.part`, text.replace(/[\u0080-\uffff]/g, escaped));
+    renameSync(`${path}.part`, path);
+  }
 }
 
 /** Writes the caches of the scripts in `folder`, for the Node and the flags of this command line. */

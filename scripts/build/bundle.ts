@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { bundleLibrary } from "./bundle-library.ts";
 import { bundlePage } from "./bundle-page.ts";
-import { bundleScripts, writeCaches } from "./bundle-scripts.ts";
+import { bundleScripts, writeBundles, writeCaches } from "./bundle-scripts.ts";
 import { LICENSES_FILE, licensesOf, mergeLicenses } from "./licenses.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -38,7 +38,7 @@ const httpWithoutGetters: Plugin = {
 
 const pageLicenses = await bundlePage(ROOT);
 
-const { metafile } = await build({
+const { metafile, outputFiles } = await build({
   absWorkingDir: ROOT,
   entryPoints: {
     etcd: "dist/src/main.js",
@@ -77,7 +77,9 @@ const { metafile } = await build({
   sourcemap: "linked",
   logLevel: "warning",
   metafile: true,
+  write: false,
 });
+writeBundles(outputFiles);
 const scripts = await bundleScripts(ROOT);
 // Old files are removed only after the build: a running program may still load them, and unchanged chunks
 // keep their names.
