@@ -113,6 +113,14 @@ export async function tourOfServer(program: Programs): Promise<void> {
   ];
   const options = { extra, readyTimeoutMs: 180_000 };
   await withServer({ label: "shipped", argv: program("etcd") }, options, async (server, dir) => {
+    const discovery = ["--discovery-token=unknown", `--discovery-endpoints=${server.clientUrl}`];
+    const joiner = [
+      `--data-dir=${dir}/joiner`,
+      `--listen-peer-urls=http://127.0.0.1:${await freePort()}`,
+      `--listen-client-urls=http://127.0.0.1:${await freePort()}`,
+      "--advertise-client-urls=http://127.0.0.1:1",
+    ];
+    await prints(program("etcd", ...discovery, ...joiner), /size key not found/);
     await clients(program, server, dir);
     match(server.log(), /^(\{.*\}\n)*$/, "a log without Node's warnings");
   }).finally(() => collector.close());

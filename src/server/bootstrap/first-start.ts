@@ -4,7 +4,7 @@
 import { readFile } from "node:fs/promises";
 import { setTimeout as wait } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
-import { ServiceClient } from "../../client/services/service-client.ts";
+import type { ServiceClient } from "../../client/services/service-client.ts";
 import type { Config, DiscoveryConfig } from "../../config/config.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
@@ -155,6 +155,8 @@ async function discoveryClient(discovery: DiscoveryConfig): Promise<ServiceClien
     ...(key === undefined ? {} : { key }),
     ...(ca === undefined ? {} : { ca }),
   };
+  // A member has no other use for the client, whose code would stay in its memory.
+  const { ServiceClient } = await import("../../client/services/service-client.ts");
   return new ServiceClient({
     endpoints,
     dialTimeoutMillis: discovery.dialTimeoutMillis,

@@ -2,7 +2,6 @@
 
 import type { Config } from "../../config/config.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
-import { openPostgresJournal } from "../../node/postgres/open.ts";
 import type { Journal } from "../../ports/journal.ts";
 import type { Server } from "./running-server.ts";
 import { cannotStartFor } from "./start-error.ts";
@@ -13,6 +12,7 @@ export async function withJournal<Started extends Server>(
   start: (journal: Journal | undefined) => Promise<Started>,
 ): Promise<Started> {
   if (config.journal === undefined) return start(undefined);
+  const { openPostgresJournal } = await import("../../node/postgres/open.ts");
   const options = { ...config.journal, logger: logger.named("node/postgres/database.ts") };
   const journal = await openPostgresJournal(options).catch((error: unknown) =>
     cannotStartFor("failed to open the journal", error),
