@@ -13,6 +13,8 @@ const HAS_MAGLEV = V8_MAJOR >= 12;
 export const START_FLAGS: readonly string[] = [
   // Node 24 lets the young generation grow to 128 MiB.
   "--max-semi-space-size=8",
+  // Each of V8's helper threads gets a heap of its own from glibc, which keeps the size of its largest compilation.
+  "--v8-pool-size=1",
 ];
 
 export const ENGINE_FLAGS: readonly string[] = [
@@ -31,9 +33,6 @@ export const ENGINE_FLAGS: readonly string[] = [
   // V8 collects the young generation when its buffers reach four times this size. With Node 24's default size, 64 MiB
   // of dead buffers would trigger a full collection before that. Only Node 22 to 24 have the flag.
   ...(V8_MAJOR === 12 || V8_MAJOR === 13 ? ["--scavenger-max-new-space-capacity-mb=2"] : []),
-  // Compile every function at its first call. Much of the important work happens once and must be fast: the
-  // first thousand requests, sending a snapshot, restoring a member. Interpreted code takes twice as long.
-  "--always-sparkplug",
 ];
 
 /**
