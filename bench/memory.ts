@@ -1,7 +1,6 @@
 // Follows the unreclaimable memory of members over time. It rises and falls with each garbage collection, so a level is
 // always the mean over a window, never one reading (decision 180).
-import { memoryMb } from "../interop/lib/process/process-usage.ts";
-import type { Server } from "../interop/lib/server.ts";
+import { memoryReader } from "../interop/lib/process/process-usage.ts";
 import { sum } from "../interop/lib/statistics.ts";
 import { type Session, usedCpu } from "./session.ts";
 
@@ -12,13 +11,13 @@ const SAMPLES_PER_PROGRESS_LINE = 60_000 / SAMPLE_MS;
 /** Appends to `session.memory` until it is stopped, and logs progress each minute. All results are in MiB. */
 export class MemorySampler {
   readonly #session: Session;
-  readonly #servers: readonly Server[];
+  readonly #readers: readonly (() => number)[];
   readonly #began = performance.now();
   readonly #timer: NodeJS.Timeout;
 
   constructor(session: Session, servers = session.cluster.members.map(({ server }) => server)) {
     this.#session = session;
-    this.#servers = servers;
+    this.#readers = servers.map(({ pid }) => memoryReader(pid, "RssAnon"));
     const cpuBefore = usedCpu(session);
     let count = 0;
     this.sample();
@@ -35,7 +34,7 @@ export class MemorySampler {
   sample(): void {
     this.#session.memory.push({
       seconds: Math.round((performance.now() - this.#began) / 100) / 10,
-      mib: this.#servers.map(({ pid }) => Math.round(memoryMb(pid, "RssAnon") * 100) / 100),
+      mib: this.#readers.map((read) => Math.round(read() * 100) / 100),
     });
   }
 
@@ -47,7 +46,7 @@ export class MemorySampler {
   /** The highest of the members' means over the last `windowSeconds`. */
   mean(windowSeconds: number): number {
     const window = this.#session.memory.filter(({ seconds }) => seconds >= this.seconds - windowSeconds);
-    return Math.max(...this.#servers.map((_, i) => sum(window.map(({ mib }) => mib[i]!)) / window.length));
+    return Math.max(...this.#readers.map((_, i) => sum(window.map(({ mib }) => mib[i]!)) / window.length));
   }
 
   peak(fromSeconds = 0): number {

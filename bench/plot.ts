@@ -153,7 +153,7 @@ function drawMemory(files: readonly Results[]): string {
   const runs = files.flatMap(({ memory }) => memory ?? []);
   if (runs.length === 0) refuse(USAGE, "the files have no results of idle, a day or a burst");
   const names = [...new Set(runs.map(({ workload }) => workload))];
-  const subtitle = `RssAnon of the largest member, or of the one that gets the burst; ${setting(files[0]!)}`;
+  const subtitle = `RssAnon of the largest member (in a burst, the leader); ${setting(files[0]!)}`;
   return picture(
     "Unreclaimable memory over time (lower is better)",
     subtitle,

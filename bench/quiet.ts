@@ -15,8 +15,8 @@ import { monitor } from "./monitoring.ts";
 import { type Measures, type Session, usedCpu } from "./session.ts";
 
 const BURST_CONNECTIONS = 1000;
-/** More handshakes at once could overflow the listen backlog. */
-const HANDSHAKES_MAX = 50;
+/** On a busy host, more handshakes at once could exceed the 10 s that both servers allow for one. */
+const HANDSHAKES_MAX = 10;
 const BURST_SAMPLE_MS = 250;
 /** Far longer than a burst takes. The small day is stopped as soon as the measurement is over. */
 const BURST_SECONDS_MAX = 600;

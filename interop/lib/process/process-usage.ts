@@ -14,14 +14,17 @@ export function cpuMs(pid: number): number {
   return ticks * tickMs;
 }
 
+type MemoryKind = "VmRSS" | "VmHWM" | "RssAnon";
+
 /** Resident memory in MiB: current, peak, or the part that the kernel cannot reclaim without swap. */
-export function memoryMb(pid: number, kind: "VmRSS" | "VmHWM" | "RssAnon"): number {
-  return (
-    sumOf(
-      kind,
-      processTree(pid).map((one) => `/proc/${one}/status`),
-    ) / 1024
-  );
+export function memoryMb(pid: number, kind: MemoryKind): number {
+  return memoryReader(pid, kind)();
+}
+
+/** As `memoryMb`, for frequent samples: the search for descendants, which reads all of /proc, is made only once. */
+export function memoryReader(pid: number, kind: MemoryKind): () => number {
+  const files = processTree(pid).map((one) => `/proc/${one}/status`);
+  return () => sumOf(kind, files) / 1024;
 }
 
 /** `write_bytes` in MiB: the pages that the processes dirtied, which may exceed what is written to the device. */
