@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { latin1ToBytes } from "../base/bytes.ts";
+import { HeldMemory } from "../base/held-memory.ts";
 import { deleteRequest, putRequest } from "../sim/client.ts";
 import { Serving } from "../sim/testing/member.ts";
 import {
@@ -17,7 +18,8 @@ import {
   type WatchCreateRequest,
   type WatchResponse,
 } from "../wire/generated/etcdserverpb.ts";
-import type { LocalCall } from "./local-call.ts";
+import type { LocalCall, LocalCallOptions } from "./local-call.ts";
+import { ENDED_ID_BYTES, ENDED_IDS_MAX } from "./watch.ts";
 
 type Stream = {
   readonly call: LocalCall;
@@ -28,8 +30,8 @@ type Stream = {
   news(): string[];
 };
 
-function openStream(serving: Serving, weight = 1): Stream {
-  const { call, requests } = serving.open("Watch/Watch", { weight });
+function openStream(serving: Serving, weight = 1, options: LocalCallOptions = {}): Stream {
+  const { call, requests } = serving.open("Watch/Watch", { weight, ...options });
   let seen = 0;
   const send = (union: NonNullable<Parameters<typeof encodeWatchRequest>[0]["requestUnion"]>): void =>
     requests.message(encodeWatchRequest({ requestUnion: union }));
@@ -167,6 +169,28 @@ test("a stream with a watcher that was compacted sends no progress until that wa
   stream.cancel(1n);
   stream.progress();
   assert.deepEqual(stream.news(), ["1@8 canceled", "-1@8"]);
+});
+
+test("of watchers that a compaction has ended, a stream keeps and pays for only the latest ids", async () => {
+  const serving = await Serving.start();
+  for (let n = 2; n <= 8; n++) await serving.put("a", String(n));
+  await compact(serving, 5);
+  const memory = new HeldMemory();
+  const stream = openStream(serving, 1, { memory });
+  stream.create("b");
+  const before = memory.requests;
+  const count = ENDED_IDS_MAX + 10;
+  for (let n = 0; n < count; n++) stream.create("a", { startRevision: 2 });
+  await serving.pass(1000);
+  assert.equal(stream.news().filter((line) => line.endsWith("compacted 5")).length, count);
+  assert.equal(memory.requests - before, ENDED_IDS_MAX * ENDED_ID_BYTES);
+  stream.create("a", { watchId: BigInt(count) });
+  assert.match(stream.news().join(), /duplicate watch ID/);
+  for (let id = 1n; id <= count; id++) stream.cancel(id);
+  assert.equal(stream.news().length, ENDED_IDS_MAX);
+  assert.equal(memory.requests, before);
+  stream.progress();
+  assert.deepEqual(stream.news(), ["-1@8"]);
 });
 
 test("the events of one revision are split only for watchers that accept fragments", async () => {

@@ -27,6 +27,10 @@ import type { Headers } from "./headers.ts";
 const NO_WATCH_ID = -1n;
 /** Approximate memory of a watcher without its key. */
 const WATCHER_BYTES = 512;
+/** Approximate memory of the id of a watcher that the server has ended. */
+export const ENDED_ID_BYTES = 64;
+/** A stream forgets the oldest of more such ids, because a client need not ever cancel them. */
+export const ENDED_IDS_MAX = 1024;
 /** The cost of removing or notifying a watcher, in steps of a pace. */
 const WATCHER_STEPS = 8;
 /** A progress request looks at every watcher of its stream only if there are at most this many. */
@@ -76,6 +80,11 @@ class WatchStream implements RequestStream, WatchSink {
   readonly #watchers = new IdMap<bigint, Entry>();
   /** The watchers that may be behind, in any order. A progress request looks only at these. */
   readonly #doubtful: Entry[] = [];
+  /**
+   * The ids of watchers that the server has ended, oldest first. As in etcd, they stay in use until the client cancels
+   * them. They are strings for the same reason as the keys of an IdMap.
+   */
+  #endedIds: Set<string> | undefined;
   readonly #head = new Uint8Array(64);
   #nextId = 0n;
   #awaitsRepair = false;
@@ -147,9 +156,8 @@ class WatchStream implements RequestStream, WatchSink {
 
   compacted(watcher: Watcher, compactedRevision: number): void {
     if (this.#call.done) return;
-    this.#call.observer?.unwatched(watcher.id);
-    // As in etcd, the watch id stays in use until the client cancels the watcher, and the response has no revision and
-    // no cancel reason.
+    this.#end(watcher.id);
+    // As in etcd, the response has no revision and no cancel reason.
     this.#send({
       header: this.#headers.at(0),
       watchId: watcher.id,
@@ -164,14 +172,34 @@ class WatchStream implements RequestStream, WatchSink {
     if (refusal === undefined) this.#awaitsRepair = true;
     // If the other members have compacted the event, this one is about to.
     else if (refusal === errors.timeout) this.compacted(watcher, this.#replica.store.currentRevision);
-    else
+    else {
+      this.#end(watcher.id);
       this.#send({
         header: this.#headers.at(0),
         watchId: watcher.id,
         canceled: true,
         cancelReason: refusal.message,
       });
+    }
     return refusal === undefined;
+  }
+
+  /** Keeps only the id of a watcher that the hub removes. */
+  #end(id: bigint): void {
+    const entry = this.#watchers.get(id);
+    if (entry === undefined) return;
+    this.#release(entry);
+    this.#endedIds ??= new Set();
+    const ids = this.#endedIds.add(String(id));
+    if (ids.size > ENDED_IDS_MAX) ids.delete(ids.values().next().value!);
+    else this.#call.keep(ENDED_ID_BYTES);
+  }
+
+  #release(entry: Entry): void {
+    this.#watchers.delete(entry.watcher.id);
+    this.#endDoubt(entry);
+    this.#call.observer?.unwatched(entry.watcher.id);
+    this.#call.keep(-entry.keptBytes);
   }
 
   readonly #resume = (): void => {
@@ -235,9 +263,13 @@ class WatchStream implements RequestStream, WatchSink {
 
   /** Chooses a free id if `wanted` is 0. Returns undefined if the wanted id is in use. */
   #chooseId(wanted: bigint): bigint | undefined {
-    if (wanted !== 0n) return this.#watchers.has(wanted) ? undefined : wanted;
-    while (this.#watchers.has(this.#nextId)) this.#nextId++;
+    if (wanted !== 0n) return this.#isInUse(wanted) ? undefined : wanted;
+    while (this.#isInUse(this.#nextId)) this.#nextId++;
     return this.#nextId++;
+  }
+
+  #isInUse(id: bigint): boolean {
+    return this.#watchers.has(id) || this.#endedIds?.has(String(id)) === true;
   }
 
   #refuse({ key, rangeEnd, startRevision }: WatchCreateRequest, error: EtcdError, prefix = ""): void {
@@ -249,12 +281,11 @@ class WatchStream implements RequestStream, WatchSink {
 
   #cancel(id: bigint): void {
     const entry = this.#watchers.get(id);
-    if (entry === undefined) return;
-    this.#watchers.delete(id);
-    this.#endDoubt(entry);
-    this.#replica.hub.remove(entry.watcher);
-    this.#call.observer?.unwatched(id);
-    this.#call.keep(-entry.keptBytes);
+    if (entry !== undefined) {
+      this.#replica.hub.remove(entry.watcher);
+      this.#release(entry);
+    } else if (this.#endedIds?.delete(String(id))) this.#call.keep(-ENDED_ID_BYTES);
+    else return;
     this.#send({ header: this.#headers.current(), watchId: id, canceled: true });
   }
 
@@ -264,14 +295,14 @@ class WatchStream implements RequestStream, WatchSink {
    */
   #progressOfAll(): void {
     if (this.#watchers.size === 0) return;
+    // An ended watcher blocks progress notifications until the client cancels it, because it has missed events.
+    if (this.#endedIds !== undefined && this.#endedIds.size > 0) return;
     if (this.#replica.hub.hasBacklog) {
       // The hub has not yet reported all watchers that are behind.
       if (this.#watchers.size > CHECKED_WATCHERS_MAX) return;
       for (const { watcher } of this.#watchers.values()) if (!this.#isCurrent(watcher)) return;
     }
     for (let entry = this.#doubtful.at(-1); entry !== undefined; entry = this.#doubtful.at(-1)) {
-      // A watcher whose revision was compacted blocks progress notifications until the client cancels it, because it
-      // has missed events.
       if (!this.#isCurrent(entry.watcher)) return;
       this.#endDoubt(entry);
     }
