@@ -34,6 +34,8 @@ export interface Metrics {
     buckets: readonly number[],
     labels?: Readonly<Record<string, string>>,
   ): Histogram;
+  /** Deletes the series of all metrics that have this label. Their cells still count, but are no longer shown. */
+  removeLabeled(label: string, value: string): void;
 }
 
 /** Prometheus' ExponentialBuckets: `count` bounds from `start`, each `factor` times the previous one. */
@@ -50,5 +52,6 @@ export const silentMetrics: Metrics = {
   counter: () => silentCell,
   gauge: () => silentCell,
   observed() {},
+  removeLabeled() {},
   histogram: () => silentCell,
 };

@@ -140,7 +140,13 @@ export class MetricsRegistry implements Metrics {
     this.#family(definition).lines = lines;
   }
 
-  /** Removes a series, for example of an old cluster version or of a removed peer. */
+  removeLabeled(label: string, value: string): void {
+    const wanted = `,${labelList({ [label]: value })}`;
+    for (const family of this.#families.values())
+      for (const { labels } of family.sorted()) if (`,${labels}`.includes(wanted)) family.delete(labels);
+  }
+
+  /** Removes one series. */
   remove(name: string, labels?: Labels): void {
     this.#families.get(name)?.delete(seriesKey(labels));
   }

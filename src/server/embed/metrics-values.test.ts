@@ -100,6 +100,20 @@ test("puts, ranges, deletes, compactions and leases are counted and timed exactl
     );
   }));
 
+test("no series names a member after its removal", () =>
+  withServer([], async (client, server) => {
+    const { member } = await client.cluster.memberAdd(["http://127.0.0.1:1"], { isLearner: true });
+    const label = `="${member!.id.toString(16)}"`;
+    const named = async () => (await scrape(server)).split("\n").filter((line) => line.includes(label));
+    const body = JSON.stringify({ action: "ACTIVATE", memberID: `${member!.id}`, alarm: "NOSPACE" });
+    await fetch(`http://127.0.0.1:${server.clientPorts[0]}/v3/maintenance/alarm`, { method: "POST", body });
+    assert.match((await named()).join(), /server_alarms.*known_peers.*peer_sent_bytes/);
+    await client.maintenance.alarmDisarm();
+    assert.match((await named())[0]!, /server_alarms.* 0$/);
+    await client.cluster.memberRemove(member!.id);
+    assert.deepEqual(await named(), []);
+  }));
+
 test("an active alarm appears in the metrics and in /health; extensive metrics include call latencies", () =>
   withServer(["--quota-backend-bytes", "100000", "--metrics", "extensive"], async (client, server) => {
     assert.doesNotMatch(await scrape(server), /etcd_debugging_server_alarms\{/);

@@ -162,7 +162,7 @@ test("requests wait behind a watch, which is canceled when its client disconnect
 
 test("made-up sender ids add a bounded number of series", async (t) => {
   const { metrics, member } = (await openMember(t)).server;
-  const peers = new PeerMetrics(metrics, member.replica.localId);
+  const peers = new PeerMetrics(metrics, member.replica.localId, () => false);
   for (let id = 0n; id < 1000n; id++) {
     peers.received(id, 1);
     peers.receivedFailures(`127.0.0.1:${id}`);

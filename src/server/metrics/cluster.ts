@@ -4,7 +4,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import type { Member } from "../../member/member.ts";
 import { shownAlarms } from "../../member/problems.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
-import { labelList } from "../../node/metrics/format.ts";
+import { type Labels, labelList } from "../../node/metrics/format.ts";
 import type { MetricDefinition, MetricsRegistry } from "../../node/metrics/registry.ts";
 
 export function registerCluster(metrics: MetricsRegistry, member: Member): void {
@@ -15,31 +15,35 @@ export function registerCluster(metrics: MetricsRegistry, member: Member): void 
   });
   const local = hexId(member.replica.localId);
   // etcd counts this member too.
-  remembered(metrics, "etcd_network_known_peers", () =>
-    membership.members().map(({ id }) => ({ Local: local, Remote: hexId(id) })),
-  );
-  remembered(metrics, "etcd_debugging_server_alarms", () =>
-    shownAlarms(member.replica).map(({ memberId, alarm }) => ({
-      server_id: hexId(memberId),
-      alarm_type: alarmName(alarm),
-    })),
+  const known = () => membership.members().map(({ id }) => ({ Local: local, Remote: hexId(id) }));
+  remembered(metrics, "etcd_network_known_peers", known, () => false);
+  remembered(
+    metrics,
+    "etcd_debugging_server_alarms",
+    () =>
+      shownAlarms(member.replica).map(({ memberId, alarm }) => ({
+        server_id: hexId(memberId),
+        alarm_type: alarmName(alarm),
+      })),
+    (labels) => membership.members().some(({ id }) => hexId(id) === labels["server_id"]),
   );
 }
 
 /**
- * Registers a gauge that is 1 for each label set that `current` returns, and 0 for label sets seen only in earlier
- * scrapes.
+ * Registers a gauge that is 1 for each label set that `current` returns. Label sets seen only in earlier scrapes are 0
+ * while `isKept` returns true, and are then deleted.
  */
 function remembered(
   metrics: MetricsRegistry,
   name: string,
-  current: () => readonly Readonly<Record<string, string>>[],
+  current: () => readonly Labels[],
+  isKept: (labels: Labels) => boolean = () => true,
 ): void {
-  const seen = new Set<string>();
+  let shown = new Map<string, Labels>();
   metrics.rendered(definitionOf(name), () => {
-    const now = new Set(current().map(labelList));
-    for (const labels of now) seen.add(labels);
-    return [...seen]
+    const now = new Map(current().map((labels) => [labelList(labels), labels]));
+    shown = new Map([...[...shown].filter(([, labels]) => isKept(labels)), ...now]);
+    return [...shown.keys()]
       .sort()
       .map((labels) => `${name}{${labels}} ${now.has(labels) ? 1 : 0}\n`)
       .join("");

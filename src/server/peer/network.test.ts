@@ -127,6 +127,31 @@ test("a removed peer gets no messages and causes no reports", async () => {
   await Promise.all([a.close(), b.close()]);
 });
 
+test("the series of a removed member are deleted, and its late messages do not bring them back", async () => {
+  const [a, b] = await connectedPair();
+  a.network.transport.addPeer(memberId(0xbbn), ["http://127.0.0.1:1"]);
+  b.network.transport.send([message(MessageType.MsgHeartbeat, b, a)]);
+  await a.received(1);
+  const seriesOf = (id: string) =>
+    a.metrics
+      .text()
+      .split("\n")
+      .filter((line) => line.includes(`="${id}"`));
+  const others = seriesOf("bb").length;
+  assert.ok(others > 0 && seriesOf("b").length > others);
+  a.removed.add(b.localId);
+  a.network.transport.removePeer(b.localId);
+  assert.deepEqual(seriesOf("b"), []);
+  // Without a stream, a message is sent in a request of its own.
+  const late = await new TestMember(b.localId).start();
+  late.knows(a);
+  late.network.transport.send([message(MessageType.MsgHeartbeat, late, a)]);
+  await a.logged("failed to process Raft message");
+  assert.deepEqual(seriesOf("b"), []);
+  assert.equal(seriesOf("bb").length, others);
+  await Promise.all([a.close(), b.close(), late.close()]);
+});
+
 test("a removed member is notified of its removal", async () => {
   const a = await new TestMember(0xan).start();
   const b = await new TestMember(0xbn).start();

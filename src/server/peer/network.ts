@@ -182,7 +182,7 @@ export class PeerNetwork {
       peerUrls: this.peerUrls,
       lineage: receiver.lineage,
     };
-    const metrics = new PeerMetrics(this.#options.metrics, receiver.localId);
+    const metrics = new PeerMetrics(this.#options.metrics, receiver.localId, (id) => receiver.isRemoved(id));
     const common = {
       introduction,
       receiver,

@@ -1,6 +1,6 @@
 // The etcd_network_peer_* and etcd_network_snapshot_* metrics, looked up once per peer. The registry takes help texts
 // and buckets from src/node/metrics/catalog.ts if the name is listed there.
-import type { MemberId } from "../../base/brand.ts";
+import { type MemberId, memberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import {
   type Counter,
@@ -32,7 +32,7 @@ export type SnapshotSeries = {
 
 /**
  * Limits the label values, because a peer chooses the sender id in a message and its own port. Further senders are
- * counted as "unknown".
+ * counted as "unknown", and so are removed members.
  */
 export const SENDERS_MAX = 256;
 
@@ -41,8 +41,10 @@ export class PeerMetrics {
   readonly #local: string;
   readonly #received = new Map<bigint, Counter>();
   readonly #senders = new Set<string>();
+  readonly #isRemoved: (id: MemberId) => boolean;
 
-  constructor(metrics: Metrics, local: MemberId) {
+  constructor(metrics: Metrics, local: MemberId, isRemoved: (id: MemberId) => boolean) {
+    this.#isRemoved = isRemoved;
     this.#metrics = metrics;
     this.#local = hexId(local);
   }
@@ -83,6 +85,13 @@ export class PeerMetrics {
     };
   }
 
+  /** Deletes the series of a peer that is gone. etcd keeps them until it restarts. */
+  forget(id: MemberId): void {
+    this.#received.delete(id);
+    this.#senders.delete(hexId(id));
+    for (const label of ["To", "From", "Remote"]) this.#metrics.removeLabeled(label, hexId(id));
+  }
+
   /** Counts received bytes by the sender in the message. Link heartbeats have sender 0, like in etcd. */
   received(from: bigint, bytes: number): void {
     let cell = this.#received.get(from);
@@ -115,7 +124,8 @@ export class PeerMetrics {
   }
 
   #label(from: string): string {
-    if (this.#senders.size < SENDERS_MAX) this.#senders.add(from);
+    const isRemoved = /^[0-9a-f]{1,16}$/.test(from) && this.#isRemoved(memberId(BigInt(`0x${from}`)));
+    if (!isRemoved && this.#senders.size < SENDERS_MAX) this.#senders.add(from);
     return this.#senders.has(from) ? from : "unknown";
   }
 

@@ -103,6 +103,7 @@ export class HttpTransport implements Transport {
     const peer = this.#peers.get(id);
     const context = this.#context;
     if (context === undefined) return;
+    context.metrics.forget(id);
     const fields = {
       "local-member-id": hexId(context.introduction.localId),
       "removed-remote-peer-id": hexId(id),
