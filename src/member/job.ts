@@ -1,11 +1,12 @@
 // The interface of a member's background jobs, and a repeating timer for those that need a whole interval between two
-// runs. Short, frequent checks use the replica's metronome, which saves their wake-ups.
+// runs. Short, frequent checks use the metronome, which saves their wake-ups.
 import type { Millis } from "../base/brand.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
+import type { Metronome } from "../ports/metronome.ts";
 
 /** Work that a member does without a request. Each job is started once and stopped once. */
 export interface Job {
-  start(): void;
+  start(metronome: Metronome): void;
   /** Starts no new work. A returned promise resolves when the running work has completed. */
   stop(): void | Promise<void>;
 }

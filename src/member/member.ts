@@ -14,6 +14,7 @@ import { quorumOf } from "../core/cluster/quorum.ts";
 import type { Timer } from "../ports/clock.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
+import type { Metronome } from "../ports/metronome.ts";
 import type { Entry } from "../storage/log/contract.ts";
 import { ApplyLoop } from "./apply-loop.ts";
 import { Callers } from "./callers.ts";
@@ -48,6 +49,7 @@ import { WatchPacer } from "./watch-pacer.ts";
 export type MemberParts = ReplicaParts & {
   /** Replaces all data of this member, when it cannot be repaired value by value. */
   readonly takeCopy: (why: string) => void;
+  readonly metronome: Metronome;
   readonly hasJournal: boolean;
   readonly clientMemory: HeldMemory;
   readonly auditExpiries: ((replica: Replica) => ObserveExpiry) | undefined;
@@ -63,7 +65,7 @@ export type MemberParts = ReplicaParts & {
 /** The parts that differ between the engines. */
 export type Replication = {
   readonly engine: Engine;
-  readonly startEngine: () => void;
+  readonly startEngine: (metronome: Metronome) => void;
   readonly network: Network;
   readonly changes: ChangeApplier;
   readonly requests: MemberRequests;
@@ -104,6 +106,7 @@ export class Member implements EngineEvents {
   readonly #versions: VersionMonitor;
   /** Started and stopped in this order. */
   readonly #jobs: Job[];
+  readonly #metronome: Metronome;
   readonly #applyLoop: ApplyLoop;
   #peers: Peers | undefined;
   /** When the current leader was elected. */
@@ -121,6 +124,7 @@ export class Member implements EngineEvents {
     const { options } = replica;
     this.replica = replica;
     this.clientMemory = parts.clientMemory;
+    this.#metronome = parts.metronome;
     this.digest = parts.digest;
     this.passwords = parts.passwords;
     this.signedTokens = parts.signedTokens;
@@ -190,8 +194,8 @@ export class Member implements EngineEvents {
     this.#peers.sync(initial);
     if (replication.job !== undefined) this.#jobs.push(replication.job);
     logRecoveredMembership(replica);
-    replication.startEngine();
-    for (const job of this.#jobs) job.start();
+    replication.startEngine(this.#metronome);
+    for (const job of this.#jobs) job.start(this.#metronome);
     if (store.compactionPending) this.compaction.resume();
   }
 
@@ -301,10 +305,10 @@ export class Member implements EngineEvents {
   }
 
   #newSweep(): Job {
-    const { metronome, options } = this.replica;
+    const { options } = this.replica;
     let timer: Timer | undefined;
     return {
-      start: () => {
+      start: (metronome) => {
         timer = metronome.every(
           options.heartbeatMillis,
           () => this.#sweep(),

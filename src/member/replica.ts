@@ -18,7 +18,6 @@ import type { Caller, WriteObserver } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
-import type { Metronome } from "../ports/metronome.ts";
 import type { Log } from "../storage/log/log.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
@@ -40,7 +39,6 @@ type Proposer = Caller | "member" | "leader";
 export type ReplicaParts = {
   readonly options: MemberOptions;
   readonly clock: Clock;
-  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly log: Log;
   readonly store: Store;
@@ -72,7 +70,6 @@ type Origin = { readonly observer?: WriteObserver | undefined; readonly done?: b
 export class Replica {
   readonly options: MemberOptions;
   readonly clock: Clock;
-  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly log: Log;
   /**
@@ -112,7 +109,6 @@ export class Replica {
   constructor(parts: ReplicaParts) {
     this.options = parts.options;
     this.clock = parts.clock;
-    this.metronome = parts.metronome;
     this.logger = parts.logger;
     this.log = parts.log;
     this.store = parts.store;

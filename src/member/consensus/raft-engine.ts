@@ -69,7 +69,6 @@ export type RaftEngineOptions = {
   readonly storage: RaftStorage;
   readonly writer: LogWriter;
   readonly clock: Clock;
-  readonly metronome: Metronome;
   readonly random: (bound: number) => number;
   readonly logger: Logger;
   /** Read from the log; undefined on the first start. */
@@ -178,7 +177,6 @@ export class RaftEngine implements Engine {
     this.#leaderLog = new LeaderLog(options.id, options.logger);
     this.#ticker = new Ticker({
       clock,
-      metronome: options.metronome,
       logger: options.logger,
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: options.electionTicks,
@@ -232,7 +230,7 @@ export class RaftEngine implements Engine {
   }
 
   /** The only voter of a cluster campaigns immediately, without waiting for an election timeout. */
-  start(transport: Transport, snapshots: SnapshotHandler): void {
+  start(transport: Transport, snapshots: SnapshotHandler, metronome: Metronome): void {
     this.#transport = transport;
     this.#snapshots = snapshots;
     // No client is served yet, and the initial corruption check covers only what has been applied before it.
@@ -241,7 +239,7 @@ export class RaftEngine implements Engine {
       this.#node.campaign();
       this.#work();
     }
-    this.#ticker.start();
+    this.#ticker.start(metronome);
   }
 
   stop(): void {

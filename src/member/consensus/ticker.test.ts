@@ -14,7 +14,6 @@ test("heartbeats that a stall has delayed are counted once, and only at the lead
   const nothing = (): void => {};
   const ticker = new Ticker({
     clock,
-    metronome: new Metronome(clock),
     logger: silentLogger,
     heartbeatMillis: 100,
     electionTicks: 10,
@@ -32,7 +31,7 @@ test("heartbeats that a stall has delayed are counted once, and only at the lead
   const run = (millis: number): void => {
     for (const end = time.now() + millis; time.now() < end; ) time.step();
   };
-  ticker.start();
+  ticker.start(new Metronome(clock));
   run(1000);
   clock.spend(150);
   run(1000);

@@ -19,7 +19,6 @@ const APPLY_TIME_RATIO_MAX = 3;
 
 export type TickerOptions = {
   readonly clock: Clock;
-  readonly metronome: Metronome;
   readonly logger: Logger;
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
@@ -58,8 +57,8 @@ export class Ticker {
     this.#electionMillis = options.electionTicks * options.heartbeatMillis;
   }
 
-  start(): void {
-    const { metronome, heartbeatMillis } = this.#options;
+  start(metronome: Metronome): void {
+    const { heartbeatMillis } = this.#options;
     this.#timer = metronome.every(heartbeatMillis, () => this.#tick());
   }
 

@@ -9,6 +9,7 @@ import { hexId } from "../../core/cluster/ids.ts";
 import { EntryType, NONE } from "../../core/raft/message.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Engine, EngineEvents, EngineProblem, MemberProgress } from "../consensus/engine.ts";
 import { ReadRounds } from "../consensus/read-rounds.ts";
@@ -180,8 +181,8 @@ export class JournalEngine implements Engine {
     });
   }
 
-  start(): void {
-    const { metronome, options } = this.#replica;
+  start(metronome: Metronome): void {
+    const { options } = this.#replica;
     this.#timer = metronome.every(
       options.heartbeatMillis,
       () => this.#tick(),

@@ -18,6 +18,7 @@ import {
   type Version,
 } from "../../core/cluster/versions.ts";
 import type { Timer } from "../../ports/clock.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import {
   encodeClusterVersionSetRequest,
   encodeDowngradeInfoSetRequest,
@@ -49,13 +50,16 @@ export class VersionMonitor implements Job {
     this.#loggedVersion = replica.membership.version;
   }
 
-  start(): void {
-    this.#every(INTERVAL_MILLIS, () => {
+  start(metronome: Metronome): void {
+    const every = (intervalMillis: number, act: () => void): void => {
+      this.#timers.push(metronome.every(intervalMillis, act, (error) => this.#replica.fatal(error)));
+    };
+    every(INTERVAL_MILLIS, () => {
       this.#decide();
       this.#followStorage();
     });
     const { downgradeCheckMillis } = this.#replica.options;
-    if (downgradeCheckMillis > 0) this.#every(downgradeCheckMillis, () => this.#endDowngrade());
+    if (downgradeCheckMillis > 0) every(downgradeCheckMillis, () => this.#endDowngrade());
   }
 
   stop(): void {
@@ -107,11 +111,6 @@ export class VersionMonitor implements Job {
   restored(): void {
     const { version } = this.#replica.membership;
     if (version !== undefined && version !== this.#loggedVersion) this.versionSet();
-  }
-
-  #every(intervalMillis: number, act: () => void): void {
-    const { metronome } = this.#replica;
-    this.#timers.push(metronome.every(intervalMillis, act, (error) => this.#replica.fatal(error)));
   }
 
   #decide(): void {

@@ -121,7 +121,7 @@ async function start(
   const network =
     world.connect?.(newReceiver(replica, engine, marks), new MemberPeerService(member)) ?? LONE_NETWORK;
   member.start({
-    startEngine: () => engine.start(),
+    startEngine: (metronome) => engine.start(metronome),
     engine,
     network,
     changes: registry,

@@ -204,7 +204,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     () => rootToken(member),
   );
   member.start({
-    startEngine: () => engine.start(network.transport, snapshots),
+    startEngine: (metronome) => engine.start(network.transport, snapshots, metronome),
     engine,
     network,
     changes: raftChanges(replica, engine),
@@ -282,7 +282,6 @@ function newEngine(
       writer: log.writer,
       gate: guard,
       clock: world.clock,
-      metronome: replica.metronome,
       random: (bound) => world.random.below(bound),
       logger: world.raftLogger ?? world.logger,
       hardState: log.hardState,

@@ -6,6 +6,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { coversLostLog, UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Engine } from "../consensus/engine.ts";
 import { transferBeforeStop } from "../consensus/leadership.ts";
@@ -57,8 +58,8 @@ export class Rebuilder implements Job {
     this.#reassembler = new Reassembler(member, parts);
   }
 
-  start(): void {
-    const { metronome, options } = this.#replica;
+  start(metronome: Metronome): void {
+    const { options } = this.#replica;
     this.#timer = metronome.every(options.heartbeatMillis, () => this.#poll(), this.#fail);
   }
 

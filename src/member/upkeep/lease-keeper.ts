@@ -9,6 +9,7 @@ import type { Pace, Steps } from "../../base/pace.ts";
 import type { Lease } from "../../core/lease/lessor.ts";
 import type { WriteObserver } from "../../ports/call.ts";
 import type { Timer } from "../../ports/clock.ts";
+import type { Metronome } from "../../ports/metronome.ts";
 import { encodeLeaseCheckpointRequest, encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { EtcdFault, etcdErrorOf } from "../fault.ts";
 import type { Job } from "../job.ts";
@@ -69,8 +70,8 @@ export class LeaseKeeper implements Job {
     this.#time.tick(this.#input.inputWaitsSince);
   }
 
-  start(): void {
-    this.#timer = this.#replica.metronome.every(
+  start(metronome: Metronome): void {
+    this.#timer = metronome.every(
       EXPIRY_INTERVAL_MILLIS,
       () => this.proposeWhatIsDue(),
       (error) => this.#replica.fatal(error),

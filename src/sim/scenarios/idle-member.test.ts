@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { MessageType } from "../../core/raft/message.ts";
 import type { Machine } from "../machine.ts";
 import { Cluster, others } from "../testing/cluster.ts";
+import { replicas } from "../testing/replicas.ts";
 
 const SECONDS = 20;
 
@@ -20,14 +21,13 @@ function countTimers({ member }: Machine): { fired: number } {
   return count;
 }
 
-async function assertIdle(cluster: Cluster): Promise<void> {
+async function assertIdle(cluster: Cluster, perSecondMax: number): Promise<void> {
   const counts = cluster.machines.map(countTimers);
   await cluster.pass(10_000);
   for (const count of counts) count.fired = 0;
   await cluster.pass(SECONDS * 1000);
-  // Ten ticks and one round of housekeeping per second. The margin is for rare jobs, such as the scrubber.
   for (const { fired } of counts)
-    assert.ok(fired >= 10 * SECONDS && fired <= 11.5 * SECONDS, `${fired} timers`);
+    assert.ok(fired >= 10 * SECONDS && fired <= perSecondMax * SECONDS, `${fired} timers`);
 }
 
 for (const members of [1, 3]) {
@@ -35,9 +35,14 @@ for (const members of [1, 3]) {
     const cluster = new Cluster(members);
     await cluster.start();
     await cluster.put(await cluster.leader(), "k", "v");
-    await assertIdle(cluster);
+    // Ten ticks and one round of housekeeping. The margin is for rare jobs, such as the scrubber.
+    await assertIdle(cluster, 11.5);
   });
 }
+
+test("an idle replica of a journal fires at most thirteen timers per second", async () => {
+  await assertIdle((await replicas(2)).cluster, 13);
+});
 
 test("a follower acknowledges an occasional write only once", async (t) => {
   const cluster = new Cluster(3);
