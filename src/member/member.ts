@@ -115,10 +115,12 @@ export class Member implements EngineEvents {
   #replication: Replication | undefined;
 
   constructor(parts: MemberParts) {
+    // No closure may capture `parts`, which would keep the first store in memory after a snapshot has replaced it.
+    const { onFatal } = parts;
     const replica = new Replica({
       ...parts,
       onFatal: (error) => {
-        if (!this.departure.ignores(error)) parts.onFatal(error);
+        if (!this.departure.ignores(error)) onFatal(error);
       },
     });
     const { options } = replica;

@@ -121,7 +121,7 @@ export class Replica {
     this.timings = new Timings(parts.metrics);
     this.rangeTimer = new RangeTimer(parts.clock, this.timings);
     this.slowLog = new SlowLog(parts.options.warningApplyMillis, parts.logger, this.counters);
-    this.ownDamage = new OwnDamage(parts.clock, () => parts.log.repair.files);
+    this.ownDamage = new OwnDamage(parts.clock, () => this.log.repair.files);
     this.pacedWork = new PacedWork(parts.clock, parts.log.timeBudget, this.ownDamage);
     this.#lastRequestId = parts.firstRequestId;
   }

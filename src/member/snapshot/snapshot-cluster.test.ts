@@ -4,6 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import type { MemberId } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
@@ -370,6 +372,25 @@ test("a snapshot whose next entries are gone does not use up the space of a newe
   for (const index of [older, newer]) log.keepEntriesAfter(index);
   await advance();
   assert.equal(log.raft.firstIndex(), newer + 1);
+});
+
+test("the store that a snapshot replaces does not stay in memory", async () => {
+  const { cluster, transfers, leader, lagging, isolate } = await threeMembers("copy");
+  for (let round = 1; round <= 2; round++) {
+    const replaced = new WeakRef(lagging.member.replica.store);
+    // The leader keeps its entries for a while after it has sent a snapshot.
+    if (round > 1) await cluster.pass(35_000);
+    isolate();
+    await putMany(cluster, leader, "k/", 50);
+    await cluster.finish("a checkpoint", leader.housekeeping.checkpointNow());
+    cluster.network.heal();
+    await caughtUp(cluster, leader, lagging);
+    assert.equal(transfers.countOf(lagging), round);
+    await turn();
+    setFlagsFromString("--expose-gc");
+    runInNewContext("gc")();
+    assert.ok(replaced.deref() === undefined, `round ${round}`);
+  }
 });
 
 type Reading = { cluster: Cluster; lagging: Machine; call: LocalCall; before: number };
