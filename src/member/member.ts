@@ -81,7 +81,6 @@ export type Replication = {
 
 export class Member implements EngineEvents {
   readonly replica: Replica;
-  readonly clientMemory: HeldMemory;
   readonly digest: Digest;
   readonly passwords: Passwords;
   readonly signedTokens: SignedTokens | undefined;
@@ -125,7 +124,6 @@ export class Member implements EngineEvents {
     });
     const { options } = replica;
     this.replica = replica;
-    this.clientMemory = parts.clientMemory;
     this.#metronome = parts.metronome;
     this.digest = parts.digest;
     this.passwords = parts.passwords;

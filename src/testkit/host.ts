@@ -169,7 +169,7 @@ export class Host {
     const member = await openMember(memberOptions(config, this.plan.cluster), world);
     run.member = member;
     member.departure.announced.add(() => void this.kill());
-    registerMember(metrics, member);
+    registerMember(metrics, member, world.clientMemory);
     const intercept = { methods: this.#around.methods, connection: this.#remember };
     const parts = { config, member, metrics, processMetrics, intercept, logger: run.logger };
     const edge = new ClientEdge({

@@ -136,7 +136,7 @@ async function startParts(
   });
   removal.watch(member);
   warnOfLowMemory(member.replica);
-  registerMember(metrics, member);
+  registerMember(metrics, member, world.clientMemory);
   registerAudit(metrics, audit);
   registerCertificates(metrics, () => [...(tls?.expiries() ?? []), ...peers.certificateExpiries()]);
   const { engine } = member.replica;

@@ -1,6 +1,7 @@
 // The member's metrics under etcd's names. Most are read from the member during a scrape; durations are
 // measured in member/observe/timings.ts.
 
+import type { HeldMemory } from "../../base/held-memory.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
@@ -13,9 +14,11 @@ import { labelList } from "../../node/metrics/format.ts";
 import { registerMemoryParts } from "../../node/metrics/memory.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import type { Counter, Metrics } from "../../ports/metrics.ts";
+import { entryTableBytes } from "../../storage/log/files/entry-table.ts";
 import { registerCluster } from "./cluster.ts";
 
-export function registerMember(metrics: MetricsRegistry, member: Member): void {
+/** Without `clients`, the cache of lists is counted among the other buffers. */
+export function registerMember(metrics: MetricsRegistry, member: Member, clients?: HeldMemory): void {
   const gauge = (name: string, read: () => number): void => metrics.observed("gauge", name, "", read);
   const counter = (name: string, read: () => number): void => metrics.observed("counter", name, "", read);
   registerServer(member, gauge, counter);
@@ -30,7 +33,7 @@ export function registerMember(metrics: MetricsRegistry, member: Member): void {
   registerPromotions(metrics, member.replica);
   registerVersion2(metrics);
   registerDevice(metrics, member);
-  registerMemory(metrics, member);
+  registerMemory(metrics, member.replica, clients);
   registerRepairs(metrics, member);
   const { access } = member.replica.applyContext;
   gauge("etcd_debugging_auth_revision", () => access.store.revision);
@@ -77,12 +80,12 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
   );
 }
 
-function registerMemory(metrics: MetricsRegistry, { replica, clientMemory }: Member): void {
+function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: HeldMemory | undefined): void {
   registerMemoryParts(metrics, () => ({
     index: replica.store.memoryBytes,
-    log_entries: replica.log.entryTableBytes,
+    log_entries: entryTableBytes(replica.log.raft.firstIndex(), replica.log.raft.lastIndex()),
     block_cache: replica.log.values.bytes,
-    list_cache: clientMemory.rowCache.bytes,
+    list_cache: clients?.rowCache.bytes ?? 0,
   }));
   const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";
   metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);

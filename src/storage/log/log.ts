@@ -193,11 +193,6 @@ export class Log {
     return this.#running?.space.full ?? false;
   }
 
-  /** The memory that holds the positions of the retained entries. */
-  get entryTableBytes(): number {
-    return this.#table.memoryBytes;
-  }
-
   /** The block cache, through which values are read. A ValueWindow also reads from it. */
   get values(): BlockCache {
     return this.#cache;

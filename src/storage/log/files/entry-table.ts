@@ -15,6 +15,12 @@ class Chunk {
   readonly types = new Uint8Array(CHUNK_ENTRIES);
 }
 
+/** The memory of a table that holds the entries [first, last]. */
+export function entryTableBytes(first: number, last: number): number {
+  const chunks = Math.floor(last / CHUNK_ENTRIES) - Math.floor(first / CHUNK_ENTRIES) + 1;
+  return chunks * CHUNK_ENTRIES * ENTRY_BYTES;
+}
+
 export class EntryTable {
   /**
    * The index just before the first retained entry: the last compacted entry, or the last entry of an installed
@@ -50,10 +56,6 @@ export class EntryTable {
   /** Total size of the retained entries' data. */
   get bytes(): number {
     return this.#bytes;
-  }
-
-  get memoryBytes(): number {
-    return this.#chunks.length * CHUNK_ENTRIES * ENTRY_BYTES;
   }
 
   /** Adds the entry at `index`. Existing entries from `index` on are dropped. */
