@@ -36,7 +36,10 @@ export function loadScript(name: string): unknown {
   return module.exports;
 }
 
-/** Lets Node 22 and later cache the ES modules of the server and of cairn's tools. It writes when the process exits. */
+/**
+ * Lets Node 22 and later cache the ES modules of cairn's tools. Node keeps the cache in memory and writes it when the
+ * process exits, so a member does not use it.
+ */
 export function cacheModules(): void {
   const { enableCompileCache } = requireOwn("node:module") as { enableCompileCache?(path: string): unknown };
   if (enableCompileCache === undefined || IS_EXECUTABLE || process.env["NODE_V8_COVERAGE"]) return;
