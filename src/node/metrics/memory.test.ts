@@ -6,7 +6,6 @@ import { type MemoryReading, memoryParts } from "./memory.ts";
 const SPACES = { new: 1, new_large_object: 2, old: 4, unknown: 8, code: 16, trusted: 32, large_object: 64 };
 const READING: MemoryReading = {
   resident: 1000,
-  external: 300,
   arrayBuffers: 250,
   spaces: Object.entries(SPACES).map(([name, size]) => ({
     space_name: `${name}_space`,
@@ -18,12 +17,11 @@ test("the parts add up to the resident size", () => {
   assert.deepEqual(memoryParts(READING, { index: 100 }), {
     index: 100,
     other_buffers: 150,
-    external: 50,
     heap_young: 3,
     heap_old: 12,
     heap_code: 48,
     heap_large: 64,
-    native: 573,
+    native: 623,
   });
 });
 

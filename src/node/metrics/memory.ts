@@ -1,5 +1,6 @@
 // Divides the memory of the process into parts that add up to its private resident size. Node reports the allocated
 // size of buffers, not the resident size, so the remainder is too low by the pages of buffers that were never written.
+// Node's figure for external memory is not a part: it includes Node's own source text, which is in the executable's pages.
 import { getHeapSpaceStatistics } from "node:v8";
 import { byteOrder, formatFloat } from "./format.ts";
 import { statusBytes } from "./process.ts";
@@ -15,10 +16,9 @@ const MEMORY: MetricDefinition = {
 /** Bytes by the name of the part. */
 type Parts = Readonly<Record<string, number>>;
 
-/** What the operating system and Node report, in bytes. `external` includes `arrayBuffers`. */
+/** What the operating system and Node report, in bytes. */
 export type MemoryReading = {
   readonly resident: number;
-  readonly external: number;
   readonly arrayBuffers: number;
   readonly spaces: readonly { readonly space_name: string; readonly physical_space_size: number }[];
 };
@@ -35,10 +35,9 @@ export function registerMemoryParts(metrics: MetricsRegistry, buffers: () => Par
 
 /** Only Linux tells private memory from mapped files, such as the executable. Elsewhere both are counted. */
 function readMemory(): MemoryReading {
-  const { rss, external, arrayBuffers } = process.memoryUsage();
+  const { rss, arrayBuffers } = process.memoryUsage();
   return {
     resident: statusBytes("RssAnon") || rss,
-    external,
     arrayBuffers,
     spaces: getHeapSpaceStatistics(),
   };
@@ -46,13 +45,12 @@ function readMemory(): MemoryReading {
 
 /** No part is negative, so the sum exceeds `resident` if much of the memory is swapped out or was never written. */
 export function memoryParts(
-  { resident, external, arrayBuffers, spaces }: MemoryReading,
+  { resident, arrayBuffers, spaces }: MemoryReading,
   buffers: Parts,
 ): Parts {
   const parts = {
     ...buffers,
     other_buffers: Math.max(0, arrayBuffers - sum(buffers)),
-    external: Math.max(0, external - arrayBuffers),
     heap_young: 0,
     heap_old: 0,
     heap_code: 0,
