@@ -91,9 +91,19 @@ export function requestTimeoutMillis(options: Pick<MemberOptions, "electionMilli
   return 5000 + 2 * options.electionMillis;
 }
 
-/** The shortest lease: one and a half election timeouts, rounded up to seconds. */
-export function leaseSecondsMin(options: MemberOptions): number {
-  return Math.ceil((3 * options.electionMillis) / 2000);
+type RaftTimings = Pick<MemberOptions, "electionMillis" | "heartbeatMillis">;
+
+/** The election timeout in whole heartbeats. */
+export function electionTicks({ electionMillis, heartbeatMillis }: RaftTimings): number {
+  return Math.floor(electionMillis / heartbeatMillis);
+}
+
+/**
+ * The shortest lease: one and a half election timeouts, rounded down to heartbeats and then up to seconds
+ * (server/etcdserver/server.go of etcd 3.7.5).
+ */
+export function leaseSecondsMin(options: RaftTimings): number {
+  return Math.ceil((Math.floor((3 * electionTicks(options)) / 2) * options.heartbeatMillis) / 1000);
 }
 
 /** Stretches the timeout of a request to another member, which was chosen for an election timeout of one second. */

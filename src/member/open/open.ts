@@ -26,7 +26,7 @@ import { Reconfiguration } from "../membership/reconfiguration.ts";
 import { findRestore } from "../membership/restored-cluster.ts";
 import { refuseSecondCluster } from "../membership/second-cluster.ts";
 import { LONE_NETWORK } from "../network/network.ts";
-import { type MemberOptions, requestTimeoutMillis } from "../options.ts";
+import { electionTicks, type MemberOptions, requestTimeoutMillis } from "../options.ts";
 import {
   giveUpLog,
   isDamage,
@@ -298,7 +298,7 @@ function newEngine(
         onFork: forkReporter(replica),
       },
       heartbeatMillis: options.heartbeatMillis,
-      electionTicks: Math.floor(options.electionMillis / options.heartbeatMillis),
+      electionTicks: electionTicks(options),
       preVote: options.preVote,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
