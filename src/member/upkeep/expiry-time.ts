@@ -7,8 +7,8 @@ import type { Clock } from "../../ports/clock.ts";
 /** A tick that is this late shows a stall, whatever its cause: a long turn, a garbage collection, or SIGSTOP. */
 const STALL_MILLIS = 100;
 /**
- * How long a stall holds the time back. It is counted in ticks, so further stalls prolong it, but cannot keep a lease
- * alive forever. It also lets a client that sends one renewal at a time send the next.
+ * How long the member must serve before a stall no longer holds the time back. It also lets a client that sends one
+ * renewal at a time send the next.
  */
 const GRACE_MILLIS = 1000;
 
@@ -16,8 +16,8 @@ export class ExpiryTime {
   readonly #clock: Pick<Clock, "now" | "jumps">;
   readonly #tickMillis: number;
   /** The recent stalls, the oldest first. */
-  readonly #stalls: { readonly since: number; readonly untilTick: number }[] = [];
-  #ticks = 0;
+  readonly #stalls: { readonly since: number; readonly untilServed: number }[] = [];
+  #servedMillis = 0;
   #tickedAt: number;
   #latest = Number.NEGATIVE_INFINITY;
 
@@ -30,12 +30,15 @@ export class ExpiryTime {
   /** Call every `tickMillis`. Input that has waited for long is a stall too, although the timers run. */
   tick(inputWaitsSince: number): void {
     const now = this.#clock.now();
-    if (++this.#ticks === this.#stalls[0]?.untilTick) this.#stalls.shift();
-    // Ticks keep their schedule, so the one after a late tick may follow immediately.
-    const untilTick = this.#ticks + 1 + Math.ceil(GRACE_MILLIS / this.#tickMillis);
+    const isOverdue = this.#isOverdue(now);
+    // A stall also counts a little, so further stalls prolong the grace period, but cannot keep a lease alive forever.
+    this.#servedMillis += isOverdue ? Math.max(this.#tickMillis, STALL_MILLIS) : now - this.#tickedAt;
+    while (this.#stalls.length > 0 && this.#stalls[0]!.untilServed <= this.#servedMillis)
+      this.#stalls.shift();
+    const untilServed = this.#servedMillis + GRACE_MILLIS;
     const isInputLate = this.#clock.jumps !== true && now - inputWaitsSince > STALL_MILLIS;
-    if (this.#isOverdue(now) || isInputLate)
-      this.#stalls.push({ since: Math.min(this.#tickedAt, inputWaitsSince), untilTick });
+    if (isOverdue || isInputLate)
+      this.#stalls.push({ since: Math.min(this.#tickedAt, inputWaitsSince), untilServed });
     this.#tickedAt = now;
   }
 
