@@ -1,7 +1,7 @@
 // Returns unused memory to the system at regular intervals, as Go's runtime does for etcd (decision 360). V8 collects
 // only when its heap grows, and glibc returns only the end of its own, so both would keep what a burst has left behind.
 // Only Cairn's commands do this: a program that embeds Cairn manages its own process.
-import { createRequire } from "node:module";
+import { createRequire, isBuiltin } from "node:module";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -19,12 +19,9 @@ const USUAL_HEAP_BYTES = 128 << 20;
 /** With these flags, a minor collection starts the marking for a full one, which also unmaps the heap's free pages. */
 export const COLLECTION_FLAGS: readonly string[] = ["--stress-incremental-marking", "--optimize-for-size"];
 
-const [NODE_MAJOR = 0, NODE_MINOR = 0] = process.versions.node.split(".").map(Number);
-/** Earlier versions of Node lack node:sqlite, or print a warning into the log when it is loaded. */
+/** Node has node:sqlite since 22.13. */
 export const CAN_TRIM: boolean =
-  process.platform === "linux" &&
-  ["x64", "arm64"].includes(process.arch) &&
-  (NODE_MAJOR >= 26 || (NODE_MAJOR === 24 && NODE_MINOR >= 15));
+  process.platform === "linux" && ["x64", "arm64"].includes(process.arch) && isBuiltin("node:sqlite");
 
 const heapBytes = (): number => getHeapStatistics().used_heap_size;
 
@@ -77,7 +74,7 @@ export function trimAllocator(): void {
   if (!CAN_TRIM) return;
   let database: Database | undefined;
   try {
-    const { DatabaseSync } = createRequire(import.meta.url)("node:sqlite");
+    const { DatabaseSync } = withoutWarnings(() => createRequire(import.meta.url)("node:sqlite"));
     database = new DatabaseSync(":memory:", { allowExtension: true }) as Database;
     // The dynamic linker finds this name among the libraries that are already loaded.
     database.loadExtension("libc.so.6", "malloc_trim");
@@ -85,5 +82,16 @@ export function trimAllocator(): void {
     // Success also ends here: malloc_trim then returns 1, which is SQLite's code for an error.
   } finally {
     database?.close();
+  }
+}
+
+/** Before 24.15, Node warns that node:sqlite is experimental, with a line that is not in the format of the log. */
+function withoutWarnings<T>(action: () => T): T {
+  const { emitWarning } = process;
+  process.emitWarning = () => {};
+  try {
+    return action();
+  } finally {
+    process.emitWarning = emitWarning;
   }
 }
