@@ -1,9 +1,10 @@
 // Draws the benchmark's JSON: write latency against offered load, or memory over time. Every measured point is drawn,
 // even where a server did not keep up.
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { projectRoot } from "../interop/lib/paths.ts";
+import { errorText } from "../src/base/error-text.ts";
 import type { MemorySeries } from "./session.ts";
 
 const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg
@@ -170,14 +171,24 @@ function drawMemory(files: readonly Results[]): string {
   );
 }
 
+function readResults(file: string): Results {
+  try {
+    return JSON.parse(readFileSync(file, "utf8")) as Results;
+  } catch (error) {
+    return refuse(USAGE, `cannot read the results in ${file}: ${errorText(error)}`);
+  }
+}
+
 const { values, positionals } = readCommandLine(USAGE, {
   options: { out: { type: "string" } },
   allowPositionals: true,
 });
 const [plot, ...inputs] = positionals;
-if (!(plot === "memory" || (plot === "latency" && inputs.length === 1)))
-  refuse(USAGE, "name a plot and its results");
-const files = inputs.map((input) => JSON.parse(readFileSync(input, "utf8")) as Results);
+if (plot !== "memory" && plot !== "latency") refuse(USAGE, "the first argument must be latency or memory");
+if (inputs.length === 0) refuse(USAGE, "name a file that npm run bench has written with --json");
+if (plot === "latency" && inputs.length > 1) refuse(USAGE, "the plot of latency takes only one file");
+const files = inputs.map(readResults);
 const output = values.out ?? join(projectRoot, `docs/${plot}.svg`);
+mkdirSync(dirname(output), { recursive: true });
 writeFileSync(output, plot === "memory" ? drawMemory(files) : drawLatency(files[0]!));
 console.log(output);

@@ -48,7 +48,8 @@ interface Report {
 const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a ratio above 1 means that Cairn is better
 
   --list         prints the names of the workloads
-  --only WORDS   runs the workloads whose names contain one of the words (comma-separated)
+  --only WORDS   runs the workloads whose names contain one of the words (comma-separated);
+                 the bursts and postgres-soak run only when their whole name is given
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
   --seconds N    how long idle and the days are measured (30), or the time before and after a burst (300)
