@@ -44,10 +44,7 @@ function readMemory(): MemoryReading {
 }
 
 /** No part is negative, so the sum exceeds `resident` if much of the memory is swapped out or was never written. */
-export function memoryParts(
-  { resident, arrayBuffers, spaces }: MemoryReading,
-  buffers: Parts,
-): Parts {
+export function memoryParts({ resident, arrayBuffers, spaces }: MemoryReading, buffers: Parts): Parts {
   const parts = {
     ...buffers,
     other_buffers: Math.max(0, arrayBuffers - sum(buffers)),
