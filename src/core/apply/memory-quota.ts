@@ -24,7 +24,7 @@ const QUOTA_BYTES_MIN = 16 * MIB;
 /** The index can address 16 GiB of keys. */
 const QUOTA_BYTES_MAX = 12 * 1024 * MIB;
 /** Objects on V8's heap count this many times, because garbage accumulates in proportion to them. */
-const HEAP_WEIGHT = 2;
+export const HEAP_WEIGHT = 2;
 /** The share of V8's heap for leases. A start, a checkpoint and a snapshot each make a temporary copy of them. */
 const HEAP_SHARE = 0.25;
 /** Memory per byte of database size, if the database is a history of updates with 25 bytes of key and value. */
@@ -43,15 +43,37 @@ export function memoryQuotaBytes(limitBytes: number): number {
   return Math.min(QUOTA_BYTES_MAX, Math.max(QUOTA_BYTES_MIN, bytes));
 }
 
-/** The used share of the memory quota: 1 if it is reached, and 0 if the limits are unknown. */
-export function memoryQuotaUsed({ store, lessor, options: { memory } }: Data): number {
-  if (memory === undefined) return 0;
+/** The smallest memory limit, in bytes, whose memory quota holds `indexBytes`: the inverse of memoryQuotaBytes. */
+export function memoryLimitFor(indexBytes: number): number {
+  return BASE_BYTES + Math.ceil(Math.min(QUOTA_BYTES_MAX, indexBytes) / QUOTA_SHARE);
+}
+
+/** `indexBytes` is what counts against the memory quota. It includes `heapBytes`, which also has a limit of its own. */
+export type MemoryUse = { readonly indexBytes: number; readonly heapBytes: number };
+
+export function memoryUseOf({ store, lessor }: Omit<Data, "options">): MemoryUse {
   const heapBytes = store.heapBytes + lessor.heapBytes;
   const keptShare = Math.min(KEPT_SHARE_MAX, store.keptTombstones / (store.rows || 1));
+  return { indexBytes: (1 - keptShare) * store.memoryBytes + HEAP_WEIGHT * heapBytes, heapBytes };
+}
+
+/** The share of the memory quota that `use` takes under these limits. */
+export function quotaShare({ indexBytes, heapBytes }: MemoryUse, memory: ProcessMemory): number {
   return Math.max(
-    ((1 - keptShare) * store.memoryBytes + HEAP_WEIGHT * heapBytes) / memoryQuotaBytes(memory.limitBytes),
+    indexBytes / memoryQuotaBytes(memory.limitBytes),
     heapBytes / (HEAP_SHARE * memory.heapLimitBytes),
   );
+}
+
+/** Whether the limit of V8's heap is reached before the memory limit. */
+export function isHeapBound(use: MemoryUse, memory: ProcessMemory): boolean {
+  return quotaShare(use, memory) > use.indexBytes / memoryQuotaBytes(memory.limitBytes);
+}
+
+/** The used share of the memory quota: 1 if it is reached, and 0 if the limits are unknown. */
+export function memoryQuotaUsed(data: Data): number {
+  const { memory } = data.options;
+  return memory === undefined ? 0 : quotaShare(memoryUseOf(data), memory);
 }
 
 /**
@@ -59,5 +81,10 @@ export function memoryQuotaUsed({ store, lessor, options: { memory } }: Data): n
  * database takes `memoryPerByte`. The default is that of small updates.
  */
 export function memoryForQuota(quotaBytes: number, memoryPerByte: number = SMALL_UPDATE_MEMORY): number {
-  return BASE_BYTES + Math.ceil(Math.min(QUOTA_BYTES_MAX, memoryPerByte * quotaBytes) / QUOTA_SHARE);
+  return memoryLimitFor(memoryPerByte * quotaBytes);
+}
+
+/** The memory limit to advise for an index that is moved to Cairn, in MiB. It leaves a quarter for growth. */
+export function advisedLimitMib(indexBytes: number): number {
+  return 16 * Math.ceil(memoryLimitFor(Math.max(QUOTA_BYTES_MIN, 1.25 * indexBytes)) / (16 * MIB));
 }

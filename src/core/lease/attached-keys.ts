@@ -23,6 +23,11 @@ const VERDICTS_MAX = 16;
 const KEY_HEAP_BYTES = 80;
 const MAP_HEAP_BYTES = 280;
 
+/** The heap bytes that attaching a key of this length adds. */
+export function attachedKeyBytes(keyLength: number): number {
+  return keyLength + KEY_HEAP_BYTES;
+}
+
 export class AttachedKeys {
   /** Most leases have one key or none, and a map would double their memory. */
   #keys: TextMap<Key> | Key | undefined = undefined;

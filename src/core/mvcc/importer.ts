@@ -28,7 +28,7 @@ export type ImportRow = {
 export class Importer {
   readonly #options: StoreOptions;
   readonly #tables: Tables;
-  readonly #compacted: number;
+  readonly compacted: number;
   #main = 0;
   #sub = 0;
 
@@ -38,8 +38,12 @@ export class Importer {
    */
   constructor(options: StoreOptions, keysExpected = 0, compacted: number = Number.POSITIVE_INFINITY) {
     this.#options = options;
-    this.#compacted = compacted;
+    this.compacted = compacted;
     this.#tables = new Tables(options.seed, keysExpected);
+  }
+
+  get memoryBytes(): number {
+    return this.#tables.memoryBytes + this.#tables.leases.heapBytes;
   }
 
   /** Adds the next row and copies its key. Returns an error message when the row is invalid. */
@@ -49,8 +53,7 @@ export class Importer {
     const alive = !row.tombstone;
     const code = arena.probe(row.key);
     let id = hash.find(code);
-    const problem =
-      this.#check(row) ?? (row.main > this.#compacted ? this.#checkHistory(row, id) : undefined);
+    const problem = this.#check(row) ?? (row.main > this.compacted ? this.#checkHistory(row, id) : undefined);
     if (problem !== undefined) return `revision ${row.main}.${row.sub}: ${problem}`;
     this.#main = row.main;
     this.#sub = row.sub;
@@ -98,7 +101,7 @@ export class Importer {
    */
   #checkHistory(row: ImportRow, id: KeyId | typeof NO_KEY): string | undefined {
     const { arena, rows } = this.#tables;
-    const last = Math.max(this.#main, this.#compacted, FIRST_REVISION);
+    const last = Math.max(this.#main, this.compacted, FIRST_REVISION);
     const [main, sub] = row.main === this.#main ? [last, this.#sub + 1] : [last + 1, 0];
     if (row.main !== main || row.sub !== sub) return `the preceding revision ${main}.${sub} is missing`;
     const newest = id === NO_KEY || !arena.isAlive(id) ? undefined : (arena.newestOf(id) as Slot);

@@ -3,9 +3,14 @@
 // over.
 import { type ClusterId, type Index, index, type MemberId, type Term } from "../../base/brand.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { advisedLimitMib, memoryQuotaBytes, memoryUseOf } from "../../core/apply/memory-quota.ts";
+import { attachedKeyBytes } from "../../core/lease/attached-keys.ts";
+import type { Store } from "../../core/mvcc/store.ts";
+import { FIRST_TERM } from "../../storage/etcdfile/first-log.ts";
 import {
   corruptRow,
   type EtcdData,
+  EtcdDataError,
   readEtcdDataDir,
   refuseUnsupported,
 } from "../../storage/etcdfile/import.ts";
@@ -15,12 +20,19 @@ import { type Log, openLog } from "../../storage/log/log.ts";
 import { confStateToBytes } from "../conf-state.ts";
 import { DATABASE, IMPORT_SUFFIX } from "../layout.ts";
 import { entryLimits, type MemberOptions } from "../options.ts";
-import { encodeTables } from "../tables.ts";
+import { encodeTables, type Tables } from "../tables.ts";
 import { reclaimStore } from "../upkeep/reclaim-store.ts";
 import type { World } from "../world.ts";
 import { recordImport } from "./etcd-claim.ts";
-import { importRows } from "./import-rows.ts";
+import { IndexTooLargeError, importRows } from "./import-rows.ts";
+import { replayLastWrites } from "./last-writes.ts";
 import { smallTables } from "./small-tables.ts";
+
+/**
+ * A snapshot that was saved at the memory quota must be restorable with the same limit, so that its keys can be deleted.
+ * Any other directory is better left to etcd than served under NOSPACE.
+ */
+const RESTORED_QUOTA_SHARE = 1.5;
 
 /**
  * Imports the directory if it has etcd data and no Cairn data. Returns true if it was imported. Throws an
@@ -49,6 +61,9 @@ export async function importEtcdDirectory(
     await build(`${target}${IMPORT_SUFFIX}`, data, options, world);
     await recordImport(target, data, options, world);
   } catch (error) {
+    // The staged log has the size of the data, and etcd may need that space.
+    await emptyStage(`${target}${IMPORT_SUFFIX}`, disk).catch(() => undefined);
+    if (error instanceof IndexTooLargeError) throw tooLittleMemory(error, options);
     if (!(error instanceof FormatError)) throw error;
     throw corruptRow(data.databasePath, error.offset, error.message);
   } finally {
@@ -62,10 +77,41 @@ export async function importEtcdDirectory(
   return true;
 }
 
-async function build(stage: string, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
-  const { disk, clock, digest, logger } = world;
+function tooLittleMemory(
+  { indexBytes }: IndexTooLargeError,
+  { dataDirectory, memory }: MemberOptions,
+): EtcdDataError {
+  return new EtcdDataError(
+    "too-little-memory",
+    dataDirectory,
+    `the keys and revisions in ${dataDirectory} do not fit into this member's memory limit of ${Math.round(memory!.limitBytes / 2 ** 20)} MiB. ` +
+      `Nothing was changed. Set a limit of ${advisedLimitMib(indexBytes)} MiB. To go back instead, start etcd on this directory as before`,
+  );
+}
+
+/** The most memory that the imported keys, revisions and leases may take. */
+function indexBytesMax({ term }: EtcdData, { memory }: MemberOptions): number {
+  if (memory === undefined) return Infinity;
+  return (term === FIRST_TERM ? RESTORED_QUOTA_SHARE : 1) * memoryQuotaBytes(memory.limitBytes);
+}
+
+/** What an imported state takes of the memory quota. Counts the keys of leases without attaching them, which would take that memory. */
+export function indexBytesOf(store: Store, { lessor }: Tables): number {
+  let { heapBytes } = lessor;
+  store.forEachLeased((key) => {
+    heapBytes += attachedKeyBytes(key.length);
+  });
+  return memoryUseOf({ store, lessor: { heapBytes } }).indexBytes;
+}
+
+async function emptyStage(stage: string, disk: World["disk"]): Promise<void> {
   if (await disk.exists(stage))
     for (const name of await disk.list(stage)) await disk.remove(`${stage}/${name}`);
+}
+
+async function build(stage: string, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
+  const { disk, clock, digest, logger } = world;
+  await emptyStage(stage, disk);
   const log = await openLog({
     directory: stage,
     disk,
@@ -77,12 +123,25 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
     onFatal: world.onFatal,
     onSpace: () => {},
   });
-  await log.start({ memberId: data.nodeId as MemberId, clusterId: data.clusterId as ClusterId });
+  try {
+    await log.start({ memberId: data.nodeId as MemberId, clusterId: data.clusterId as ClusterId });
+    await fill(log, data, options, world);
+  } catch (error) {
+    await log.close().catch(() => undefined);
+    throw error;
+  }
+  await log.close();
+}
+
+async function fill(log: Log, data: EtcdData, options: MemberOptions, world: World): Promise<void> {
+  const { clock, logger } = world;
+  const bytesMax = indexBytesMax(data, options);
   const { store, files } = await importRows(data.keys(), data.tables, {
     log,
     logger,
     seed: world.random.below(2 ** 31),
     rowCheck: data.rowCheck,
+    indexBytesMax: bytesMax,
   });
   log.adoptRuns(files);
   const { consistentIndex } = data.tables;
@@ -93,6 +152,9 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
     leaseSecondsMin: 0,
     clock,
   });
+  const indexBytes = indexBytesOf(store, small);
+  if (indexBytes > bytesMax) throw new IndexTooLargeError(indexBytes);
+  await replayLastWrites(data.rowCheck, { tables: small, store, reader: log.values }, clock);
   const tables = encodeTables(small);
   await log.installSnapshot(
     { index: index(consistentIndex), term: data.term as Term },
@@ -109,7 +171,6 @@ async function build(stage: string, data: EtcdData, options: MemberOptions, worl
     },
   );
   appendTail(log, data);
-  await log.close();
 }
 
 /**

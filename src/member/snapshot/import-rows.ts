@@ -3,13 +3,15 @@
 // changes the current state. On an invalid row, the runs are deleted and a FormatError is thrown.
 import type { LeaseId } from "../../base/brand.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { HEAP_WEIGHT } from "../../core/apply/memory-quota.ts";
+import { attachedKeyBytes } from "../../core/lease/attached-keys.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Importer } from "../../core/mvcc/importer.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { BackendTables } from "../../storage/etcdfile/backend.ts";
 import type { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
-import type { RowCheck } from "../../storage/etcdfile/logged-writes.ts";
+import { type RowCheck, sumOf } from "../../storage/etcdfile/logged-writes.ts";
 import type { LogFile } from "../../storage/log/files/log-file.ts";
 import type { Log } from "../../storage/log/log.ts";
 import type { RunWriter } from "../../storage/log/runs/run.ts";
@@ -26,6 +28,21 @@ const BYTES_PER_KEY = 512;
 const KEYS_EXPECTED_MAX = 1 << 20;
 const NO_PLACE = { file: 0 as FileNumber, offset: 0 };
 
+/** What a revision, and a key besides its length, take in the index at most (decision 311). */
+const ROW_MEMORY_BYTES = 56;
+const KEY_MEMORY_BYTES = 48;
+
+export class IndexTooLargeError extends Error {
+  override readonly name = "IndexTooLargeError";
+  /** About what the whole index needs. */
+  readonly indexBytes: number;
+
+  constructor(indexBytes: number) {
+    super("the index does not fit into the memory quota");
+    this.indexBytes = indexBytes;
+  }
+}
+
 export type ImportOptions = {
   readonly log: Log;
   readonly logger: Logger;
@@ -33,6 +50,8 @@ export type ImportOptions = {
   readonly seed: number;
   /** Verifies the rows against etcd's WAL from the same data directory. */
   readonly rowCheck?: RowCheck | undefined;
+  /** The import ends with an IndexTooLargeError before its index takes more memory than this. */
+  readonly indexBytesMax?: number | undefined;
   /** Called periodically. It cancels the import by rejecting, if the import is obsolete or the disk is full. */
   readonly beforeWrite?: () => Promise<void>;
 };
@@ -91,8 +110,12 @@ function beginImport(
   const importer = new Importer({ seed }, keysExpected, compacted);
   const finish = (): Store => {
     const store = importer.finish({ finished, scheduled });
-    const problem = rowCheck?.finish(store.currentRevision, compacted);
-    if (problem !== undefined) throw new FormatError(problem.offset, problem.reason);
+    const wrong = rowCheck?.wrongRow(store.currentRevision);
+    if (wrong !== undefined)
+      throw new FormatError(
+        wrong.offset,
+        `revision ${wrong.main} does not match the write recorded in the log`,
+      );
     return store;
   };
   return { importer, finish };
@@ -102,7 +125,7 @@ async function addRows(
   cursor: KeyCursor,
   importer: Importer,
   runs: RunWriter,
-  { log, logger, rowCheck, beforeWrite }: ImportOptions,
+  { log, logger, rowCheck, beforeWrite, indexBytesMax = Infinity }: ImportOptions,
 ): Promise<void> {
   let rows = 0;
   /** Returns false after the last row. */
@@ -115,10 +138,25 @@ async function addRows(
     return false;
   };
   while (await log.timeBudget.run("intake", addBatch)) {
+    if (importer.memoryBytes > indexBytesMax)
+      throw new IndexTooLargeError(importer.memoryBytes + restBytes(cursor, importer.compacted));
     if (!runs.full) continue;
     await runs.drain();
     await beforeWrite?.();
   }
+}
+
+/** An upper estimate of the memory that the cursor's remaining rows need. */
+function restBytes(cursor: KeyCursor, compacted: number): number {
+  let bytes = 0;
+  while (cursor.next()) {
+    const { key, version, lease } = cursor.fields;
+    bytes += ROW_MEMORY_BYTES;
+    if (version === 1 || cursor.revision.main <= compacted)
+      bytes +=
+        key.length + KEY_MEMORY_BYTES + (lease === 0n ? 0 : HEAP_WEIGHT * attachedKeyBytes(key.length));
+  }
+  return bytes;
 }
 
 function addRow(
@@ -142,5 +180,6 @@ function addRow(
     length: value.length,
   });
   if (problem !== undefined) throw new FormatError(offset, problem);
-  if (!revision.tombstone) rowCheck?.add(revision.main, fields, offset);
+  const { main, tombstone } = revision;
+  rowCheck?.addRow({ main, tombstone, key: fields.key, sum: sumOf(fields), offset });
 }

@@ -27,6 +27,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { Member } from "../member.ts";
 import { openMember } from "../open/open.ts";
+import type { MemberOptions } from "../options.ts";
 import { RequestField } from "../request.ts";
 import { openBackup } from "../snapshot/backup.ts";
 import { CopyWriter } from "../snapshot/copy-writer.ts";
@@ -45,10 +46,14 @@ export function newDisk(capacityBytes = Number.POSITIVE_INFINITY, diskSeed = see
   return new SimDisk({ random: new SeededRandom(diskSeed), capacityBytes });
 }
 
-export async function open(disk: SimDisk, walDirectory = ""): Promise<Member> {
+export async function open(
+  disk: SimDisk,
+  walDirectory = "",
+  more: Partial<MemberOptions> = {},
+): Promise<Member> {
   disk.restart();
   return openMember(
-    { ...SIM_MEMBER_OPTIONS, walDirectory },
+    { ...SIM_MEMBER_OPTIONS, walDirectory, ...more },
     {
       disk: disk.attach(),
       clock,

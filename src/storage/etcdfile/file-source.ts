@@ -23,6 +23,14 @@ export class FileSource implements ByteSource {
   readonly #blocks = new Map<number, Uint8Array>();
 
   readonly #written: BlockChecksums | undefined;
+  #blocksMax = BLOCKS_MAX;
+
+  /** For a file that is read from its start to its end, such as a segment of the WAL. It keeps only one block. */
+  static sequential(file: Readable): FileSource {
+    const source = new FileSource(file);
+    source.#blocksMax = 1;
+    return source;
+  }
 
   /** If `written` is given, every block is verified against its checksum before it is returned. */
   constructor(file: Readable, written?: BlockChecksums) {
@@ -51,7 +59,7 @@ export class FileSource implements ByteSource {
         offset,
         `the data read from disk differs from the data written (block of ${block.length} bytes)`,
       );
-    if (this.#blocks.size >= BLOCKS_MAX) this.#blocks.delete(this.#blocks.keys().next().value!);
+    if (this.#blocks.size >= this.#blocksMax) this.#blocks.delete(this.#blocks.keys().next().value!);
     this.#blocks.set(number, block);
     return block;
   }

@@ -13,7 +13,7 @@ import { type BackendTables, readTables } from "./backend.ts";
 import { FileSource } from "./file-source.ts";
 import { KeyCursor } from "./key-cursor.ts";
 import { describeUnreadable, UnsupportedRevisionError } from "./key-row.ts";
-import { LoggedWrites, type RowCheck } from "./logged-writes.ts";
+import { RowCheck, requestOf, writesOf } from "./logged-writes.ts";
 import { decodeSnapFile, snapDatabaseName, snapName } from "./snap-file.ts";
 import { convertV2Request } from "./v2-request.ts";
 import { describeV2Keys, needsV2Store, V2State } from "./v2-state.ts";
@@ -38,6 +38,7 @@ export type EtcdDataKind =
   | "newer-version"
   | "unsupported"
   | "incomplete"
+  | "too-little-memory"
   | "written-by-etcd";
 
 /** Why an etcd data directory cannot be imported. */
@@ -55,7 +56,7 @@ export class EtcdDataError extends Error {
 const REPLACE_STEP =
   "restore the newest snapshot or, in a cluster, remove this member and add it again with an empty directory. cairn restore --from-member shows what can be salvaged here";
 const RESTORE_STEP = `Nothing was changed. Start etcd itself on this directory to see whether it can recover. If not, ${REPLACE_STEP}`;
-const ROW_STEP = `Nothing was changed. etcd may not detect this and may serve corrupt data, so do not start it. Instead, ${REPLACE_STEP}`;
+const ROW_STEP = `Nothing was changed. etcd may still start on this directory, but would then serve the damaged data. To repair it, ${REPLACE_STEP}`;
 
 function corrupt(path: string, offset: number, reason: string, step = RESTORE_STEP): EtcdDataError {
   return new EtcdDataError("corrupt", path, `${path} is corrupt at offset ${offset}: ${reason}. ${step}`);
@@ -101,8 +102,8 @@ export type EtcdData = {
    * databasePath names the file.
    */
   keys(): KeyCursor;
-  /** Detects rows of keys() that differ from the writes in the log. Undefined if the log cannot verify any row. */
-  readonly rowCheck: RowCheck | undefined;
+  /** Has seen the log, and detects the rows of keys() that contradict it. It can be used once. */
+  readonly rowCheck: RowCheck;
   /**
    * The log entries after tables.consistentIndex. Entries up to hardState.commit are committed but not yet in
    * the tables: the caller must apply them. Later ones may be uncommitted, but this member may have
@@ -134,19 +135,19 @@ export async function readEtcdDataDir(
   };
   try {
     const wal = await openWal(disk, walDirectory, open);
-    const writes = new LoggedWrites();
-    const log = readLog(wal, walDirectory, undefined, (entry) => writes.add(entry));
+    const log = readLog(wal, walDirectory, undefined);
     const snapshot = validSnapshots(log).at(-1) ?? { index: 0, term: 0 };
     const found = await openDatabase(disk, snapDirectory, snapshot.index, open);
     refuseNewerVersion(found);
-    const content = readLog(wal, walDirectory, snapshot);
-    const { consistentIndex, alarms } = found.tables;
-    // Skip the row check if an alarm is active: it may predate the WAL, and may have caused logged puts to be rejected.
-    const rowCheck = alarms.length === 0 ? writes.checkUpTo(consistentIndex) : undefined;
+    const { consistentIndex: applied } = found.tables;
+    const rowCheck = new RowCheck(found.tables, log.snapshots);
+    const visit = (entry: Entry): void => rowCheck.addEntry(entry);
+    const content = readLog(wal, walDirectory, snapshot, { applied, visit });
     const data = assemble(found, content, snapshot, walDirectory);
     if (!needsV2Store(found.tables)) return { ...data, v2Keys: [], rowCheck, close };
     const base = await readNewestSnapFile(disk, snapDirectory, validSnapshots(log), open);
-    const { entries } = base.index === snapshot.index ? content : readLog(wal, walDirectory, base);
+    const { entries } =
+      base.index === snapshot.index ? content : readLog(wal, walDirectory, base, { applied });
     const { tables, v2Keys } = replayV2Store(base, entries, found.tables, {
       walDirectory,
       learnersMax: options.learnersMax ?? 1,
@@ -183,7 +184,7 @@ async function lockOrRefuse(
 async function openSource(disk: Disk, path: string, open: DiskFile[]): Promise<FileSource> {
   const file = await disk.open(path, "read");
   open.push(file);
-  return new FileSource(file);
+  return path.endsWith(".wal") ? FileSource.sequential(file) : new FileSource(file);
 }
 
 async function openWal(disk: Disk, directory: string, open: DiskFile[]): Promise<WalSegment[]> {
@@ -201,22 +202,26 @@ async function openWal(disk: Disk, directory: string, open: DiskFile[]): Promise
   return segments;
 }
 
-/** Reads the segments after `snapshot`. Without a snapshot, reads all segments to find their snapshot records. */
+/**
+ * Reads the segments after `snapshot`. Without a snapshot, reads all segments to find their snapshot records. `visit` also
+ * sees the earlier segments. The writes up to `applied` are returned without their data, which the database has.
+ */
 function readLog(
   wal: readonly WalSegment[],
   directory: string,
   snapshot: WalStart | undefined,
-  visit?: (entry: Entry) => void,
+  { applied = 0, visit }: { readonly applied?: number; readonly visit?: (entry: Entry) => void } = {},
 ): WalContent {
   const all = wal.map((each) => each.name);
   const names = snapshot === undefined ? all : selectWalNames(all, snapshot.index);
   if (typeof names === "string")
     throw new EtcdDataError("incomplete", directory, `${directory}: ${names}. ${RESTORE_STEP}`);
   try {
-    // The first pass only needs snapshot records, so this start index skips all entries.
-    const start = snapshot ?? { index: Number.MAX_SAFE_INTEGER, term: 0 };
-    const segments = wal.filter((each) => names.includes(each.name));
-    return readWal(segments, start, visit);
+    const noEntries = { index: Number.MAX_SAFE_INTEGER, term: 0 };
+    if (visit !== undefined) readWal(wal.slice(0, -names.length), noEntries, visit);
+    const needsData = (entry: Entry): boolean =>
+      entry.index > applied || writesOf(requestOf(entry)).length === 0;
+    return readWal(wal.slice(-names.length), snapshot ?? noEntries, visit, needsData);
   } catch (error) {
     if (!(error instanceof WalError)) throw error;
     throw corrupt(`${directory}/${error.segment}`, error.offset, error.message);

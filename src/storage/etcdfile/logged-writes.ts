@@ -1,12 +1,46 @@
-// Compares the rows of etcd's database with its WAL. The database has no checksums, but the WAL does, so a row that
-// differs from the logged write is damaged. Rows that the WAL cannot verify are assumed to be valid, because a false
-// positive would block the import of healthy data.
+// Finds the rows of etcd's database that no entry of its WAL can have written (decision 334). The WAL has every request,
+// but not its outcome, so a row is judged only if it is certain that the WAL covers its revision. Every other row is
+// unverified: a false alarm would block the import of sound data.
+import { EMPTY, equalBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
-import { AlarmAction, type RequestOp, type TxnRequest } from "../../wire/generated/etcdserverpb.ts";
-import { decodeInternalRaftRequest, type InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
+import { DecodeError } from "../../wire/decode-error.ts";
+import { decodeEntryRequest } from "../../wire/entry-request.ts";
+import {
+  AlarmAction,
+  CompareResult,
+  CompareTarget,
+  type PutRequest,
+  type RequestOp,
+} from "../../wire/generated/etcdserverpb.ts";
+import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { type Entry, EntryType } from "../../wire/generated/raftpb.ts";
+import type { BackendTables } from "./backend.ts";
+import { FIRST_TERM } from "./first-log.ts";
+import { importedData } from "./v2-request.ts";
+import type { WalStart } from "./wal-reader.ts";
 
+/** The size of the set of sums, as a power of two. A wrong row passes if its bit is set: 1 in 64 after a million puts. */
+const SUM_BITS = 26;
+/** These bound the memory. Forgetting an entry only leaves more rows unverified. */
+const CREATED_MAX = 16_384;
+const LATEST_BYTES_MAX = 1 << 20;
+
+type Request = Partial<InternalRaftRequest>;
 type Put = { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint };
+/** `sum` identifies the row of a put that has its own value and lease. */
+export type Write = {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+  readonly isPut: boolean;
+  readonly sum?: number;
+};
+type Row = {
+  readonly main: number;
+  readonly tombstone: boolean;
+  readonly key: Uint8Array;
+  readonly sum: number;
+  readonly offset: number;
+};
 
 /** Returns a checksum of the put. Collisions are rare, and impossible for puts that differ in one bit. */
 export function sumOf({ key, value, lease }: Put): number {
@@ -14,146 +48,193 @@ export function sumOf({ key, value, lease }: Put): number {
   return sum * 2 ** 20 + ((key.length * 31 + value.length) & 0xfffff);
 }
 
-function isPlainPut({ request }: RequestOp): boolean {
-  return request?.case === "requestPut" && request.value.lease === 0n;
-}
-
-/** The puts of a log, in order. */
-export class LoggedWrites {
-  #last = 0;
-  /**
-   * True if the log has requests whose outcome depends on state other than the keys, so that no row can be verified.
-   */
-  #isUnclear = false;
-  readonly #sums: number[] = [];
-  readonly #sumIndexes: number[] = [];
-  /**
-   * The indexes of entries that definitely created one revision each, and of entries that may have created a revision.
-   */
-  readonly #certain: number[] = [];
-  readonly #possible: number[] = [];
-
-  add(entry: Entry): void {
-    if (entry.index <= this.#last) this.#dropFrom(entry.index);
-    // A gap means that the missing entries arrived in a snapshot from the leader.
-    else if (entry.index !== this.#last + 1) this.#dropFrom(0);
-    this.#last = entry.index;
-    if (entry.type !== EntryType.EntryNormal || entry.data.length === 0) return;
-    try {
-      this.#addRequest(entry.index, decodeInternalRaftRequest(entry.data));
-    } catch {
-      // A request of the v2 API, or of a later version.
-      this.#isUnclear = true;
-    }
-  }
-
-  #addRequest(index: number, request: InternalRaftRequest): void {
-    const { put, txn, alarm } = request;
-    // Puts before or after an alarm or auth change may have been rejected.
-    if (
-      (alarm !== undefined && alarm.action !== AlarmAction.GET) ||
-      (request.authEnable ?? request.authDisable) !== undefined
-    )
-      this.#isUnclear = true;
-    if (put !== undefined) {
-      this.#addPut(index, put);
-      if (put.lease === 0n) this.#certain.push(index);
-    } else if (txn !== undefined) {
-      this.#addTxn(index, txn);
-      if (txn.compare.length === 0 && txn.success.length > 0 && txn.success.every(isPlainPut))
-        this.#certain.push(index);
-    }
-    if ((put ?? txn ?? request.deleteRange ?? request.leaseRevoke) !== undefined) this.#possible.push(index);
-  }
-
-  #addPut(index: number, put: Put & { readonly ignoreValue: boolean; readonly ignoreLease: boolean }): void {
-    // Such a put reuses the value or lease of an older row.
-    if (put.ignoreValue || put.ignoreLease) this.#isUnclear = true;
-    this.#sums.push(sumOf(put));
-    this.#sumIndexes.push(index);
-  }
-
-  #addTxn(index: number, { success, failure }: TxnRequest): void {
-    for (const { request } of [...success, ...failure]) {
-      if (request?.case === "requestPut") this.#addPut(index, request.value);
-      if (request?.case === "requestTxn") this.#addTxn(index, request.value);
-    }
-  }
-
-  #dropFrom(index: number): void {
-    for (const list of [this.#certain, this.#possible]) list.length = countUpTo(list, index - 1);
-    this.#sumIndexes.length = countUpTo(this.#sumIndexes, index - 1);
-    this.#sums.length = this.#sumIndexes.length;
-  }
-
-  /**
-   * Returns a check for a database that has applied the entries up to `index`, or undefined if no row can be verified.
-   */
-  checkUpTo(index: number): RowCheck | undefined {
-    const certain = countUpTo(this.#certain, index);
-    if (this.#isUnclear || certain === 0) return undefined;
-    const newest = this.#certain[certain - 1]!;
-    const sums = this.#sums.slice(0, countUpTo(this.#sumIndexes, index));
-    const later = countUpTo(this.#possible, index) - countUpTo(this.#possible, newest);
-    return new RowCheck(Float64Array.from(sums).sort(), certain, {
-      index: newest,
-      sum: this.#sums[countUpTo(this.#sumIndexes, newest) - 1]!,
-      later,
-    });
+export function requestOf({ type, data }: Entry): Request {
+  try {
+    return type === EntryType.EntryNormal ? decodeEntryRequest(importedData(data)) : {};
+  } catch (error) {
+    if (error instanceof DecodeError) return {};
+    throw error;
   }
 }
 
-/** How many of the ascending `indexes` are at most `index`. */
-function countUpTo(indexes: ArrayLike<number>, index: number): number {
-  let low = 0;
-  let high = indexes.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (indexes[middle]! <= index) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** The writes that a request may make, in both branches of a transaction. */
+export function writesOf({ put, deleteRange, txn }: Request): Write[] {
+  if (deleteRange !== undefined) return [{ ...deleteRange, isPut: false }];
+  if (put === undefined) return txn === undefined ? [] : [...txn.success, ...txn.failure].flatMap(writesOfOp);
+  const write = { key: put.key, rangeEnd: EMPTY, isPut: true };
+  return [put.ignoreValue || put.ignoreLease ? write : { ...write, sum: sumOf(put) }];
 }
 
-/** The newest put that definitely succeeded, and the number of later entries that may have created a revision. */
-type Newest = { readonly index: number; readonly sum: number; readonly later: number };
+function writesOfOp({ request }: RequestOp): Write[] {
+  if (request?.case === "requestPut") return writesOf({ put: request.value });
+  if (request?.case === "requestDeleteRange") return writesOf({ deleteRange: request.value });
+  return request?.case === "requestTxn" ? writesOf({ txn: request.value }) : [];
+}
 
+/** Whether the request may change which later requests are accepted. */
+export function changesRules(request: Request): boolean {
+  if ((request.put ?? request.txn) !== undefined) return false;
+  if (request.alarm !== undefined) return request.alarm.action !== AlarmAction.GET;
+  return Object.entries(request).some(
+    ([name, value]) => value !== undefined && /^auth(?!enticate|Status|.*(Get|List)$)/.test(name),
+  );
+}
+
+/** The puts of a request that does nothing else, whatever the keys are, or else only if its one key is absent. */
+function plainPuts({ put, txn }: Request): { puts: readonly PutRequest[]; ifAbsent: boolean } | undefined {
+  const ops = txn?.success.map(({ request }) => (request?.case === "requestPut" ? request.value : undefined));
+  const puts = ops ?? [put];
+  if (!puts.every((each): each is PutRequest => each?.ignoreValue === false && !each.ignoreLease)) return;
+  const [compare, ...others] = txn?.compare ?? [];
+  if (compare === undefined) return puts.length > 0 ? { puts, ifAbsent: false } : undefined;
+  const { key, rangeEnd, result, target, targetUnion } = compare;
+  const isAbsent = result === CompareResult.EQUAL && target <= CompareTarget.MOD && !targetUnion?.value;
+  const isOwnKey = puts.length === 1 && rangeEnd.length === 0 && equalBytes(key, puts[0]!.key);
+  const isAll = others.length === 0 && txn!.failure.flatMap(writesOfOp).length === 0;
+  return isAbsent && isOwnKey && isAll ? { puts, ifAbsent: true } : undefined;
+}
+
+/** Takes all entries of the WAL in the order of the files, and then all rows of the database. */
 export class RowCheck {
-  /** In ascending order. A log can have more puts than fit into a Set. */
-  readonly #sums: Float64Array;
-  readonly #certain: number;
-  readonly #newest: Newest;
-  /** The newest row that is not in the log, and where it is in the file. */
-  #unknown = { main: 0, offset: 0 };
-  #newestMain = 0;
+  /** The number of stored values that the WAL does not have. */
+  unverified = 0;
+  readonly #applied: number;
+  /** False if authentication or an alarm may have rejected any put. */
+  readonly #acceptsPuts: boolean;
+  readonly #leases: ReadonlySet<bigint>;
+  readonly #snapshotTerms: ReadonlyMap<number, number>;
+  readonly #sums = new Uint8Array(2 ** SUM_BITS / 8);
+  #lastIndex = 0;
+  /** True while the entries go back to an empty store without a gap. */
+  #isComplete: boolean;
+  /** How many entries have each made a revision, whatever the state was, and how many may have. */
+  #certain = 0;
+  #possible = 0;
+  /** Keys that existed after a logged "put if absent", with the revision that finally deleted them. */
+  readonly #created = new Map<string, number>();
+  readonly #createdLeases = new Set<bigint>();
+  /** The last entries, which all met the leases, users and alarms that the database has. */
+  #latest: Entry[] = [];
+  #latestBytes = 0;
+  #lastRow: Row | undefined;
+  #lastUnverified: Row | undefined;
 
-  constructor(sums: Float64Array, certain: number, newest: Newest) {
-    this.#sums = sums;
-    this.#certain = certain;
-    this.#newest = newest;
+  constructor(tables: BackendTables, snapshots: readonly WalStart[]) {
+    this.#applied = tables.consistentIndex;
+    this.#acceptsPuts = tables.authEnabled !== true && tables.alarms.length === 0;
+    this.#leases = new Set(tables.leases.map(({ id }) => id));
+    this.#snapshotTerms = new Map(snapshots.map(({ index, term }) => [index, term]));
+    this.#isComplete = !isRestored(snapshots);
   }
 
-  /** Call it for each put, in order. */
-  add(main: number, row: Put, offset: number): void {
-    const sum = sumOf(row);
-    if (this.#sums[countUpTo(this.#sums, sum) - 1] !== sum) this.#unknown = { main, offset };
-    if (sum === this.#newest.sum) this.#newestMain = main;
+  addEntry(entry: Entry): void {
+    const { index, term } = entry;
+    if (index > this.#applied) return;
+    const request = requestOf(entry);
+    // A leader's snapshot leaves a gap, or replaces entries of another term.
+    const isReplaced = (this.#snapshotTerms.get(index) ?? term) !== term;
+    if (index > this.#lastIndex + 1 || isReplaced) this.#isComplete = false;
+    if (index !== this.#lastIndex + 1 || changesRules(request)) this.#forgetOutcomes();
+    this.#lastIndex = index;
+    // The sums of overwritten entries stay, because --force-new-cluster may overwrite entries that were applied.
+    const writes = writesOf(request);
+    for (const { key, isPut, sum } of writes) if (isPut) this.#addSum(sum ?? keySum(key));
+    if (writes.length > 0 || request.leaseRevoke !== undefined) this.#possible++;
+    this.#noteOutcome(request);
+    if (request.leaseGrant !== undefined) [this.#latest, this.#latestBytes] = [[], 0];
+    this.#latest.push(entry);
+    this.#latestBytes += entry.data.length + 1024;
+    while (this.#latestBytes > LATEST_BYTES_MAX && this.#latest.length > 1)
+      this.#latestBytes -= this.#latest.shift()!.data.length + 1024;
+    if (isReplaced) this.#forgetOutcomes();
   }
 
-  /** Call it after the last row. Returns the inconsistency found, if any. */
-  finish(
-    current: number,
-    compacted: number,
-  ): { readonly offset: number; readonly reason: string } | undefined {
-    const { main, offset } = this.#unknown;
-    // At least #certain of the newest revisions were created by entries in the log.
-    if (main > current - this.#certain)
-      return { offset, reason: `revision ${main} does not match the write recorded in the log` };
-    const { index, later } = this.#newest;
-    if (this.#newestMain >= current - later || current - later <= compacted) return undefined;
-    return {
-      offset: 0,
-      reason: `the put of entry ${index} is missing, although the database records that entry as applied`,
+  #noteOutcome(request: Request): void {
+    // A lease that the database has may not have existed before this grant.
+    if (this.#createdLeases.delete(request.leaseGrant?.id ?? 0n)) this.#created.clear();
+    const { puts, ifAbsent } = (this.#acceptsPuts && plainPuts(request)) || {};
+    if (ifAbsent) this.#noteCreated(puts![0]!);
+    else if (puts?.every(({ lease }) => lease === 0n)) this.#certain++;
+  }
+
+  #noteCreated({ key, lease }: PutRequest): void {
+    if (lease !== 0n && !this.#leases.has(lease)) return;
+    if (lease !== 0n) this.#createdLeases.add(lease);
+    if (this.#created.size === CREATED_MAX) this.#created.delete(this.#created.keys().next().value!);
+    this.#created.set(latin1FromBytes(key), Infinity);
+  }
+
+  #forgetOutcomes(): void {
+    [this.#certain, this.#latest, this.#latestBytes] = [0, [], 0];
+    this.#created.clear();
+  }
+
+  addRow(row: Row): void {
+    this.#lastRow = row;
+    const key = this.#created.size === 0 ? "" : latin1FromBytes(row.key);
+    if (this.#created.has(key)) this.#created.set(key, row.tombstone ? row.main : Infinity);
+    if (!this.isUnverified(row)) return;
+    this.unverified++;
+    this.#lastUnverified = row;
+  }
+
+  /** Whether no applied entry has this value. `--bump-revision` leaves a row without a key. */
+  isUnverified({ tombstone, key, sum }: Pick<Row, "tombstone" | "key" | "sum">): boolean {
+    return !tombstone && key.length > 0 && !this.#hasSum(sum) && !this.#hasSum(keySum(key));
+  }
+
+  /** The first revision that an entry of the WAL has certainly made, if the applied entries end at `current`. */
+  firstLogged(current: number): number {
+    if (this.#lastIndex !== this.#applied) return Infinity;
+    // A database with more revisions than that was put under a new WAL.
+    if (this.#isComplete && current <= this.#possible + 1) return 0;
+    return Math.min(current + 1 - this.#certain, ...this.#created.values());
+  }
+
+  /** Call it after the last row. Returns the newest row that is wrong. */
+  wrongRow(current: number): Row | undefined {
+    const row = this.#lastUnverified;
+    return row !== undefined && row.main >= this.firstLogged(current) ? row : undefined;
+  }
+
+  /** The applied writes after the last one that can have made the revision `current`. They all met the stored state. */
+  writesAfter(current: number): Entry[] {
+    const row = this.#lastRow?.main === current ? this.#lastRow : undefined;
+    const mayHaveMade = (request: Request): boolean => {
+      // A compaction removes the rows of its own revision if they are deletions.
+      if (row === undefined) return request.compaction?.revision === current;
+      if (row.tombstone) return request.leaseRevoke !== undefined || writesOf(request).some((w) => !w.isPut);
+      return writesOf(request).some(
+        (w) => w.isPut && equalBytes(w.key, row.key) && (w.sum ?? row.sum) === row.sum,
+      );
     };
+    if (this.#lastIndex !== this.#applied) return [];
+    const requests = this.#latest.map(requestOf);
+    const last = requests.findLastIndex(mayHaveMade);
+    return this.#latest.filter((_, at) => at > last && writesOf(requests[at]!).length > 0);
   }
+
+  #addSum(sum: number): void {
+    const bit = bitOf(sum);
+    this.#sums[bit >>> 3]! |= 1 << (bit & 7);
+  }
+
+  #hasSum(sum: number): boolean {
+    const bit = bitOf(sum);
+    return (this.#sums[bit >>> 3]! & (1 << (bit & 7))) !== 0;
+  }
+}
+
+/** True if entry 1 was not applied to an empty store. The first leader has term 2, so only a restore has such a snapshot. */
+export function isRestored(snapshots: readonly WalStart[]): boolean {
+  return snapshots.some(({ term }) => term === FIRST_TERM);
+}
+
+/** Stands for any row of a key whose put takes its value or lease from the previous row. */
+function keySum(key: Uint8Array): number {
+  return sumOf({ key, value: EMPTY, lease: -1n << 31n });
+}
+
+function bitOf(sum: number): number {
+  return Math.floor(sum / 2 ** 20) >>> (32 - SUM_BITS);
 }

@@ -41,6 +41,8 @@ export const FRAME_BYTES = 8;
 /** Disks write whole sectors: a sector of zeros in the last record is a torn write, not corruption. */
 const SECTOR_BYTES = 512;
 
+/** The most bytes that a record has before its data. */
+const RECORD_HEAD_BYTES = 32;
 const RecordTag = { Type: 0x08, Crc: 0x10, Data: 0x1a } as const;
 
 /**
@@ -51,11 +53,10 @@ export const TERM_MAX: number = 2 ** 40;
 
 type Step = "record" | "end" | "torn";
 
-/** Iterates over the records of all segments. */
+/** Iterates over the records of all segments. It reads one record at a time, because a segment has 64 MB. */
 class WalDecoder {
   readonly #segments: readonly WalSegment[];
   #segment = 0;
-  #bytes: Uint8Array | undefined;
   #crc = 0;
   /** Offset after the last valid record of the segment. */
   offset = 0;
@@ -80,37 +81,29 @@ class WalDecoder {
     for (;;) {
       const segment = this.#segments[this.#segment];
       if (segment === undefined) return "end";
-      this.#bytes ??= segment.source.read(0, segment.source.size);
-      const left = this.#bytes.length - this.offset;
-      if (left === 0 || (left >= FRAME_BYTES && this.#isZeroFrame())) {
-        const sectorEnd = this.offset + SECTOR_BYTES - (this.offset % SECTOR_BYTES);
-        if (!isZero(this.#bytes, this.offset, Math.min(sectorEnd, this.#bytes.length)))
-          this.#fail("a record has length 0 but is followed by data");
-        this.#segment++;
-        this.#bytes = undefined;
-        this.offset = 0;
-        continue;
-      }
-      return this.#frame(this.#bytes, left);
+      const { source } = segment;
+      const left = source.size - this.offset;
+      if (left > 0 && left < FRAME_BYTES) return this.#torn("the file ends in the middle of a frame");
+      const frame = left === 0 ? EMPTY : source.read(this.offset, FRAME_BYTES);
+      if (!isZero(frame, 0, frame.length)) return this.#frame(source, frame);
+      const rest = Math.min(left, SECTOR_BYTES - (this.offset % SECTOR_BYTES));
+      if (rest > 0 && !isZero(source.read(this.offset, rest), 0, rest))
+        this.#fail("a record has length 0 but is followed by data");
+      this.#segment++;
+      this.offset = 0;
     }
   }
 
-  #isZeroFrame(): boolean {
-    const bytes = this.#bytes!;
-    return isZero(bytes, this.offset, this.offset + FRAME_BYTES);
-  }
-
-  #frame(bytes: Uint8Array, left: number): Step {
-    if (left < FRAME_BYTES) return this.#torn("the file ends in the middle of a frame");
-    const { size, padding } = this.#readFrame(bytes);
+  #frame(source: ByteSource, frame: Uint8Array): Step {
+    const { size, padding } = this.#readFrame(frame);
     const start = this.offset + FRAME_BYTES;
     const end = start + size + padding;
-    if (end > bytes.length) {
-      this.#rejectDamagedLength(bytes, start, size);
+    if (end > source.size) {
+      this.#rejectDamagedLength(source, start, size);
       return this.#torn("a record extends beyond the end of the file");
     }
-    const record = this.#decode(bytes, start, start + size);
-    if (record === undefined) return this.#broken(bytes, start, end, "a record cannot be decoded");
+    const record = this.#decode(size === 0 ? EMPTY : source.read(start, size));
+    if (record === undefined) return this.#broken(source, start, end, "a record cannot be decoded");
     if (record.type === RecordType.Crc) {
       // A checksum of 0 means that nothing has been read yet, so there is nothing to compare with.
       if (this.#crc !== 0 && record.crc !== this.#crc)
@@ -118,7 +111,7 @@ class WalDecoder {
       this.#crc = record.crc;
     } else {
       const crc = crc32c(record.data, this.#crc);
-      if (crc !== record.crc) return this.#broken(bytes, start, end, "a record's checksum does not match");
+      if (crc !== record.crc) return this.#broken(source, start, end, "a record's checksum does not match");
       this.#crc = crc;
     }
     this.offset = end;
@@ -126,10 +119,10 @@ class WalDecoder {
     return "record";
   }
 
-  #readFrame(bytes: Uint8Array): { size: number; padding: number } {
+  #readFrame(frame: Uint8Array): { size: number; padding: number } {
     let size = 0;
-    for (let i = 6; i >= 0; i--) size = size * 256 + bytes[this.offset + i]!;
-    const top = bytes[this.offset + 7]!;
+    for (let i = 6; i >= 0; i--) size = size * 256 + frame[i]!;
+    const top = frame[7]!;
     const padding = (top & 0x80) !== 0 ? top & 0x07 : 0;
     // The length and the padding are in the same sector, so a torn write cannot make them inconsistent.
     if (padding !== (FRAME_BYTES - (size % FRAME_BYTES)) % FRAME_BYTES)
@@ -137,9 +130,9 @@ class WalDecoder {
     return { size, padding };
   }
 
-  #decode(bytes: Uint8Array, start: number, end: number): WalRecord | undefined {
+  #decode(bytes: Uint8Array): WalRecord | undefined {
     try {
-      return decodeRecord(bytes, start, end);
+      return decodeRecord(bytes);
     } catch (error) {
       if (error instanceof DecodeError) return undefined;
       throw error;
@@ -150,14 +143,14 @@ class WalDecoder {
    * Reports a complete record with a wrong length field as corruption, not as a torn write. etcd would ignore that
    * record and all later records.
    */
-  #rejectDamagedLength(bytes: Uint8Array, start: number, size: number): void {
-    const whole = wholeRecordBytes(bytes, start, this.#crc);
+  #rejectDamagedLength(source: ByteSource, start: number, size: number): void {
+    const whole = wholeRecordBytes(source, start, this.#crc);
     if (whole !== 0 && whole !== size) this.#fail("the length of a record is damaged");
   }
 
-  #broken(bytes: Uint8Array, start: number, end: number, reason: string): Step {
-    this.#rejectDamagedLength(bytes, start, end - start);
-    if (!this.#isLast || !hasZeroSector(bytes, start, end)) this.#fail(reason);
+  #broken(source: ByteSource, start: number, end: number, reason: string): Step {
+    this.#rejectDamagedLength(source, start, end - start);
+    if (!this.#isLast || !hasZeroSector(source, start, end)) this.#fail(reason);
     return "torn";
   }
 
@@ -173,16 +166,20 @@ class WalDecoder {
 }
 
 /** The length of the valid record at `start`, ignoring the length in its frame; 0 if there is no valid record. */
-function wholeRecordBytes(bytes: Uint8Array, start: number, crc: number): number {
-  const reader = new Reader(bytes, start, bytes.length);
+function wholeRecordBytes(source: ByteSource, start: number, crc: number): number {
+  if (start === source.size) return 0;
+  const bytes = source.read(start, Math.min(RECORD_HEAD_BYTES, source.size - start));
+  const reader = new Reader(bytes, 0, bytes.length);
   const nextIs = (tag: number): boolean => bytes[reader.at] === tag && reader.tag() === tag;
   try {
     if (!nextIs(RecordTag.Type)) return 0;
     const type = reader.int64Number();
     const expected = nextIs(RecordTag.Crc) ? reader.uint32() : 0;
-    const data = nextIs(RecordTag.Data) ? reader.bytesField() : EMPTY;
-    const isValid = type === RecordType.Crc || crc32c(data, crc) === expected;
-    return isValid && reader.at < bytes.length ? reader.at - start : 0;
+    const length = nextIs(RecordTag.Data) ? reader.uint32() : 0;
+    if (start + reader.at + length >= source.size) return 0;
+    const isValid =
+      type === RecordType.Crc || crc32c(source.read(start + reader.at, length), crc) === expected;
+    return isValid ? reader.at + length : 0;
   } catch (error) {
     if (error instanceof DecodeError) return 0;
     throw error;
@@ -194,11 +191,11 @@ export function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return true;
 }
 
-function hasZeroSector(bytes: Uint8Array, start: number, end: number): boolean {
+function hasZeroSector(source: ByteSource, start: number, end: number): boolean {
   let at = start;
   while (at < end) {
     const sectorEnd = Math.min(end, at + SECTOR_BYTES - (at % SECTOR_BYTES));
-    if (isZero(bytes, at, sectorEnd)) return true;
+    if (isZero(source.read(at, sectorEnd - at), 0, sectorEnd - at)) return true;
     at = sectorEnd;
   }
   return false;
@@ -220,13 +217,14 @@ export type WalContent = {
 
 /**
  * Reads the WAL after a snapshot, like etcd's ReadAll. An entry with a repeated index replaces the earlier entry and
- * all entries after it. Entry data is copied. `visit` sees every entry, including those before the snapshot. Throws a
- * WalError.
+ * all entries after it. `visit` sees every entry, including those before the snapshot. Entry data is copied, or left
+ * empty if `needsData` returns false. Throws a WalError.
  */
 export function readWal(
   segments: readonly WalSegment[],
   start: WalStart,
   visit?: (entry: Entry) => void,
+  needsData?: (entry: Entry) => boolean,
 ): WalContent {
   const decoder = new WalDecoder(segments);
   const snapshots: Snapshot[] = [];
@@ -242,7 +240,8 @@ export function readWal(
         const entry = decodeEntry(data);
         if (entry.term > TERM_MAX) malformed(0, "the type of a record is damaged");
         visit?.(entry);
-        addEntry(entries, entry, start);
+        if (entry.index > start.index)
+          addEntry(entries, needsData?.(entry) === false ? { ...entry, data: EMPTY } : entry, start);
       } else if (type === RecordType.State) hardState = readHardState(data);
       else if (type === RecordType.Snapshot) snapshots.push(decodeSnapshot(data));
       else if (type === RecordType.Metadata) {
@@ -280,7 +279,6 @@ export function readHardState(data: Uint8Array): HardState {
 }
 
 function addEntry(entries: Entry[], entry: Entry, start: WalStart): void {
-  if (entry.index <= start.index) return;
   const at = entry.index - start.index - 1;
   if (at > entries.length) {
     malformed(

@@ -193,7 +193,7 @@ async function load(head: Head, base: BoltFile | undefined): Promise<Pick<Stoppe
     return { tables: newSmallTables(options), store: new Store({ seed: nodeRandom().below(2 ** 31) }) };
   const stored = readTables(base);
   const tables = await smallTables(stored, options);
-  const store = storeOf(new KeyCursor(base), { tables: stored, rowCheck: undefined });
+  const store = storeOf(new KeyCursor(base), stored);
   await attachLeases(tables.lessor, store, clock);
   return { tables, store };
 }

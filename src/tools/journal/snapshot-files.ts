@@ -34,7 +34,7 @@ export async function importFile(journal: Journal, options: ImportOptions, task:
     const state = await readState(source, task);
     refuseNewerVersion({ path, tables: state.tables });
     // Fails for rows that no replica would load.
-    storeOf(new KeyCursor(file), { tables: state.tables, rowCheck: undefined });
+    storeOf(new KeyCursor(file), state.tables);
     task.print(`${path} has ${stateText(state)}.`);
     await withContent(journal, task, async (old) => {
       let raiseBecause = options.raiseRevision ? "--raise-revision is set" : undefined;

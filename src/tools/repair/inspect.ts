@@ -1,9 +1,11 @@
 // `cairn inspect`: prints the contents and condition of a data directory, as text or JSON.
 
+import { countOf } from "../../base/count-of.ts";
 import type { CommandSpec, Invocation } from "../../cli/command.ts";
 import { Exit, ExitError, SilentExit } from "../../cli/exit.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { string } from "../../cli/specs.ts";
+import { advisedLimitMib } from "../../core/apply/memory-quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Loss, writesKept } from "../../member/salvage/loss.ts";
 import { reportUnexpected } from "../../node/process/unexpected.ts";
@@ -120,7 +122,7 @@ function rank(all: readonly Inspected[]): { readonly best?: Inspected; readonly 
 }
 
 function textOf(facts: Inspected): string {
-  const { memberId, clusterId, members = [], owner, lastIndex, problem } = facts;
+  const { memberId, clusterId, members = [], owner, lastIndex, indexBytes, problem } = facts;
   const partial = problem === undefined ? "" : " (in the readable part)";
   const figure = (value: number | string | undefined) =>
     value === undefined ? problem && "unknown" : `${value}${partial}`;
@@ -148,6 +150,13 @@ function textOf(facts: Inspected): string {
     committed: figure(facts.commitIndex),
     revision: figure(facts.revision),
     keys: figure(facts.keys),
+    memory:
+      problem === undefined && indexBytes !== undefined
+        ? `${advisedLimitMib(indexBytes)} MiB or more, to run Cairn on it`
+        : undefined,
+    unverified: facts.unverified
+      ? `${countOf(facts.unverified, "value")}: etcd's database has no checksums, and its WAL does not have those writes`
+      : undefined,
     salvage:
       facts.salvage && `cairn restore --from-member keeps ${keptText(facts.salvage.keys, facts.salvage)}`,
     lost: facts.salvage && lossText(facts.salvage),

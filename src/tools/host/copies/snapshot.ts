@@ -31,7 +31,7 @@ export function databaseCopy(
     try {
       const file = new BoltFile(bytes);
       const tables = readTables(file);
-      const store = storeOf(new KeyCursor(file), { tables, rowCheck: undefined });
+      const store = storeOf(new KeyCursor(file), tables);
       return {
         copy: {
           ...about,

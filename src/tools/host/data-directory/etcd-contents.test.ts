@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { memberId } from "../../../base/brand.ts";
 import { concatBytes, copyBytes, EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
+import { memoryQuotaUsed } from "../../../core/apply/memory-quota.ts";
 import type { ClusterMember, MemberChange } from "../../../core/cluster/membership.ts";
 import { DATABASE, MARKER } from "../../../member/layout.ts";
 import { memberChangeEntry } from "../../../member/membership/member-change.ts";
@@ -33,11 +34,12 @@ import { encodeSnapFile, snapDatabaseName, snapName } from "../../../storage/etc
 import { encodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
 import { WalEncoder } from "../../../storage/etcdfile/wal-encoder.ts";
 import { walName } from "../../../storage/etcdfile/wal-reader.ts";
-import { createPutRequest } from "../../../wire/generated/etcdserverpb.ts";
+import { CompareTarget, createCompare, createPutRequest } from "../../../wire/generated/etcdserverpb.ts";
 import { encodeKeyValue } from "../../../wire/generated/mvccpb.ts";
 import {
   createInternalRaftRequest,
   encodeInternalRaftRequest,
+  type InternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
 import { EntryType } from "../../../wire/generated/raftpb.ts";
 import { inspectDirectory } from "./inspect.ts";
@@ -380,7 +382,8 @@ test("a salvage names what only a damaged page held", async () => {
     [DATABASE]: withFlipIn(30, databaseUpTo(55, compacted)),
     [WAL]: walOf(10),
   });
-  assert.deepEqual([keys.has("k30"), loss?.unreadableKeys], [false, ["k30"]]);
+  assert.deepEqual([keys.size, loss?.isOnlyEndLost], [LAST - 1, false]);
+  assert.match(loss!.notes.join(), /1 key may be .*wrong.*: "k30"/);
 });
 
 test("the WAL of a restored cluster is not replayed on an empty store", async () => {
@@ -395,7 +398,6 @@ test("a salvage ends before a stale overflow page whose entry is lost", async ()
   };
   const databases = {
     "a longer value": stale(2, "x"),
-    "a shorter value": stale(2, Buffer.alloc(4096).fill("x", 0, 99)),
     "a middle page, in a torn file": stale(1, "x").fill(0, 0, 4096),
   };
   for (const wal of [walOf(1, 65), withFlipIn(LARGE, walOf(1, 80)), withFlipIn(LARGE, walOf(10, 80))])
@@ -403,7 +405,16 @@ test("a salvage ends before a stale overflow page whose entry is lost", async ()
       const { keys, loss } = await salvaged({ [DATABASE]: bytes, [WAL]: wal });
       assert.deepEqual([loss?.revision, loss?.laterKeys.includes(`k${LARGE}`)], [LARGE - 1, true], name);
       assert.deepEqual(keys, keysUpTo(LARGE - 1), name);
+      assert.match(
+        loss!.notes.join(),
+        /alone has 1 value .*etcdutl snapshot restore \S+\/db --skip-hash-check/,
+      );
     }
+  // A real value can end in zeros too, so it is kept.
+  const shorter = stale(2, Buffer.alloc(4096).fill("x", 0, 99));
+  const { keys, loss } = await salvaged({ [DATABASE]: shorter, [WAL]: walOf(1, 65) });
+  assert.deepEqual([keys.size, loss?.revision], [LARGE - 1, LARGE]);
+  assert.match(loss!.notes.join(), new RegExp(`may have left stale: "k${LARGE}"`));
   const sound = await salvaged({ [DATABASE]: databaseUpTo(LARGE), [WAL]: walOf(1, 65) });
   assert.deepEqual(sound.keys, keysUpTo(LARGE));
 });
@@ -453,4 +464,103 @@ test("an unreadable file keeps its I/O error, which decides whether a salvage is
   const [disk, cause] = [diskOf(filesOf([add(1)])), new DiskError("EIO", WAL, "i/o error")];
   disk.open = () => Promise.reject(cause);
   await assert.rejects(readEtcdDataDir(disk, "/data"), { kind: "unreadable", cause });
+});
+
+type Request = Partial<InternalRaftRequest>;
+
+/** A WAL whose beginning is purged, and whose last entry has the index LAST. */
+function lateWal(requests: readonly Request[]): Buffer {
+  const wal = new WalEncoder({ nodeId: 1n, clusterId: 7n });
+  const before = LAST - requests.length;
+  wal.snapshot({ index: before, term: 2, confState: undefined });
+  for (const [at, request] of requests.entries()) {
+    const data = encodeInternalRaftRequest({ ...createInternalRaftRequest(), ...request });
+    wal.entry({ type: EntryType.EntryNormal, data, index: before + at + 1, term: 2 });
+  }
+  wal.hardState({ term: 2, vote: 1n, commit: LAST });
+  return Buffer.from(wal.bytes());
+}
+
+const plainPut = (n: number): Request => ({ put: { ...createPutRequest(), ...putAt(n) } });
+
+function putIfAbsent(n: number, value = putAt(n).value): Request {
+  const compare = [{ ...createCompare(), target: CompareTarget.CREATE, key: putAt(n).key }];
+  const request = { case: "requestPut", value: { ...plainPut(n).put!, value } } as const;
+  return { txn: { compare, success: [{ request }], failure: [] } };
+}
+
+const ALONE = { consistentIndex: LAST, members: [started(1)] };
+
+test("requests that etcd did not carry out are no damage, and cost a salvage nothing", async () => {
+  const another = utf8ToBytes("another default");
+  const cases: Record<string, readonly [Partial<BackendTables>, readonly Request[]]> = {
+    "a repeated put if absent": [{}, [putIfAbsent(2), ...revisions(21, 40).map(plainPut), putIfAbsent(20)]],
+    "another default": [{}, [putIfAbsent(38), putIfAbsent(39, another), putIfAbsent(40)]],
+    "a denied put": [{ authEnabled: true }, [plainPut(99), plainPut(40), plainPut(98)]],
+    "a put under an alarm": [{ alarms: [{ memberId: 1n, alarm: 1 }] }, [plainPut(40), plainPut(99)]],
+    "a lease that came later": [
+      { leases: [{ id: 5n, ttl: 60, remainingTtl: 0 }] },
+      [{ put: { ...plainPut(99).put!, lease: 5n } }, { leaseGrant: { id: 5n, ttl: 60 } }],
+    ],
+  };
+  for (const [name, [tables, requests]] of Object.entries(cases)) {
+    const files = { [DATABASE]: databaseUpTo(40, { ...ALONE, ...tables }), [WAL]: lateWal(requests) };
+    assert.deepEqual(await salvaged(files), { keys: keysUpTo(40) }, name);
+    await (await open(diskOf(files))).close();
+    const withoutSnapshotRecord = await salvaged({ ...files, [WAL]: lateWal(requests).fill(0, 0, 8) });
+    assert.deepEqual(withoutSnapshotRecord.keys, keysUpTo(40), name);
+    const { keys, loss } = await salvaged({ ...files, [DATABASE]: withoutPageOf(10, files[DATABASE]) });
+    assert.equal(loss?.revision, 40, name);
+    for (const n of revisions(17, 40)) assert.equal(keys.get(`k${n}`), textAt(n), name);
+  }
+});
+
+test("a database that lacks its last conditional write is neither whole nor imported", async () => {
+  const files = { [DATABASE]: databaseUpTo(39, ALONE), [WAL]: lateWal([putIfAbsent(39), putIfAbsent(40)]) };
+  assert.match((await inspect(files)).problem!, /the write of entry 60 is missing/);
+  await assert.rejects(open(diskOf(files)), { kind: "corrupt", message: /the write of entry 60 is missing/ });
+  assert.deepEqual((await salvaged(files)).keys, keysUpTo(40));
+});
+
+test("a value whose zeros begin at a page is no damage", async () => {
+  const bytes = databaseUpTo(LARGE, ALONE);
+  const page = (bytes.indexOf(`<${LARGE}>`) & ~4095) + 4096;
+  const files = { [DATABASE]: bytes.fill(0, page, page + 4096), [WAL]: lateWal([{}]) };
+  const { condition, unverified } = await inspect(files);
+  assert.deepEqual([condition, unverified], ["whole", LARGE - 1]);
+  const { keys, loss } = await salvaged({ [DATABASE]: bytes });
+  assert.deepEqual([keys.size, loss!.notes.join().includes(`"k${LARGE}"`)], [LARGE - 1, true]);
+});
+
+test("an import that does not fit into the memory names the limit, and leaves the directory to etcd", async () => {
+  const rows = revisions(2, 400).map((n) => ({
+    key: encodeRevision(n, 0),
+    value: encodeKeyValue({
+      ...putAt(n),
+      key: utf8ToBytes(`${n}`.padEnd(50_000, `-${n}`)),
+      createRevision: n,
+      modRevision: n,
+      version: 1,
+    }),
+  }));
+  const disk = diskOf({
+    [DATABASE]: database({ ...ALONE, term: 2, clusterVersion: "3.6.0" }, rows),
+    [WAL]: lateWal([{}]),
+  });
+  const within = (mib: number) =>
+    open(disk, "", { memory: { limitBytes: mib * 2 ** 20, heapLimitBytes: 2 ** 30 } });
+  const { kind, message } = await within(128).then(
+    () => assert.fail("it was imported"),
+    (error) => error,
+  );
+  const [, advised] =
+    /limit of 128 MiB.* Set a limit of (\d+) MiB. To go back instead, start etcd/.exec(message) ?? [];
+  assert.deepEqual(
+    [kind, await disk.exists(`/data/${DATABASE}`), await disk.exists(`/data/${MARKER}`)],
+    ["too-little-memory", true, false],
+  );
+  assert.deepEqual(await disk.list("/data/member/cairn.import"), []);
+  const member = await within(Number(advised));
+  assert.ok(memoryQuotaUsed(member.replica) < 0.9);
+  await member.close();
 });

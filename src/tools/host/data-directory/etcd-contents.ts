@@ -10,6 +10,7 @@ import { Store } from "../../../core/mvcc/store.ts";
 import { replayer } from "../../../member/salvage/replayer.ts";
 import type { StoppedState } from "../../../member/snapshot/backup.ts";
 import { indexRows } from "../../../member/snapshot/import-rows.ts";
+import { replayLastWrites } from "../../../member/snapshot/last-writes.ts";
 import { attachLeases, newSmallTables, smallTables } from "../../../member/snapshot/small-tables.ts";
 import type { Tables } from "../../../member/tables.ts";
 import { nodeClock } from "../../../node/clock.ts";
@@ -17,10 +18,11 @@ import { nodeRandom } from "../../../node/random.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { checkFile } from "../../../storage/bbolt/check.ts";
 import { BoltFile, type ByteSource } from "../../../storage/bbolt/reader.ts";
-import { readTables } from "../../../storage/etcdfile/backend.ts";
+import { type BackendTables, readTables } from "../../../storage/etcdfile/backend.ts";
 import { FileSource } from "../../../storage/etcdfile/file-source.ts";
 import { corruptRow, type EtcdData, readEtcdDataDir } from "../../../storage/etcdfile/import.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
+import type { RowCheck } from "../../../storage/etcdfile/logged-writes.ts";
 import { decodeSnapFile } from "../../../storage/etcdfile/snap-file.ts";
 import { describeV2Keys, needsV2Store } from "../../../storage/etcdfile/v2-state.ts";
 import { decodeV2Store } from "../../../storage/etcdfile/v2-store.ts";
@@ -57,7 +59,7 @@ type Base = {
 export async function readEtcd(
   walDirectory: string,
   reading: Reading,
-  use?: (state: StoppedState, database: { path: string; source: ByteSource }) => unknown,
+  use?: (state: StoppedState, database: ByteSource) => unknown,
 ): Promise<"whole"> {
   const disk = readOnlyDisk();
   const opened: Pick<DiskFile, "close">[] = [];
@@ -76,7 +78,7 @@ export async function readEtcd(
     path = data.databasePath;
     const source = await open(path);
     const state = await readWhole(data, source, reading);
-    await use?.(state, { path, source });
+    await use?.(state, source);
     return "whole";
   } catch (error) {
     await noteReadable(walDirectory, open, reading).catch(() => undefined);
@@ -93,8 +95,9 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   reading.note({ ...ids, term, commitIndex: commit, lastIndex: last.index, lastTerm: last.term });
   if (data.v2Keys.length > 0) reading.note({ uncarried: describeV2Keys(data.v2Keys) });
   const tables = await smallTables(data.tables, tableOptions(reading, ids));
-  const store = storeOf(data.keys(), data);
+  const store = storeOf(data.keys(), data.tables, data.rowCheck);
   await attachLeases(tables.lessor, store, nodeClock());
+  await replayLastWrites(data.rowCheck, { tables, store, reader: valuesOf(source) }, nodeClock());
   let committed = revisionsOf(tables, store);
   const values = replay(data.entries, tables, store, source, (index) => {
     if (index <= commit) committed = revisionsOf(tables, store);
@@ -102,6 +105,7 @@ async function readWhole(data: EtcdData, source: ByteSource, reading: Reading): 
   reading.note(stateContents(tables, store));
   const [problem] = checkFile(new BoltFile(source), source);
   if (problem !== undefined) malformed(0, problem);
+  reading.note({ unverified: data.rowCheck.unverified });
   reading.onKeys?.({
     store,
     values,
@@ -122,10 +126,7 @@ export function placeAt(offset: number): { file: FileNumber; offset: number } {
 }
 
 /** Indexes the rows of a database. The values stay in the database file. */
-export function storeOf(
-  cursor: KeyCursor,
-  { tables, rowCheck }: Pick<EtcdData, "tables" | "rowCheck">,
-): Store {
+export function storeOf(cursor: KeyCursor, tables: BackendTables, rowCheck?: RowCheck): Store {
   const add = () => placeAt(cursor.valueOffset);
   return indexRows(cursor, tables, { add }, { seed: nodeRandom().below(2 ** 31), rowCheck });
 }
@@ -200,7 +201,7 @@ async function salvageDatabase(open: Open, reading: Reading): Promise<Base> {
   const tables = await smallTables(stored, tableOptions(reading, {}));
   reading.note({ term: stored.term, commitIndex: stored.consistentIndex });
   try {
-    const store = storeOf(new KeyCursor(file), { tables: stored, rowCheck: undefined });
+    const store = storeOf(new KeyCursor(file), stored);
     reading.note(stateContents(tables, store));
     const last = revisionsOf(tables, store);
     reading.onKeys?.({ store, values: valuesOf(source), isComplete: false, last, committed: last });

@@ -41,6 +41,10 @@ export type Contents = {
   readonly keys?: number | undefined;
   /** The size of the keys and values of all revisions that are kept. A database with them needs at least that. */
   readonly liveBytes?: number | undefined;
+  /** What the keys, revisions and leases take of a member's memory quota. */
+  readonly indexBytes?: number | undefined;
+  /** The number of values in etcd's database that its WAL does not have, so that nothing can show whether they are right. */
+  readonly unverified?: number | undefined;
   readonly users?: readonly string[] | undefined;
   /** Data that neither an import nor a snapshot carries over, as a noun phrase such as "3 keys of the v2 API". */
   readonly uncarried?: string | undefined;

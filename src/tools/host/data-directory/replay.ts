@@ -1,6 +1,7 @@
 // What the readers of both formats report about the state that a data directory's log leads to.
 import { clusterId, memberId } from "../../../base/brand.ts";
 import { EMPTY, utf8FromBytes } from "../../../base/bytes.ts";
+import { memoryUseOf } from "../../../core/apply/memory-quota.ts";
 import type { Membership } from "../../../core/cluster/membership.ts";
 import type { ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Store } from "../../../core/mvcc/store.ts";
@@ -43,7 +44,10 @@ export function revisionsOf({ access }: Tables, store: Store): Revisions {
   };
 }
 
-export function tableOptions({ learnersMax }: Reading, ids: Contents): SmallTablesOptions {
+export function tableOptions(
+  { learnersMax }: Pick<Reading, "learnersMax">,
+  ids: Contents,
+): SmallTablesOptions {
   return {
     clusterId: ids.clusterId ?? clusterId(0n),
     localId: ids.memberId ?? memberId(0n),
@@ -58,7 +62,7 @@ export function membershipContents(membership: Membership): Contents {
   return { members: membership.members(), removed: membership.removed, clusterVersion: membership.version };
 }
 
-export function stateContents({ membership, access }: Tables, store: Store): Contents {
+export function stateContents({ membership, access, lessor }: Tables, store: Store): Contents {
   // `--bump-revision` leaves a row with an empty key, which no client sees.
   const markers = store.count(EMPTY, EMPTY, store.currentRevision);
   return {
@@ -66,6 +70,7 @@ export function stateContents({ membership, access }: Tables, store: Store): Con
     revision: store.currentRevision,
     keys: store.keysAlive - markers,
     liveBytes: store.liveBytes,
+    indexBytes: Math.ceil(memoryUseOf({ store, lessor }).indexBytes),
     users: access.store.state.users.map(({ name }) => utf8FromBytes(name)),
   };
 }

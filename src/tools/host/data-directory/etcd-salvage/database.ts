@@ -31,8 +31,8 @@ export type Row = Omit<ImportRow, "key"> & {
   readonly sum: number;
   /** True if the value reaches into an overflow page, whose staleness only the WAL can show. */
   readonly overflows?: boolean;
-  /** The padding of a stale overflow page looks like this, but so do some real values. */
-  readonly endsInZeros?: boolean;
+  /** True if zeros begin exactly where an overflow page does. That is suspect, but a real value can have them. */
+  readonly hasZeroedPage?: boolean;
   /** "damaged": its value is wrong. "doubtful": its key may have been changed or deleted later. */
   trust: "stored" | "replayed" | "doubtful" | "damaged";
 };
@@ -67,7 +67,8 @@ export function byRevision(a: RowRevision, b: RowRevision): number {
   return a.main === b.main ? a.sub - b.sub : a.main - b.main;
 }
 
-export function readDatabase({ path, source }: DamagedFile): ReadableDatabase {
+/** Of a sound database, only the current tree is read. */
+export function readDatabase({ path, source }: DamagedFile, isSound: boolean): ReadableDatabase {
   const read = (at: number, length: number) => (at + length > source.size ? EMPTY : source.read(at, length));
   const pageSize = unlessMalformed(() => newestMeta(read, source.size))?.pageSize ?? PAGE_SIZE;
   const pageCount = Math.floor(source.size / pageSize);
@@ -91,8 +92,8 @@ export function readDatabase({ path, source }: DamagedFile): ReadableDatabase {
     ids
       .flatMap((id) => unlessMalformed(() => readRoot(fileAt(id))) ?? [])
       .sort((a, b) => b.tables.consistentIndex - a.tables.consistentIndex);
-  let roots = rootsAt(metas.map(({ root }) => root));
-  const damage = roots.length < 2 ? [`${path} has a damaged meta page or root page`] : [];
+  let roots = rootsAt(metas.slice(0, isSound ? 1 : 2).map(({ root }) => root));
+  const damage = !isSound && roots.length < 2 ? [`${path} has a damaged meta page or root page`] : [];
   if (roots.length === 0) {
     const ids: number[] = [];
     for (const { id, bytes } of allLeaves(file))
@@ -115,7 +116,7 @@ export function readDatabase({ path, source }: DamagedFile): ReadableDatabase {
     const compacted = Math.max(tables.finishedCompactRevision ?? 0, tables.scheduledCompactRevision ?? 0);
     // No parent vouches for the root. If it is a stale page from further down, the tree lacks its beginning or its end.
     const [first, last] = [rows[0], rows.at(-1)];
-    if (first !== undefined && last !== undefined && keys.inline === undefined) {
+    if (!isSound && first !== undefined && last !== undefined && keys.inline === undefined) {
       const endsEarly = last.main < compacted - 1;
       const beginsLate = first.key !== "" && last.main > compacted && first.main > Math.max(2, compacted);
       if (endsEarly || beginsLate) holes.unshift({ page: keys.root, from: START, to: first });
@@ -137,7 +138,7 @@ export function readDatabase({ path, source }: DamagedFile): ReadableDatabase {
     const unknown = [...older.holes, { from: { ...START, main: (older.revision ?? END.main) + 1 }, to: END }];
     holes = torn.flatMap((hole) => unknown.flatMap((other) => overlap(hole, other)));
   }
-  for (const page of allLeaves(file))
+  for (const page of isSound ? [] : allLeaves(file))
     for (const row of unlessMalformed(() => rowsOf(file, page)) ?? []) {
       if (row.main <= compacted && row.trust === "stored") row.trust = "doubtful";
       if (isIn(holes, row) || (row.main > compacted && row.main < last.main)) rows.push(row);
@@ -237,7 +238,6 @@ export function rowsOf(file: BoltFile, page: Page): Row[] {
     if (isPut && (modRevision !== main || create > main || create < 1 || version < 1))
       malformed(page.offset, "a row contradicts its revision");
     const start = value.length === 0 ? end : value.byteOffset - page.bytes.byteOffset;
-    const trust = hasZeroedPage(page.bytes, start, start + value.length) ? "damaged" : "stored";
     const stored = { key: latin1FromBytes(key), lease: fields.lease as LeaseId, length: value.length };
     rows.push({
       main,
@@ -245,10 +245,10 @@ export function rowsOf(file: BoltFile, page: Page): Row[] {
       tombstone,
       create,
       version,
-      trust,
+      trust: "stored",
+      hasZeroedPage: hasZeroedPage(page.bytes, start, start + value.length),
       sum: sumOf(fields),
       overflows: end > pageSize,
-      endsInZeros: isZero(page.bytes, end - 2, end),
       ...stored,
       ...placeAt(page.offset + start),
     });
@@ -262,7 +262,6 @@ export function rowsOf(file: BoltFile, page: Page): Row[] {
   return rows;
 }
 
-/** An overflow page has no header. The zeros of a real value hardly ever begin exactly where such a page does. */
 function hasZeroedPage(bytes: Uint8Array, start: number, end: number): boolean {
   for (let at = roundUp(start + 2, PAGE_SIZE); at + ZEROS_MIN <= end; at += PAGE_SIZE)
     if (!isZero(bytes, at - 2, at) && isZero(bytes, at, at + PAGE_SIZE)) return true;

@@ -1,18 +1,23 @@
 // Finds damage with which etcd would start, and silently serve an older state: a hole that looks like the end of the WAL,
-// and stale pages that are well formed.
-import { latin1FromBytes } from "../../../../base/bytes.ts";
+// and stale pages that are well formed. Every check here is structural or exact, so sound files always pass.
+import { FormatError, malformed } from "../../../../base/format-error.ts";
 import type { StoppedState } from "../../../../member/snapshot/backup.ts";
+import { replayLastWrites } from "../../../../member/snapshot/last-writes.ts";
+import { type SmallTablesOptions, smallTables } from "../../../../member/snapshot/small-tables.ts";
 import type { DiskFile } from "../../../../ports/disk.ts";
-import { BoltFile, bucketName } from "../../../../storage/bbolt/reader.ts";
+import { checkFile } from "../../../../storage/bbolt/check.ts";
+import { decodeMeta, META_BYTES } from "../../../../storage/bbolt/meta.ts";
+import { BoltFile, type ByteSource, bucketName } from "../../../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../../../storage/etcdfile/backend.ts";
 import { EtcdDataError } from "../../../../storage/etcdfile/import.ts";
-import { readEtcd } from "../etcd-contents.ts";
+import { KeyCursor } from "../../../../storage/etcdfile/key-cursor.ts";
+import { UnsupportedRevisionError } from "../../../../storage/etcdfile/key-row.ts";
+import { readEtcd, storeOf, valuesOf } from "../etcd-contents.ts";
 import type { Reading } from "../replay.ts";
 import { useOf } from "../use.ts";
-import { type Row, rowsOf, walk } from "./database.ts";
-import { type DamagedFile, openAll } from "./files.ts";
-import { ReadableLog, requestOf, SEGMENT_NAME, writesOf } from "./log.ts";
-import { salvageEtcd } from "./salvage.ts";
+import { rowsOf, walk } from "./database.ts";
+import { openAll } from "./files.ts";
+import { ReadableLog, SEGMENT_NAME } from "./log.ts";
 
 /** Like `readEtcd`, but also throws an EtcdDataError for hidden damage in a directory that is not in use. */
 export function readSoundEtcd(
@@ -20,75 +25,55 @@ export function readSoundEtcd(
   reading: Reading,
   use?: (state: StoppedState) => unknown,
 ): Promise<"whole"> {
-  return readEtcd(walDirectory, reading, async (state, file) => {
-    if ((await useOf(reading)).state !== "in-use")
-      await refuseHiddenDamage(walDirectory, reading, state, file);
+  return readEtcd(walDirectory, reading, async (state, source) => {
+    if ((await useOf(reading)).state !== "in-use") {
+      await refuseHole(walDirectory, state.lastIndex);
+      refuseStalePages(new BoltFile(source));
+    }
     await use?.(state);
   });
 }
 
-/** `state` is what etcd would recover from this database and WAL. Throws an EtcdDataError. */
-async function refuseHiddenDamage(
-  walDirectory: string,
-  reading: Reading,
-  { store, lastIndex }: StoppedState,
-  { path, source }: DamagedFile,
-): Promise<void> {
-  const corrupt = (place: string, reason: string) =>
-    new EtcdDataError("corrupt", place, `${place} is corrupt: ${reason}`);
-  const log = await lastSegment(walDirectory);
-  if (Math.min(log.commit, log.last) > lastIndex)
-    throw corrupt(walDirectory, `it has a hole after entry ${lastIndex}, and committed entries follow`);
-  const file = new BoltFile(source);
+/** Whether the database has both meta pages, and passes the checks of `readSoundEtcd` as far as the log is readable. */
+export async function isSoundDatabase(
+  source: ByteSource,
+  log: ReadableLog,
+  options: SmallTablesOptions,
+): Promise<boolean> {
+  try {
+    const file = new BoltFile(source);
+    const metas = [0, file.meta.pageSize].map((at) => decodeMeta(source.read(at, META_BYTES)));
+    if (metas.some((meta) => typeof meta === "string") || checkFile(file, source).length > 0) return false;
+    refuseStalePages(file);
+    const stored = readTables(file);
+    const rowCheck = log.rowCheck(stored);
+    const store = storeOf(new KeyCursor(file), stored, rowCheck);
+    const tables = await smallTables(stored, options);
+    await replayLastWrites(rowCheck, { tables, store, reader: valuesOf(source) }, options.clock);
+    return true;
+  } catch (error) {
+    if (error instanceof FormatError && !(error instanceof UnsupportedRevisionError)) return false;
+    throw error;
+  }
+}
+
+function refuseStalePages(file: BoltFile): void {
   const keys = file.buckets().find((bucket) => bucketName(bucket) === BucketName.Key);
   if (keys === undefined) return;
-  const sums = new Set(
-    [...log.entries.values()].flatMap((entry) => writesOf(requestOf(entry)).map(({ sum }) => sum)),
-  );
-  let last: Row | undefined;
-  let [isInLog, isOdd] = [log.entries.has(1) && !log.isRestored, false];
   const [hole] = walk(file, keys.inline ?? keys.root, (page) => {
-    for (last of rowsOf(file, page)) {
-      if (sums.has(last.sum)) isInLog = true;
-      else isOdd ||= last.trust === "damaged" || (isInLog && !last.tombstone);
-    }
+    if (rowsOf(file, page).some(({ trust }) => trust === "damaged")) malformed(page.offset, "a stale page");
   });
-  if (hole !== undefined) throw corrupt(path, `page ${hole.page} is damaged or stale`);
-  // A salvage needs much more memory, so it runs only to settle a doubt.
-  if (last === undefined || (!isOdd && isLastWrite(last, log, readTables(file).consistentIndex))) return;
-  await salvageEtcd(
-    walDirectory,
-    { ...reading, note: () => {}, keepsLaterWrites: true },
-    async (_state, { revision }, history) => {
-      const [wrong] = history.wrong;
-      if (history.path !== path) return;
-      if (wrong !== undefined) throw corrupt(path, `the value of revision ${wrong} is wrong`);
-      if (revision !== store.currentRevision && history.end.index === lastIndex)
-        throw corrupt(
-          path,
-          `its last pages are stale: they lead to revision ${store.currentRevision}, and the WAL to ${revision}`,
-        );
-    },
-  );
+  if (hole !== undefined) malformed(hole.page * file.meta.pageSize, `page ${hole.page} is damaged or stale`);
 }
 
-/** Whether the last write up to the entry `applied` has made this row. Also true if `log` has no such write. */
-function isLastWrite(row: Row, log: ReadableLog, applied: number): boolean {
-  for (let index = applied; log.entries.has(index); index--) {
-    const request = requestOf(log.entries.get(index)!);
-    const writes = writesOf(request);
-    if (writes.length > 0 || request.leaseRevoke !== undefined)
-      return writes.some(({ key, isPut, sum }) =>
-        isPut ? sum === row.sum : row.tombstone && row.key === latin1FromBytes(key),
-      );
-  }
-  return true;
-}
-
-async function lastSegment(directory: string): Promise<ReadableLog> {
+/** `lastIndex` is the entry at which etcd would take the WAL to end. */
+async function refuseHole(directory: string, lastIndex: number): Promise<void> {
   const opened: DiskFile[] = [];
   try {
-    return new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(-1));
+    const { commit, last } = new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(-1));
+    if (Math.min(commit, last) <= lastIndex) return;
+    const reason = `it has a hole after entry ${lastIndex}, and committed entries follow`;
+    throw new EtcdDataError("corrupt", directory, `${directory} is corrupt: ${reason}`);
   } finally {
     for (const file of opened) await file.close();
   }

@@ -1,6 +1,6 @@
-// Puts the readable rows of etcd's database and the readable entries of its WAL together (decision 334). A stale page can
-// make the consistent index disagree with the rows, so a replay starts at a row whose entry is known where it can. A
-// replay that contradicts the later rows is never used.
+// Puts the readable rows of etcd's database and the readable entries of its WAL together (decision 334). A sound database
+// is only continued from its consistent index. For a damaged one, replays fill in what is missing. A replay is never used
+// if it contradicts a readable row, unless that row is proven to be wrong.
 import type { LeaseId, Millis, Revision } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes, latin1ToBytes } from "../../../../base/bytes.ts";
 import { malformed } from "../../../../base/format-error.ts";
@@ -17,14 +17,20 @@ import {
 } from "../../../../member/snapshot/small-tables.ts";
 import type { Tables } from "../../../../member/tables.ts";
 import { nodeRandom } from "../../../../node/random.ts";
-import { sumOf } from "../../../../storage/etcdfile/logged-writes.ts";
+import {
+  changesRules,
+  isRestored,
+  type RowCheck,
+  requestOf,
+  sumOf,
+  writesOf,
+} from "../../../../storage/etcdfile/logged-writes.ts";
 import type { Entry } from "../../../../storage/log/contract.ts";
-import { AlarmAction } from "../../../../wire/generated/etcdserverpb.ts";
 import { EntryType } from "../../../../wire/generated/raftpb.ts";
 import { valuesOf } from "../etcd-contents.ts";
 import { byRevision, type ReadableDatabase, type Row, readDatabase, type Version } from "./database.ts";
 import type { DamagedFile } from "./files.ts";
-import { type ReadableLog, requestOf, writesOf } from "./log.ts";
+import type { ReadableLog } from "./log.ts";
 
 /** The segments have the file numbers from this one on, above those of the database. */
 const SEGMENT_FILE = 10_000;
@@ -61,13 +67,18 @@ export class History {
   /** A replay from an empty store that has ended before the database's compaction. */
   #early: { rows: Row[]; revision: number; end: History["end"] } | undefined;
   readonly #options: SmallTablesOptions;
+  readonly #isSound: boolean;
+  readonly #rowCheck: RowCheck | undefined;
+  /** The revision at the consistent index. */
+  #appliedRevision: number;
   /** The entry of each logged put, by its sum. */
   readonly #entryOf = new Map<number, number>();
 
-  constructor(file: DamagedFile, log: ReadableLog, options: SmallTablesOptions) {
+  constructor(file: DamagedFile, log: ReadableLog, options: SmallTablesOptions, isSound: boolean) {
     this.path = file.path;
     this.log = log;
-    this.database = readDatabase(file);
+    this.database = readDatabase(file, isSound);
+    this.#isSound = isSound;
     this.rows = this.database.rows;
     this.#options = options;
     const stored = valuesOf(file.source);
@@ -78,7 +89,11 @@ export class History {
       readValue,
       copyValue: (number, offset, length, into, at) => into.set(readValue(number, offset, length), at),
     };
-    this.#compareWithLog();
+    this.#matchWithLog();
+    const tables = this.database.versions[0]?.tables;
+    this.#rowCheck = tables && log.rowCheck(tables);
+    for (const row of this.rows) this.#rowCheck?.addRow({ ...row, key: latin1ToBytes(row.key) });
+    this.#appliedRevision = this.revision;
     for (const { main, trust } of this.rows) if (trust === "damaged") this.wrong.add(main);
   }
 
@@ -86,7 +101,7 @@ export class History {
     return Math.min(this.#limit, Math.max(1, this.database.compacted, this.rows.at(-1)?.main ?? 0));
   }
 
-  /** The index of the one entry that can have written this row, or 0. */
+  /** The index of the one readable entry that has this row's content, or 0. An older entry may have written it instead. */
   entryOf(row: Row): number {
     return row.tombstone ? AMBIGUOUS : (this.#entryOf.get(row.sum) ?? AMBIGUOUS);
   }
@@ -95,32 +110,32 @@ export class History {
     return row.trust === "replayed" || this.#entryOf.has(row.sum);
   }
 
-  /** Marks the rows that no entry has written, although all entries between their neighbours are readable. */
-  #compareWithLog(): void {
-    const inheriting = new Set<string>();
+  /** Whether the row's page shows a sign of damage, which the WAL does not refute. */
+  isSuspect(row: Row): boolean {
+    return (row.trust === "damaged" || row.hasZeroedPage === true) && !this.isVerified(row);
+  }
+
+  #matchWithLog(): void {
     for (const entry of this.log.entries.values())
-      for (const { key, isPut, sum } of writesOf(requestOf(entry)))
+      for (const { sum } of writesOf(requestOf(entry)))
         if (sum !== undefined) this.#entryOf.set(sum, this.#entryOf.has(sum) ? AMBIGUOUS : entry.index);
-        else if (isPut) inheriting.add(latin1FromBytes(key));
     const seen = new Set<number>();
     for (const row of this.rows.filter((one) => this.isVerified(one))) {
       if (seen.has(row.sum)) this.#entryOf.set(row.sum, AMBIGUOUS);
       seen.add(row.sum);
       if (row.trust === "damaged") row.trust = "stored";
     }
-    let previous: Row | undefined;
-    let between: Row[] = [];
-    for (const row of this.rows) {
-      if (!row.tombstone && !this.isVerified(row) && !inheriting.has(row.key)) between.push(row);
-      const index = this.entryOf(row);
-      if (index === AMBIGUOUS) continue;
-      if (previous !== undefined && between.length > 0) {
-        const from = this.entryOf(previous);
-        if (row.main - previous.main <= index - from && this.log.reaches(from, index))
-          for (const one of between) one.trust = "damaged";
-      }
-      [previous, between] = [row, []];
-    }
+  }
+
+  /** The stored rows that no entry has written, although the WAL certainly covers their revisions. */
+  contradicted(): Row[] {
+    const [check, first] = [this.#rowCheck, this.#rowCheck?.firstLogged(this.#appliedRevision) ?? Infinity];
+    return this.rows.filter(
+      (row) =>
+        row.main >= first &&
+        !this.isVerified(row) &&
+        check!.isUnverified({ ...row, key: latin1ToBytes(row.key) }),
+    );
   }
 
   /** The revisions after the compaction of which rows are missing. */
@@ -161,6 +176,7 @@ export class History {
    * the WAL is left as it is, because that would give up nearly everything.
    */
   rollBack(): void {
+    if (this.#isSound) return;
     const [early, all] = [this.#early, this.rows];
     if (
       early !== undefined &&
@@ -172,12 +188,8 @@ export class History {
     } else if (this.replayed.length > 0) {
       const ends = this.replayed.map(({ last }) => last);
       const gap = this.gaps().find(({ first }) => first > Math.min(...ends))?.first ?? Infinity;
-      const unsure = this.unconfirmed();
-      const isTorn =
-        gap < Infinity ||
-        this.database.damage.length + this.wrong.size > 0 ||
-        unsure.some(({ endsInZeros }) => endsInZeros);
-      this.#limit = Math.min(gap, (isTorn ? unsure[0]?.main : undefined) ?? Infinity) - 1;
+      const isTorn = gap < Infinity || this.database.damage.length + this.wrong.size > 0;
+      this.#limit = Math.min(gap, (isTorn ? this.unconfirmed()[0]?.main : undefined) ?? Infinity) - 1;
       this.rows = all.filter(({ main }) => main <= this.#limit);
     }
     this.later = all.filter(({ main }) => main > this.#limit);
@@ -190,6 +202,7 @@ export class History {
   unconfirmed(): Row[] {
     const { log, rows, database } = this;
     const beforeHole = [...log.entries.keys()].find((index) => !log.entries.has(index + 1)) ?? 0;
+    const isLogWhole = beforeHole >= (database.versions[0]?.tables.consistentIndex ?? 0);
     const matched = rows.findLast(
       (row) => this.entryOf(row) !== AMBIGUOUS && this.entryOf(row) <= beforeHole,
     );
@@ -198,7 +211,7 @@ export class History {
     return rows.filter(
       (row) =>
         row.main > Math.max(logged, database.compacted) &&
-        (row.trust === "damaged" || (row.overflows && !this.isVerified(row))),
+        (row.trust === "damaged" || (!isLogWhole && row.overflows && !this.isVerified(row))),
     );
   }
 
@@ -228,8 +241,16 @@ export class History {
 
   /** The best first. Each is chosen after the previous replay has added its rows. */
   *#starts(version: Version | undefined): Generator<Start> {
+    if (!this.#isSound) yield* this.#earlierStarts(version);
+    for (const one of this.database.versions.toReversed())
+      if (one.revision !== undefined && one.revision >= this.database.compacted && !this.#hasLostEnd(one))
+        yield { revision: one.revision, index: one.tables.consistentIndex, version: one };
+  }
+
+  /** Only the empty store is a known state. The others are guesses, which `#agrees` tests against all later rows. */
+  *#earlierStarts(version: Version | undefined): Generator<Start> {
     const { log, database } = this;
-    if (!log.isRestored && log.entries.has(1)) yield { revision: 1, index: 0 };
+    if (!isRestored(log.snapshots) && log.entries.has(1)) yield { revision: 1, index: 0 };
     const applied = version?.tables.consistentIndex ?? log.last;
     // A replay must start after the last entry that changed which requests are accepted, because the stored tables
     // already include that change.
@@ -245,18 +266,13 @@ export class History {
         : [];
     };
     for (let tried = database.compacted, left = REPLAYS_MAX; left > 0; left--) {
-      const gap = this.gaps().find(({ first }) => first > tried)?.first ?? Infinity;
-      tried = Math.min(
-        gap,
-        this.rows.find(({ main, trust }) => main > tried && trust === "damaged")?.main ?? Infinity,
-      );
+      const wrong = [...this.contradicted(), ...this.rows.filter((row) => this.isSuspect(row))];
+      const places = [...this.gaps().map(({ first }) => first), ...wrong.map(({ main }) => main)];
+      tried = places.reduce((next, main) => (main > tried ? Math.min(next, main) : next), Infinity);
       if (tried === Infinity) break;
       yield* before(tried);
     }
     yield* before(Infinity);
-    for (const one of database.versions.toReversed())
-      if (one.revision !== undefined && one.revision >= database.compacted && !this.#hasLostEnd(one))
-        yield { revision: one.revision, index: one.tables.consistentIndex, version: one };
   }
 
   /** Whether a damaged tree ends at its compaction, although the last applied entries put keys after that. */
@@ -284,7 +300,11 @@ export class History {
     const { consistentIndex: applied = 0, term = 0 } = version?.tables ?? {};
     const entries = [...this.log.from(start.index + 1)];
     // Such entries are older than a snapshot that has replaced them.
-    if (!this.log.isRestored && entries.some((entry) => entry.index > applied && entry.term < term)) return;
+    if (
+      !isRestored(this.log.snapshots) &&
+      entries.some((entry) => entry.index > applied && entry.term < term)
+    )
+      return;
     const base = this.rows.filter(({ main }) => main <= revision);
     const store = storeOfRows(base, revision, Math.min(revision, this.database.compacted));
     const tables = await this.#tablesOf(version);
@@ -296,13 +316,22 @@ export class History {
       for (const { lease } of this.rows) ensureLease(tables, lease);
     await attachLeases(tables.lessor, store, this.#options.clock);
     const apply = replayer(tables, store, this.values);
-    for (const entry of entries)
+    let appliedRevision = this.#appliedRevision;
+    for (const entry of entries) {
       if (entry.index > applied || entry.type === EntryType.EntryNormal)
         apply(entry as unknown as Entry, (SEGMENT_FILE + entry.segment) as FileNumber, entry.offset);
+      if (entry.index === this.database.versions[0]?.tables.consistentIndex)
+        appliedRevision = Math.max(appliedRevision, store.currentRevision);
+    }
     const index = start.index + entries.length;
     const written = this.#rowsAfter(store, revision);
-    if (!this.#agrees(written, { first: revision + 1, last: store.currentRevision }, index)) return;
     const later = this.rows.filter(({ main }) => main > store.currentRevision);
+    const judged = start.index === 0 ? 0 : (this.#rowCheck?.firstLogged(appliedRevision) ?? Infinity);
+    if (!this.#agrees(written, { first: revision + 1, last: store.currentRevision }, judged)) return;
+    // From a right start, the entries that the database has applied lead to all of its rows.
+    const isShort = later.some((row) => this.entryOf(row) !== AMBIGUOUS && this.entryOf(row) <= index);
+    if (start.index > 0 && (isShort || (later.length > 0 && start.index < applied && applied <= index)))
+      return;
     // The rows that would supersede these are compacted, so a replay that ends before that would revive old values.
     if (store.currentRevision < this.database.compacted) {
       if (start.index === 0)
@@ -318,25 +347,24 @@ export class History {
       if (main > revision && main <= store.currentRevision && !tombstone && !sums.has(sum))
         this.wrong.add(main);
     this.rows = [...base, ...written, ...later];
+    this.#appliedRevision = appliedRevision;
     this.replayed.push({ first: revision + 1, last: store.currentRevision });
     // Without stored tables, only a replay from the first entry has the members, leases and users.
     const losesTables = version === undefined && this.end.start?.index === 0;
     if (index >= this.end.index && !losesTables) this.end = { tables, index, version, start };
   }
 
-  #agrees(written: readonly Row[], { first, last }: Span, index: number): boolean {
+  /** Whether a replay reproduces every readable row. From the revision `judged` on, it may correct one that the WAL lacks. */
+  #agrees(written: readonly Row[], { first, last }: Span, judged: number): boolean {
     let [at, balance] = [0, 0];
     for (const row of this.rows) {
-      if (row.main < first) continue;
-      if (row.main > last) {
-        if (this.entryOf(row) !== AMBIGUOUS && this.entryOf(row) <= index) return false;
-        continue;
-      }
+      if (row.main < first || row.main > last) continue;
       while (at < written.length && byRevision(written[at]!, row) < 0) at++;
       const other = written[at];
       if (other === undefined || byRevision(other, row) !== 0 || other.tombstone !== row.tombstone)
         return false;
-      if (other.sum !== row.sum && this.isVerified(row)) return false;
+      const mayBeWrong = this.isSuspect(row) || (row.main >= judged && !this.isVerified(row));
+      if (other.sum !== row.sum && !mayBeWrong) return false;
       // Damage changes a few rows. Another history changes most of them.
       balance += other.key === row.key ? 1 : -1;
     }
@@ -366,13 +394,6 @@ export class History {
       };
     });
   }
-}
-
-function changesRules(request: ReturnType<typeof requestOf>): boolean {
-  if (request.alarm !== undefined) return request.alarm.action !== AlarmAction.GET;
-  return Object.entries(request).some(
-    ([name, value]) => value !== undefined && /^auth(?!enticate|Status|.*(Get|List)$)/.test(name),
-  );
 }
 
 export function hasLostAuth({ lostBuckets }: Version): boolean {

@@ -1,18 +1,19 @@
 // Collects the entries of etcd's WAL on both sides of damage. Each record stores the rolling checksum, so the first record
 // after a hole is the seed that verifies the next. A record that was not verified is never returned.
 
-import { EMPTY } from "../../../../base/bytes.ts";
 import { crc32c } from "../../../../base/crc32c.ts";
 import { malformed } from "../../../../base/format-error.ts";
 import { readU32 } from "../../../../storage/bbolt/page.ts";
-import { sumOf } from "../../../../storage/etcdfile/logged-writes.ts";
-import { importedData } from "../../../../storage/etcdfile/v2-request.ts";
-import { FRAME_BYTES, readHardState, TERM_MAX } from "../../../../storage/etcdfile/wal-reader.ts";
+import type { BackendTables } from "../../../../storage/etcdfile/backend.ts";
+import { RowCheck } from "../../../../storage/etcdfile/logged-writes.ts";
+import {
+  FRAME_BYTES,
+  readHardState,
+  TERM_MAX,
+  type WalStart,
+} from "../../../../storage/etcdfile/wal-reader.ts";
 import { RecordType } from "../../../../storage/etcdfile/wal-record.ts";
-import { decodeEntryRequest } from "../../../../wire/entry-request.ts";
-import type { RequestOp } from "../../../../wire/generated/etcdserverpb.ts";
-import type { InternalRaftRequest } from "../../../../wire/generated/raft-internal.ts";
-import { decodeEntry, type Entry, EntryType } from "../../../../wire/generated/raftpb.ts";
+import { decodeEntry, type Entry } from "../../../../wire/generated/raftpb.ts";
 import { decodeMetadata, type Metadata } from "../../../../wire/generated/wal-metadata.ts";
 import { decodeRecord, decodeSnapshot, type Record as WalRecord } from "../../../../wire/generated/walpb.ts";
 import { type DamagedFile, unlessMalformed } from "./files.ts";
@@ -30,8 +31,7 @@ export class ReadableLog {
   metadata: Metadata | undefined;
   commit = 0;
   last = 0;
-  /** True if the cluster began with a restored snapshot, so that entry 1 was not applied to an empty store. */
-  isRestored = false;
+  readonly snapshots: WalStart[] = [];
   #isAfterHole = false;
 
   constructor(files: readonly DamagedFile[]) {
@@ -67,8 +67,7 @@ export class ReadableLog {
     else if (type === RecordType.Metadata) this.metadata ??= decodeMetadata(data);
     else if (type === RecordType.Snapshot) {
       const { index, term } = decodeSnapshot(data);
-      // The first leader has term 2, so only a restore takes a snapshot in term 1.
-      this.isRestored ||= term === 1;
+      this.snapshots.push({ index, term });
       // A leader's snapshot replaces the entries that were not committed.
       if (index > this.commit && !this.#isAfterHole && this.entries.get(index)?.term !== term)
         this.#dropFrom(this.commit + 1);
@@ -100,6 +99,13 @@ export class ReadableLog {
     for (let at = index; this.entries.has(at); at++) yield this.entries.get(at)!;
   }
 
+  /** Returns a check for the rows of a database with these tables. */
+  rowCheck(tables: BackendTables): RowCheck {
+    const check = new RowCheck(tables, this.snapshots);
+    for (const entry of this.entries.values()) check.addEntry(entry);
+    return check;
+  }
+
   /** Whether all entries after `index` up to `last` are readable. */
   reaches(index: number, last: number): boolean {
     for (let at = index + 1; at <= last; at++) if (!this.entries.has(at)) return false;
@@ -114,32 +120,4 @@ function frameAt(bytes: Uint8Array, at: number): { record: WalRecord; end: numbe
   if (!isFrame || size === 0 || start + size > bytes.length) return undefined;
   const record = unlessMalformed(() => decodeRecord(bytes, start, start + size));
   return record && { record, end: start + size + padding };
-}
-
-export function requestOf({ type, data }: Entry): Partial<InternalRaftRequest> {
-  return (
-    (type === EntryType.EntryNormal && unlessMalformed(() => decodeEntryRequest(importedData(data)))) || {}
-  );
-}
-
-/** `sum` identifies the row of a put that has its own value and lease. */
-export type Write = {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  readonly isPut: boolean;
-  readonly sum?: number;
-};
-
-/** The writes that a request may make, in both branches of a transaction. */
-export function writesOf({ put, deleteRange, txn }: Partial<InternalRaftRequest>): Write[] {
-  if (deleteRange !== undefined) return [{ ...deleteRange, isPut: false }];
-  if (put === undefined) return txn === undefined ? [] : [...txn.success, ...txn.failure].flatMap(writesOfOp);
-  const write = { key: put.key, rangeEnd: EMPTY, isPut: true };
-  return [put.ignoreValue || put.ignoreLease ? write : { ...write, sum: sumOf(put) }];
-}
-
-function writesOfOp({ request }: RequestOp): Write[] {
-  if (request?.case === "requestPut") return writesOf({ put: request.value });
-  if (request?.case === "requestDeleteRange") return writesOf({ deleteRange: request.value });
-  return request?.case === "requestTxn" ? writesOf({ txn: request.value }) : [];
 }

@@ -3,16 +3,20 @@
 import { clusterId, memberId } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes } from "../../../../base/bytes.ts";
 import { countOf } from "../../../../base/count-of.ts";
+import { shellQuote } from "../../../../base/shell-quote.ts";
 import type { Loss } from "../../../../member/salvage/loss.ts";
 import type { StoppedState } from "../../../../member/snapshot/backup.ts";
 import type { DiskFile } from "../../../../ports/disk.ts";
-import { bytesSource } from "../../../../storage/bbolt/reader.ts";
+import { BoltFile, bytesSource } from "../../../../storage/bbolt/reader.ts";
 import { EtcdDataError, refuseNewerVersion } from "../../../../storage/etcdfile/import.ts";
+import { KeyCursor } from "../../../../storage/etcdfile/key-cursor.ts";
+import { requestOf, writesOf } from "../../../../storage/etcdfile/logged-writes.ts";
 import { type Reading, tableOptions } from "../replay.ts";
 import type { Row } from "./database.ts";
-import { openAll } from "./files.ts";
+import { type DamagedFile, openAll, unlessMalformed } from "./files.ts";
+import { isSoundDatabase } from "./hidden-damage.ts";
 import { ensureLease, History, hasLostAuth, LEASE_SECONDS, type Span, storeOfRows } from "./history.ts";
-import { ReadableLog, requestOf, SEGMENT_NAME, writesOf } from "./log.ts";
+import { ReadableLog, SEGMENT_NAME } from "./log.ts";
 
 /** The most keys or ranges that one sentence lists. */
 const LISTED_MAX = 200;
@@ -24,7 +28,7 @@ const LISTED_MAX = 200;
 export async function salvageEtcd<T>(
   walDirectory: string,
   reading: Reading & { readonly keepsLaterWrites?: boolean },
-  use: (state: StoppedState, loss: Loss, history: History) => Promise<T>,
+  use: (state: StoppedState, loss: Loss) => Promise<T>,
 ): Promise<T> {
   const opened: DiskFile[] = [];
   try {
@@ -39,7 +43,8 @@ export async function salvageEtcd<T>(
     if (files.length === 0) files.push({ path: `${directory}/db`, source: bytesSource(EMPTY) });
     let best: History | undefined;
     for (const file of files) {
-      const history = new History(file, log, tableOptions(reading, ids));
+      const options = tableOptions(reading, ids);
+      const history = new History(file, log, options, await isSoundDatabase(file.source, log, options));
       for (const { tables } of history.database.versions) refuseNewerVersion({ path: file.path, tables });
       await history.complete();
       if (!reading.keepsLaterWrites) history.rollBack();
@@ -52,8 +57,10 @@ export async function salvageEtcd<T>(
         `${directory} has no readable key, and the WAL does not go back to an empty store`,
       );
     const { state, loss } = outcomeOf(best, walDirectory);
+    const database = files.find(({ path }) => path === `${directory}/db`);
+    const offer = database === undefined ? [] : plainRestoreOffer(database, best, loss);
     reading.note({ ...ids, lastIndex: state.lastIndex, lastTerm: state.lastTerm });
-    return await use(state, loss, best);
+    return await use(state, { ...loss, notes: [...loss.notes, ...offer] });
   } finally {
     for (const file of opened) await file.close();
   }
@@ -70,7 +77,10 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
   const holes = history.holes();
 
   const unreadable = new Set(current.filter(({ trust }) => trust === "damaged").map(({ key }) => key));
-  const doubtful = new Set(current.filter(({ trust }) => trust === "doubtful").map(({ key }) => key));
+  const contradicted = new Set(history.contradicted());
+  const isDoubtful = (row: Row): boolean =>
+    !unreadable.has(row.key) && (row.trust === "doubtful" || contradicted.has(row) || history.isSuspect(row));
+  const doubtful = new Set(current.filter(isDoubtful).map(({ key }) => key));
   const entryBefore = (main: number): number => {
     const row = history.rows.findLast((one) => one.main < main && history.entryOf(one) > 0);
     return row === undefined ? 0 : history.entryOf(row);
@@ -118,7 +128,7 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
     holes.length > 0 &&
       `Keys that were last written in revisions ${spansText(holes)} may be missing${isCompacting ? " or have an older state" : ""}. Their names were in the damaged pages.`,
     doubtful.size > 0 &&
-      `${countOf(doubtful.size, "key")} may be missing, outdated or back from a deletion: ${listText([...doubtful].map((key) => JSON.stringify(key)))}.`,
+      `${countOf(doubtful.size, "key")} may be missing, outdated, wrong or back from a deletion: ${listText([...doubtful].map((key) => JSON.stringify(key)))}.`,
     later.length > 0 &&
       "Leases and users may be newer than the keys. --keep-later-writes keeps the readable later revisions too, although that state may never have existed.",
     torn.length > 0 &&
@@ -138,7 +148,8 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
       `etcd's database has no checksums, and the WAL could not confirm the values of ${countOf(unverified, "key")}.`,
   ];
   const damage = [...database.damage, ...log.damage];
-  for (const main of history.wrong) damage.push(`${history.path} has a wrong value at revision ${main}`);
+  for (const main of new Set([...history.wrong, ...[...contradicted].map((row) => row.main)]))
+    damage.push(`${history.path} has a wrong value at revision ${main}`);
   if (lastIndex > index)
     damage.push(`${walDirectory} cannot be replayed after entry ${index}, but went on to entry ${lastIndex}`);
   if (log.last < index && log.last > 0)
@@ -168,6 +179,27 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
       notes: notes.filter((note) => typeof note === "string"),
     },
   };
+}
+
+/** etcdutl takes the tree of member/snap/db as it is. Says so if that has values which the salvage gives up. */
+function plainRestoreOffer({ path, source }: DamagedFile, { rows, revision }: History, loss: Loss): string[] {
+  const stored = new Map<string, number>();
+  const isReadable = unlessMalformed(() => {
+    for (const cursor = new KeyCursor(new BoltFile(source)); cursor.next(); ) {
+      const { main, tombstone } = cursor.revision;
+      stored.set(latin1FromBytes(cursor.fields.key), tombstone ? 0 : main);
+    }
+    return true;
+  });
+  const unreadable = new Set(loss.unreadableKeys);
+  const known = new Set(rows.map(({ key }) => key));
+  const more = [...stored].filter(
+    ([key, main]) => main > 0 && (main > revision || unreadable.has(key) || !known.has(key)),
+  );
+  if (!isReadable || more.length === 0) return [];
+  return [
+    `The database alone has ${countOf(more.length, "value")} that this salvage gives up, and that may be wrong. This writes its unchecked content to a new data directory: etcdutl snapshot restore ${shellQuote(path)} --skip-hash-check --data-dir=NEW-DIRECTORY`,
+  ];
 }
 
 /** The keys that the readable entries after `after` up to `last` may change. Ranges and leases select among `rows`. */
