@@ -7,7 +7,12 @@ import { cgroupDirectory, cgroupMemoryLimit } from "./load.ts";
  * includes the soft limit of cgroup v1, which a process may exceed.
  */
 export function memoryLimit(): number {
-  const directory = cgroupDirectory("self", "memory");
-  const limit = (directory && cgroupMemoryLimit(directory)) || process.constrainedMemory();
+  const limit = memoryLimitOf("self") || process.constrainedMemory();
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
+}
+
+/** The limit of a process's cgroup, in bytes. Without one, it is undefined or impossibly large. */
+export function memoryLimitOf(pid: number | "self"): number | undefined {
+  const directory = cgroupDirectory(pid, "memory");
+  return directory === undefined ? undefined : cgroupMemoryLimit(directory);
 }

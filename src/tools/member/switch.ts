@@ -1,6 +1,7 @@
 // `cairn member switch`: changes the program that runs the local member. Cairn imports etcd's files in place. etcd cannot
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
+import { isCairnDirectory } from "../datafile/export.ts";
 import { nameOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { minorOf } from "../host/cluster/versions.ts";
@@ -11,12 +12,12 @@ import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
-import { etcdDatabaseBytes, LOG_BYTES, requireRoom } from "../host/procedure/room.ts";
 import { serverArgs } from "../host/settings/flags.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
 import { checkNoOutage } from "./checks.ts";
 import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./cluster.ts";
 import { editFile, settingsFiles } from "./configuration.ts";
+import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
@@ -64,7 +65,8 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
   else if (server === "etcd") refuseUnknownFlags(local.settings, minor);
   const downgrade = isThere ? [] : await downgradeSteps(procedure, minor, found, facts);
-  if (!isThere && server === "cairn" && facts.format === "etcd") requireImportable(facts);
+  if (!isThere && server === "cairn" && facts.format === "etcd")
+    await requireImportable(procedure, facts, found);
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));
   const plan = isThere
     ? { steps: [], next: () => [] }
@@ -104,19 +106,6 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   );
 }
 
-/** Cairn would refuse such a directory only after the member has been stopped and its settings changed. */
-function requireImportable(facts: DirectoryFacts): void {
-  const { dataDirectory, uncarried, clusterVersion = "" } = facts;
-  if (uncarried !== undefined)
-    throw new Refusal(
-      `${dataDirectory} has ${uncarried}, which Cairn does not serve: move or delete them first, as docs/migration.md describes`,
-    );
-  if (/^3\.[1-4]\./.test(clusterVersion))
-    throw new Refusal(`the cluster has version ${clusterVersion}: upgrade it to etcd 3.5 or later first`);
-  // The import keeps etcd's files.
-  requireRoom(facts, { data: etcdDatabaseBytes(facts), log: LOG_BYTES });
-}
-
 async function inPlace(
   procedure: Procedure,
   { installation }: Program,
@@ -133,7 +122,11 @@ async function inPlace(
       ...(await stopSteps(procedure)),
       ...copy,
       ...installation,
-      ...startWithOrWithoutQuorum(procedure, found.others),
+      ...startWithOrWithoutQuorum(procedure, found.others).map((step) =>
+        facts.format === "etcd" && procedure.invocation.args[0] === "cairn"
+          ? withWayBack(step, procedure)
+          : step,
+      ),
       ...comparisonSteps(procedure, found.others),
       ...(hasQuorum ? await apiServerSteps(local, access, { restarts: false }) : []),
       ...(local.service === undefined
@@ -147,6 +140,25 @@ async function inPlace(
           ? []
           : waysToQuorum(procedure, found.others),
   };
+}
+
+/** If Cairn does not start, its refusal also says how to return to etcd. */
+function withWayBack({ text, run }: Step, { local, here }: Procedure): Step {
+  const { image, launcher } = local.settings;
+  const before = image !== undefined ? ` --image=${image}` : launcher ? ` --program=${launcher.program}` : "";
+  const explain = (error: unknown): never => {
+    if (!(error instanceof Refusal)) throw error;
+    const isUnchanged = !isCairnDirectory(local.dataDirectory);
+    const back =
+      isUnchanged && before === ""
+        ? "start etcd as before"
+        : `run "${here(`member switch etcd${before}`).command}"`;
+    throw new Refusal(
+      `${error.message}. ${isUnchanged ? "etcd's files are unchanged. " : ""}To go back, ${back}`,
+      ...error.next,
+    );
+  };
+  return { text, run: (report) => run(report).catch(explain) };
 }
 
 async function toEtcd(

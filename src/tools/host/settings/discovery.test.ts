@@ -85,3 +85,25 @@ test("a static pod's paths lead through its volumes, also while its manifest is 
     assert.equal(await settingsOf(`${root}/var/lib/etcd`, root), undefined);
   }
 });
+
+test("a memory limit is read in the units of systemd and of Kubernetes", async () => {
+  const limitIn = async (files: Record<string, string>) =>
+    (await findMembers(temporaryDirectory(files))).members.at(-1)!.memoryLimitBytes;
+  const units = {
+    "MemoryMax=192M": 192 * 2 ** 20,
+    "MemoryMax=2G\nMemoryHigh=1.5G": 1.5 * 2 ** 30,
+    "MemoryLimit=1000000": 1e6,
+    "MemoryLimit=1G\nMemoryMax=infinity": undefined,
+  };
+  for (const [lines, bytes] of Object.entries(units))
+    assert.equal(
+      await limitIn({ "/etc/systemd/system/etcd.service": `[Service]\nExecStart=/bin/etcd\n${lines}` }),
+      bytes,
+      lines,
+    );
+  const quantities = { "512Mi": 2 ** 29, "1.5G": 1.5e9, "1e9": 1e9, "200000000": 2e8, "": undefined };
+  for (const [memory, bytes] of Object.entries(quantities)) {
+    const manifest = `spec:\n  containers:\n  - command: [etcd]\n    resources:\n      limits:\n        memory: ${memory}`;
+    assert.equal(await limitIn({ [KUBEADM_MANIFEST]: manifest }), bytes, memory);
+  }
+});

@@ -57,6 +57,8 @@ export type MemberSettings = {
     readonly aside: string;
     readonly livenessPath?: string | undefined;
   };
+  /** The memory limit in the manifest or the unit, in bytes. */
+  readonly memoryLimitBytes?: number | undefined;
   /** The image of a static pod. */
   readonly image?: string | undefined;
   /** The ExecStart= line of a unit, and the server's executable in it. */

@@ -180,10 +180,18 @@ function launchOf(
     unit: distribution === "rke2" ? "rke2-server.service" : "kubelet.service",
     pod: { manifest, aside, livenessPath: container.livenessProbe?.httpGet?.path },
     image: container.image,
+    memoryLimitBytes: quantityBytes(String(container.resources?.limits?.memory)),
     file: { path: source, form: "manifest" },
     defects,
   };
   return { origin, args, variables, hostPath };
+}
+
+/** Reads a quantity of Kubernetes, such as "512Mi", "1.5G" or "1e9". */
+function quantityBytes(text: string): number | undefined {
+  const [, number, unit, isBinary] = /^([\d.e+]+)(?:([kKMGT])(i)?)?$/.exec(text) ?? [];
+  const power = unit === undefined ? 0 : "KMGT".indexOf(unit.toUpperCase()) + 1;
+  return Number(number) * (isBinary ? 1024 : 1000) ** power || undefined;
 }
 
 type Mounted = { readonly container: Container; readonly volumes: readonly Volume[]; readonly flags: Flags };

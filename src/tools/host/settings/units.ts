@@ -1,7 +1,7 @@
 // Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5) and
 // systemd.exec(5) describe them. It reads files and never queries systemd, which may not be running.
 import { existsSync, lstatSync, readlinkSync, statSync } from "node:fs";
-import { hostname } from "node:os";
+import { hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
@@ -169,12 +169,25 @@ function launchOf(name: string, files: MachineFiles): Launch | undefined {
         program: command.split(/[\s"']+/).find((word) => serverArgs([word]) !== undefined) ?? program,
       },
       file,
+      memoryLimitBytes: memoryLimitOf(unit),
       defects: unitDefects(name, unit, files),
     },
     args,
     variables,
     hostPath: (path) => resolve(directory, path),
   };
+}
+
+/** systemd's sizes are powers of 1024, or a percentage of the host's memory. MemoryLimit= is the old name of MemoryMax=. */
+function memoryLimitOf({ list }: Unit): number | undefined {
+  const limits = [list("MemoryMax").at(-1) ?? list("MemoryLimit").at(-1), list("MemoryHigh").at(-1)].flatMap(
+    (text) => {
+      const [, number, unit] = /^([\d.]+)([KMGT%]?)$/.exec(text ?? "") ?? [];
+      if (unit === undefined) return [];
+      return Number(number) * (unit === "%" ? totalmem() / 100 : 1024 ** ["", ..."KMGT"].indexOf(unit));
+    },
+  );
+  return limits.length === 0 ? undefined : Math.min(...limits);
 }
 
 /** systemctl masks a unit with a link to /dev/null. */
