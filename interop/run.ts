@@ -98,6 +98,7 @@ import { realDiskCases } from "./cases/storage/real-disks.ts";
 import { rollbackCases } from "./cases/storage/rollback.ts";
 import { selfRepairCases } from "./cases/storage/self-repair.ts";
 import { snapshotCases } from "./cases/storage/snapshot.ts";
+import { soundDirectoryCases } from "./cases/storage/sound-directories.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
 import type { Case, Settings } from "./lib/case.ts";
 import { readCommandLine } from "./lib/command-line.ts";
@@ -169,6 +170,7 @@ const all: readonly Case[] = [
   ...postgresFailoverCases,
   ...patroniCases,
   ...inspectCases,
+  ...soundDirectoryCases,
   ...etcdSalvageCases,
   ...printedSalvageCases,
   ...memberRecoveryCases,

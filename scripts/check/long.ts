@@ -24,6 +24,7 @@ const STEPS = [
   "node dist/interop/run.js replacement: --rounds 100",
   `node dist/interop/disks/run.js --seed ${randomInt(1, 1e9)}`,
   `node dist/interop/disks/run.js --ignored-millis 0 --single 30 --triple 15 --seed ${randomInt(1, 1e9)}`,
+  `node dist/interop/sound-directories/run.js --seed ${randomInt(1, 1e8)}`,
   `node dist/interop/networks/run.js scenarios --seed ${randomInt(1, 1e9)}`,
   "node dist/interop/networks/run.js kubernetes",
   "node dist/interop/networks/run.js partition",
