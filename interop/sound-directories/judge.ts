@@ -31,9 +31,9 @@ export type Failure = { readonly check: Check; readonly problem: string };
 /** `data` is the sample's directory, and `scratch` an empty one. */
 type Trial = { readonly sample: Sample; readonly data: string; readonly scratch: string };
 
-/** Other warnings concern the settings, the speed of the machine, or requests that the history got refused. */
+/** Other warnings concern the settings, stopped peers, the speed of the machine, or requests that the history got refused. */
 const ALARM =
-  /"level":"(error|fatal)"|"level":"warn".*"msg":"[^"]*(damage|lost|shorter|unreadable|scrub|were deleted|skipped)/;
+  /"level":"(error|fatal)"|"level":"warn".*"msg":"[^"]*(damage|lost(?! TCP)|shorter|unreadable|scrub|were deleted|skipped)/;
 
 /** Throws if a log of Cairn doubts the member's files. */
 export function expectNoAlarm(log: string): void {

@@ -137,7 +137,8 @@ const malformed: Draw = async ({ random, session, note }) => {
 
 /**
  * Before 3.7, etcd leaves out the ranges of a transaction if no client waits for its response (etcd#18667). So it
- * refuses this one at first, but applies it in a replay of its WAL and on a follower, whose data then differs.
+ * refuses this one at first, but applies it in a replay of its WAL and on a follower, whose data then differs. Cairn
+ * keeps the outcome that the client was told, so the entry is committed to the database before anything could replay it.
  */
 const failedRange: Draw = async ({ random, session, hasPeer, note }) => {
   if (hasPeer) return;
@@ -145,6 +146,7 @@ const failedRange: Draw = async ({ random, session, hasPeer, note }) => {
   const success = [op.put(keyOf(random), smallValue(random)), range];
   if (/required revision/.test(await refusalOf(session.root.kv.txn({ success }))))
     note("write with a failed range");
+  await session.raw("/etcdserverpb.Maintenance/Hash", new Uint8Array(0), await session.tokenOf("root"));
 };
 
 const lock: Draw = async ({ random, session, note }) => {

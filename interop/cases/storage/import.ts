@@ -3,11 +3,13 @@
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal } from "../../lib/case.ts";
+import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
 import { fillMixed, hashKv } from "../../lib/load/fill.ts";
+import { withMemoryLimit } from "../../lib/memory-limit.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
-import { mustRun } from "../../lib/process/command.ts";
+import { mustRun, runCommand } from "../../lib/process/command.ts";
+import { ownProgram } from "../../lib/process/own-programs.ts";
 import { realEtcd, Server, type ServerCommand } from "../../lib/server.ts";
 import { peer } from "../../peers.ts";
 
@@ -121,6 +123,54 @@ async function moveFromOldEtcd(subject: ServerCommand): Promise<void> {
   );
 }
 
+/** etcd serves a long history in less memory than Cairn's index takes. Its WAL also has several full segments. */
+async function moveWithinLimit(subject: ServerCommand): Promise<void> {
+  const [etcd, benchmark, limitBytes] = [await realEtcd(), await peer("benchmark"), 128 * 2 ** 20];
+  await withServer(etcd, { extra: ["--snapshot-count=1000"], readyTimeoutMs: 120_000 }, async (server) => {
+    const load = (...words: string[]) =>
+      mustRun([benchmark, ...server.clientFlags, ...words], { timeoutMs: 300_000 });
+    await load("put", "--total=1500", "--val-size=100000");
+    await load("txn-put", "--txn-ops=128", "--total=3000", "--key-space-size=1280", "--val-size=8");
+    const before = await hashKv(server);
+    const restartAs = async (command: ServerCommand): Promise<void> => {
+      server.command = command;
+      await server.restart();
+    };
+    const plan = () =>
+      runCommand([
+        ...[ownProgram("cairn"), "member", "switch", "cairn", `--data-dir=${server.options.dataDir}`],
+        ...["--stop-command=true", "--start-command=true"],
+      ]);
+    await server.stop();
+    let advised = 0;
+    await withMemoryLimit(etcd, limitBytes, async (limited) => {
+      await restartAs(limited);
+      const { code, stdout, stderr } = await plan().finally(() => server.stop());
+      equal(code, 1, stdout + stderr);
+      advised = Number(
+        match(stderr, /may use 128 MiB of memory, but Cairn needs a limit of (\d+) MiB/, "the dry run")[1],
+      );
+    });
+    await withMemoryLimit(subject, limitBytes, async (limited) => {
+      server.command = limited;
+      server.spawn();
+      equal(await server.ended(120_000).finally(() => server.kill()), 1, "the exit code of the import");
+      match(
+        server.log(),
+        /limit of 128 MiB.*Set a limit of \d+ MiB. To go back instead, start etcd/,
+        "the refusal",
+      );
+    });
+    await restartAs(etcd);
+    equal(await hashKv(server), before, "the hash of etcd after the refusal");
+    await server.stop();
+    await withMemoryLimit(subject, advised * 2 ** 20, async (limited) => {
+      await restartAs(limited);
+      equal(await hashKv(server).finally(() => server.stop()), before, "the hash within the advised limit");
+    });
+  });
+}
+
 export const importCases: readonly Case[] = [
   {
     name: "import: a data directory of etcd 3.7 is imported",
@@ -136,6 +186,12 @@ export const importCases: readonly Case[] = [
     limitMs: 300_000,
     repeats: true,
     run: ({ subject }) => moveFromOldEtcd(subject),
+  },
+  {
+    name: "import: a dry run names the memory limit, and the import refuses a smaller one without harm",
+    limitMs: 600_000,
+    repeats: true,
+    run: ({ subject }) => moveWithinLimit(subject),
   },
   {
     name: "import: a data directory of an etcd that was killed is imported",

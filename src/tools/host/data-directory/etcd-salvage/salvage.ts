@@ -44,11 +44,13 @@ export async function salvageEtcd<T>(
     let best: History | undefined;
     for (const file of files) {
       const options = tableOptions(reading, ids);
-      const history = new History(file, log, options, await isSoundDatabase(file.source, log, options));
+      const isSound = await isSoundDatabase(file.source, log, options);
+      const history = new History(file, log, options, isSound);
       for (const { tables } of history.database.versions) refuseNewerVersion({ path: file.path, tables });
       await history.complete();
       if (!reading.keepsLaterWrites) history.rollBack();
-      if (history.rows.length > 0 && history.revision >= (best?.revision ?? 0)) best = history;
+      const hasState = history.rows.length > 0 || (isSound && history.end.index > 0);
+      if (hasState && history.revision >= (best?.revision ?? 0)) best = history;
     }
     if (best === undefined)
       throw new EtcdDataError(
