@@ -1,10 +1,11 @@
 // Runs compactions in slices, one at a time in request order. The compacted revision changes immediately; the rows are
-// removed later, a few per call, between writes. The compactor keeps pinned rows, computes etcd's compaction hash, and
-// merges sparse chunks. It pauses while a hash, a checkpoint or a hold is active.
+// removed later, a few per call, between writes. The compactor keeps pinned rows, computes etcd's compaction hash,
+// merges sparse chunks, and then packs the keys. It pauses while a hash, a checkpoint or a hold is active.
 import { assert } from "../../base/assert.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
 import type { KeyId } from "./key-entry.ts";
+import { KeyPacker } from "./key-packer.ts";
 import { CompactionHashes, KeyValueHasher } from "./key-value-hash.ts";
 import { Pins } from "./pins.ts";
 import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, ROW_WORDS } from "./row-table.ts";
@@ -43,6 +44,7 @@ export class Compactor {
   #tombstonesSeen = 0;
   readonly #tables: Tables;
   readonly #view: SlotView;
+  readonly #packer: KeyPacker;
   readonly #queue: Job[] = [];
   readonly #moved: (key: KeyId, to: Slot) => void;
   #job: Job | undefined = undefined;
@@ -57,6 +59,7 @@ export class Compactor {
   constructor(tables: Tables, view: SlotView) {
     this.#tables = tables;
     this.#view = view;
+    this.#packer = new KeyPacker(tables);
     this.#moved = (key, to) => tables.arena.setNewest(key, to);
   }
 
@@ -92,7 +95,8 @@ export class Compactor {
   }
 
   get hasWork(): boolean {
-    return this.#job !== undefined || this.#queue.length > 0 || this.#needsSweep();
+    const hasPass = this.#job !== undefined || this.#queue.length > 0 || this.#needsSweep();
+    return hasPass || this.#packer.hasWork || this.#hasUnusedForwarding();
   }
 
   /**
@@ -101,8 +105,17 @@ export class Compactor {
    */
   slice(rowsMax: number, values: ValueReader | undefined): boolean {
     if (this.holds > 0) return !this.hasWork;
+    if (this.#hasUnusedForwarding()) {
+      this.#tables.arena.drain.stopForwarding();
+      this.#packer.begin();
+    }
     let left = rowsMax;
     while (left > 0) {
+      // Packing goes first, because on a busy member the passes may follow each other without a pause.
+      if (this.#job === undefined && this.#packer.hasWork) {
+        left -= this.#packer.step(this.pins.size > 0);
+        continue;
+      }
       if (this.#job === undefined && !this.#begin(values !== undefined)) return true;
       // Without `values` this slice's rows cannot be hashed, so abandon the hash.
       if (values === undefined && this.#job!.hasher !== undefined)
@@ -110,6 +123,11 @@ export class Compactor {
       left = this.#advance(this.#job!, left, values);
     }
     return !this.hasWork;
+  }
+
+  /** A reader may pass its KeyNames on to a later pin, so the old ids are needed until there is no pin at all. */
+  #hasUnusedForwarding(): boolean {
+    return this.#tables.arena.drain.isForwarding && this.pins.size === 0;
   }
 
   #needsSweep(): boolean {
@@ -186,8 +204,8 @@ export class Compactor {
   }
 
   /**
-   * Finishes the chunk at #index: frees the chunk, merges it into the previous chunk, or leaves it and advances.
-   * Returns the number of rows moved.
+   * Finishes the chunk at #index: frees the chunk, moves rows from it into the previous chunk, or leaves it. Returns
+   * the number of rows moved.
    */
   #finishChunk(): number {
     const { rows } = this.#tables;
@@ -197,17 +215,19 @@ export class Compactor {
       rows.remove(index);
       return 0;
     }
-    if (rows.canMerge(index)) {
-      rows.merge(index, this.#moved);
-      return rows.live[rows.order[index - 1]!]!;
+    if (!rows.canMerge(index)) {
+      this.#index++;
+      return 0;
     }
-    this.#index++;
-    return 0;
+    const cost = rows.live[rows.order[index - 1]!]! + rows.live[chunk]!;
+    if (!rows.merge(index, this.#moved)) this.#index++;
+    return cost;
   }
 
   #finish(job: Job): void {
     this.#job = undefined;
     this.keptTombstones = this.#tombstonesSeen;
+    this.#packer.begin();
     if (!job.compacts) return;
     this.finished = job.revision;
     if (job.hasher !== undefined) this.hashes.add(job.hasher.result());

@@ -1,6 +1,7 @@
 // Stores the bytes of all keys, with two words of state each, in large typed arrays (slabs). Without a JavaScript
 // object per key the garbage collector has nothing to trace. A KeyId is the address of an entry and stays the same
-// until the key is removed. Lookups compare against the "probe", which is the search key copied once into a word array.
+// until the key is removed, or moved by key-packer.ts. Lookups compare against the "probe", which is the search key
+// copied once into a word array.
 import { assert } from "../../base/assert.ts";
 import type { ByteBuffer } from "../../base/byte-buffer.ts";
 import type { KeyBatch } from "./key-batch.ts";
@@ -20,30 +21,12 @@ import {
   UNITS_MASK,
   unitsOf,
 } from "./key-entry.ts";
+import { FREED, SLAB_WORDS_FIRST, SLABS_MAX, type Slab, SlabDrain } from "./slab-drain.ts";
 
 const SLAB_WORDS = 131_072;
-/**
- * A slab starts with this size and doubles, because a small store has few keys in each of many size classes.
- * Growth copies the words, so a view of a key's bytes stays valid.
- */
-const SLAB_WORDS_FIRST = 2048;
 /** In a larger arena, slabs start with their full size, which saves the copies. */
 const SMALL_ARENA_BYTES = 4 << 20;
-const SLABS_MAX = 1 << 15;
 const NO_WORDS = new Int32Array(0);
-
-type Slab = {
-  /** Size of an entry in units of 8 bytes. */
-  readonly units: number;
-  readonly capacity: number;
-  used: number;
-  /** The offset at which the slab's never-used entries begin. */
-  fresh: number;
-  /** The offset of the first freed entry, in units, or −1. Freed entries are linked through their first word. */
-  free: number;
-  /** Whether the slab is on the list of non-full slabs for its size class. */
-  listed: boolean;
-};
 
 /**
  * The keys that a range delete removes from one leaf; the object is reused for each leaf. Each processing step is a
@@ -66,6 +49,7 @@ export class KeyArena {
   readonly #slabs: (Slab | undefined)[] = [undefined];
   readonly #freeNumbers: number[] = [];
   readonly #withRoom = new Map<number, number[]>();
+  readonly drain: SlabDrain = new SlabDrain(this.#slabs, this.#words, this.#withRoom, this.#freeNumbers);
   readonly #seed: number;
   #probe = new Int32Array(64);
   #probeLength = 0;
@@ -81,7 +65,7 @@ export class KeyArena {
 
   /** Memory used, in bytes. */
   get memoryBytes(): number {
-    return this.#bytes;
+    return this.#bytes + this.drain.memoryBytes;
   }
 
   /** Makes `key` the probe (the current search key) and returns its hash. */
@@ -277,6 +261,17 @@ export class KeyArena {
     return id;
   }
 
+  /** Adds a copy of an entry whose key is the probe. A slab that this needs starts small. */
+  addCopy(id: KeyId): KeyId {
+    const units = unitsOf(this.#probeLength);
+    const list = this.#classList(units);
+    if (list.length === 0) this.#addSlab(units, list, SLAB_WORDS_FIRST);
+    const copy = this.addProbe();
+    this.setAlive(copy, this.isAlive(id));
+    this.setNewest(copy, this.newestOf(id));
+    return copy;
+  }
+
   remove(id: KeyId): void {
     const number = id >>> UNITS_BITS;
     const slab = this.#slabs[number]!;
@@ -287,6 +282,8 @@ export class KeyArena {
       return;
     }
     const unit = id & UNITS_MASK;
+    words[(unit << 1) + 1] = FREED;
+    if (slab.draining) return;
     words[unit << 1] = slab.free;
     slab.free = unit;
     if (!slab.listed) {
@@ -421,7 +418,8 @@ export class KeyArena {
   /** The number of a slab that has space for an entry of this size. */
   #slabWithSpace(units: number): number {
     const list = this.#classList(units);
-    return list.length > 0 ? list[list.length - 1]! : this.#addSlab(units, list);
+    if (list.length > 0) return list[list.length - 1]!;
+    return this.#addSlab(units, list, this.#bytes < SMALL_ARENA_BYTES ? SLAB_WORDS_FIRST : SLAB_WORDS);
   }
 
   #allocate(units: number): KeyId {
@@ -459,11 +457,10 @@ export class KeyArena {
     this.#classList(slab.units).pop();
   }
 
-  #addSlab(units: number, list: number[]): number {
+  #addSlab(units: number, list: number[], firstWords: number): number {
     const capacity = units > CLASS_UNITS_MAX ? 1 : Math.floor(SLAB_WORDS / 2 / units);
-    const first = this.#bytes < SMALL_ARENA_BYTES ? SLAB_WORDS_FIRST : SLAB_WORDS;
-    const words = new Int32Array(capacity === 1 ? units * 2 : first);
-    const slab: Slab = { units, capacity, used: 0, fresh: 0, free: -1, listed: true };
+    const words = new Int32Array(capacity === 1 ? units * 2 : firstWords);
+    const slab: Slab = { units, capacity, used: 0, fresh: 0, free: -1, listed: true, draining: false };
     let number = this.#freeNumbers.pop();
     if (number === undefined) {
       number = this.#slabs.length;
@@ -488,7 +485,7 @@ export class KeyArena {
     }
     this.#slabs[number] = undefined;
     this.#words[number] = NO_WORDS;
-    this.#freeNumbers.push(number);
+    if (!this.drain.keepsNumber(number)) this.#freeNumbers.push(number);
     this.#bytes -= words.byteLength;
   }
 }

@@ -17,7 +17,7 @@ const ONE_SKIPPED = 0x100;
 const SEGMENT_BUCKETS = 256;
 const FILL_MAX = 0.8;
 /** The two halves of a split are merged again when they have at most this many keys together. */
-const MERGED_KEYS_MAX = 512;
+const MERGED_KEYS_MAX = 1536;
 /** At this depth a segment doubles instead of splitting, so that keys crafted to collide cost time but not memory. */
 const DEPTH_MAX = 20;
 const TAG_SHIFT = 8;

@@ -115,6 +115,53 @@ export class KeyTree {
     if (count < LEAF_KEYS >>> 2 && this.#height > 0) this.#rebalanceLeaf();
   }
 
+  /** Gives the key `id`, which must equal the probe, another id. */
+  replace(id: KeyId, by: KeyId): void {
+    const leaf = this.#descend();
+    const index = this.#lowerBound(leaf);
+    const words = this.#leafWords(leaf);
+    const at = this.leafStart(leaf) + index;
+    assert(words[at] === id, "a moved key is in the tree");
+    words[at] = by;
+    if (index === 0) this.#setMinimum(1, by);
+  }
+
+  /** Whether packLeaves() can free memory. */
+  get hasSparseLeaves(): boolean {
+    return this.#leaves.isSparse;
+  }
+
+  /** Frees one chunk of leaves, by moving them into the gaps of other chunks. Changes the probe. */
+  packLeaves(): void {
+    this.#leaves.pack((from, to) => {
+      if (this.#height === 0) {
+        this.#root = to;
+        this.#lastLeaf = NO_LEAF;
+        return;
+      }
+      this.#arena.probeEntry(this.#leafWords(from)[this.leafStart(from)]!);
+      assert(this.#descend() === from, "a leaf is on the path to its first key");
+      const parent = this.#pathNode[1]!;
+      this.#innerWords(parent)[this.#innerAt(parent) + CHILDREN + this.#pathIndex[1]!] = to;
+      const previous = this.#leafBeforePath();
+      if (previous !== NO_LEAF) this.#leafWords(previous)[this.#leafAt(previous) + 1] = to;
+    });
+  }
+
+  /** The leaf before that of the last descent, or NO_LEAF. */
+  #leafBeforePath(): number {
+    let level = 1;
+    while (level <= this.#height && this.#pathIndex[level] === 0) level++;
+    if (level > this.#height) return NO_LEAF;
+    const fork = this.#pathNode[level]!;
+    let node = this.#innerWords(fork)[this.#innerAt(fork) + CHILDREN + this.#pathIndex[level]! - 1]!;
+    while (--level > 0) {
+      const [words, at] = [this.#innerWords(node), this.#innerAt(node)];
+      node = words[at + CHILDREN + words[at]! - 1]!;
+    }
+    return node;
+  }
+
   /** Sets `leaf` and `index` to the first key at or after the probe (the current search key). */
   seek(): void {
     const leaf = this.#descend();

@@ -37,7 +37,33 @@ export class NodePool {
     const free = this.#free.get(chunk) ?? [];
     free.push(node);
     this.#free.set(chunk, free);
-    if (free.length < 1 << this.bits) return;
+    if (free.length === 1 << this.bits) this.#freeChunk(chunk);
+  }
+
+  /** Whether all nodes would fit into fewer chunks. */
+  get isSparse(): boolean {
+    let free = 0;
+    for (const nodes of this.#free.values()) free += nodes.length;
+    return free >= 1 << this.bits;
+  }
+
+  /** Frees the emptiest chunk of a sparse pool. `moved` is called for each of its nodes, while both copies exist. */
+  pack(moved: (from: number, to: number) => void): void {
+    const { bits, mask, stride } = this;
+    const [chunk, free] = [...this.#free].reduce((a, b) => (b[1].length > a[1].length ? b : a));
+    this.#free.delete(chunk);
+    const unused = new Set(free);
+    for (let from = chunk << bits; from >>> bits === chunk; from++) {
+      if (unused.has(from)) continue;
+      const to = this.allocate();
+      const at = (from & mask) * stride;
+      this.chunks[to >>> bits]!.set(this.chunks[chunk]!.subarray(at, at + stride), (to & mask) * stride);
+      moved(from, to);
+    }
+    this.#freeChunk(chunk);
+  }
+
+  #freeChunk(chunk: number): void {
     this.#free.delete(chunk);
     this.chunks[chunk] = NO_NODES;
     this.#vacant.push(chunk);

@@ -37,6 +37,8 @@ const TWO_32 = 2 ** 32;
 const NO_ROWS = new Int32Array(0);
 /** Two neighboring chunks are merged if together they have at most this many rows. */
 const MERGED_ROWS_MAX = CHUNK_ROWS * 0.75;
+/** Fuller chunks are merged too while more than this share of the table is unused, because holes are never reused. */
+const UNUSED_SHARE_MAX = 1 / 32;
 /** The number of rows between two shortcuts in a key's history. A search visits a few times this many rows. */
 const SHORTCUT_ROWS = 32;
 /** Shortcuts are on V8's heap, so they are discarded when this many keys have them. */
@@ -309,6 +311,20 @@ export class RowTable {
     return (this.word(slot, SUB) & SUB_MASK) === sub ? slot : -1;
   }
 
+  /** The number of a key's rows, counted from its newest row up to `max`. */
+  historyLength(newest: number, max: number): number {
+    let length = 0;
+    for (let slot = newest; slot !== -1 && length < max; slot = this.word(slot as Slot, PREVIOUS)) length++;
+    return length;
+  }
+
+  /** Stores a key's new id in all its rows. */
+  setKey(newest: number, key: KeyId): void {
+    if (this.#shortcuts.size > 0) this.#shortcuts.clear();
+    for (let slot = newest as Slot; slot !== -1; slot = this.word(slot, PREVIOUS) as Slot)
+      this.setWord(slot, KEY, key);
+  }
+
   /** Turns a row into a hole. The caller must have unlinked it. */
   drop(slot: Slot): void {
     if (this.#shortcuts.size > 0) this.#shortcuts.clear();
@@ -326,21 +342,33 @@ export class RowTable {
     if (index < 1 || index >= order.length - 1) return false;
     const into = order[index - 1]!;
     const from = order[index]!;
-    if (this.live[into]! + this.live[from]! > MERGED_ROWS_MAX) return false;
+    const isSparse = this.live[into]! + this.live[from]! <= MERGED_ROWS_MAX;
+    const isWasteful =
+      this.live[into]! < (1 - UNUSED_SHARE_MAX) * CHUNK_ROWS &&
+      this.#rows < (1 - UNUSED_SHARE_MAX) * CHUNK_ROWS * (order.length - 2);
+    if (!isSparse && !isWasteful) return false;
     return this.#lastMain(from) - this.bases[into]! <= DELTA_MAX;
   }
 
   /**
-   * Appends the rows of the chunk `order[index]` to the previous chunk. `moved` is called for each moved row that is
-   * the newest of its key.
+   * Appends the rows of the chunk `order[index]` to the previous chunk, as far as they fit. Returns true if that has
+   * freed the chunk. `moved` is called for each moved row that is the newest of its key.
    */
-  merge(index: number, moved: (key: KeyId, to: Slot) => void): void {
+  merge(index: number, moved: (key: KeyId, to: Slot) => void): boolean {
     const into = this.order[index - 1]!;
     const from = this.order[index]!;
     const end = this.#moveRows(into, into, 0, moved);
     this.used[into] = this.#moveRows(from, into, end, moved);
     this.live[into] = this.used[into]!;
-    this.remove(index);
+    this.used[from] = this.#moveRows(from, from, 0, moved);
+    this.live[from] = this.used[from]!;
+    if (this.live[from] === 0) {
+      this.remove(index);
+      return true;
+    }
+    this.renumberings++;
+    this.#shortcuts.clear();
+    return false;
   }
 
   /** Frees the chunk `order[index]`. No key or row may still refer to it. */
@@ -357,7 +385,7 @@ export class RowTable {
   }
 
   /**
-   * Copies the rows of chunk `from` to chunk `into`, starting at row `end`, and updates the links between
+   * Moves the rows of chunk `from` to chunk `into`, from row `end` on until that is full, and updates the links between
    * each key's rows. Returns the new end.
    */
   #moveRows(from: number, into: number, end: number, moved: (key: KeyId, to: Slot) => void): number {
@@ -366,7 +394,7 @@ export class RowTable {
     const shift = this.bases[from]! - this.bases[into]!;
     const count = this.used[from]! * ROW_WORDS;
     let to = end;
-    for (let at = 0; at < count; at += ROW_WORDS) {
+    for (let at = 0; at < count && to < CHUNK_ROWS; at += ROW_WORDS) {
       const key = source[at + KEY]!;
       if (key === 0) continue;
       const place = to * ROW_WORDS;
@@ -375,6 +403,7 @@ export class RowTable {
         target[place + MAIN] = (source[at + MAIN]! >>> 0) + shift;
         const slot = ((into << CHUNK_BITS) | to) as Slot;
         this.#checksums.set(slot, this.#checksums.get(((from << CHUNK_BITS) | (at / ROW_WORDS)) as Slot));
+        source[at + KEY] = 0;
         const previous = target[place + PREVIOUS]!;
         const next = target[place + NEXT]!;
         if (previous !== -1) this.setWord(previous as Slot, NEXT, slot);

@@ -110,8 +110,8 @@ export class Store implements ReadView {
   }
 
   /**
-   * Whether compactSlice() has work: either a compaction (possibly interrupted by a restart), or removing rows that
-   * were kept for a pin that is now released.
+   * Whether compactSlice() has work: a compaction (possibly interrupted by a restart), removing rows that were kept
+   * for a pin that is now released, or freeing the memory of removed keys.
    */
   get compactionPending(): boolean {
     return this.#compactor.hasWork;
@@ -343,7 +343,8 @@ export class Store implements ReadView {
   }
 
   slotOf(name: KeyName, at: Revision, changes?: number): Slot {
-    return this.#tables.rows.visible(this.#tables.arena.newestOf(name), at, changes) as Slot;
+    const { arena, rows } = this.#tables;
+    return rows.visible(arena.newestOf(arena.drain.currentId(name)), at, changes) as Slot;
   }
 
   cursor(key: Uint8Array, end: RangeEnd, at: Revision, changes?: number): RangeCursor {

@@ -107,6 +107,19 @@ export class Tables {
     return last;
   }
 
+  /** Moves a key to another slab of the arena. With `keepsName`, the arena still translates its old id. */
+  moveKey(key: KeyId, keepsName: boolean): void {
+    const { arena } = this;
+    const hash = arena.probeEntry(key);
+    const moved = arena.addCopy(key);
+    this.tree.replace(key, moved);
+    this.hash.remove(hash, key);
+    this.hash.add(hash, moved);
+    this.rows.setKey(arena.newestOf(key), moved);
+    if (keepsName) arena.drain.forward(key, moved);
+    arena.remove(key);
+  }
+
   isTombstone(slot: Slot): boolean {
     return this.rows.word(slot, SUB) < 0;
   }
