@@ -1,6 +1,7 @@
 // A real ext4, XFS or Btrfs on a device that can lose power. After a cut it is checked and repaired with its own tools,
 // and a repair is never hidden from the caller.
 import { appendFileSync, mkdirSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { mustRun, runCommand } from "../lib/process/command.ts";
 import { until } from "../lib/until.ts";
@@ -73,6 +74,24 @@ export class FileSystem {
 
   async sync(): Promise<void> {
     await mustRun(["sync", "--file-system", this.path]);
+  }
+
+  /** Takes all free space with one file, and returns its path. */
+  async fill(): Promise<string> {
+    const path = join(this.path, "filler");
+    const file = await open(path, "a");
+    for (let bytes = 2 ** 28; bytes >= 4096; bytes /= 4) {
+      await this.sync();
+      const grow = async () => [
+        "fallocate",
+        `--offset=${(await file.stat()).size}`,
+        `--length=${bytes}`,
+        path,
+      ];
+      while ((await runCommand(await grow())).code === 0);
+    }
+    await file.close();
+    return path;
   }
 
   /** Boots after "power-off". No process may be using the file system. */

@@ -1,5 +1,5 @@
 // Single faults of a disk, each of which runs in a sandbox. interop/cases/storage/real-disks.ts says what each must show.
-import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -204,7 +204,34 @@ async function truncatedLog(scenario: Scenario): Promise<void> {
   await judgeAll(servers, { durable: 70, attempted: 70 });
 }
 
+/** Btrfs needs new space even for an overwrite, and with compression a reserve of zeros would hold none. */
+async function fullVolume(scenario: Scenario): Promise<void> {
+  const volume = (await FileSystem.forMembers(scenario.kind, scenario.dir, 1))[0]!;
+  await mustRun(["mount", "-o", "remount,compress-force=zstd", volume.path]);
+  const servers = planMembers({ ...scenario, members: 1 });
+  const server = servers[0]!;
+  await server.restart();
+  await writeRange(server, 0, 20);
+  await server.stop();
+  const filler = await volume.fill();
+  for (const end of [() => server.kill(), () => server.stop()]) {
+    server.spawn();
+    const isServing = () => succeeds(withClient(server, ({ kv }) => kv.get("/"), 1000));
+    await until(async () => !server.running || (await isServing()), "a read", 90_000);
+    check(server.running, server.log());
+    await judgeAll(servers, { durable: 20, attempted: 20 });
+    await end();
+  }
+  server.spawn();
+  rmSync(filler);
+  await volume.sync();
+  await writeRange(server, 20, 30);
+  await until(() => existsSync(join(volume.path, "member/cairn/RESERVE")), "the new reserve");
+  await judgeAll(servers, { durable: 30, attempted: 30 });
+}
+
 export const SCENARIOS = {
+  fullVolume,
   failedFsync,
   ignoredFlush,
   badChecksum,

@@ -1,5 +1,6 @@
 // The Disk port on real files. It converts Node's fs errors into DiskErrors and never retries a failed fsync.
 
+import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, resolve as resolvePath, toNamespacedPath } from "node:path";
 import { errorText } from "../base/error-text.ts";
@@ -205,13 +206,14 @@ class NodeFile implements DiskFile {
   }
 
   /** Node has no fallocate, so this appends zeros and fsyncs them. Later fsyncs then write no metadata. */
-  async allocate(size: number): Promise<void> {
+  async allocate(size: number, content?: "incompressible"): Promise<void> {
+    const filler = (): Uint8Array => (content === undefined ? zeros : randomBytes(zeros.length));
     for (let at = this.sizeSync(); at < size; ) {
       const start = at;
       const end = Math.min(at + ALLOCATE_CHUNK_BYTES, size);
       // The writes run concurrently, because on a busy member each await takes a whole turn of the event loop.
       const writes: Promise<void>[] = [];
-      for (; at < end; at += zeros.length) writes.push(this.write([zeros.subarray(0, end - at)], at));
+      for (; at < end; at += zeros.length) writes.push(this.write([filler().subarray(0, end - at)], at));
       for (const result of await Promise.allSettled(writes)) {
         if (result.status === "fulfilled") continue;
         // Undo the partial allocation, because a sparse region would be mistaken for allocated space.

@@ -45,8 +45,11 @@ export interface DiskFile {
   /** Costs one stat. A closed file, or a path that cannot be looked up, counts as "moved". */
   nameSync(): NameState;
   truncate(size: number): Promise<void>;
-  /** Reserves `size` bytes and fills them with zeros, so that later fsyncs write no metadata. */
-  allocate(size: number): Promise<void>;
+  /**
+   * Reserves `size` bytes and fills them with zeros, so that later fsyncs write no metadata. Zeros take almost no space
+   * on a file system that compresses, so a file that only holds space asks for "incompressible" content.
+   */
+  allocate(size: number, content?: "incompressible"): Promise<void>;
   close(): Promise<void>;
 }
 

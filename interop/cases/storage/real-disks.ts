@@ -65,6 +65,9 @@ export const realDiskCases: readonly Case[] = [
   ]),
   diskCase("a member with a truncated log does not elect one that is behind", "truncatedLog", ["ext4"]),
   diskCase("a page that Btrfs rejects does not hide its neighbours", "badChecksum", ["btrfs"]),
+  diskCase("a member starts on a full Btrfs volume, and takes writes when there is space", "fullVolume", [
+    "btrfs",
+  ]),
   diskCase("the rig loses a write whose flush it has ignored, and no earlier one", "ignoredFlush"),
   {
     name: "real disks: the rig leaves no mount or loop device when it is killed",

@@ -43,6 +43,11 @@ class HandWriter implements LogWriter {
     throw new Error("not used by this test");
   }
 
+  tryFlushSync(): boolean {
+    this.flushSync();
+    return true;
+  }
+
   flushSync(): void {
     this.staged.push("sync");
   }

@@ -126,15 +126,16 @@ export class LogThread {
     const votes = this.#hasStagedVote ? this.#options.votes : undefined;
     this.#hasStagedVote = false;
     if (inline && votes === undefined) {
+      let isDurable: boolean;
       try {
-        writer.flushSync();
+        isDurable = writer.tryFlushSync();
       } catch (error) {
         // The log has reported its failure, so the process will exit. Until then nothing may be acknowledged.
         if (!writer.failed) throw error;
         this.#stopped = true;
         return;
       }
-      if (this.#options.gate?.isOpen() ?? true) {
+      if (isDurable && (this.#options.gate?.isOpen() ?? true)) {
         this.#options.onFlushed(clock.now() - started, writer.writtenMillis);
         this.#options.deliver(responses);
         return;

@@ -94,8 +94,7 @@ test("with a full device a single member fails Defragment with an error, and can
   await driver.finish("a start", machine.start());
   machine.fault = (kind, path) =>
     kind === "write" && path.endsWith(".segment") ? { code: "ENOSPC" } : undefined;
-  // The value is too large to be fsynced synchronously. A failed synchronous fsync would make the member exit.
-  machine.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", VALUE.repeat(10))), () => {});
+  machine.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "v")), () => {});
   await driver.until(() => machine.member.fullDevice.full);
   const call = machine.call("/etcdserverpb.Maintenance/Defragment", new Uint8Array(0), () => {})!;
   assert.ok(await driver.until(() => call.done, 12_000), "it is answered");
@@ -105,3 +104,34 @@ test("with a full device a single member fails Defragment with an error, and can
   await driver.finish("a start", machine.start());
   machine.kill();
 });
+
+for (const end of ["a clean stop", "a kill"])
+  test(`after ${end}, a member gives up its reserve to start on a full copy-on-write file system`, async () => {
+    const driver = new Driver({ seed: 1, digest: nodeDigest(), turn });
+    const { machine } = driver;
+    const hasReserve = (): boolean =>
+      [...machine.disk.inodes.keys()].some((path) => path.endsWith("/RESERVE"));
+    const put = async (): Promise<string | undefined> => {
+      const call = machine.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "v")), () => {})!;
+      assert.ok(await driver.until(() => call.done));
+      return call.error?.message;
+    };
+    await driver.finish("a start", machine.start());
+    assert.equal(await put(), undefined);
+    assert.ok(await driver.until(hasReserve));
+    for (let round = 0; round < 3; round++) {
+      if (end === "a kill") machine.kill();
+      else await driver.finish("a stop", machine.stop());
+      // Even an overwrite fails, until the reserve is deleted. The space that this frees is too little for a new one.
+      machine.fault = (kind) =>
+        kind === "allocate" || (kind === "write" && hasReserve()) ? { code: "ENOSPC" } : undefined;
+      await driver.finish("a start", machine.start());
+      assert.equal(machine.member.replica.store.currentRevision, 2);
+      assert.ok(await driver.until(() => isReadOnly(machine)));
+      assert.match((await put()) ?? "", /space exceeded/);
+    }
+    empty(machine);
+    assert.ok(await driver.until(() => !isReadOnly(machine) && hasReserve(), 10_000));
+    assert.equal(await put(), undefined);
+    machine.kill();
+  });

@@ -44,6 +44,8 @@ export interface LogWriter {
    * callback runs later.
    */
   flushSync(): void;
+  /** Like `flushSync`, but returns false if the disk is full. The records then stay staged; call `flush` at once. */
+  tryFlushSync(): boolean;
   /**
    * Writes and flushes all staged records in the thread pool, one flush at a time. `done` runs when they
    * are durable.

@@ -262,7 +262,7 @@ export class Log {
     const { disk } = this.#options;
     const { active, untrimmed, leftovers } = this.#recovered;
     const wasShort = active !== undefined && active.diskBytes < active.allocatedBytes;
-    await syncRecovered(this.#recovered, this.#options);
+    await space.retrying(() => syncRecovered(this.#recovered, this.#options));
     for (const { file, size } of untrimmed) this.#files.trim(file, size);
     for (const path of leftovers) await disk.remove(path);
     const { unlisted, repaired } = this.#recovered;
@@ -275,7 +275,12 @@ export class Log {
         "last-index": this.#table.lastIndex,
         "next-step": "check the last writes before this start, and this node's disk",
       });
-    const mark = await FlushMark.open(this.#unfenced, this.#recovered.flushMark, file.number);
+    const mark = await space.retrying(() =>
+      FlushMark.open(this.#unfenced, this.#recovered.flushMark, file.number),
+    );
+    // Even an overwrite needs space on a copy-on-write file system. Give up the reserve now if there is none, because
+    // the member's other writes during a start cannot. Without a reserve, the first flush waits for space.
+    if (await space.isLow()) await space.retrying(() => mark.overwrite()).catch(() => undefined);
     await mark.recovered(file, wasShort);
     const appender = this.#makeAppender(file, spares, space, identity, mark);
     const checkpointer = this.#makeCheckpointer(appender, must(appender.identity, "the log has an identity"));

@@ -8,6 +8,7 @@ import { SimDisk } from "../../sim/disk.ts";
 import { entryFor, LogModel } from "../../sim/log-model.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
+import { FLUSH_MARK_NAME, RESERVE_NAME } from "./files/paths.ts";
 import type { Log } from "./log.ts";
 import { openTestLog } from "./testing/open-test-log.ts";
 
@@ -128,3 +129,20 @@ test("a start deletes the leftovers of a crash and no other files", async () => 
   );
   await log.close();
 });
+
+for (const lost of ["nothing", "the flush mark"])
+  test(`a log that has lost ${lost} gives up its reserve before it starts on a disk that takes no write`, async () => {
+    const { disk } = await filled();
+    if (lost !== "nothing") await disk.remove(`${directory}/${FLUSH_MARK_NAME}`);
+    const hasReserve = (): boolean => disk.inodes.has(`${directory}/${RESERVE_NAME}`);
+    assert.ok(hasReserve());
+    disk.capacityBytes = disk.usedBytes;
+    disk.fault = (kind) => (kind === "write" && hasReserve() ? { code: "ENOSPC" } : undefined);
+    const log = await open(disk);
+    await log.start(identity);
+    log.writer.append([], { term: term(2), vote: 11n, commit: index(40) });
+    log.writer.flushSync();
+    assert.ok(log.full);
+    await log.close();
+    assert.ok(!hasReserve());
+  });

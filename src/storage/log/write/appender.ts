@@ -80,8 +80,8 @@ export class Appender implements LogWriter {
   #safe: LogPlace;
   /** How far `appendAndWrite` has written; undefined if it was never called. */
   #written: LogPlace | undefined;
-  /** The last bytes of full segments, staged for the next flush. */
-  #sealedParts: FlushPart[] = [];
+  /** Staged for the next flush: the last bytes of full segments, and parts for which the disk had no space. */
+  #stagedParts: FlushPart[] = [];
   #flushing = false;
   /**
    * Parts of the running asynchronous flush, and parts that flushSync wrote meanwhile. Their blocks stay
@@ -183,7 +183,7 @@ export class Appender implements LogWriter {
     };
     try {
       for (const part of this.#inFlight) if (!this.#writeEarly(part)) return;
-      for (const part of this.#sealedParts) if (!this.#writeEarly(part)) return;
+      for (const part of this.#stagedParts) if (!this.#writeEarly(part)) return;
       this.#writeEarly(staged);
     } catch (error) {
       this.#fail(error);
@@ -240,14 +240,27 @@ export class Appender implements LogWriter {
    * place and fsynced, because the `batch` field of the new records asserts that everything before them is durable.
    */
   flushSync(): void {
-    if (this.#failed) return;
+    this.#flushSync(false);
+  }
+
+  tryFlushSync(): boolean {
+    return this.#flushSync(true);
+  }
+
+  #flushSync(mayDefer: boolean): boolean {
+    if (this.#failed) return true;
     const started = this.#options.clock.now();
     const parts = this.#issue();
-    if (parts.length === 0 && !this.#flushing) return;
+    if (parts.length === 0 && !this.#flushing) return true;
     try {
       this.writtenMillis = 0;
-      for (const part of this.#inFlight) this.#writeSync(part);
-      for (const part of parts) this.#writeSync(part);
+      let isWritten = true;
+      for (const part of this.#inFlight) isWritten &&= this.#writeSync(part, mayDefer);
+      for (const part of parts) isWritten &&= this.#writeSync(part, mayDefer);
+      if (!isWritten) {
+        this.#stagedParts = parts;
+        return false;
+      }
     } catch (error) {
       this.#fail(error);
       throw error;
@@ -255,17 +268,25 @@ export class Appender implements LogWriter {
     this.#noteSafe([...this.#inFlight, ...parts], { file: this.#file, position: this.#issued });
     if (this.#flushing) {
       this.#behind.push(...parts);
-      return;
+      return true;
     }
     this.#options.pace.noteInline(this.#options.clock.now() - started);
     this.#finish(parts);
+    return true;
   }
 
-  #writeSync(part: FlushPart): void {
+  /** Only a write may be deferred for lack of space. After a failed fsync it is unknown what the disk has. */
+  #writeSync(part: FlushPart, mayDefer: boolean): boolean {
     const started = this.#options.clock.now();
-    part.file.disk.writeSync(chunksOf(part, this.#options.cache), part.from);
+    try {
+      part.file.disk.writeSync(chunksOf(part, this.#options.cache), part.from);
+    } catch (error) {
+      if (mayDefer && isDiskErrorCode(error, "ENOSPC")) return false;
+      throw error;
+    }
     this.writtenMillis += this.#options.clock.now() - started;
     part.file.disk.fsyncBlocking();
+    return true;
   }
 
   flush(done: () => void): void {
@@ -316,9 +337,9 @@ export class Appender implements LogWriter {
   }
 
   /**
-   * Writes one part of a flush, and retries while the disk is full. ENOSPC can only occur beyond the segment's
-   * allocation, and deleting the reserve file then frees space. Once the reserve is used up, nothing is acknowledged
-   * until there is space. Retrying is safe, because these bytes have not been fsynced yet.
+   * Writes one part of a flush, and retries while the disk is full. ENOSPC occurs beyond the segment's allocation, or
+   * anywhere on a copy-on-write file system, and deleting the reserve file then frees space. Once the reserve is used up,
+   * nothing is acknowledged until there is space. Retrying is safe, because no fsync of these bytes has failed.
    */
   async #write(part: FlushPart): Promise<void> {
     const chunks = chunksOf(part, this.#options.cache);
@@ -349,8 +370,8 @@ export class Appender implements LogWriter {
 
   /** Takes all staged records for a flush. */
   #issue(): FlushPart[] {
-    const parts = this.#sealedParts;
-    this.#sealedParts = [];
+    const parts = this.#stagedParts;
+    this.#stagedParts = [];
     if (this.#position > this.#issued) {
       parts.push({
         file: this.#file,
@@ -530,7 +551,7 @@ export class Appender implements LogWriter {
       seal.subarray(FRAME_BYTES + SEAL_HEAD_BYTES),
     );
     this.#put(encodeTrailer(SEGMENT_MAGIC, file.number, sealOffset, this.#digest.crc32));
-    this.#sealedParts.push({
+    this.#stagedParts.push({
       file,
       from: this.#issued,
       to: this.#position,

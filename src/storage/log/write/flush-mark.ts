@@ -104,9 +104,14 @@ export class FlushMark {
     const handle = await disk.open(`${directory}/${FLUSH_MARK_NAME}`, "write");
     const mark = new FlushMark(options, handle, found ?? { file, offset: 0 });
     if (found === undefined) {
-      await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES)], 0);
-      await handle.sync();
-      await disk.syncDirectory(directory);
+      try {
+        await handle.write([mark.#encode(mark.#noted), new Uint8Array(MARK_BYTES)], 0);
+        await handle.sync();
+        await disk.syncDirectory(directory);
+      } catch (error) {
+        await handle.close();
+        throw error;
+      }
     }
     return mark;
   }
@@ -121,6 +126,11 @@ export class FlushMark {
 
   get disk(): DiskFile {
     return this.#disk;
+  }
+
+  /** Writes the file's first bytes again, which are the same in every mark. Rejects if the disk takes no write. */
+  async overwrite(): Promise<void> {
+    await this.#disk.write([this.#encode(this.#noted).slice(0, 4)], 0);
   }
 
   /** Continues in a new file, because the old one has lost its name. */

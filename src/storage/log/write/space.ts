@@ -8,6 +8,7 @@ import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import { isDiskErrorCode } from "../errors.ts";
 import { RESERVE_NAME } from "../files/paths.ts";
+import { removeIfPresent } from "../files/replace-file.ts";
 
 const CHECK_MILLIS: Millis = millis(2_000);
 /** The reserve grows only if this many times its new size is free. */
@@ -33,6 +34,8 @@ export class Space {
   #full = false;
   #held = false;
   #growing = false;
+  /** Before start(), the reserve of the previous process may exist. */
+  #phase: "opening" | "reserving" | "running" = "opening";
   #timer: Timer | undefined;
   #closed = false;
   #waiting: (() => void)[] = [];
@@ -53,9 +56,30 @@ export class Space {
    * it.
    */
   start(): void {
+    // A reserve that the start has just given up would take the space that it has freed.
+    this.#phase = this.#full ? "running" : "reserving";
+    if (this.#full) return;
     this.#working = this.#makeReserve().then((made) => {
+      this.#phase = "running";
       if (!made) this.#becomeFull();
     });
+  }
+
+  /** Whether less space is free than the reserve holds, or the amount is unknown. */
+  async isLow(): Promise<boolean> {
+    const { disk, directory } = this.#options;
+    return (await disk.freeBytes(directory).catch(() => 0)) < this.#reserveBytes;
+  }
+
+  /** Runs a step of the start, and repeats it while it fails with ENOSPC and something can be deleted. */
+  async retrying<T>(step: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await step();
+      } catch (error) {
+        if (!isDiskErrorCode(error, "ENOSPC") || !(await this.release())) throw error;
+      }
+    }
   }
 
   /**
@@ -77,12 +101,13 @@ export class Space {
   async release(): Promise<boolean> {
     if (await this.#options.deleteSuperseded()) return true;
     this.#becomeFull();
+    const phase = this.#phase;
     await this.#working;
-    if (!this.#held) return false;
+    // A failed attempt to create the reserve has taken the last free space for a moment.
+    if (!this.#held && phase !== "opening") return phase === "reserving";
     this.#held = false;
     try {
-      await this.#options.disk.remove(this.#path);
-      return true;
+      return await removeIfPresent(this.#options.disk, this.#path);
     } catch (error) {
       this.#options.logger.error("could not delete the reserve file", { error: errorText(error) });
       return false;
@@ -153,7 +178,7 @@ export class Space {
       if ((await disk.freeBytes(directory)) < GROWTH_FREE_FACTOR * bytes) return;
       const file = await disk.open(this.#path, "write");
       try {
-        await file.allocate(bytes);
+        await file.allocate(bytes, "incompressible");
         this.#reserveBytes = bytes;
       } catch (error) {
         await file.truncate(this.#reserveBytes);
@@ -174,7 +199,7 @@ export class Space {
     try {
       const file = await disk.open(this.#path, "write");
       try {
-        if (file.sizeSync() < reserveBytes) await file.allocate(reserveBytes);
+        if (file.sizeSync() < reserveBytes) await file.allocate(reserveBytes, "incompressible");
       } finally {
         await file.close();
       }
