@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
 import { openS3Store } from "../../../src/tools/backup/store/s3.ts";
 import { PART_BYTES } from "../../../src/tools/backup/store/s3-writer.ts";
-import type { Body, Store, StoreError } from "../../../src/tools/backup/store/store.ts";
+import type { Body, Store } from "../../../src/tools/backup/store/store.ts";
 import { cairn, makeKey, SHORT_INTERVALS, withBackup } from "../../lib/backup.ts";
 import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
 import { withBackupLoad } from "../../lib/load/backup-load.ts";
@@ -19,9 +19,7 @@ function bodyOf(bytes: Uint8Array): Body {
 
 async function roundTrip(store: Store, size: number): Promise<void> {
   const [name, bytes] = [`folder/${size}`, randomBytes(size)];
-  await store
-    .create(name, bodyOf(bytes))
-    .catch((error: StoreError) => equal(error.kind, "exists", error.message));
+  await store.create(name, bodyOf(bytes));
   await assert.rejects(store.create(name, bodyOf(randomBytes(size))), { kind: "exists" });
   check(bytes.equals(await buffer(store.read(name))), `${store.url}/${name} has different contents`);
   equal(await store.list(), [{ name, size }], "the list");
@@ -54,14 +52,20 @@ async function eachFault(s3: S3Server): Promise<void> {
 
 async function racesAndPages(s3: S3Server): Promise<void> {
   const store = await openS3Store("s3://plain/many", s3.options);
-  const race = await Promise.allSettled(
-    [0, 1, 2, 3].map((n) => store.create("race", bodyOf(Uint8Array.of(n)))),
-  );
-  const winners = race.flatMap(({ status }, n) => (status === "fulfilled" ? [n] : []));
-  equal([...(await buffer(store.read("race")))], winners, "the only winner of a race");
+  for (const lost of [0, 4]) {
+    // The first attempt of each writer loses its response, as after a timeout on a busy machine.
+    let left = lost;
+    s3.fault = ({ method }) => (method === "PUT" && left-- > 0 ? "lost response" : undefined);
+    const name = `race-${lost}`;
+    const race = await Promise.allSettled(
+      [0, 1, 2, 3].map((n) => store.create(name, bodyOf(Uint8Array.of(n)))),
+    );
+    const winners = race.flatMap(({ status }, n) => (status === "fulfilled" ? [n] : []));
+    equal(winners, [...(await buffer(store.read(name)))], "the only winner of a race");
+  }
   await s3.direct.putObject({ Bucket: "plain", Key: "many-more", Body: "a neighbour" });
   for (let n = 0; n < 1100; n++) await s3.direct.putObject({ Bucket: "plain", Key: `many/${n}`, Body: "x" });
-  equal((await store.list()).length, 1101, "objects on two pages");
+  equal((await store.list()).length, 1102, "objects on two pages");
   await store.sweep();
   store.close();
 }

@@ -82,7 +82,7 @@ export class Repository {
         return packed.read(offset, length);
       };
       await this.store.create(snapshot, { size: packed.size, read }, signal).catch((error: unknown) => {
-        // The name is random, so "exists" means that an earlier attempt succeeded and its response was lost.
+        // The name is random, so "exists" means that a response was lost, on a server that keeps no metadata.
         if (!isStoreError(error, "exists")) throw error;
       });
       return { snapshot, size: packed.size, sha256: hash.digest("hex") };

@@ -62,6 +62,11 @@ export function isNotImplemented(error: unknown): boolean {
   return statusOf(error) === 501 || codeOf(error) === "NotImplemented";
 }
 
+export function ignoreGone(error: unknown): undefined {
+  if (/^NoSuch(Key|Upload)$/.test(codeOf(error))) return undefined;
+  throw error;
+}
+
 /** Whether the same request may succeed a moment later. */
 export function isPassing(error: unknown): boolean {
   if (error instanceof StoreError || isNotImplemented(error)) return false;

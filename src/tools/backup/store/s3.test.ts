@@ -23,6 +23,7 @@ const refuse =
     response.writeHead(status, headers).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`);
 const reset: Reply = (response) => response.destroy();
 const free = refuse(404, "NoSuchKey");
+const enforces = refuse(412, "PreconditionFailed");
 const begun = ok("<R><UploadId>u</UploadId></R>");
 const zeros = (size: number): Body => ({ size, read: (_offset, length) => new Uint8Array(length) });
 
@@ -45,39 +46,40 @@ async function scripted(
   return { store, seen };
 }
 
-test("an existing object is not overwritten, whether the preliminary check or the condition detects it", async (t) => {
-  const { store, seen } = await scripted(t, [ok("x"), free, refuse(412, "PreconditionFailed")]);
-  await assert.rejects(store.create("a", zeros(1)), { kind: "exists" });
+test("a small object takes one request, and one that exists is not overwritten", async (t) => {
+  const { store, seen } = await scripted(t, [enforces, ok(), enforces, ok("x")]);
+  await store.create("a", zeros(1));
   await assert.rejects(store.create("a", zeros(1)), { kind: "exists" });
   assert.deepEqual(
     seen.map(({ method }) => method),
-    ["GET", "GET", "PUT"],
+    ["PUT", "PUT", "PUT", "GET"],
   );
   assert.deepEqual(
-    Object.keys(seen[2]!.headers).filter((name) => /md5|checksum/.test(name)),
+    Object.keys(seen[1]!.headers).filter((name) => /md5|checksum/.test(name)),
     ["content-md5"],
   );
 });
 
-test("a server that rejects the condition receives it only once", async (t) => {
-  const { store, seen } = await scripted(t, [free, refuse(501, "NotImplemented"), ok(), free, ok()]);
-  await store.create("a", zeros(1));
-  await store.create("b", zeros(1));
-  assert.equal(seen.filter(({ headers }) => headers["if-none-match"] === "*").length, 1);
-});
-
 test("only the failed part is repeated, and a cancelled upload is removed", async (t) => {
   const cancel = new AbortController();
-  const { store, seen } = await scripted(t, [free, begun, ok(), reset, () => cancel.abort(), ok()]);
+  const parts = [ok(), reset, () => cancel.abort()];
+  const { store, seen } = await scripted(t, [
+    enforces,
+    free,
+    begun,
+    refuse(403, "AccessDenied"),
+    ...parts,
+    ok(),
+  ]);
   await assert.rejects(store.create("a", zeros(PART_BYTES + 1), cancel.signal), /cancelled/);
   const steps = seen.map(({ url, method }) => /partNumber=(\d)/.exec(url!)?.[1] ?? method);
-  assert.deepEqual(steps, ["GET", "POST", "1", "2", "2", "DELETE"]);
+  assert.deepEqual(steps, ["PUT", "GET", "POST", "GET", "1", "2", "2", "DELETE"]);
 });
 
-test("an error with status 200 is a failure, and a lost response to the last request is reported as exists", async (t) => {
+test("an error with status 200 is a failure, and an object without this writer's mark is reported as exists", async (t) => {
   const gone = refuse(404, "NoSuchUpload");
-  const joining = [free, refuse(200, "InternalError"), reset, gone, ok("x"), gone];
-  const { store } = await scripted(t, [free, begun, ok(), ok(), ...joining]);
+  const joining = [free, refuse(200, "InternalError"), reset, gone, gone, ok("x")];
+  const { store } = await scripted(t, [enforces, free, begun, ok("<R></R>"), ok(), ok(), ...joining]);
   await assert.rejects(store.create("a", zeros(PART_BYTES + 1)), { kind: "exists" });
 });
 
@@ -139,7 +141,7 @@ test("a permanent error is not retried and names the next step", async (t) => {
     [403, "AccessDenied", /s3:PutObject/],
     [400, "AuthorizationHeaderMalformed", /--s3-region/],
   ] as const) {
-    const { store } = await scripted(t, [free, refuse(status, code)]);
+    const { store } = await scripted(t, [enforces, refuse(status, code)]);
     await assert.rejects(store.create("a", zeros(1)), { kind: "failed", message: next });
   }
 });

@@ -2,8 +2,8 @@
 // prefix, and never return an incomplete listing.
 import { type Bucket, openBucket, type Place, type S3Options, urlOf } from "./s3-bucket.ts";
 import { Download } from "./s3-download.ts";
-import { codeOf, isNotImplemented } from "./s3-errors.ts";
-import { S3Writer } from "./s3-writer.ts";
+import { ignoreGone, isNotImplemented } from "./s3-errors.ts";
+import { PROBE_NAME, S3Writer } from "./s3-writer.ts";
 import { type Body, type Store, type StoredObject, StoreError, UNFINISHED_MILLIS_MAX } from "./store.ts";
 
 /** A page has up to 1,000 entries. */
@@ -42,7 +42,8 @@ class S3Store implements Store {
       const page = await attempts.run(request, (abortSignal) => client.listObjectsV2(input, { abortSignal }));
       for (const { Key = "/", Size = 0 } of page.Contents ?? []) {
         // Web consoles represent a folder as a key that ends with a slash.
-        if (!Key.endsWith("/")) objects.push({ name: Key.slice(prefix.length), size: Size });
+        if (!Key.endsWith("/") && !Key.endsWith(PROBE_NAME))
+          objects.push({ name: Key.slice(prefix.length), size: Size });
       }
       if (page.IsTruncated === false) return objects;
       if (!page.NextContinuationToken || page.NextContinuationToken === token) {
@@ -91,9 +92,4 @@ class S3Store implements Store {
   #place(name: string): Place {
     return { Bucket: this.#bucket.name, Key: this.#bucket.prefix + name };
   }
-}
-
-function ignoreGone(error: unknown): undefined {
-  if (/^NoSuch(Key|Upload)$/.test(codeOf(error))) return undefined;
-  throw error;
 }

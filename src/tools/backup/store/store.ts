@@ -14,7 +14,7 @@ export type StoredObject = { readonly name: string; readonly size: number };
 export interface Store {
   /** For messages. Contains no secret. */
   readonly url: string;
-  /** Rejects with the kind "exists" if the name is taken, perhaps by an earlier attempt whose response was lost. */
+  /** Of concurrent calls, one succeeds. Rejects with the kind "exists" if the name is taken, perhaps by a failed call. */
   create(name: string, body: Body, signal?: AbortSignal): Promise<void>;
   /** Throws a StoreError of kind "missing" if there is no such object. */
   read(name: string): AsyncIterable<Uint8Array>;
