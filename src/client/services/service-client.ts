@@ -1,7 +1,12 @@
 // etcd's services with the behaviour and the error messages of clientv3, for command lines and proxies. Programs use
 // ../client.ts.
+import { utf8ToBytes } from "../../base/bytes.ts";
+import {
+  decodeLeaderResponse,
+  encodeLeaderRequest,
+  type LeaderResponse,
+} from "../../wire/generated/v3electionpb.ts";
 import type { ClientClock } from "../clock.ts";
-
 import type { Bytes } from "../keys.ts";
 import { type CallOptions, type ClientOptions, Rpc } from "../transport/rpc.ts";
 import { Auth } from "./auth.ts";
@@ -68,6 +73,12 @@ export class ServiceClient {
   /** Asks the server for a progress notification on all watches with the same `requireLeader`. */
   requestProgress(options?: { readonly requireLeader?: boolean }): void {
     this.#watch.requestProgress(options);
+  }
+
+  /** Streams the leaders of an election from the server's Election service. The stream is not resumed. */
+  observeElection(name: string, options?: CallOptions): AsyncGenerator<LeaderResponse, void, undefined> {
+    const request = encodeLeaderRequest({ name: utf8ToBytes(name) });
+    return this.#rpc.serverStream("/v3electionpb.Election/Observe", request, decodeLeaderResponse, options);
   }
 
   /** Cancels all watchers and running calls, and closes the connections. */

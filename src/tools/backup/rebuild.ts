@@ -11,6 +11,7 @@ import type { Lease } from "../../wire/generated/leasepb.ts";
 import { hashKvSteps } from "../datafile/hash-kv.ts";
 import { NewestRows } from "../datafile/newest-rows.ts";
 import type { Catalog } from "./catalog.ts";
+import { type AuthCopy, decodeAuth } from "./format/auth-copy.ts";
 import { decodeRows, timeOf } from "./format/delta.ts";
 import type { FullSnapshot, Stored } from "./format/records.ts";
 import { paced, type Work } from "./progress.ts";
@@ -30,6 +31,8 @@ export type Rebuilt = {
   readonly hashKv: number;
   /** When the backup received the point's revision. */
   readonly time: number;
+  /** Identifies the users and roles in the file, as in the record of a full snapshot. */
+  readonly authState: string;
 };
 
 /** Used for a lease that expired before the backup could query its TTL. */
@@ -69,7 +72,7 @@ async function merge(
   const file = new BoltFile(files.full.content());
   const tables = readTables(file);
   const leases = new Map(tables.leases.map((lease) => [lease.id, lease]));
-  const time = await copyLog(catalog, target, { file: files.log, leases }, work);
+  const { time, auth } = await copyLog(catalog, target, { file: files.log, leases }, work);
   function* all(): Generator<Row> {
     yield* keyRows(file);
     yield* decodeRows(files.log.content(), full.revision + 1, revision);
@@ -89,37 +92,41 @@ async function merge(
   const changes = {
     leases: [...leases.values()],
     alarms: [],
+    ...(auth && decodeAuth(auth)),
     scheduledCompactRevision: mark,
     finishedCompactRevision: mark,
   };
   const buckets = backendBuckets({ ...tables, ...changes }, () => cursorOfRows(kept()));
   await paced(work, (pace) => writeSnapshot(buckets, files.out, work, pace));
-  return { time };
+  return { time, authState: (auth ?? full).authState };
 }
 
 /**
  * Copies the deltas and adds their leases. A lease that had expired has no keys, and simply expires again. Returns the
- * time of the restore point.
+ * time of the restore point, and the users and roles that replace those of the full snapshot.
  */
 async function copyLog(
   catalog: Catalog,
   { full, revision }: Point,
   { file, leases }: { file: ScratchFile; leases: Map<bigint, Lease> },
   work: Work,
-): Promise<number> {
+): Promise<{ time: number; auth: AuthCopy | undefined }> {
   let { time } = full;
+  let auth: AuthCopy | undefined;
   for await (const delta of catalog.log(full.timeline, full.revision, revision)) {
     work.signal.throwIfAborted();
     work.progress("reading the deltas", delta.last - full.revision, revision - full.revision);
     file.append(delta.rows);
     time = timeOf(delta, revision);
+    if (delta.auth !== undefined && delta.first > full.revision && delta.auth.watchId !== full.watchId)
+      auth = delta.auth;
     for (const [text, ttl] of Object.entries(delta.leases)) {
       const id = BigInt(text);
       if (ttl > 0 || !leases.has(id))
         leases.set(id, { id, ttl: ttl || UNKNOWN_TTL_SECONDS, remainingTtl: 0 });
     }
   }
-  return time;
+  return { time, auth };
 }
 
 /** The positions of the rows that hold the keys at `revision`. */

@@ -55,7 +55,8 @@ export function backupSource(invocation: Invocation, wish: Wish): Source {
         await rebuild(catalog, { ...point, compactRevision: 0 }, task.work, async (rebuilt) => {
           task.print(await describePoint(catalog, point, rebuilt, wish));
           for (const line of await laterChanges(catalog, point)) task.print(line);
-          if (catalog.records.bases.at(-1)!.authState !== full.authState)
+          const newest = catalog.records.bases.at(-1)!;
+          if (newest !== full && newest.authState !== rebuilt.authState)
             task.print(
               `Warning: users, passwords or roles changed after ${timeText(full.time)}. Make these changes again.`,
             );

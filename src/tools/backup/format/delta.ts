@@ -5,6 +5,7 @@ import type { ByteSource } from "../../../storage/bbolt/reader.ts";
 import type { Row } from "../../../storage/bbolt/rows.ts";
 import { decodeRevision, encodeRevision } from "../../../storage/etcdfile/key-row.ts";
 import { createKeyValue, type Event, EventType, encodeKeyValue } from "../../../wire/generated/mvccpb.ts";
+import type { AuthCopy } from "./auth-copy.ts";
 
 /** The number of keys, and how far it has fallen. Stored so that restarting the backup cannot hide a mass deletion. */
 export type KeyCount = {
@@ -28,6 +29,8 @@ export type Delta = {
   readonly leases: Readonly<Record<string, number>>;
   /** The key count after the last revision. */
   readonly count: KeyCount;
+  /** Only in the first delta of a watch that continues a timeline. */
+  readonly auth?: AuthCopy | undefined;
   readonly rows: Uint8Array;
 };
 

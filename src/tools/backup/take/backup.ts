@@ -24,6 +24,7 @@ import { LeaseTimes } from "./lease-times.ts";
 import { type AccidentPolicy, LogWriter } from "./log-writer.ts";
 import type { BackupSettings } from "./settings.ts";
 import { Shipper, together } from "./shipper.ts";
+import { readAuth } from "./snapshot.ts";
 import type { Head, Source } from "./source.ts";
 import { StoreCheck } from "./store-check.ts";
 import { compareEnd, Takeover } from "./takeover.ts";
@@ -83,6 +84,7 @@ export class Backup {
   async #open(signal: AbortSignal): Promise<LogWriter> {
     const catalog = await Catalog.load(this.#repository);
     await this.#source.choose(signal);
+    await this.#source.requireVisibleConnection(signal);
     const head = await this.#source.countedHead(signal);
     await this.#checkOwner(catalog, head, signal);
     this.#clusterId = head.clusterId;
@@ -186,6 +188,7 @@ export class Backup {
       flushMillis: this.#settings.flushMillis,
       requireSameHistory: (signal) =>
         requireSameHistory(this.#repository, log, this.#source, { signal, progress }),
+      readAuth: (signal) => readAuth(this.#source, this.#settings.bytesPerSecond, { signal, progress }),
     });
     return together(stop, [
       (signal) => shipper.receive(signal),

@@ -5,6 +5,7 @@ import { bytesSource } from "../../../storage/bbolt/reader.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
 import type { Catalog } from "../catalog.ts";
 import { DamageError, HistoryRewound, TimelineEnded } from "../errors.ts";
+import type { AuthCopy } from "../format/auth-copy.ts";
 import { type Delta, decodeRows, encodeRows, type KeyCount, rowOfEvent } from "../format/delta.ts";
 import { sha256 } from "../format/packing.ts";
 import { deltaName, type FullSnapshot, type Stored, type Timeline } from "../format/records.ts";
@@ -53,6 +54,8 @@ export class LogWriter {
   /** The rows of revision `received`, or their hash. Undefined at the start of a timeline. */
   #lastRows: Buffer | string | undefined;
   #unwritten: Delta | undefined;
+  /** For the next delta. */
+  #auth: AuthCopy | undefined;
 
   constructor(
     repository: Repository,
@@ -100,8 +103,10 @@ export class LogWriter {
     );
   }
 
-  forgetLeases(): void {
+  /** Call before the first new revision of a watch, whose history may have other leases, users and roles. */
+  beginWatch(auth: AuthCopy | undefined): void {
     this.#leases.forget();
+    this.#auth = auth;
   }
 
   get isFull(): boolean {
@@ -161,7 +166,10 @@ export class LogWriter {
     this.#waitingBytes -= bytes;
     this.#accident = taken[0]!.accident;
     const first = this.stored + 1;
+    const auth = this.#auth;
+    this.#auth = undefined;
     return {
+      auth,
       first,
       last: this.stored + count,
       previous: this.#previous,

@@ -1,11 +1,13 @@
 // Ships the log of one timeline: watches all keys, writes deltas periodically, and tracks the recovery point. Received
 // changes must reach the store even if the cluster is gone, because that is when the backup is needed.
+import { randomUUID } from "node:crypto";
 import { Code } from "../../../base/errors.ts";
 import { Condition, pause, whenAborted } from "../../../client/background.ts";
 import { systemClock } from "../../../client/clock.ts";
 import { RpcError } from "../../../client/errors.ts";
 import type { Event } from "../../../wire/generated/mvccpb.ts";
 import { BackupError, HistoryRewound, isExpected, TimelineEnded } from "../errors.ts";
+import type { AuthCopy } from "../format/auth-copy.ts";
 import { StoreError } from "../store/store.ts";
 import { compactedEnd } from "./continuity.ts";
 import type { Health } from "./health.ts";
@@ -13,12 +15,13 @@ import type { LogWriter } from "./log-writer.ts";
 import type { Source } from "./source.ts";
 
 /** The cluster's revision at a moment of the monotonic clock. */
-type Mark = { readonly at: number; readonly revision: number };
+type Mark = { readonly at: number; readonly revision: number; readonly raftTerm: number };
 
 type ShipperOptions = {
   readonly flushMillis: number;
   /** Rejects with TimelineEnded unless the cluster has the history up to the last stored revision. */
   readonly requireSameHistory: (signal: AbortSignal) => Promise<void>;
+  readonly readAuth: (signal: AbortSignal) => Promise<Omit<AuthCopy, "watchId">>;
 };
 
 const MARKS_MAX = 1000;
@@ -26,13 +29,16 @@ const RETRY_MILLIS = 250;
 const COMPARE_RETRY_MILLIS_MAX = 60_000;
 
 export class Shipper {
-  /** The number of watches that were found to continue the timeline. */
-  watches = 0;
+  /** Identifies the newest watch that was found to continue the timeline. */
+  watchId = "";
   readonly #source: Source;
   readonly #log: LogWriter;
   readonly #health: Health;
   readonly #flushMillis: number;
   readonly #requireSameHistory: ShipperOptions["requireSameHistory"];
+  readonly #readAuth: ShipperOptions["readAuth"];
+  /** The members that have responded during this watch. Only a proxy makes it more than one. */
+  readonly #responders = new Set<bigint>();
   readonly #state = new Condition();
   /** The marks whose revisions are not stored yet. */
   readonly #marks: Mark[] = [];
@@ -48,6 +54,7 @@ export class Shipper {
     this.#health = health;
     this.#flushMillis = options.flushMillis;
     this.#requireSameHistory = options.requireSameHistory;
+    this.#readAuth = options.readAuth;
   }
 
   /** Resolves when the store has everything that the cluster acknowledged before the call. */
@@ -57,12 +64,12 @@ export class Shipper {
   }
 
   /**
-   * Calls `write` once the deltas reach a downloaded snapshot. `watches` is the count from before the download: if the
+   * Calls `write` once the deltas reach a downloaded snapshot. `watchId` is that from before the download: if the
    * watch was interrupted since, the snapshot and the deltas may belong to different histories.
    */
-  async addSnapshot<T>(watches: number, signal: AbortSignal, write: () => Promise<T>): Promise<T> {
+  async addSnapshot<T>(watchId: string, signal: AbortSignal, write: () => Promise<T>): Promise<T> {
     await this.caughtUp(signal);
-    if (watches !== this.watches || !this.#isConfirmed)
+    if (watchId !== this.watchId || !this.#isConfirmed)
       throw new BackupError("the watch was interrupted during the snapshot, so another one is needed");
     this.#isAddingSnapshot = true;
     try {
@@ -80,8 +87,13 @@ export class Shipper {
         this.#isConfirmed = false;
         await this.#until(() => !this.#log.isFull, signal);
         if (!isFirst) await this.#source.choose(signal);
-        await this.#mark(signal);
-        await together(signal, [(own) => this.#watch(own), (own) => this.#poll(own)]);
+        this.#responders.clear();
+        const { raftTerm } = await this.#mark(signal);
+        await together(signal, [
+          (own) => this.#source.watchConnection(own),
+          (own) => this.#watch(raftTerm, own),
+          (own) => this.#poll(own),
+        ]);
       } catch (error) {
         if (signal.aborted) return;
         if (!(error instanceof RpcError)) throw error;
@@ -121,7 +133,7 @@ export class Shipper {
   }
 
   /** Returns when the buffer is full. */
-  async #watch(signal: AbortSignal): Promise<void> {
+  async #watch(raftTerm: number, signal: AbortSignal): Promise<void> {
     const log = this.#log;
     const options = {
       prefix: true,
@@ -132,13 +144,17 @@ export class Shipper {
     };
     const responses = this.#source.member.watch("", options);
     whenAborted(signal, () => responses.cancel());
-    for await (const { compactRevision, created, events } of responses) {
+    for await (const { compactRevision, created, events, header } of responses) {
       if (signal.aborted) return;
       if (compactRevision !== 0) throw compactedEnd(log.received);
       if (created) {
         this.#health.passed("cluster");
         await this.#confirm(signal);
       }
+      // A proxy with several members may hold the watch on another one than the connection that is monitored. If that
+      // member has vanished silently, only the term shows that the cluster may have been restarted from older data.
+      if (events.length > 0 && this.#responders.size > 1 && header?.raftTerm !== raftTerm)
+        throw new RpcError(Code.Unavailable, "the cluster behind the proxy has a new term");
       const time = this.#health.wallTime();
       for (const ofRevision of byRevision(events)) log.add(ofRevision, time);
       if (log.isFull) return;
@@ -155,9 +171,14 @@ export class Shipper {
     const isComparable = (): boolean =>
       log.stored === log.received && (log.full !== undefined || !this.#isAddingSnapshot);
     await this.#until(isComparable, signal);
+    const watchId = randomUUID();
+    // A timeline's first full snapshot is still to come, and has the users and roles.
+    const isFirst = log.full === undefined && this.watchId === "";
+    let auth: AuthCopy | undefined;
     for (let millis = RETRY_MILLIS; ; millis = Math.min(2 * millis, COMPARE_RETRY_MILLIS_MAX)) {
       try {
         await this.#requireSameHistory(signal);
+        if (!isFirst) auth = { ...(await this.#readAuth(signal)), watchId };
         break;
       } catch (error) {
         if (error instanceof TimelineEnded || !isExpected(error) || signal.aborted) throw error;
@@ -167,9 +188,9 @@ export class Shipper {
     }
     signal.throwIfAborted();
     this.#health.passed("timeline");
-    log.forgetLeases();
+    log.beginWatch(auth);
     this.#isConfirmed = true;
-    this.watches++;
+    this.watchId = watchId;
   }
 
   /** Polls the cluster's revision. This also detects a hung member, whose watch would just stop delivering events. */
@@ -188,13 +209,14 @@ export class Shipper {
   async #mark(signal: AbortSignal): Promise<Mark> {
     const { received, timeline } = this.#log;
     const at = systemClock.now();
-    const { clusterId, revision } = await this.#source.head(signal);
+    const { clusterId, revision, memberId, raftTerm } = await this.#source.head(signal);
+    this.#responders.add(memberId);
     if (clusterId !== timeline.clusterId) throw new TimelineEnded(`the cluster's id is now ${clusterId}`);
     if (revision < received)
       throw new HistoryRewound(
         `the cluster's revision fell from ${received} to ${revision}: it was restored or replaced`,
       );
-    return { at, revision };
+    return { at, revision, raftTerm };
   }
 
   #advance(): void {

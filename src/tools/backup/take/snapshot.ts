@@ -9,12 +9,14 @@ import type { Row } from "../../../storage/bbolt/rows.ts";
 import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { decodeRevision, describeUnreadable } from "../../../storage/etcdfile/key-row.ts";
 import { BackupError } from "../errors.ts";
+import { type AuthCopy, encodeAuth } from "../format/auth-copy.ts";
 import { encodeRows } from "../format/delta.ts";
 import { sha256 } from "../format/packing.ts";
 import type { FullSnapshot } from "../format/records.ts";
 import { paced, type Work } from "../progress.ts";
 import { keyRows } from "../rebuild.ts";
-import type { ScratchFile } from "../scratch-file.ts";
+import { ScratchFile } from "../scratch-file.ts";
+import { type Source, UNUSED_AUTH_STATES } from "./source.ts";
 
 type LastRevision = Pick<FullSnapshot, "revision" | "lastRowsSha256">;
 
@@ -44,6 +46,21 @@ export async function downloadSnapshot(
       `${describeUnreadable(`the database of ${member.endpoints[0]}`, error)}; run cairn doctor`,
     );
   }
+}
+
+/** Only a snapshot has the passwords. It is skipped if the cluster has never had a user or a role. */
+export async function readAuth(
+  source: Source,
+  bytesPerSecond: number,
+  work: Work,
+): Promise<Omit<AuthCopy, "watchId">> {
+  const authState = await source.authState(work.signal);
+  const revision = UNUSED_AUTH_STATES.indexOf(authState);
+  if (revision >= 0) return { authState, enabled: undefined, revision, users: [], roles: [] };
+  return await ScratchFile.with(async (file) => {
+    await downloadSnapshot(source.member, file, bytesPerSecond, work);
+    return { authState, ...encodeAuth(readTables(new BoltFile(file.content()))) };
+  });
 }
 
 function* lastRevision(file: BoltFile, pace: Pace): Steps<LastRevision> {

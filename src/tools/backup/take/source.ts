@@ -2,13 +2,16 @@
 import { isDeepStrictEqual } from "node:util";
 import { Code } from "../../../base/errors.ts";
 import { ZERO_BYTE } from "../../../base/key-range.ts";
-import { pause } from "../../../client/background.ts";
+import { pause, whenAborted } from "../../../client/background.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import type { ClientOptions } from "../../../client/transport/rpc.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
+import { BackupError } from "../errors.ts";
 
 export type Head = { readonly clusterId: string; readonly revision: number };
+/** Which member has responded, and in which term. */
+export type Responder = { readonly memberId: bigint; readonly raftTerm: number };
 /** Returns the current contents of the certificate files, or undefined if they are unusable. */
 type ReadTls = () => Promise<ClientOptions["tls"]>;
 
@@ -19,11 +22,15 @@ const FOLLOWER_MILLIS = 300;
  * same time again to respond.
  */
 const SILENT_MILLIS = 400;
+/** An election in which nobody campaigns. */
+const IDLE_ELECTION = "cairn-backup-connection";
+/** A refusal to observe an election takes about as long as one read. */
+const PROBE_READS = 4;
 const COUNT_MILLIS = 60_000;
 /** A member needs minutes to hash the largest databases. */
 const HASH_MILLIS = 600_000;
 
-/** The results of `authState` for a cluster that has never had a user or a role. */
+/** The results of `authState` for a cluster that has never had a user or a role, by auth revision. */
 export const UNUSED_AUTH_STATES: readonly string[] = ["false 0", "false 1"];
 
 export class Source {
@@ -72,7 +79,7 @@ export class Source {
   /**
    * Reads the current revision with a linearizable read, so the member has every write acknowledged before the call.
    */
-  head(signal: AbortSignal): Promise<Head> {
+  head(signal: AbortSignal): Promise<Head & Responder> {
     return headOf(this.member, signal);
   }
 
@@ -112,6 +119,42 @@ export class Source {
     }
   }
 
+  /**
+   * Rejects when the connection to the member ends, also if it is a gRPC proxy's. A proxy resumes watches by itself, even
+   * on a cluster that was rolled back, but it does not resume the observer of an election.
+   */
+  async watchConnection(signal: AbortSignal): Promise<never> {
+    try {
+      for await (const _ of this.member.observeElection(IDLE_ELECTION, { signal }));
+    } catch (error) {
+      if (!(error instanceof RpcError)) throw error;
+      if (error.code === Code.Unknown && error.message.endsWith("EOF"))
+        throw new BackupError(
+          `${this.member.endpoints[0]} is a gRPC proxy that could hide a rollback of the cluster: its member has ended a stream, as it does if the proxy drops the user's token. Give --endpoints the members' own addresses`,
+        );
+      // Some servers with etcd's API have no elections.
+      if (error.code !== Code.Unimplemented) throw error;
+      await new Promise((resolve) => whenAborted(signal, resolve));
+    }
+    throw new RpcError(Code.Unavailable, `${this.member.endpoints[0]} has lost its member or is stopping`);
+  }
+
+  /**
+   * Rejects with a BackupError if watchConnection() cannot work. etcd's proxy does not forward the token of an observer
+   * (server/proxy/grpcproxy/election.go, 3.7), so with authentication that stream ends at once.
+   */
+  async requireVisibleConnection(signal: AbortSignal): Promise<void> {
+    const probe = new AbortController();
+    const watching = this.watchConnection(probe.signal).catch((error: unknown) => error);
+    try {
+      for (let reads = 0; reads < PROBE_READS; reads++) await this.head(signal);
+    } finally {
+      probe.abort();
+    }
+    const ended = await watching;
+    if (ended instanceof BackupError) throw ended;
+  }
+
   /** Returns a value that changes whenever users or roles change. etcd 3.4 does not provide one. */
   async authState(signal: AbortSignal): Promise<string> {
     try {
@@ -147,7 +190,8 @@ function clientsOf(options: ClientOptions): ServiceClient[] {
   return options.endpoints.map((each) => new ServiceClient({ ...shared, endpoints: [each] }));
 }
 
-async function headOf(member: ServiceClient, signal: AbortSignal): Promise<Head> {
+async function headOf(member: ServiceClient, signal: AbortSignal): Promise<Head & Responder> {
   const { header } = await member.kv.get(ZERO_BYTE, { countOnly: true, requireLeader: true, signal });
-  return { clusterId: hexId(header!.clusterId), revision: header!.revision };
+  const { clusterId, revision, memberId, raftTerm } = header!;
+  return { clusterId: hexId(clusterId), revision, memberId, raftTerm };
 }

@@ -37,8 +37,8 @@ export class Upkeep {
   #authAt = Number.NEGATIVE_INFINITY;
   /** The auth state of the newest full snapshot. */
   #authState: string | undefined;
-  /** The value of the shipper's `watches` when the newest full snapshot was taken; 0 if an earlier process took it. */
-  #watches = 0;
+  /** The watch during which the newest full snapshot was taken; empty if an earlier process took it. */
+  #watchId = "";
   #failures = 0;
 
   constructor(catalog: Catalog, source: Source, health: Health, settings: BackupSettings) {
@@ -97,7 +97,7 @@ export class Upkeep {
     if (!isDue && now - this.#authAt < AUTH_MILLIS) return;
     const authState = await this.#source.authState(run.signal);
     // After a rollback, other users can have the same auth revision, and only a snapshot shows their passwords.
-    const mayHaveForked = run.shipper.watches !== this.#watches && !UNUSED_AUTH_STATES.includes(authState);
+    const mayHaveForked = run.shipper.watchId !== this.#watchId && !UNUSED_AUTH_STATES.includes(authState);
     if (isDue || mayHaveForked || authState !== this.#authState)
       await ScratchFile.with((file) => this.#takeFullSnapshot(run, file, authState));
     this.#authAt = now;
@@ -106,10 +106,10 @@ export class Upkeep {
   async #takeFullSnapshot(run: Run, file: ScratchFile, authState: string): Promise<void> {
     const { member } = this.#source;
     const began = systemClock.now();
-    const { watches } = run.shipper;
+    const { watchId } = run.shipper;
     const facts = await downloadSnapshot(member, file, this.#settings.bytesPerSecond, run);
     const time = this.#health.wallTime();
-    const full = await run.shipper.addSnapshot(watches, run.signal, async () => {
+    const full = await run.shipper.addSnapshot(watchId, run.signal, async () => {
       const number = (await Catalog.load(this.#repository)).nextNumber("bases");
       const object = await this.#repository.writeSnapshot(number, file.content(), run);
       const elapsedMillis = Math.floor(began - this.#fullSnapshotAt);
@@ -120,6 +120,7 @@ export class Upkeep {
         timeline: run.timeline,
         ...object,
         authState,
+        watchId,
         elapsedMillis,
       });
     });
@@ -130,7 +131,7 @@ export class Upkeep {
       this.#proofAt = Number.NEGATIVE_INFINITY;
     this.#fullSnapshotAt = began;
     this.#authState = authState;
-    this.#watches = watches;
+    this.#watchId = watchId;
     this.#health.hasFullSnapshot = true;
     this.#health.fullSnapshotTime = time;
     this.#settings.print(

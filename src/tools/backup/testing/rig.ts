@@ -5,6 +5,8 @@ import { commandTree, execute } from "../../../cli/execute.ts";
 import { SilentExit } from "../../../cli/exit.ts";
 import { Condition } from "../../../client/background.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
+import { BoltFile } from "../../../storage/bbolt/reader.ts";
+import { readTables } from "../../../storage/etcdfile/backend.ts";
 import { type Cairn, startCairn } from "../../../testkit/index.ts";
 import { ROOT as RESTORE } from "../../restore/main.ts";
 import { Catalog } from "../catalog.ts";
@@ -120,6 +122,14 @@ export class Rig {
   async hashAt(revision: number, compactRevision: number): Promise<number> {
     const target = { ...(await this.point({ revision })), compactRevision };
     return rebuild(await Catalog.load(this.repository), target, WORK, ({ hashKv }) => hashKv);
+  }
+
+  /** The names of the roles that a restore of this revision has. */
+  async rolesAt(revision: number): Promise<string[]> {
+    const target = { ...(await this.point({ revision })), compactRevision: 0 };
+    return rebuild(await Catalog.load(this.repository), target, WORK, ({ snapshot }) =>
+      readTables(new BoltFile(snapshot)).roles.map(({ name }) => `${Buffer.from(name)}`),
+    );
   }
 
   /** Runs a command line with this store. */
