@@ -23,7 +23,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import type { StoppedState } from "../snapshot/backup.ts";
-import { replayContext, replayer } from "./replayer.ts";
+import { replayContext, replayer } from "../snapshot/replayer.ts";
 
 function requestIn({ type }: FoundEntry, data: Uint8Array): InternalRaftRequest | undefined {
   try {

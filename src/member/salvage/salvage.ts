@@ -17,12 +17,12 @@ import { type Place, REBUILDING_NAME, SLOTS, setAsidePath } from "../rebuild/set
 import { hasOtherVoters, VoteFile, type VoteRecord } from "../rebuild/vote-file.ts";
 import { isSkipped, readSkipped } from "../skipped-entries.ts";
 import type { StoppedState } from "../snapshot/backup.ts";
+import { replayContext, replayer } from "../snapshot/replayer.ts";
 import { attachLeases, newSmallTables } from "../snapshot/small-tables.ts";
 import { restoreTables } from "../tables.ts";
 import type { World } from "../world.ts";
 import { addChangedKeys, applyLaterWrites } from "./later-writes.ts";
 import { type Loss, writesKept } from "./loss.ts";
-import { replayContext, replayer } from "./replayer.ts";
 
 const ROWS_PER_STEP = 4096;
 

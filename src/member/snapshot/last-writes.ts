@@ -5,8 +5,8 @@ import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { RowCheck } from "../../storage/etcdfile/logged-writes.ts";
 import type { Entry } from "../../storage/log/contract.ts";
-import { replayer } from "../salvage/replayer.ts";
 import type { StoppedState } from "./backup.ts";
+import { replayer } from "./replayer.ts";
 import { attachLeases } from "./small-tables.ts";
 
 /**

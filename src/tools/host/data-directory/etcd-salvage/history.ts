@@ -8,7 +8,7 @@ import type { FileNumber, Slot, ValueReader } from "../../../../core/mvcc/contra
 import { Importer } from "../../../../core/mvcc/importer.ts";
 import { newSlotList } from "../../../../core/mvcc/slot-list.ts";
 import type { Store } from "../../../../core/mvcc/store.ts";
-import { replayer } from "../../../../member/salvage/replayer.ts";
+import { replayer } from "../../../../member/snapshot/replayer.ts";
 import {
   attachLeases,
   newSmallTables,
