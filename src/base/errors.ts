@@ -144,3 +144,8 @@ export const errors = {
   rangeStreamRevisionFilter: etcdError(Code.Unimplemented, "RangeStream does not support revision filters"),
   unknownService: etcdError(Code.NotFound, "unknown service"),
 } as const satisfies Record<string, EtcdError>;
+
+/** The refusal of a member that is out of memory. etcd has no such state. */
+export const OUT_OF_MEMORY: EtcdError = unavailable("this member is out of memory; use another endpoint");
+/** Its refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
+export const NO_CONNECTION: EtcdError = etcdError(Code.Unavailable, "there is no connection available");

@@ -41,6 +41,7 @@ import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
 import { CorruptionCheck } from "./upkeep/corruption-check.ts";
 import { FullDevice } from "./upkeep/full-device.ts";
+import { FullMemory } from "./upkeep/full-memory.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
@@ -95,6 +96,7 @@ export class Member implements EngineEvents {
   readonly corruptionCheck: CorruptionCheck;
   readonly watchPacer: WatchPacer;
   readonly fullDevice: FullDevice;
+  readonly fullMemory: FullMemory;
   readonly lineage: LineageGuard | undefined;
   /**
    * Emitted when a batch has been applied and its replies written, so that the server flushes its sockets before the
@@ -133,7 +135,8 @@ export class Member implements EngineEvents {
     this.departure = new Departure(replica);
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
-    this.alarms = new AlarmRaiser(replica);
+    this.alarms = new AlarmRaiser(replica, () => this.fullMemory.room);
+    this.fullMemory = new FullMemory(replica, this.alarms);
     this.fullDevice = new FullDevice(replica, this.alarms);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
@@ -244,6 +247,7 @@ export class Member implements EngineEvents {
     const { appliedWaits, hub } = this.replica;
     const count = this.#applyLoop.run(entries, until);
     this.batchReplied.emit();
+    this.fullMemory.applied();
     if (count > 0) appliedWaits.reached(entries[count - 1]!.index);
     if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
     return count;
@@ -336,6 +340,7 @@ export class Member implements EngineEvents {
     this.leaderWatch.check(now);
     this.replica.slowLog.stalled(stalledMillis(this.replica));
     this.replica.longReads.check();
+    this.fullMemory.check();
     this.alarms.checkMemory();
     if (applyContext.alarms.has(AlarmType.NoSpace)) this.alarms.clearNoSpace();
     if (store.compactionPending && !store.compactionHeld) this.compaction.resume();

@@ -7,7 +7,16 @@ import type { Replica } from "./replica.ts";
 
 type ReplicaHealth = Pick<
   Replica,
-  "engine" | "applyContext" | "localId" | "deviceFull" | "clock" | "options" | "membership" | "ownDamage"
+  | "engine"
+  | "applyContext"
+  | "localId"
+  | "deviceFull"
+  | "clock"
+  | "options"
+  | "membership"
+  | "ownDamage"
+  | "neededMemoryBytes"
+  | "isApplyingStopped"
 >;
 
 /** The outcome is unknown: the write may be committed on the other members' disks. */
@@ -29,7 +38,10 @@ const TIMEOUT_DISK_STALLED = etcdError(
  */
 export function shownAlarms(replica: ReplicaHealth, type: number = AlarmType.None): readonly Alarm[] {
   const { applyContext, localId, deviceFull, engine } = replica;
-  const raised = applyContext.alarms.get(type);
+  // A member that does not apply entries would show a NOSPACE alarm long after it was cleared.
+  const raised = applyContext.alarms
+    .get(type)
+    .filter(({ alarm }) => !replica.isApplyingStopped || alarm !== AlarmType.NoSpace);
   const own = [
     ...(deviceFull ? [AlarmType.NoSpace] : []),
     ...(engine.problem?.isCorrupt ? [AlarmType.Corrupt] : []),
@@ -48,6 +60,11 @@ export function stalledMillis({ engine, clock, options, deviceFull, ownDamage }:
   return millis >= options.electionMillis ? millis : 0;
 }
 
+export function memoryProblem({ neededMemoryBytes }: ReplicaHealth): string | undefined {
+  if (neededMemoryBytes === 0) return undefined;
+  return `this member is out of memory, and needs a memory limit of ${Math.ceil(neededMemoryBytes / 2 ** 20)} MiB`;
+}
+
 /** Descriptions of the problems, excluding alarms. Uses etcd's messages where they exist. */
 export function localProblems(replica: ReplicaHealth): string[] {
   const found: string[] = [];
@@ -56,6 +73,8 @@ export function localProblems(replica: ReplicaHealth): string[] {
   if (problem !== undefined) found.push(problem.text);
   if (replica.deviceFull) found.push("no space left on the device of this member's log");
   if (replica.ownDamage.hasLostFiles) found.push(LOST_FILES);
+  const memory = memoryProblem(replica);
+  if (memory !== undefined) found.push(memory);
   const stalled = stalledMillis(replica);
   if (stalled > 0)
     found.push(`a disk write of this member has been stalled for ${Math.floor(stalled / 1000)}s`);

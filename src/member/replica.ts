@@ -102,6 +102,11 @@ export class Replica {
   readonly #onFatal: (error: Error) => void;
   /** True while the device of this member's log is full. */
   deviceFull = false;
+  /** While this member is out of memory, the memory limit that it needs; otherwise 0. */
+  neededMemoryBytes = 0;
+  /** True while it applies no entries for that reason, so that its state falls behind. */
+  isApplyingStopped = false;
+  readonly ranOutOfMemory = new Signal();
   #engine: Engine | undefined;
   #network: Network = LONE_NETWORK;
   #stopped = false;
@@ -185,6 +190,14 @@ export class Replica {
     if (typeof by === "string" || by.refusal !== undefined || !mustCheckBeforeProposing(context))
       this.#propose(field, body, waiter, by, call);
     else this.#proposeChecked(field, body, waiter, by, call);
+  }
+
+  /** Proposes a request of a member that does not apply entries, and so cannot learn the outcome. */
+  proposeUnconfirmed(field: RequestField, body: Uint8Array): void {
+    const { access } = this.applyContext;
+    this.engine.propose(
+      encodeRequest(field, body, this.nextRequestId(), access.enabled ? access.root : undefined),
+    );
   }
 
   /** Keeps a request out of the log if an alarm or a permission rejects it, because older etcd members might apply it. */

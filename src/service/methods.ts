@@ -19,6 +19,7 @@ import { CostlyWrites } from "./admission/costly-writes.ts";
 import { FairQueue } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
 import { LoadCounter } from "./admission/load.ts";
+import { OutOfMemory } from "./admission/out-of-memory.ts";
 import { FLOWS } from "./admission/request-flow.ts";
 import { TimeoutReasons } from "./admission/timeout-reasons.ts";
 import { AuthService } from "./auth.ts";
@@ -97,13 +98,14 @@ export function methodTable(
     for (const [path, handler] of served) to.set(path, pipeline.method(path, handler));
   };
   const identify = identifying(parts.callers);
+  const divert = new OutOfMemory(replica);
   const gate = new Gate(replica);
   const explain = new TimeoutReasons(replica);
-  add(table, handlers, { trace, audit, queue, identify, gate, explain, count: load });
+  add(table, handlers, { trace, audit, divert, queue, identify, gate, explain, count: load });
   // An internal request is traced and audited as a part of the call that has caused it.
-  add(inner, handlers, { queue: innerQueue, identify, gate, explain, count: load });
+  add(inner, handlers, { divert, queue: innerQueue, identify, gate, explain, count: load });
   // A health check needs no credentials, and a member reports its load in any state.
-  add(table, health.methods(), { trace, audit, gate });
+  add(table, health.methods(), { trace, audit, divert, gate });
   add(table, [[LOAD_PATH, load.method(parts.callers)]], { trace, audit, identify });
   return table;
 }

@@ -14,6 +14,7 @@ export const STAGES = [
   // These two come first, so that they also see the requests that are refused, and the time in the queue.
   "trace",
   "audit",
+  "divert",
   // Everything after the queue is paid for with the time of the request's owner.
   "queue",
   "identify",

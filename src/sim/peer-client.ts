@@ -42,6 +42,7 @@ export function simPeerClient(ask: Ask, reportsCopies: boolean): PeerClient {
     holdings: (urls, range, timeout) => ask(urls, timeout, ({ service }) => service.holdings(range)),
     // Simulated members have no gateway.
     value: () => Promise.reject(NO_RESPONSE),
+    databaseBytes: () => Promise.reject(NO_RESPONSE),
   };
 }
 

@@ -65,9 +65,11 @@ const EDGE: ReadonlySet<string> = new Set([
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
-  ["src/member/replica.ts", 34],
+  ["src/member/replica.ts", 38],
+  // Its jobs, which the wiring connects, and the events of the engine.
+  ["src/member/member.ts", 31],
   // The fields of one Raft node, which the message handlers in other files operate on.
-  ["src/core/raft/raft.ts", 39],
+  ["src/core/raft/raft.ts", 40],
   ["src/core/raft/raft-log.ts", 31],
   // The columns of one table, and the store's whole interface.
   ["src/core/mvcc/row-table.ts", 33],

@@ -84,7 +84,7 @@ export function memoryForQuota(quotaBytes: number, memoryPerByte: number = SMALL
   return memoryLimitFor(memoryPerByte * quotaBytes);
 }
 
-/** The memory limit to advise for an index that is moved to Cairn, in MiB. It leaves a quarter for growth. */
+/** The memory limit to advise for an index, in MiB. It leaves a quarter for growth. */
 export function advisedLimitMib(indexBytes: number): number {
   return 16 * Math.ceil(memoryLimitFor(Math.max(QUOTA_BYTES_MIN, 1.25 * indexBytes)) / (16 * MIB));
 }

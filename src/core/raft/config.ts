@@ -32,6 +32,8 @@ export type Config = {
   readonly applied?: number;
   /** Returns the end of the log that this member has lost, until it has regained it; see lost-log.ts. */
   readonly lostLog?: (() => LogEnd | undefined) | undefined;
+  /** Returns true while this member should lead only if no other member can; see tick.ts. */
+  readonly isReluctant?: (() => boolean) | undefined;
   /** Storage work is sent as MsgStorageAppend and MsgStorageApply in Ready.messages, without advance(). */
   readonly asyncStorageWrites?: boolean;
   /** Maximum encoded bytes of entries per MsgApp. 0 sends one entry per message, Infinity means no limit. */

@@ -202,6 +202,11 @@ export class RaftLog {
     return batch;
   }
 
+  /** Frees the stored entries that are cached until they are applied. Call it while the application does not apply. */
+  dropRecent(): void {
+    this.#recent.drop();
+  }
+
   retryDamaged(): void {
     this.#isNextDamaged = false;
   }

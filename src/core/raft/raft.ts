@@ -34,6 +34,7 @@ export class Raft {
   lead: MemberId = NONE;
   isLearner = false;
   readonly lostLog: () => LogEnd | undefined;
+  readonly isReluctant: () => boolean;
   readonly log: RaftLog;
   readonly tracker: ProgressTracker;
 
@@ -91,6 +92,7 @@ export class Raft {
     this.logger = config.logger;
     this.reads = new ReadQueue(config.id);
     this.lostLog = config.lostLog ?? (() => undefined);
+    this.isReluctant = config.isReluctant ?? (() => false);
     this.random = config.random;
     this.log = new RaftLog(
       config.storage,

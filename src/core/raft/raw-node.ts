@@ -36,7 +36,15 @@ import { tick } from "./tick.ts";
 type LogReader = Readonly<
   Pick<
     RaftLog,
-    "committed" | "applied" | "firstIndex" | "lastIndex" | "term" | "matches" | "findConflictByTerm" | "slice"
+    | "committed"
+    | "applied"
+    | "firstIndex"
+    | "lastIndex"
+    | "term"
+    | "matches"
+    | "findConflictByTerm"
+    | "slice"
+    | "dropRecent"
   >
 >;
 

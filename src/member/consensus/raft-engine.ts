@@ -64,6 +64,18 @@ const RECEIVED_BYTES_MAX = 64 << 20;
 /** The maximum size of appended but uncommitted entries on a leader. Further proposals are dropped. */
 const UNCOMMITTED_BYTES_MAX = 512 << 20;
 
+/** What a member that is short of memory withholds (decision 311). */
+export interface Restraint {
+  /** It leads only if no other member can. */
+  readonly isOut: boolean;
+  /** Committed entries stay on disk, and are not applied. */
+  readonly holdsEntries: boolean;
+  /** It takes no more entries. It does not respond to heartbeats either, or the leader would send snapshots. */
+  readonly isCutOff: boolean;
+  /** The member to which `leader` should transfer its leadership instead. */
+  standIn(leader: MemberId): MemberId | undefined;
+}
+
 export type RaftEngineOptions = {
   readonly id: MemberId;
   readonly storage: RaftStorage;
@@ -77,6 +89,7 @@ export type RaftEngineOptions = {
   readonly applied: Index;
   readonly votes?: VoteStore;
   readonly gate?: FlushGate;
+  readonly restraint: Restraint;
   /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
   readonly lost?:
     | { readonly end: () => LogEnd | undefined; readonly voters: readonly MemberId[] }
@@ -123,8 +136,8 @@ export class RaftEngine implements Engine {
   #working = false;
   /** True if the current call of #work has applied an entry. */
   #hasApplied = false;
-  /** True from when an entry could not be applied until the next tick. */
-  #awaitsRepair = false;
+  /** True from when an entry could not or must not be applied until the next tick. */
+  #isApplyPaused = false;
   #stopped = false;
   /**
    * The term in which this member, as the leader, has applied an entry of that same term. Local reads are linearizable
@@ -209,6 +222,7 @@ export class RaftEngine implements Engine {
       random: options.random,
       applied: options.applied,
       lostLog: options.lost?.end,
+      isReluctant: () => options.restraint.isOut,
       asyncStorageWrites: true,
       readIndexCountsAsAck: true,
       maxSizePerMsg: BATCH_BYTES_MAX,
@@ -283,6 +297,7 @@ export class RaftEngine implements Engine {
    */
   receive(message: Message): void {
     if (this.#stopped || isLocalMessage(message.type) || !this.#history.admits(message)) return;
+    if (this.#options.restraint.isOut && this.#declines(message)) return;
     if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {
       const bytes = payloadsSize(message.entries);
       if (this.#receivedBytes > 0 && this.#receivedBytes + bytes > RECEIVED_BYTES_MAX) {
@@ -301,6 +316,15 @@ export class RaftEngine implements Engine {
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
     else this.#node.step(message);
     this.#wake();
+  }
+
+  #declines({ type, from, term }: Message): boolean {
+    const { restraint } = this.#options;
+    if (type !== MessageType.MsgTimeoutNow) return type === MessageType.MsgApp && restraint.isCutOff;
+    // The leader takes no proposals during its transfer, so it must not be left waiting.
+    const to = restraint.standIn(from);
+    if (to !== undefined && term === this.term) this.transferLeader(to);
+    return true;
   }
 
   /**
@@ -427,7 +451,7 @@ export class RaftEngine implements Engine {
   }
 
   #ticked(canWork: boolean): void {
-    this.#awaitsRepair = false;
+    this.#isApplyPaused = false;
     const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
     this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
     if (duty === "transfer") this.#transferLeadership();
@@ -488,7 +512,8 @@ export class RaftEngine implements Engine {
       this.#log.flush(unserved);
     }
     this.#applyUntil(turnEnds);
-    if (this.#node.hasReady() || (this.#unapplied.length > 0 && !this.#awaitsRepair)) this.#wake();
+    if (this.#isApplyPaused) this.#node.log.dropRecent();
+    if (this.#node.hasReady() || (this.#unapplied.length > 0 && !this.#isApplyPaused)) this.#wake();
     this.#send();
     if (!this.#log.busy) this.#receivedBytes = 0;
     this.#working = false;
@@ -507,6 +532,7 @@ export class RaftEngine implements Engine {
       if (message.to === LOCAL_APPEND_THREAD) append = message;
       else if (message.to === LOCAL_APPLY_THREAD) apply = message;
       else if (message.type === MessageType.MsgSnap) this.#snapshots?.send(this.#history.outgoing(message));
+      else if (message.type === MessageType.MsgHeartbeatResp && this.#options.restraint.isCutOff) continue;
       else if (!isWriting || !this.#probes.holds(message))
         this.#outgoing.push(this.#history.outgoing(message));
     }
@@ -522,7 +548,8 @@ export class RaftEngine implements Engine {
       // A snapshot has these entries, and an old membership change must not be applied to its configuration.
       const isReplaced = this.pendingSnapshotIndex > 0 || batch.entries[0]!.index <= this.#appliedIndex;
       if (!isReplaced) {
-        if (this.#awaitsRepair || (this.#hasApplied && this.#options.clock.now() > turnEnds)) return;
+        this.#isApplyPaused ||= this.#options.restraint.holdsEntries;
+        if (this.#isApplyPaused || (this.#hasApplied && this.#options.clock.now() > turnEnds)) return;
         this.#hasApplied = true;
         batch.entries = batch.entries.slice(this.#apply(batch.entries, turnEnds));
         if (batch.entries.length > 0) return;
@@ -587,7 +614,7 @@ export class RaftEngine implements Engine {
     this.#ticker.applied(this.#options.clock.now() - started);
     const last = entries.at(-1);
     if (last === undefined) {
-      this.#awaitsRepair = true;
+      this.#isApplyPaused = true;
       this.#blockage.note();
       return 0;
     }

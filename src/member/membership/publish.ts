@@ -59,7 +59,7 @@ export function publish(
         logger.warn("stopped publish because server is stopping", { ...fields, ...timeout });
         return;
       }
-      if (replica.ownDamage.isRebuilding) {
+      if (replica.ownDamage.isRebuilding || replica.isApplyingStopped) {
         clock.after(RETRY_MILLIS, attempt);
         return;
       }

@@ -218,6 +218,9 @@ export class VersionMonitor implements Job {
       network.peers.versions(peerUrls, timeout).then(
         ({ server, cairn }): MemberVersion => {
           this.#logDevice(id, cairn?.deviceFull === true);
+          // Such a member may return with an empty log. It then needs a snapshot, because a replay would not fit.
+          if (cairn?.memory?.isOut === true && !this.#replica.stopped)
+            this.#replica.log.dropEntriesUpTo(1 as Index);
           return { id, server, isCairn: cairn !== undefined };
         },
         (error: unknown): MemberVersion => {

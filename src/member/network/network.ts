@@ -34,5 +34,6 @@ export const LONE_NETWORK: Network = {
     copies: unreachable,
     holdings: unreachable,
     value: unreachable,
+    databaseBytes: unreachable,
   },
 };

@@ -3,6 +3,7 @@
 // undeliverable messages are dropped and reported, as raft expects.
 
 import type { ClusterId, LeaseId, MemberId, Millis } from "../../base/brand.ts";
+import type { MemoryUse, ProcessMemory } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
 import type { LogEnd } from "../../core/raft/lost-log.ts";
@@ -202,7 +203,12 @@ export type CairnTraits = {
    * none.
    */
   readonly copyFormat: number;
+  /** Older versions do not report it. */
+  readonly memory?: MemoryReport;
 };
+
+/** `isOut` is true while the member is out of memory. */
+export type MemoryReport = ProcessMemory & MemoryUse & { readonly isOut: boolean };
 
 /**
  * Sends requests to other members. Each call tries the given URLs in order, and rejects (EtcdFault) if none responds
@@ -237,6 +243,8 @@ export interface PeerClient {
   ): Promise<Copy[] | undefined>;
   /** Reads a value as a client does, through the JSON gateway and with this member's peer certificate. */
   value(clientUrls: readonly string[], query: ValueQuery, timeoutMillis: number): Promise<Copy>;
+  /** Reads the size of the data in use from the member's Status, in the same way. */
+  databaseBytes(clientUrls: readonly string[], timeoutMillis: number): Promise<number>;
 }
 
 /** The response to GET /members of a running cluster. A joining member takes the cluster id and member ids from it. */

@@ -41,7 +41,6 @@ import { VoteFile } from "../rebuild/vote-file.ts";
 import { type FoundVotes, keepVotes, type VoteKeeper } from "../rebuild/vote-keeper.ts";
 import { DirectoryGuard } from "../repair/directory-guard.ts";
 import { RepairHistory } from "../repair/history.ts";
-import type { Replica } from "../replica.ts";
 import { etcdRequestId } from "../request.ts";
 import { moveOldSkipFile, readSkipped } from "../skipped-entries.ts";
 import { claimFromEtcd } from "../snapshot/etcd-claim.ts";
@@ -191,8 +190,9 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     disk: world.disk,
     holder,
   });
+  member.fullMemory.enable(rebuilder);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
-  const snapshots = newSnapshots(replica, engine, directory, world);
+  const snapshots = newSnapshots(member, engine, directory, world);
   const receiver = newReceiver(replica, engine, snapshots, {
     lineage: member.lineage,
     tailLost: () => rebuilder.tailLost(),
@@ -281,6 +281,7 @@ function newEngine(
       storage: log.raft,
       writer: log.writer,
       gate: guard,
+      restraint: member.fullMemory,
       clock: world.clock,
       random: (bound) => world.random.below(bound),
       logger: world.raftLogger ?? world.logger,
@@ -325,7 +326,7 @@ function newEngine(
 }
 
 function newSnapshots(
-  replica: Replica,
+  { replica, fullMemory }: Member,
   engine: RaftEngine,
   directory: string,
   { disk, digest, random }: World,
@@ -335,6 +336,7 @@ function newSnapshots(
     disk,
     digest,
     directory,
+    admit: (from, index) => fullMemory.admitSnapshot(from, index),
     seed: () => random.below(2 ** 31),
     raft: {
       step(message) {

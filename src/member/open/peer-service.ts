@@ -4,6 +4,7 @@
 import type { LeaseId, MemberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { CAIRN_VERSION } from "../../base/version.ts";
+import { memoryUseOf } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/versions.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
@@ -72,7 +73,14 @@ export class MemberPeerService implements PeerService {
   }
 
   get traits(): CairnTraits {
-    return { version: CAIRN_VERSION, deviceFull: this.#parts.fullDevice.full, copyFormat: COPY_FORMAT };
+    const replica = this.#replica;
+    const { memory } = replica.options;
+    return {
+      version: CAIRN_VERSION,
+      deviceFull: this.#parts.fullDevice.full,
+      copyFormat: COPY_FORMAT,
+      ...(memory && { memory: { ...memory, ...memoryUseOf(replica), isOut: replica.neededMemoryBytes > 0 } }),
+    };
   }
 
   promote(id: MemberId, token?: string): Promise<readonly ClusterMember[]> {

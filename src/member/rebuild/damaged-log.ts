@@ -182,7 +182,7 @@ export async function resumeRebuild(
     if (movesTo !== undefined) {
       await moveLog(disk, options, movesTo);
       await file.write({ ...record, lost });
-      if (!lost.isReassembled)
+      if (!lost.isReassembled && !lost.isSound)
         world.logger.warn("moved the damaged log aside; rebuilding from the leader", {
           path: setAsidePath(options, movesTo),
           "next-step":

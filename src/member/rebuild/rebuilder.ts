@@ -3,6 +3,7 @@
 // is durable.
 
 import type { MemberId } from "../../base/brand.ts";
+import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { coversLostLog, UNKNOWN_INDEX } from "../../core/raft/lost-log.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -71,10 +72,26 @@ export class Rebuilder implements Job {
   }
 
   /** Stops the member with a ReopenError. When it is opened again, it takes a whole copy from the leader. */
-  takeCopy(why: string): void {
+  takeCopy(why: string, isSound = false): void {
     if (this.#isGivingUp || this.#replica.stopped) return;
     this.#isGivingUp = true;
-    this.#replica.clock.endOfTurn(() => void this.#giveUp(why).catch(this.#fail));
+    this.#replica.clock.endOfTurn(() => void this.#giveUp(why, isSound).catch(this.#fail));
+  }
+
+  /** Takes a copy, because the cluster's data fits into memory again, whereas the log that leads to it does not. */
+  takeSmallerCopy(): void {
+    if (!this.#replica.ownDamage.isRebuilding)
+      this.takeCopy("the data of the other members fits into this member's memory again", true);
+  }
+
+  /** Records and connects to members that are newer than the applied entries. */
+  remember(members: readonly ClusterMember[]): void {
+    const { votes, engine } = this.#parts;
+    if (this.#isGivingUp || describe(members) === describe(votes.record.members)) return;
+    const membersIndex = Math.max(engine.committedIndex, engine.appliedIndex + 1);
+    votes.update({ members, membersIndex }).catch(this.#fail);
+    this.#replica.membership.remembered = members;
+    this.#member.restored();
   }
 
   /** Takes a copy, because the log is shorter than what this member has acknowledged in the current term. */
@@ -85,7 +102,7 @@ export class Rebuilder implements Job {
 
   readonly #fail = (error: unknown): void => this.#replica.fatal(error);
 
-  async #giveUp(why: string): Promise<void> {
+  async #giveUp(why: string, isSound: boolean): Promise<void> {
     const replica = this.#replica;
     const { votes, history, disk } = this.#parts;
     if (replica.stopped) return;
@@ -100,15 +117,16 @@ export class Rebuilder implements Job {
     if (replica.stopped) return;
     this.#member.stop();
     const mark = async (): Promise<Error> => {
-      const refusal = history.refusal("copy");
+      const refusal = isSound ? undefined : history.refusal("copy");
       if (refusal !== undefined) return refusal;
       const end = this.#isTailLost
         ? { term: replica.engine.term, index: UNKNOWN_INDEX }
         : logEndOf(this.#replica);
-      await votes.update({ lost: await planMove(disk, replica.options, end, votes.record.lost) });
-      await history.add("copy");
+      const lost = await planMove(disk, replica.options, end, votes.record.lost);
+      await votes.update({ lost: isSound ? { ...lost, isSound } : lost });
+      if (!isSound) await history.add("copy");
       return new ReopenError(
-        "this member's local data is damaged",
+        isSound ? "this member replaces its data" : "this member's local data is damaged",
         advice(why, ["restart the member: it rebuilds from the leader"]),
       );
     };
@@ -142,7 +160,9 @@ export class Rebuilder implements Job {
   #hasCaughtUp(lost: LostLog): boolean {
     if (this.#probe === "applied") return true;
     const { appliedIndex, committedIndex } = this.#parts.engine;
-    return appliedIndex > 0 && appliedIndex >= committedIndex && coversLostLog(logEndOf(this.#replica), lost);
+    // The voting rule needs only the log, and a member that is out of memory serves no clients anyway.
+    const isApplied = appliedIndex >= committedIndex || this.#replica.isApplyingStopped;
+    return appliedIndex > 0 && isApplied && coversLostLog(logEndOf(this.#replica), lost);
   }
 
   /**
@@ -165,7 +185,7 @@ export class Rebuilder implements Job {
     this.#replica.read(waiter);
   }
 
-  #finish({ slot }: LostLog): void {
+  #finish({ slot, isSound }: LostLog): void {
     if (this.#isFinishing) return;
     this.#isFinishing = true;
     const replica = this.#replica;
@@ -181,17 +201,26 @@ export class Rebuilder implements Job {
           "damaged-log": path,
           "next-step": `do not delete that path, which may be their only copy; save it with "cairn export --data-dir ${path} FILE --accept-loss"`,
         });
-      await cleanUpRebuild(disk, replica.options, slot);
+      const isKept = isSound !== true || lostCommit !== undefined;
+      if (isKept) await cleanUpRebuild(disk, replica.options, (each) => each !== slot);
+      else await cleanUpRebuild(disk, replica.options, (each) => each === slot);
       await votes.update({ lost: undefined });
       if (replica.stopped) return;
       replica.ownDamage.isRebuilding = false;
       replica.logger.warn("rebuilt this member's data from the leader", {
         "applied-index": engine.appliedIndex,
-        "damaged-log": path,
+        ...(isKept && { "damaged-log": path }),
       });
     };
     replica.log.writer.flush(() => {
       if (!replica.stopped) this.#finishing = finish().catch(this.#fail);
     });
   }
+}
+
+function describe(members: readonly ClusterMember[]): string {
+  return members
+    .map(({ id, peerUrls, isLearner }) => `${id} ${peerUrls} ${isLearner}`)
+    .sort()
+    .join();
 }

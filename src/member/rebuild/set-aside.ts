@@ -95,9 +95,13 @@ async function moveFiles(disk: Disk, from: string, to: string): Promise<void> {
   for (const directory of [to, from]) await disk.syncDirectory(directory);
 }
 
-/** Call when the new log is complete and durable. Deletes all set-aside logs except the one in slot `kept`. */
-export async function cleanUpRebuild(disk: Disk, place: Place, kept: number): Promise<void> {
-  for (const slot of SLOTS.filter((each) => each !== kept))
+/** Call when the new log is complete and durable. Deletes the set-aside logs that are obsolete. */
+export async function cleanUpRebuild(
+  disk: Disk,
+  place: Place,
+  isObsolete: (slot: number) => boolean,
+): Promise<void> {
+  for (const slot of SLOTS.filter(isObsolete))
     await removeFiles(disk, logDirectory(setAsidePath(place, slot), ""));
   const directory = logDirectory(place.dataDirectory, place.walDirectory);
   for (const name of [WAITING_NAME, REBUILDING_NAME]) await removeIfPresent(disk, `${directory}/${name}`);

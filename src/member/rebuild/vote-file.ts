@@ -22,6 +22,8 @@ export type LostLog = LogEnd & {
   readonly slot: number;
   /** Set while the files of the current log still have to be moved to this set-aside directory. */
   readonly movesTo?: number | undefined;
+  /** Set if the log is not damaged, but did not fit into memory. It is deleted when the rebuild has finished. */
+  readonly isSound?: true | undefined;
   /** Set while a reassembled log still has to be moved into the log's directory, after that move. */
   readonly isReassembled?: true | undefined;
 };

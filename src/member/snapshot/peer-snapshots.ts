@@ -21,6 +21,8 @@ export type PeerSnapshotsOptions = StageWorld & {
   readonly replica: Replica;
   /** The engine's access to raft. */
   readonly raft: SnapshotRaft;
+  /** Rejects if the member has no memory for a snapshot. */
+  readonly admit?: (from: MemberId, index: Index) => Promise<void>;
 };
 
 export type SnapshotRaft = {
@@ -73,10 +75,12 @@ export class PeerSnapshots implements SnapshotHandler {
       "incoming-snapshot-index": metadata.index,
     };
     logger.info("receiving database snapshot", fields);
+    const v2Store = copyBytes(message.snapshot!.data);
     try {
+      await this.#options.admit?.(message.from, metadata.index);
       const staged = await stageSnapshot(metadata, body, receiving, {
         ...stageOptions(this.#replica, this.#options),
-        v2Store: copyBytes(message.snapshot!.data),
+        v2Store,
       });
       if (this.#replica.stopped) await staged.rows.discard();
       else await this.#step(message, staged);

@@ -15,10 +15,12 @@ function setup() {
   const replica = fakeReplica({
     applyContext: { alarms },
     store,
+    settled: true,
+    isApplyingStopped: false,
     lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });
-  const raiser = new AlarmRaiser(replica);
+  const raiser = new AlarmRaiser(replica, () => "none");
   const { propose } = replica;
   replica.propose = (field, body, waiter) => {
     const { action, memberId, alarm } = decodeAlarmRequest(body);

@@ -23,7 +23,7 @@ import { RequestField } from "../request.ts";
  * A NOSPACE alarm is cleared when the database and the rejected request together need no more than this share of the
  * quota.
  */
-const QUOTA_CLEAR_SHARE = 0.95;
+export const QUOTA_CLEAR_SHARE = 0.95;
 /**
  * The lower limit of the size at which the alarm is cleared, as a share of the quota. Without it, one huge request
  * could keep the alarm raised forever.
@@ -39,12 +39,24 @@ const FROM_BEFORE_TIMEOUTS = 3;
  */
 const MEMORY_STOP_SHARE = 1.15;
 
+/**
+ * What the other voters have reported about their memory:
+ * - quorum: a quorum of them has ample room, so this member's memory is no reason for an alarm
+ * - absent: they had, but some have stopped responding while this member is out of memory
+ * - none: no quorum has room, or there are no other voters
+ * - unknown: they have not been asked yet
+ */
+export type Room = "quorum" | "absent" | "none" | "unknown";
+
 export class AlarmRaiser {
   readonly #replica: Replica;
+  readonly #room: () => Room;
   #pending = false;
   #deviceFull = false;
   /** True while a proposed alarm is not applied yet. */
   #raising = false;
+  /** True once it has proposed an alarm whose entry it may apply at any later time. */
+  #hasAnnounced = false;
   /** True if an operator raised this member's alarm. Only an operator can then disarm it. */
   #byHand = false;
   /** The database size at which the rejected request would fit within the quota. */
@@ -58,8 +70,9 @@ export class AlarmRaiser {
   }
   #logged: readonly Alarm[];
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, room: () => Room) {
     this.#replica = replica;
+    this.#room = room;
     this.#logged = [...replica.applyContext.alarms.get(AlarmType.None)];
     this.#started = replica.clock.now();
   }
@@ -93,7 +106,7 @@ export class AlarmRaiser {
       this.raise(AlarmType.NoSpace);
       return false;
     }
-    const memoryUsed = memoryQuotaUsed(this.#replica);
+    const memoryUsed = this.#memoryUsed;
     if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
     else if (memoryUsed >= 1) this.#memoryExceeded();
     else if (!this.#pending && !applyContext.alarms.stopsGrowth) return true;
@@ -132,12 +145,33 @@ export class AlarmRaiser {
 
   /** Call periodically, because the writes that other members admit also take this member's memory. */
   checkMemory(): void {
-    const { settled, store, engine } = this.#replica;
-    const used = memoryQuotaUsed(this.#replica);
-    if (used < 1 || !settled || engine.leader === 0n) return;
+    const { settled, store, engine, isApplyingStopped, neededMemoryBytes } = this.#replica;
+    const used = this.#memoryUsed;
+    if (used < 1 || !settled || engine.leader === 0n || isApplyingStopped) return;
     this.#memoryExceeded();
+    // A member that is out of memory protects itself, by not applying.
+    if (neededMemoryBytes > 0) return;
     const isFreeing = store.compactionPending && !store.compactionHeld;
     if (used >= MEMORY_STOP_SHARE && !isFreeing) this.raise(AlarmType.NoSpace);
+  }
+
+  /** The used share of the memory quota, or 0 if it is reached but is no reason for an alarm. */
+  get #memoryUsed(): number {
+    const used = memoryQuotaUsed(this.#replica);
+    if (used < 1) return used;
+    const room = this.#room();
+    return room === "none" || room === "absent" ? used : 0;
+  }
+
+  /** Raises or clears the alarm of a member that has stopped applying, and so does not know which alarms there are. */
+  announce(isRaised: boolean): void {
+    if (this.#byHand) return;
+    const forMemory = isRaised ? STOP_GROWTH_ACTION : AlarmAction.DEACTIVATE;
+    const action = this.#deviceFull ? AlarmAction.ACTIVATE : forMemory;
+    const body = encodeAlarmRequest({ action, memberId: this.#replica.localId, alarm: AlarmType.NoSpace });
+    this.#replica.proposeUnconfirmed(RequestField.Alarm, body);
+    // If it applies this entry later, it must not take the alarm for an operator's.
+    if (action !== AlarmAction.DEACTIVATE) this.#hasAnnounced = true;
   }
 
   #memoryExceeded(): void {
@@ -166,10 +200,11 @@ export class AlarmRaiser {
   /** Clears the alarm that this member raised, when there is enough space again. */
   clearNoSpace(): void {
     if (this.#pending || this.#byHand || !this.#isRaised(AlarmType.NoSpace) || this.#deviceFull) return;
-    const { options, logger } = this.#replica;
+    const { options, logger, isApplyingStopped } = this.#replica;
+    if (isApplyingStopped) return;
     if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, this.#clearAtBytes))
       return;
-    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE) return;
+    if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#room() !== "quorum") return;
     logger.info("space is available again; disarming the NOSPACE alarm of this member");
     this.#propose(AlarmAction.DEACTIVATE, AlarmType.NoSpace);
   }
@@ -193,9 +228,10 @@ export class AlarmRaiser {
     const is = this.#isRaised(AlarmType.NoSpace);
     if (!is) this.#byHand = false;
     if (!is || was) return;
-    const { clock, options } = this.#replica;
-    const isFromBefore = clock.now() - this.#started < FROM_BEFORE_TIMEOUTS * requestTimeoutMillis(options);
-    this.#byHand = !this.#raising && !isFromBefore;
+    const { clock, options, settled } = this.#replica;
+    const isFromBefore =
+      !settled || clock.now() - this.#started < FROM_BEFORE_TIMEOUTS * requestTimeoutMillis(options);
+    this.#byHand = !this.#raising && !this.#hasAnnounced && !isFromBefore;
     this.#raising = false;
   }
 

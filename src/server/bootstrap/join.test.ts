@@ -36,6 +36,7 @@ function peers(remote: Remote | undefined): PeerClient {
     copies: unused,
     holdings: unused,
     value: unused,
+    databaseBytes: unused,
   };
 }
 

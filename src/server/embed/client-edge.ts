@@ -97,6 +97,7 @@ export class ClientEdge {
     this.grpc = grpcServer(options, shared, this.#separateHttp, onPlainRequest);
     member.batchReplied.add(() => this.grpc.flush());
     member.leaderWatch.onLeaderless = () => this.grpc.drainClients();
+    member.replica.ranOutOfMemory.add(() => this.grpc.drainClients());
   }
 
   /** Rejects if an address cannot be bound. close() must still be called in that case. */

@@ -2,7 +2,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
-import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
+import { Code, type EtcdError, etcdError, OUT_OF_MEMORY } from "../../base/errors.ts";
 import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Slot } from "../../core/mvcc/contract.ts";
@@ -10,7 +10,7 @@ import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Member } from "../../member/member.ts";
 import { storageVersionOf } from "../../member/membership/version-monitor.ts";
-import { LOST_FILES, shownAlarms, stalledMillis } from "../../member/problems.ts";
+import { LOST_FILES, memoryProblem, shownAlarms, stalledMillis } from "../../member/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { HealthSource } from "../http/health-source.ts";
 
@@ -72,9 +72,11 @@ export function healthSource(member: Member): HealthSource {
     deviceFull: () => member.fullDevice.full,
     diskStalled: () => stalledMillis(member.replica) > 0,
     lostFiles: () => (member.replica.ownDamage.hasLostFiles ? LOST_FILES : undefined),
+    memoryProblem: () => memoryProblem(member.replica),
     journalProblem: () => member.replica.engine.problem?.text,
     probe: (serializable, done) => {
       if (serializable) done(readOne(member.replica));
+      else if (member.fullMemory.isOut) done(OUT_OF_MEMORY);
       else if (member.replica.engine instanceof JournalEngine) readThroughJournal(member.replica, done);
       else member.replica.read({ ready: () => done(readOne(member.replica)), failed: done });
     },

@@ -130,7 +130,7 @@ async function startParts(
     journal: journalMetrics?.measured,
     onFatal: (error) => {
       if (!(error instanceof ReopenError)) return world.onFatal(error);
-      logger.warn("reopening this member to replace its damaged data", { why: error.fields["why"] });
+      logger.warn("reopening this member to replace its data", { why: error.fields["why"] });
       onDamaged();
     },
   });

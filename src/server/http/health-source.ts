@@ -18,6 +18,8 @@ export interface HealthSource {
   diskStalled?(): boolean;
   /** Says so if files of the log have lost their names. */
   lostFiles?(): string | undefined;
+  /** Says so while the member is out of memory, and serves no clients. */
+  memoryProblem?(): string | undefined;
   /** The reason why a replica cannot use its journal now, or undefined. */
   journalProblem?(): string | undefined;
   /**

@@ -47,6 +47,7 @@ const DEVICE_SPACE: Check = {
   run: (_source, done) => done("no space left on the device of this member's log"),
 };
 const DATA_FILES: Check = { name: "data_files", run: (source, done) => done(source.lostFiles?.()) };
+const MEMORY: Check = { name: "memory", run: (source, done) => done(source.memoryProblem?.()) };
 const DISK_WRITE: Check = {
   name: "disk_write",
   run: (_source, done) => done("a disk write of this member is stalled"),
@@ -128,9 +129,9 @@ function checkHealth(
     return;
   }
   // Liveness probes ask for the serializable check, and their restart could destroy the only copy of the data.
-  const lostFiles = serializable ? undefined : source.lostFiles?.();
-  if (lostFiles !== undefined) {
-    done(lostFiles);
+  const problem = serializable ? undefined : (source.lostFiles?.() ?? source.memoryProblem?.());
+  if (problem !== undefined) {
+    done(problem);
     return;
   }
   if (!serializable && !source.hasLeader()) {
@@ -164,7 +165,7 @@ function checksHandler(
       return;
     }
     const chosen = root ? withoutExcluded(checks, querySet(query, "exclude"), logger) : checks;
-    const more = root && type === "readyz" ? failingDisk(options.source) : [];
+    const more = root && type === "readyz" ? failingResource(options.source) : [];
     runChecks(options.source, [...chosen, ...more], record, (reason, failed) => {
       if (failed) {
         sendError(response, 503, reason);
@@ -178,9 +179,10 @@ function checksHandler(
   };
 }
 
-function failingDisk(source: HealthSource): readonly Check[] {
+function failingResource(source: HealthSource): readonly Check[] {
   if (source.lostFiles?.() !== undefined) return [DATA_FILES];
   if (source.deviceFull()) return [DEVICE_SPACE];
+  if (source.memoryProblem?.() !== undefined) return [MEMORY];
   return source.diskStalled?.() === true ? [DISK_WRITE] : [];
 }
 

@@ -89,8 +89,11 @@ function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: Hel
   }));
   const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";
   metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);
-  const used = "The used share of the memory for keys, revisions and leases. At 1 the member raises NOSPACE.";
+  const used = "The used share of the memory for keys, revisions and leases. At 1 the quota is reached.";
   metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));
+  const needed =
+    "The memory limit that this member needs while it is out of memory and serves no clients; else 0.";
+  metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => replica.neededMemoryBytes);
   const held = "Seconds for which snapshots, hashes or unread lists have kept compaction from freeing space.";
   metrics.observed("gauge", "cairn_compaction_held_seconds", held, () => replica.longReads.heldMillis / 1000);
 }

@@ -35,12 +35,14 @@ import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../w
 import {
   CAIRN_COPY_HEADER,
   CAIRN_DEVICE_HEADER,
+  CAIRN_MEMORY_HEADER,
   CLUSTER_ID_MISMATCH,
   headerText,
   idFromHex,
 } from "./compatibility.ts";
 import {
   COPIES_PATH,
+  decodeBytesInUse,
   decodeCopies,
   decodeHoldings,
   decodeRange,
@@ -242,6 +244,13 @@ export class HttpPeerClient implements PeerClient {
     );
   }
 
+  databaseBytes(clientUrls: readonly string[], timeoutMillis: number): Promise<number> {
+    const peerRequest = post("/v3/maintenance/status", Buffer.from("{}"), JSON_TYPE, SMALL_BODY_BYTES_MAX);
+    return this.#request(clientUrls, timeoutMillis, peerRequest, ({ body }) =>
+      value(decodeBytesInUse(body, this.clusterId)),
+    );
+  }
+
   async #request<T>(
     peerUrls: readonly string[],
     timeoutMillis: number,
@@ -389,5 +398,9 @@ function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> 
   if (version === "") return {};
   const deviceFull = headerText(headers, CAIRN_DEVICE_HEADER) === "full";
   const copyFormat = Number.parseInt(headerText(headers, CAIRN_COPY_HEADER), 10) || 0;
-  return { cairn: { version, deviceFull, copyFormat } };
+  const numbers = headerText(headers, CAIRN_MEMORY_HEADER).split(" ").map(Number);
+  const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0, out] = numbers;
+  const isValid = out !== undefined && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
+  const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut: out === 1 };
+  return { cairn: { version, deviceFull, copyFormat, ...(isValid && { memory }) } };
 }

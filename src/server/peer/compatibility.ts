@@ -126,6 +126,8 @@ export function incompatibility(
 export const CAIRN_LINEAGE_HEADER = "x-cairn-lineage";
 /** The value "full" means that this member's device has no free space. */
 export const CAIRN_DEVICE_HEADER = "x-cairn-device";
+/** The member's memory: its limit, its heap's limit, the bytes used of each, and 1 if it is out of memory. */
+export const CAIRN_MEMORY_HEADER = "x-cairn-memory";
 /** On a stream response: the maximum interval of its heartbeats, in milliseconds. */
 export const CAIRN_HEARTBEAT_HEADER = "x-cairn-heartbeat";
 /** On a message stream: the reader's position in the request, and the starting one in the response (resumption.ts). */

@@ -179,13 +179,30 @@ export function decodeRange(body: Buffer, { main }: ValueQuery, cluster: Cluster
   const { header, kvs, message } = jsonObject(JSON.parse(body.toString()), "the response");
   if (message === errors.compacted.message) return { state: "compacted", bytes: EMPTY };
   if (message === errors.futureRevision.message) return { state: "behind", bytes: EMPTY };
+  checkHeader(header, message, cluster);
+  const row = jsonObject(jsonRows(kvs)[0] ?? {}, "the key");
+  if (row["mod_revision"] !== String(main)) return { state: "compacted", bytes: EMPTY };
+  return { state: "sound", bytes: Buffer.from(jsonText(row["value"], "value"), "base64") };
+}
+
+/** Reads the gateway's response to Status. */
+export function decodeBytesInUse(body: Buffer, cluster: ClusterId | undefined): number {
+  const { header, dbSizeInUse, message } = jsonObject(JSON.parse(body.toString()), "the response");
+  checkHeader(header, message, cluster);
+  const bytes = Number(dbSizeInUse);
+  if (!(bytes > 0)) throw new Error("the response has no database size");
+  return bytes;
+}
+
+function checkHeader(
+  header: Json | undefined,
+  message: Json | undefined,
+  cluster: ClusterId | undefined,
+): void {
   if (header === undefined) throw new Error(jsonText(message, "message"));
   // A client URL such as localhost:2379 may lead to another cluster.
   if (jsonObject(header, "the header")["cluster_id"] !== String(cluster))
     throw new Error(CLUSTER_ID_MISMATCH);
-  const row = jsonObject(jsonRows(kvs)[0] ?? {}, "the key");
-  if (row["mod_revision"] !== String(main)) return { state: "compacted", bytes: EMPTY };
-  return { state: "sound", bytes: Buffer.from(jsonText(row["value"], "value"), "base64") };
 }
 
 function base64(bytes: Uint8Array): string {

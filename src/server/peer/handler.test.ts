@@ -332,6 +332,12 @@ test("the client turns each response into its value or error", async () => {
       for (const traits of [
         { version: "0.1.0", deviceFull: true, copyFormat: 3 },
         { version: "0.1.0", deviceFull: false, copyFormat: 0 },
+        {
+          version: "0.1.0",
+          deviceFull: false,
+          copyFormat: 0,
+          memory: { limitBytes: 4, heapLimitBytes: 3, indexBytes: 2, heapBytes: 0, isOut: true },
+        },
       ]) {
         member.traits = traits;
         assert.deepEqual((await client.versions(urls, 2000)).cairn, traits);

@@ -22,7 +22,13 @@ import {
   encodeLeaseKeepAliveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
-import { CAIRN_COPY_HEADER, CAIRN_DEVICE_HEADER, CLUSTER_ID_MISMATCH, headerText } from "./compatibility.ts";
+import {
+  CAIRN_COPY_HEADER,
+  CAIRN_DEVICE_HEADER,
+  CAIRN_MEMORY_HEADER,
+  CLUSTER_ID_MISMATCH,
+  headerText,
+} from "./compatibility.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import { type PeerHost, sendHttpError, setClusterId } from "./peer-host.ts";
 import { checkMethod, remoteAddress } from "./raft-handlers.ts";
@@ -275,6 +281,11 @@ export function handleVersion(host: PeerHost, request: IncomingMessage, response
   if (traits !== undefined) {
     response.setHeader(CAIRN_VERSION_HEADER, traits.version);
     if (traits.deviceFull) response.setHeader(CAIRN_DEVICE_HEADER, "full");
+    if (traits.memory !== undefined) {
+      const { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut } = traits.memory;
+      const numbers = [limitBytes, heapLimitBytes, indexBytes, heapBytes, Number(isOut)];
+      response.setHeader(CAIRN_MEMORY_HEADER, numbers.map(Math.ceil).join(" "));
+    }
     if (traits.copyFormat > 0) response.setHeader(CAIRN_COPY_HEADER, traits.copyFormat);
   }
   const versions = {

@@ -103,17 +103,17 @@ export class Gate implements Stage {
       return;
     }
     if (++this.#checksWithoutLeader < NO_LEADER_CHECKS) return;
-    for (const call of this.#streams) cancel(call);
+    for (const call of this.#streams) cancel(call, errors.noLeader);
     this.#streams.clear();
   }
 }
 
 /** Cancels the call, and notifies both the client and the method. */
-function cancel(call: ServerCall): void {
+export function cancel(call: ServerCall, reason: EtcdError): void {
   const onCancel = call.onCancel;
   call.onCancel = undefined;
-  call.fail(errors.noLeader);
-  onCancel?.(errors.noLeader);
+  call.fail(reason);
+  onCancel?.(reason);
 }
 
 function wantsLeader(call: ServerCall): boolean {

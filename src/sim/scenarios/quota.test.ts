@@ -145,7 +145,7 @@ test("at full quota kube-apiserver can create the key that it needs for its firs
   assert.equal(await put(cluster, cluster.machines[0]!, "compact_rev_key", "0"), undefined);
 });
 
-test("a follower that runs short of memory stops growth, then all writes, until memory is freed", async () => {
+test("a follower that runs short of memory while no quorum reports room stops growth, then all writes, until memory is freed", async () => {
   const cluster = await started(3);
   const leader = await cluster.leader();
   const [small] = others(cluster, leader) as [Machine];

@@ -18,7 +18,6 @@ import type {
   Identity,
   LogSource,
   LogWriter,
-  RaftStorage,
   ReclaimStore,
 } from "./contract.ts";
 import { describeLog } from "./describe.ts";
@@ -120,7 +119,7 @@ type Running = {
 };
 
 export class Log {
-  readonly raft: RaftStorage;
+  readonly raft: RaftView;
   /** Paces checkpoints and reclaim. The log is opened first, so the member's other long jobs take it from here. */
   readonly timeBudget: TimeBudget;
   readonly #options: LogOptions;

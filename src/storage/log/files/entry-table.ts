@@ -145,9 +145,10 @@ export class EntryTable {
 
   /** Total data size of the retained entries after `index`. */
   bytesAfter(index: number): number {
-    let bytes = 0;
-    for (let i = Math.max(index, this.#startIndex) + 1; i <= this.#lastIndex; i++) bytes += this.lengthOf(i);
-    return bytes;
+    const from = Math.min(this.#lastIndex, Math.max(index, this.#startIndex)) + 1;
+    return from - this.#startIndex < this.#lastIndex - from
+      ? this.#bytes - this.#bytesOf(this.#startIndex + 1, from)
+      : this.#bytesOf(from, this.#lastIndex + 1);
   }
 
   typeOf(index: number): number {

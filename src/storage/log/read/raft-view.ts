@@ -32,6 +32,11 @@ export class RaftView implements RaftStorage {
     return (this.#table.startIndex + 1) as Index;
   }
 
+  /** The total data size of the entries after `index`. */
+  bytesAfter(index: number): number {
+    return this.#table.bytesAfter(index);
+  }
+
   lastIndex(): Index {
     return this.#table.lastIndex;
   }

@@ -1,0 +1,378 @@
+// Limits the effect of a memory limit that is smaller than that of the other voters (decision 311). While they form a
+// quorum with ample room, this member raises no alarm at its memory quota. It is then "out of memory": it neither leads
+// nor serves, and stops applying before its limit. It must keep voting, and acknowledges as long as its log may grow.
+import type { MemberId } from "../../base/brand.ts";
+import { humanBytes } from "../../base/go/human-bytes.ts";
+import {
+  advisedLimitMib,
+  isHeapBound,
+  type MemoryUse,
+  memoryLimitFor,
+  memoryQuotaBytes,
+  memoryQuotaUsed,
+  memoryUseOf,
+  quotaShare,
+} from "../../core/apply/memory-quota.ts";
+import { databaseBytes } from "../../core/apply/quota.ts";
+import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { quorumOf } from "../../core/cluster/quorum.ts";
+import { entryTableBytes } from "../../storage/log/files/entry-table.ts";
+import type { Replica } from "../replica.ts";
+import { type AlarmRaiser, QUOTA_CLEAR_SHARE, type Room } from "./alarm-raiser.ts";
+import {
+  ASK_INTERVAL_MILLIS,
+  askTimeoutMillis,
+  askVoters,
+  canLead,
+  handOver,
+  type Report,
+  ROUNDS_BEFORE_ALARM,
+} from "./other-voters.ts";
+
+/**
+ * Data that takes no more than this share of a memory quota leaves ample room. Above it, a member starts to ask the
+ * others, so that it knows their room when it reaches its quota.
+ */
+const AMPLE_SHARE = 0.8;
+/**
+ * Applying stops at this share of the memory quota. Up to it, a compaction in the log can bring the member back. The
+ * memory holds 2.2 quotas, and one more entry can add the tombstones of all keys.
+ */
+const APPLY_SHARE_MAX = 1.5;
+/** The same while no quorum has room, and the most that the present index and that of a snapshot may take together. */
+const INDEXES_SHARE_MAX = 2;
+/** The positions of unapplied entries may take this share of the memory quota. */
+const BACKLOG_SHARE_MAX = 0.25;
+/** The limit of their size on disk is the backend quota, or this if there is none. */
+const BACKLOG_BYTES_MAX = 8 * 2 ** 30;
+/** The cluster needs no alarm to protect a member that is already out, so that waits for the restart of a voter. */
+const ROUNDS_BEFORE_ABSENCE = 5;
+/** The data must fit for this many rounds. Meanwhile a leader prepares to send a snapshot (version-monitor.ts). */
+const ROUNDS_BEFORE_COPY = 4;
+/** A member whose copy did not fit after all waits this long before it takes another. */
+const COPY_PAUSE_MILLIS = 60 * 60 * 1000;
+/** A member that does not apply cannot see its alarm. It proposes it in the first rounds of a term, and then rarely. */
+const ANNOUNCEMENTS = { first: 3, everyRounds: 30 };
+const MIB = 2 ** 20;
+
+/** See Rebuilder. */
+export interface Recovery {
+  takeSmallerCopy(): void;
+  remember(members: readonly ClusterMember[]): void;
+}
+
+/** It is the Raft engine's Restraint. */
+export class FullMemory {
+  readonly #replica: Replica;
+  readonly #alarms: Pick<AlarmRaiser, "announce">;
+  /** Undefined on a journal, whose replicas cannot stop applying, and always raise the alarm. */
+  #recovery: Recovery | undefined;
+  #room: Room = "unknown";
+  #reports: readonly Report[] = [];
+  /** What the cluster's data took when another voter last told. */
+  #clusterUse: MemoryUse | undefined;
+  #asking: Promise<void> | undefined;
+  #askAt = 0;
+  #handOverAt = 0;
+  #copyAt = 0;
+  #roundsWithoutQuorum = 0;
+  #roundsThatFit = 0;
+  #announced = { what: "", rounds: 0 };
+  #hasRefusedSnapshot = false;
+  #isBacklogFull = false;
+  /** The newest index that was known to be committed at the previous check. */
+  #committed = 0;
+  #loggedBytes = 0;
+
+  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "announce">) {
+    this.#replica = replica;
+    this.#alarms = alarms;
+  }
+
+  /** Call on a Raft member, before it starts. */
+  enable(recovery: Recovery): void {
+    const { ownDamage, clock, options } = this.#replica;
+    if (options.memory !== undefined) this.#recovery = recovery;
+    if (ownDamage.isRebuilding) this.#copyAt = clock.now() + COPY_PAUSE_MILLIS;
+  }
+
+  get room(): Room {
+    return this.#others.length === 0 ? "none" : this.#room;
+  }
+
+  get isOut(): boolean {
+    return this.#replica.neededMemoryBytes > 0;
+  }
+
+  get holdsEntries(): boolean {
+    const used = memoryQuotaUsed(this.#replica);
+    if (used < APPLY_SHARE_MAX || this.#others.length === 0) return false;
+    if (this.#room !== "none") return true;
+    // If no member has more memory, all must go on, or they would never apply the deletes that end the alarm.
+    return used >= INDEXES_SHARE_MAX && this.#reports.some((each) => canLead(each) && this.#isLarger(each));
+  }
+
+  get isCutOff(): boolean {
+    return this.#isBacklogFull || this.#hasRefusedSnapshot;
+  }
+
+  standIn(leader: MemberId): MemberId | undefined {
+    return this.#candidates.find(({ id }) => id !== leader)?.id;
+  }
+
+  /** Call after entries were applied, because a flood can fill much of a quota within one heartbeat. */
+  applied(): void {
+    if (this.#recovery !== undefined && memoryQuotaUsed(this.#replica) >= AMPLE_SHARE) this.#askIfDue();
+  }
+
+  /** Call at every heartbeat. */
+  check(): void {
+    const replica = this.#replica;
+    if (this.#recovery === undefined) return;
+    const now = replica.clock.now();
+    if (memoryQuotaUsed(replica) < AMPLE_SHARE && !this.isOut) {
+      this.#room = "unknown";
+      this.#roundsWithoutQuorum = 0;
+      if (this.#asking === undefined) this.#askAt = 0;
+      return;
+    }
+    this.#askIfDue();
+    this.#update();
+    if (!this.isOut || !replica.engine.isLeader || now < this.#handOverAt) return;
+    this.#handOverAt = now + replica.options.electionMillis;
+    handOver(replica, this.#candidates, "this member is out of memory");
+  }
+
+  /** Rejects if the leader's snapshot would not fit beside the present index, and the cluster can do without it. */
+  async admitSnapshot(from: MemberId, index: number): Promise<void> {
+    const replica = this.#replica;
+    const sender = this.#others.filter(({ id }) => id === from);
+    // A snapshot that fits must not wait for a voter that hangs.
+    if (sender.length === 0 || this.#snapshotFits(await askVoters(replica, sender))) return;
+    await this.#ask();
+    const isDispensable = this.#room === "quorum" || this.#room === "absent" || this.holdsEntries;
+    if (!isDispensable || replica.stopped) return;
+    this.#hasRefusedSnapshot = true;
+    this.#committed = Math.max(this.#committed, index);
+    this.#update();
+    throw new Error("the snapshot does not fit into the memory of this member");
+  }
+
+  /** The size of an etcd member's data is only an estimate, which must not keep a sound member from catching up. */
+  #snapshotFits(reports: readonly Report[]): boolean {
+    const [used, use] = [memoryQuotaUsed(this.#replica), this.#largestUse(reports)];
+    if (use === undefined) return used < 1;
+    const share = this.#shareOf(use);
+    return share < APPLY_SHARE_MAX && used + share <= INDEXES_SHARE_MAX;
+  }
+
+  /** A member that replays or holds back entries has an old membership, but may remember a newer one. */
+  get #voters(): readonly ClusterMember[] {
+    const { remembered, voters } = this.#replica.membership;
+    return remembered.length > 0 ? remembered.filter(({ isLearner }) => !isLearner) : voters;
+  }
+
+  get #others(): readonly ClusterMember[] {
+    return this.#recovery === undefined ? [] : this.#voters.filter(({ id }) => id !== this.#replica.localId);
+  }
+
+  get #candidates(): readonly Report[] {
+    const withRoom = this.#reports.filter((each) => this.#hasRoom(each));
+    return withRoom.length > 0 ? withRoom : this.#reports.filter(canLead);
+  }
+
+  #shareOf(use: MemoryUse | undefined): number {
+    return use === undefined ? Number.POSITIVE_INFINITY : quotaShare(use, this.#replica.options.memory!);
+  }
+
+  /**
+   * Whether the data that fills this member's quota would leave ample room in the other's. The other's own use does not
+   * show that, because it may be behind.
+   */
+  #isLarger({ cairn }: Report): boolean {
+    if (cairn === undefined) return true;
+    const { memory } = cairn;
+    if (memory === undefined) return false;
+    return [memoryUseOf(this.#replica), memory].some(
+      (use) => quotaShare(use, memory) < AMPLE_SHARE * this.#shareOf(use),
+    );
+  }
+
+  #hasRoom(report: Report): boolean {
+    const memory = report.cairn?.memory;
+    const isFilled = memory !== undefined && quotaShare(memory, memory) > AMPLE_SHARE;
+    return canLead(report) && !isFilled && this.#isLarger(report);
+  }
+
+  #askIfDue(): void {
+    const replica = this.#replica;
+    if (replica.clock.now() >= this.#askAt) this.#ask().catch((error: unknown) => replica.fatal(error));
+  }
+
+  #ask(): Promise<void> {
+    this.#asking ??= this.#round().finally(() => {
+      this.#asking = undefined;
+      this.#askAt = this.#replica.clock.now() + ASK_INTERVAL_MILLIS;
+    });
+    this.#askAt = Number.POSITIVE_INFINITY;
+    return this.#asking;
+  }
+
+  async #round(): Promise<void> {
+    const replica = this.#replica;
+    if (replica.isApplyingStopped) await this.#learnMembers();
+    const others = this.#others;
+    let spare = others.length - quorumOf(this.#voters.length);
+    // The alarm does not wait for a slow member whose report cannot change the outcome.
+    const reports = await askVoters(replica, others, (report) => {
+      if (this.#room === "unknown" && !this.#hasRoom(report) && --spare < 0) this.#room = "none";
+    });
+    if (replica.stopped) return;
+    this.#reports = reports;
+    this.#room = this.#judge(others.length - reports.length);
+    const reported = this.#largestUse(reports);
+    if (reported !== undefined || !replica.isApplyingStopped) this.#clusterUse = reported;
+    if (this.#hasRefusedSnapshot && (this.room === "none" || this.#snapshotFits(reports)))
+      this.#hasRefusedSnapshot = false;
+    this.#update();
+    if (replica.isApplyingStopped) await this.#whileStopped(reported);
+    else this.#roundsThatFit = 0;
+  }
+
+  #judge(silent: number): Room {
+    const quorum = quorumOf(this.#voters.length);
+    const withRoom = this.#reports.filter((each) => this.#hasRoom(each)).length;
+    const rounds = withRoom >= quorum ? 0 : this.#roundsWithoutQuorum + 1;
+    this.#roundsWithoutQuorum = rounds;
+    if (withRoom >= quorum) return "quorum";
+    if (withRoom + silent < quorum) return "none";
+    // A member that is cut off has learned nothing, and must not come back with an alarm.
+    if (this.#reports.length === 0 && (this.isOut || this.#replica.engine.leader === 0n)) {
+      this.#roundsWithoutQuorum = 0;
+      return this.isOut ? this.#room : "unknown";
+    }
+    if (!this.isOut || withRoom === 0) return rounds < ROUNDS_BEFORE_ALARM ? this.#room : "none";
+    return rounds < ROUNDS_BEFORE_ABSENCE ? this.#room : "absent";
+  }
+
+  #largestUse(reports: readonly Report[]): MemoryUse | undefined {
+    const uses = reports.flatMap(({ cairn }) => (cairn?.memory?.isOut === false ? [cairn.memory] : []));
+    return uses.sort((a, b) => this.#shareOf(b) - this.#shareOf(a))[0];
+  }
+
+  /** etcd tells only the size of its database. This assumes that it holds the same kind of data as this member's. */
+  async #estimatedUse(): Promise<MemoryUse | undefined> {
+    const replica = this.#replica;
+    const etcd = this.#reports.find(({ cairn }) => cairn === undefined);
+    if (etcd === undefined) return undefined;
+    const bytes = await replica.network.peers
+      .databaseBytes(etcd.clientUrls, askTimeoutMillis(replica))
+      .catch(() => undefined);
+    if (bytes === undefined) return undefined;
+    const [{ indexBytes, heapBytes }, factor] = [memoryUseOf(replica), bytes / databaseBytes(replica)];
+    return { indexBytes: factor * indexBytes, heapBytes: factor * heapBytes };
+  }
+
+  /** Membership changes are among the entries that are not applied, but a new member may become the leader. */
+  async #learnMembers(): Promise<void> {
+    const replica = this.#replica;
+    const source = this.#reports.find(canLead);
+    if (source === undefined) return;
+    const found = await replica.network.peers
+      .members(source.peerUrls, askTimeoutMillis(replica))
+      .catch(() => undefined);
+    if (replica.stopped || found?.clusterId !== replica.membership.clusterId) return;
+    if (found.members.some(({ id }) => id === replica.localId)) this.#recovery!.remember(found.members);
+  }
+
+  async #whileStopped(reported: MemoryUse | undefined): Promise<void> {
+    const replica = this.#replica;
+    this.#announce();
+    this.#checkBacklog();
+    const use = reported ?? (await this.#estimatedUse());
+    if (replica.stopped) return;
+    this.#clusterUse = use ?? this.#clusterUse;
+    const fits = this.#room === "quorum" && this.#shareOf(use) <= AMPLE_SHARE;
+    this.#roundsThatFit = fits ? this.#roundsThatFit + 1 : 0;
+    if (this.#roundsThatFit >= ROUNDS_BEFORE_COPY && replica.clock.now() >= this.#copyAt)
+      this.#recovery!.takeSmallerCopy();
+  }
+
+  #announce(): void {
+    const { engine } = this.#replica;
+    if (engine.leader === 0n || this.#reports.length === 0) return;
+    const isRaised = this.#room !== "quorum";
+    const what = `${engine.term} ${isRaised}`;
+    const rounds = what === this.#announced.what ? this.#announced.rounds + 1 : 0;
+    this.#announced = { what, rounds };
+    if (rounds < ANNOUNCEMENTS.first || rounds % ANNOUNCEMENTS.everyRounds === 0)
+      this.#alarms.announce(isRaised);
+  }
+
+  #checkBacklog(): void {
+    const { log, engine, options, logger, isApplyingStopped } = this.#replica;
+    if (this.#isBacklogFull || !isApplyingStopped) return;
+    const [applied, last] = [engine.appliedIndex, log.raft.lastIndex()];
+    const bytes = log.raft.bytesAfter(applied);
+    this.#isBacklogFull =
+      bytes >= Math.min(options.quotaBytes, BACKLOG_BYTES_MAX) ||
+      entryTableBytes(applied, last) >= BACKLOG_SHARE_MAX * memoryQuotaBytes(options.memory!.limitBytes);
+    if (this.#isBacklogFull)
+      logger.error(
+        "this member is out of memory and its log is full; it votes, but acknowledges no more writes",
+        {
+          "unapplied-entries": last - applied,
+          "unapplied-size": humanBytes(bytes),
+          advice: this.#advice,
+        },
+      );
+  }
+
+  #update(): void {
+    const replica = this.#replica;
+    const { engine, logger } = replica;
+    const [used, room] = [memoryQuotaUsed(replica), this.room];
+    const isStopped = this.#hasRefusedSnapshot || (this.holdsEntries && room !== "unknown");
+    const hasCaughtUp = engine.appliedIndex >= this.#committed;
+    this.#committed = Math.max(this.#committed, engine.committedIndex);
+    const isOut =
+      isStopped ||
+      (this.isOut
+        ? !hasCaughtUp || (used > QUOTA_CLEAR_SHARE && room !== "none")
+        : used >= 1 && room === "quorum");
+    if (isStopped && !replica.isApplyingStopped) this.#announced = { what: "", rounds: 0 };
+    if (!isStopped) this.#isBacklogFull = false;
+    replica.isApplyingStopped = isStopped;
+    if (isOut) this.#stayOut();
+    else if (this.isOut) {
+      replica.neededMemoryBytes = 0;
+      this.#loggedBytes = 0;
+      logger.warn("this member serves clients again", { "memory-quota-used": used.toFixed(2) });
+    }
+  }
+
+  /** Logs the limit that is needed, and again whenever the data has outgrown it. */
+  #stayOut(): void {
+    const replica = this.#replica;
+    const { limitBytes } = replica.options.memory!;
+    const bytes = Math.max(memoryUseOf(replica).indexBytes, this.#clusterUse?.indexBytes ?? 0);
+    const wasOut = this.isOut;
+    replica.neededMemoryBytes = Math.max(limitBytes, advisedLimitMib(bytes) * MIB);
+    if (!wasOut) replica.ranOutOfMemory.emit();
+    if (wasOut && memoryLimitFor(bytes) <= Math.max(this.#loggedBytes, limitBytes)) return;
+    this.#loggedBytes = replica.neededMemoryBytes;
+    replica.logger.error("this member is out of memory and serves no clients; the other members continue", {
+      "memory-limit": humanBytes(limitBytes),
+      "needed-memory-limit": humanBytes(replica.neededMemoryBytes),
+      advice: this.#advice,
+    });
+  }
+
+  get #advice(): string {
+    const replica = this.#replica;
+    const larger = isHeapBound(memoryUseOf(replica), replica.options.memory!)
+      ? "a larger heap for its leases (NODE_OPTIONS=--max-old-space-size) and "
+      : "";
+    return `restart this member with ${larger}a memory limit of at least ${Math.ceil(replica.neededMemoryBytes / MIB)} MiB; or delete keys, revoke leases and compact through the other members`;
+  }
+}
