@@ -358,6 +358,22 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", severity="warning"}', value: 1 }
 
+  - name: a member is out of memory, while the others have room
+    interval: 1m
+    input_series:
+      - series: cairn_memory_quota_used_ratio{job="cairn", instance="a"}
+        values: 0.5x9 1.5x50
+      - series: cairn_memory_needed_bytes{job="cairn", instance="a"}
+        values: 0x9 300000000x50
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnOutOfMemory, exp_alerts: [] }
+      - { eval_time: 30m, alertname: CairnQuotaNearlyUsed, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 12m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnOutOfMemory", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
+
   - name: one volume falls below a tenth of free space
     interval: 1m
     input_series:

@@ -250,7 +250,10 @@ groups:
             etcd_mvcc_db_total_size_in_bytes{job=~".*(cairn|etcd).*"}
             / (etcd_server_quota_backend_bytes{job=~".*(cairn|etcd).*"} > 0)
           ) > 0.8
-          or max by (cluster, namespace, job) (cairn_memory_quota_used_ratio{job=~".*(cairn|etcd).*"}) > 0.8
+          or max by (cluster, namespace, job) (
+            cairn_memory_quota_used_ratio{job=~".*(cairn|etcd).*"}
+            unless cairn_memory_needed_bytes{job=~".*(cairn|etcd).*"} > 0
+          ) > 0.8
         for: 10m
         labels:
           severity: warning
@@ -261,6 +264,20 @@ groups:
             At the quota, new keys are rejected. Find what fills the database, check that it is compacted, or raise
             --quota-backend-bytes. If cairn_memory_quota_used_ratio is what is high, raise the memory limit.
           runbook_url: docs/runbook.md#db-who
+
+      - alert: CairnOutOfMemory
+        expr: cairn_memory_needed_bytes{job=~".*(cairn|etcd).*"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $labels.instance }} of {{ $labels.job }} is out of memory, and needs a limit of
+            {{ $value | humanize1024 }}B.
+          description: >-
+            The member serves no clients, while the others continue. Restart it with that memory limit, or delete keys
+            and compact through the others.
+          runbook_url: docs/runbook.md#mem-out
 
       - alert: CairnDiskNearlyFull
         expr: |

@@ -84,6 +84,7 @@ const CATALOG = {
   cairn_device_full: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
   cairn_memory_limit_bytes: { only: "cairn" },
+  cairn_memory_needed_bytes: { only: "cairn" },
   cairn_memory_quota_used_ratio: { only: "cairn" },
   cairn_compaction_held_seconds: { only: "cairn" },
   cairn_repairs_total: { labels: ["kind"], only: "cairn" },

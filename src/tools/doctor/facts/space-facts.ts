@@ -8,6 +8,7 @@ import { cluster, etcdctl, nameOf } from "./cluster-facts.ts";
 import { gauge } from "./metrics-view.ts";
 
 export const MEMORY_QUOTA_USED = "cairn_memory_quota_used_ratio";
+export const MEMORY_NEEDED = "cairn_memory_needed_bytes";
 export const COMPACTION_HELD = "cairn_compaction_held_seconds";
 /** Below this share of the memory quota, the fixed costs of an index hide how it grows. */
 const MEMORY_SHARE_MIN = 0.1;
@@ -40,7 +41,13 @@ export function quotaOf({ status, metrics }: MemberView): number | undefined {
   return quota === undefined || quota <= 0 ? undefined : quota;
 }
 
+/** Such a member serves no clients, and its data may be arbitrarily old. */
+export function isOutOfMemory({ metrics }: MemberView): boolean {
+  return (gauge(metrics, MEMORY_NEEDED) ?? 0) > 0;
+}
+
 export function spaceOf(member: MemberView): Space | undefined {
+  if (isOutOfMemory(member)) return undefined;
   const used = member.status?.dbSize ?? gauge(member.metrics, "etcd_mvcc_db_total_size_in_bytes");
   const quota = quotaOf(member);
   if (used === undefined) return undefined;

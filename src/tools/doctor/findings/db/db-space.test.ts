@@ -134,3 +134,12 @@ test("Cairn's alarm names a full memory quota or an open snapshot as its cause",
   const held = withMetrics(alarmed("cairn", 0.99), "c", { cairn_compaction_held_seconds: 30 });
   assert.match(summary(held), /a snapshot or another long read of c/);
 });
+
+test("a member that is out of memory needs a larger limit, and does not make the database full", () => {
+  const figures = { cairn_memory_quota_used_ratio: 1.5, cairn_memory_needed_bytes: 300 * 2 ** 20 };
+  const observation = withMetrics(healthy("cairn"), "b", figures);
+  assert.match(findingOf("mem.out").check(observation).occurrences[0]!.fix[0]!.text, /at least 300 MiB/);
+  assert.deepEqual(findingOf("mem.out").check(healthy("cairn")), { occurrences: [] });
+  for (const id of ["db.quota", "db.nospace", "mem.quota"])
+    assert.deepEqual(findingOf(id).check(observation).occurrences, [], id);
+});

@@ -101,6 +101,11 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
     "b warning",
   ],
   [findingOf("mem.quota"), withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB }), "b info"],
+  [
+    findingOf("mem.out"),
+    withMetrics(healthy("cairn"), "b", { cairn_memory_needed_bytes: GIB }),
+    "b critical",
+  ],
   [findingOf("db.retention-zero"), withStatus(etcd, "all", { revision: 30_000_000 }), "- critical"],
   [
     findingOf("req.too-large"),

@@ -14,6 +14,8 @@ import {
   historyOf,
   isAllCairn,
   isFull,
+  isOutOfMemory,
+  MEMORY_NEEDED,
   MEMORY_QUOTA_USED,
   quotaOf,
   spaceOf,
@@ -202,10 +204,24 @@ export const quotaFindings: readonly Finding[] = [
     symptom: "Nothing yet; later, `mvcc: database space exceeded` although the database is below its quota.",
     cause:
       "Cairn keeps an index of all keys, revisions and leases in memory. If the values are small, it outgrows this member's memory before the database reaches --quota-backend-bytes.",
-    effect: "The member raises NOSPACE early, so that the kernel does not kill it.",
+    effect:
+      "The member raises NOSPACE early, so that the kernel does not kill it. If the others have more memory, it stops serving instead.",
     layer: "resource",
     explains: ["space"],
     check: (observation) => eachMember(observation, (member) => judgeMemory(observation, member)),
+  },
+  {
+    id: "mem.out",
+    title: "A member is out of memory",
+    symptom:
+      "One member refuses all clients with `this member is out of memory` or `there is no connection available`.",
+    cause:
+      "The index of all keys, revisions and leases has outgrown this member's memory limit. The others have more.",
+    effect:
+      "The others keep serving, and the member still votes. If another member stays away, it raises NOSPACE; once its log is full, the cluster has one member fewer.",
+    layer: "origin",
+    explains: ["outage", "space"],
+    check: (observation) => eachMember(observation, (member) => judgeShortage(observation, member)),
   },
   {
     id: "db.quota-differs",
@@ -315,7 +331,7 @@ export const quotaFindings: readonly Finding[] = [
 
 /**
  * The names of the members whose quota caused the alarm. Undefined if no member could be asked. Alarms for a full disk
- * belong to disk.full.
+ * belong to disk.full, and those of a member that is out of memory to mem.out.
  */
 function nospaceMembers({ members }: Observation): string[] | undefined {
   // A busy member may respond only over gRPC or only over HTTP.
@@ -329,8 +345,32 @@ function nospaceMembers({ members }: Observation): string[] | undefined {
   return [...new Set(reports.flat())].flatMap((id) => {
     const member = members.find((one) => one.id === id);
     if (member === undefined) return [id];
-    return gauge(member.metrics, "cairn_device_full") === 1 ? [] : [nameOf(member)];
+    return gauge(member.metrics, "cairn_device_full") === 1 || isOutOfMemory(member) ? [] : [nameOf(member)];
   });
+}
+
+function judgeShortage(observation: Observation, member: MemberView): Judgement {
+  const subject = nameOf(member);
+  if (member.metrics === undefined) return `the metrics of ${subject}`;
+  if (!isOutOfMemory(member)) return undefined;
+  const limit = gauge(member.metrics, MEMORY_LIMIT) ?? 0;
+  const needed = gauge(member.metrics, MEMORY_NEEDED) ?? 0;
+  return {
+    severity: "critical",
+    subject,
+    summary: `${subject} is out of memory and serves no clients: it has ${bytesText(limit)}, and needs ${bytesText(needed)}`,
+    evidence: [evidence("memory limit", bytesText(limit), `≥ ${bytesText(needed)}`)],
+    fix: [
+      {
+        text: `restart the member with a memory limit of at least ${Math.ceil(needed / 1024 ** 2)} MiB, best that of the others. Its data is sound, and its log says if it also needs a larger heap.`,
+        on: subject,
+      },
+      {
+        text: "or delete keys and compact through the other members: it returns by itself once the data fits.",
+      },
+    ],
+    verify: showMetric(observation, member, MEMORY_NEEDED),
+  };
 }
 
 function judgeMemory(observation: Observation, member: MemberView): Judgement {

@@ -1,10 +1,12 @@
 // Findings about how a member serves its load: queues, slow and failed requests, and late heartbeats. They are
 // effects, so a finding about the disk, the CPU, the network or a client usually stands above them.
+
 import { OTHER } from "../../../../base/limits.ts";
 import { logStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, lasting, quantile, valuesOfLabel } from "../../facts/metrics-view.ts";
+import { isOutOfMemory } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { loggedBy } from "../../judge.ts";
 import type { MemberView } from "../../observation.ts";
@@ -43,7 +45,10 @@ export const serviceFindings: readonly Finding[] = [
     effect: "The member refuses writes once 5000 entries wait.",
     ...SERVICE,
     what: "committed entries that are not applied",
-    measure: ({ metrics }) => {
+    measure: (member) => {
+      // mem.out reports a member that has stopped applying.
+      if (isOutOfMemory(member)) return null;
+      const { metrics } = member;
       const committed = gauge(metrics, "etcd_server_proposals_committed_total");
       const applied = gauge(metrics, "etcd_server_proposals_applied_total");
       return committed === undefined || applied === undefined

@@ -1,8 +1,10 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
+
 import { logStep, showMetric, startStep, supervise } from "../../advice/member-commands.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
+import { isOutOfMemory } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
 import {
   eachMember,
@@ -76,6 +78,9 @@ export const machineFindings: readonly Finding[] = [
     check: onNode((observation, { cgroup, memberName: name }) => {
       if (cgroup === undefined) return "no memory figures: run the doctor on a member's machine";
       const { memoryBytes, memoryMax, oomKills } = cgroup;
+      const member = memberHere(observation);
+      // mem.out names the limit that such a member needs.
+      if (oomKills === 0 && member !== undefined && isOutOfMemory(member)) return undefined;
       const share = memoryMax === 0 ? 0 : memoryBytes / memoryMax;
       const isPast = oomKills > 0 && hasSettled(observation);
       const severity =
