@@ -43,6 +43,7 @@ import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { realNetworkCases } from "./cases/cluster/real-networks.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
+import { smallMemberCases } from "./cases/cluster/small-member.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases, restoredApiserverCase } from "./cases/kubernetes/apiserver.ts";
@@ -186,6 +187,7 @@ const all: readonly Case[] = [
   ...realNetworkCases,
   ...memoryCases,
   ...memoryQuotaCases,
+  ...smallMemberCases,
   ...quotaCases,
   ...overloadCases,
   ...labCases,
