@@ -11,6 +11,7 @@ import { type ConfState, type Entry, EntryType, type HardState } from "../../wir
 import { BoltFile } from "../bbolt/reader.ts";
 import { type BackendTables, readTables } from "./backend.ts";
 import { FileSource } from "./file-source.ts";
+import { FIRST_TERM } from "./first-log.ts";
 import { KeyCursor } from "./key-cursor.ts";
 import { describeUnreadable, UnsupportedRevisionError } from "./key-row.ts";
 import { RowCheck, requestOf, writesOf } from "./logged-writes.ts";
@@ -111,6 +112,8 @@ export type EtcdData = {
    * converted to their current form.
    */
   readonly entries: readonly Entry[];
+  /** True if the WAL still has its first segment, and the cluster did not begin with a restore. */
+  readonly hasFirstEntries: boolean;
   /** The term of the entry at consistentIndex, which precedes `entries`. */
   readonly term: number;
   /** True if the log ended in a partially written record, which was ignored. */
@@ -143,7 +146,8 @@ export async function readEtcdDataDir(
     const rowCheck = new RowCheck(found.tables, log.snapshots);
     const visit = (entry: Entry): void => rowCheck.addEntry(entry);
     const content = readLog(wal, walDirectory, snapshot, { applied, visit });
-    const data = assemble(found, content, snapshot, walDirectory);
+    const hasFirstEntries = log.snapshots[0]?.index === 0 && log.snapshots[1]?.term !== FIRST_TERM;
+    const data = { ...assemble(found, content, snapshot, walDirectory), hasFirstEntries };
     if (!needsV2Store(found.tables)) return { ...data, v2Keys: [], rowCheck, close };
     const base = await readNewestSnapFile(disk, snapDirectory, validSnapshots(log), open);
     const { entries } =
@@ -358,7 +362,7 @@ function assemble(
   content: WalContent,
   snapshot: WalStart,
   walDirectory: string,
-): Omit<EtcdData, "close" | "rowCheck" | "v2Keys"> {
+): Omit<EtcdData, "close" | "hasFirstEntries" | "rowCheck" | "v2Keys"> {
   const { tables } = database;
   const { metadata } = content;
   if (metadata === undefined)

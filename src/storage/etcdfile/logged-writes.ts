@@ -15,7 +15,6 @@ import {
 import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
 import { type Entry, EntryType } from "../../wire/generated/raftpb.ts";
 import type { BackendTables } from "./backend.ts";
-import { FIRST_TERM } from "./first-log.ts";
 import { importedData } from "./v2-request.ts";
 import type { WalStart } from "./wal-reader.ts";
 
@@ -105,11 +104,8 @@ export class RowCheck {
   readonly #snapshotTerms: ReadonlyMap<number, number>;
   readonly #sums = new Uint8Array(2 ** SUM_BITS / 8);
   #lastIndex = 0;
-  /** True while the entries go back to an empty store without a gap. */
-  #isComplete: boolean;
-  /** How many entries have each made a revision, whatever the state was, and how many may have. */
+  /** How many entries have each made a revision, whatever the state was. */
   #certain = 0;
-  #possible = 0;
   /** Keys that existed after a logged "put if absent", with the revision that finally deleted them. */
   readonly #created = new Map<string, number>();
   readonly #createdLeases = new Set<bigint>();
@@ -124,7 +120,6 @@ export class RowCheck {
     this.#acceptsPuts = tables.authEnabled !== true && tables.alarms.length === 0;
     this.#leases = new Set(tables.leases.map(({ id }) => id));
     this.#snapshotTerms = new Map(snapshots.map(({ index, term }) => [index, term]));
-    this.#isComplete = !isRestored(snapshots);
   }
 
   addEntry(entry: Entry): void {
@@ -133,13 +128,10 @@ export class RowCheck {
     const request = requestOf(entry);
     // A leader's snapshot leaves a gap, or replaces entries of another term.
     const isReplaced = (this.#snapshotTerms.get(index) ?? term) !== term;
-    if (index > this.#lastIndex + 1 || isReplaced) this.#isComplete = false;
     if (index !== this.#lastIndex + 1 || changesRules(request)) this.#forgetOutcomes();
     this.#lastIndex = index;
     // The sums of overwritten entries stay, because --force-new-cluster may overwrite entries that were applied.
-    const writes = writesOf(request);
-    for (const { key, isPut, sum } of writes) if (isPut) this.#addSum(sum ?? keySum(key));
-    if (writes.length > 0 || request.leaseRevoke !== undefined) this.#possible++;
+    for (const { key, isPut, sum } of writesOf(request)) if (isPut) this.#addSum(sum ?? keySum(key));
     this.#noteOutcome(request);
     if (request.leaseGrant !== undefined) [this.#latest, this.#latestBytes] = [[], 0];
     this.#latest.push(entry);
@@ -186,8 +178,6 @@ export class RowCheck {
   /** The first revision that an entry of the WAL has certainly made, if the applied entries end at `current`. */
   firstLogged(current: number): number {
     if (this.#lastIndex !== this.#applied) return Infinity;
-    // A database with more revisions than that was put under a new WAL.
-    if (this.#isComplete && current <= this.#possible + 1) return 0;
     return Math.min(current + 1 - this.#certain, ...this.#created.values());
   }
 
@@ -223,11 +213,6 @@ export class RowCheck {
     const bit = bitOf(sum);
     return (this.#sums[bit >>> 3]! & (1 << (bit & 7))) !== 0;
   }
-}
-
-/** True if entry 1 was not applied to an empty store. The first leader has term 2, so only a restore has such a snapshot. */
-export function isRestored(snapshots: readonly WalStart[]): boolean {
-  return snapshots.some(({ term }) => term === FIRST_TERM);
 }
 
 /** Stands for any row of a key whose put takes its value or lease from the previous row. */

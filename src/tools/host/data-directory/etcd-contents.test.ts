@@ -564,3 +564,27 @@ test("an import that does not fit into the memory names the limit, and leaves th
   assert.ok(memoryQuotaUsed(member.replica) < 0.9);
   await member.close();
 });
+
+test("a WAL from its first entry on shows a wrong value, unless the database was put under it", async () => {
+  const creates = revisions(2, LAST).map((n) => putIfAbsent(n));
+  const files = { [DATABASE]: withFlipIn(30, databaseUpTo(LAST, ALONE)), [WAL]: lateWal([{}, ...creates]) };
+  assert.match((await inspect(files)).problem!, /another value at revision 30/);
+  assert.deepEqual((await salvaged(files)).keys, keysUpTo(LAST));
+  const again = revisions(2, 30).map((n) => putIfAbsent(n, utf8ToBytes("another default")));
+  const moved = {
+    [DATABASE]: databaseUpTo(40, ALONE),
+    [WAL]: lateWal([{}, ...again, ...again, plainPut(40)]),
+  };
+  assert.deepEqual(await salvaged(moved), { keys: keysUpTo(40) });
+  await (await open(diskOf(moved))).close();
+});
+
+test("a salvage names both keys if damage has turned one into the other", async () => {
+  const bytes = databaseUpTo(40, ALONE);
+  bytes.write("k18", bytes.indexOf("k38"));
+  const { loss } = await salvaged({
+    [DATABASE]: bytes,
+    [WAL]: lateWal([38, 39, 40].map((n) => putIfAbsent(n))),
+  });
+  assert.match(loss!.notes.join(), /2 keys may be missing.*"k18", "k38"/);
+});

@@ -59,7 +59,7 @@ type Base = {
 export async function readEtcd(
   walDirectory: string,
   reading: Reading,
-  use?: (state: StoppedState, database: ByteSource) => unknown,
+  use?: (state: StoppedState, database: { path: string; source: ByteSource }, data: EtcdData) => unknown,
 ): Promise<"whole"> {
   const disk = readOnlyDisk();
   const opened: Pick<DiskFile, "close">[] = [];
@@ -78,7 +78,7 @@ export async function readEtcd(
     path = data.databasePath;
     const source = await open(path);
     const state = await readWhole(data, source, reading);
-    await use?.(state, source);
+    await use?.(state, { path, source }, data);
     return "whole";
   } catch (error) {
     await noteReadable(walDirectory, open, reading).catch(() => undefined);

@@ -31,8 +31,8 @@ export type Row = Omit<ImportRow, "key"> & {
   readonly sum: number;
   /** True if the value reaches into an overflow page, whose staleness only the WAL can show. */
   readonly overflows?: boolean;
-  /** True if zeros begin exactly where an overflow page does. That is suspect, but a real value can have them. */
-  readonly hasZeroedPage?: boolean;
+  /** True if it shows a sign of damage that proves nothing, such as zeros that begin exactly where an overflow page does. */
+  isOdd?: boolean;
   /** "damaged": its value is wrong. "doubtful": its key may have been changed or deleted later. */
   trust: "stored" | "replayed" | "doubtful" | "damaged";
 };
@@ -246,7 +246,7 @@ export function rowsOf(file: BoltFile, page: Page): Row[] {
       create,
       version,
       trust: "stored",
-      hasZeroedPage: hasZeroedPage(page.bytes, start, start + value.length),
+      isOdd: hasZeroedPage(page.bytes, start, start + value.length),
       sum: sumOf(fields),
       overflows: end > pageSize,
       ...stored,

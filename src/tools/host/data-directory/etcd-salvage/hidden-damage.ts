@@ -7,16 +7,17 @@ import { type SmallTablesOptions, smallTables } from "../../../../member/snapsho
 import type { DiskFile } from "../../../../ports/disk.ts";
 import { checkFile } from "../../../../storage/bbolt/check.ts";
 import { decodeMeta, META_BYTES } from "../../../../storage/bbolt/meta.ts";
-import { BoltFile, type ByteSource, bucketName } from "../../../../storage/bbolt/reader.ts";
+import { BoltFile, bucketName } from "../../../../storage/bbolt/reader.ts";
 import { BucketName, readTables } from "../../../../storage/etcdfile/backend.ts";
 import { EtcdDataError } from "../../../../storage/etcdfile/import.ts";
 import { KeyCursor } from "../../../../storage/etcdfile/key-cursor.ts";
 import { UnsupportedRevisionError } from "../../../../storage/etcdfile/key-row.ts";
 import { readEtcd, storeOf, valuesOf } from "../etcd-contents.ts";
-import type { Reading } from "../replay.ts";
+import { type Reading, tableOptions } from "../replay.ts";
 import { useOf } from "../use.ts";
 import { rowsOf, walk } from "./database.ts";
-import { openAll } from "./files.ts";
+import { type DamagedFile, openAll } from "./files.ts";
+import { History } from "./history.ts";
 import { ReadableLog, SEGMENT_NAME } from "./log.ts";
 
 /** Like `readEtcd`, but also throws an EtcdDataError for hidden damage in a directory that is not in use. */
@@ -25,10 +26,13 @@ export function readSoundEtcd(
   reading: Reading,
   use?: (state: StoppedState) => unknown,
 ): Promise<"whole"> {
-  return readEtcd(walDirectory, reading, async (state, source) => {
+  return readEtcd(walDirectory, reading, async (state, database, { hasFirstEntries, rowCheck }) => {
     if ((await useOf(reading)).state !== "in-use") {
       await refuseHole(walDirectory, state.lastIndex);
-      refuseStalePages(new BoltFile(source));
+      refuseStalePages(new BoltFile(database.source));
+      // A replay needs much more memory, so it runs only to settle a doubt.
+      if (hasFirstEntries && rowCheck.unverified > 0)
+        await refuseWrongRows(database, await readLog(walDirectory, 0), tableOptions(reading, {}));
     }
     await use?.(state);
   });
@@ -36,10 +40,11 @@ export function readSoundEtcd(
 
 /** Whether the database has both meta pages, and passes the checks of `readSoundEtcd` as far as the log is readable. */
 export async function isSoundDatabase(
-  source: ByteSource,
+  database: DamagedFile,
   log: ReadableLog,
   options: SmallTablesOptions,
 ): Promise<boolean> {
+  const { source } = database;
   try {
     const file = new BoltFile(source);
     const metas = [0, file.meta.pageSize].map((at) => decodeMeta(source.read(at, META_BYTES)));
@@ -50,6 +55,8 @@ export async function isSoundDatabase(
     const store = storeOf(new KeyCursor(file), stored, rowCheck);
     const tables = await smallTables(stored, options);
     await replayLastWrites(rowCheck, { tables, store, reader: valuesOf(source) }, options.clock);
+    if (log.entries.has(1) && !log.isRestored && rowCheck.unverified > 0)
+      await refuseWrongRows(database, log, options);
     return true;
   } catch (error) {
     if (error instanceof FormatError && !(error instanceof UnsupportedRevisionError)) return false;
@@ -66,14 +73,31 @@ function refuseStalePages(file: BoltFile): void {
   if (hole !== undefined) malformed(hole.page * file.meta.pageSize, `page ${hole.page} is damaged or stale`);
 }
 
+/** Replays a WAL that begins with entry 1 on an empty store. */
+async function refuseWrongRows(
+  database: DamagedFile,
+  log: ReadableLog,
+  options: SmallTablesOptions,
+): Promise<void> {
+  const history = new History(database, log, options, false);
+  await history.complete();
+  const [wrong] = history.wrong;
+  if (wrong !== undefined) malformed(0, `a replay of the WAL gives another value at revision ${wrong}`);
+}
+
 /** `lastIndex` is the entry at which etcd would take the WAL to end. */
 async function refuseHole(directory: string, lastIndex: number): Promise<void> {
+  const { commit, last } = await readLog(directory, -1);
+  if (Math.min(commit, last) <= lastIndex) return;
+  const reason = `it has a hole after entry ${lastIndex}, and committed entries follow`;
+  throw new EtcdDataError("corrupt", directory, `${directory} is corrupt: ${reason}`);
+}
+
+/** Reads the segments from the position `first` on; -1 is the last. */
+async function readLog(directory: string, first: number): Promise<ReadableLog> {
   const opened: DiskFile[] = [];
   try {
-    const { commit, last } = new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(-1));
-    if (Math.min(commit, last) <= lastIndex) return;
-    const reason = `it has a hole after entry ${lastIndex}, and committed entries follow`;
-    throw new EtcdDataError("corrupt", directory, `${directory} is corrupt: ${reason}`);
+    return new ReadableLog((await openAll(directory, SEGMENT_NAME, opened)).slice(first));
   } finally {
     for (const file of opened) await file.close();
   }

@@ -19,7 +19,6 @@ import type { Tables } from "../../../../member/tables.ts";
 import { nodeRandom } from "../../../../node/random.ts";
 import {
   changesRules,
-  isRestored,
   type RowCheck,
   requestOf,
   sumOf,
@@ -90,6 +89,7 @@ export class History {
       copyValue: (number, offset, length, into, at) => into.set(readValue(number, offset, length), at),
     };
     this.#matchWithLog();
+    if (!isSound && this.database.holes.length + this.gaps().length === 0) this.#checkVersions();
     const tables = this.database.versions[0]?.tables;
     this.#rowCheck = tables && log.rowCheck(tables);
     for (const row of this.rows) this.#rowCheck?.addRow({ ...row, key: latin1ToBytes(row.key) });
@@ -110,9 +110,9 @@ export class History {
     return row.trust === "replayed" || this.#entryOf.has(row.sum);
   }
 
-  /** Whether the row's page shows a sign of damage, which the WAL does not refute. */
+  /** Whether the row shows a sign of damage, which the WAL does not refute. */
   isSuspect(row: Row): boolean {
-    return (row.trust === "damaged" || row.hasZeroedPage === true) && !this.isVerified(row);
+    return (row.trust === "damaged" || row.isOdd === true) && !this.isVerified(row);
   }
 
   #matchWithLog(): void {
@@ -124,6 +124,16 @@ export class History {
       if (seen.has(row.sum)) this.#entryOf.set(row.sum, AMBIGUOUS);
       seen.add(row.sum);
       if (row.trust === "damaged") row.trust = "stored";
+    }
+  }
+
+  /** A row that does not continue the version of its key may have been written for another key. */
+  #checkVersions(): void {
+    const versions = new Map<string, number>();
+    for (const row of this.rows) {
+      const isNext = row.tombstone || row.version === (versions.get(row.key) ?? 0) + 1;
+      if (row.main > this.database.compacted && !isNext) row.isOdd = true;
+      versions.set(row.key, row.tombstone ? 0 : row.version);
     }
   }
 
@@ -250,7 +260,7 @@ export class History {
   /** Only the empty store is a known state. The others are guesses, which `#agrees` tests against all later rows. */
   *#earlierStarts(version: Version | undefined): Generator<Start> {
     const { log, database } = this;
-    if (!isRestored(log.snapshots) && log.entries.has(1)) yield { revision: 1, index: 0 };
+    if (!log.isRestored && log.entries.has(1)) yield { revision: 1, index: 0 };
     const applied = version?.tables.consistentIndex ?? log.last;
     // A replay must start after the last entry that changed which requests are accepted, because the stored tables
     // already include that change.
@@ -300,11 +310,7 @@ export class History {
     const { consistentIndex: applied = 0, term = 0 } = version?.tables ?? {};
     const entries = [...this.log.from(start.index + 1)];
     // Such entries are older than a snapshot that has replaced them.
-    if (
-      !isRestored(this.log.snapshots) &&
-      entries.some((entry) => entry.index > applied && entry.term < term)
-    )
-      return;
+    if (!this.log.isRestored && entries.some((entry) => entry.index > applied && entry.term < term)) return;
     const base = this.rows.filter(({ main }) => main <= revision);
     const store = storeOfRows(base, revision, Math.min(revision, this.database.compacted));
     const tables = await this.#tablesOf(version);
@@ -326,7 +332,9 @@ export class History {
     const index = start.index + entries.length;
     const written = this.#rowsAfter(store, revision);
     const later = this.rows.filter(({ main }) => main > store.currentRevision);
-    const judged = start.index === 0 ? 0 : (this.#rowCheck?.firstLogged(appliedRevision) ?? Infinity);
+    // A database that was put under a new WAL has more revisions than that WAL makes.
+    const isFromEmpty = start.index === 0 && (later.length === 0 || !this.log.reaches(0, this.end.index));
+    const judged = isFromEmpty ? 0 : (this.#rowCheck?.firstLogged(appliedRevision) ?? Infinity);
     if (!this.#agrees(written, { first: revision + 1, last: store.currentRevision }, judged)) return;
     // From a right start, the entries that the database has applied lead to all of its rows.
     const isShort = later.some((row) => this.entryOf(row) !== AMBIGUOUS && this.entryOf(row) <= index);
@@ -366,7 +374,7 @@ export class History {
       const mayBeWrong = this.isSuspect(row) || (row.main >= judged && !this.isVerified(row));
       if (other.sum !== row.sum && !mayBeWrong) return false;
       // Damage changes a few rows. Another history changes most of them.
-      balance += other.key === row.key ? 1 : -1;
+      balance += other.sum === row.sum ? 1 : -1;
     }
     return balance >= 0;
   }

@@ -5,6 +5,7 @@ import { crc32c } from "../../../../base/crc32c.ts";
 import { malformed } from "../../../../base/format-error.ts";
 import { readU32 } from "../../../../storage/bbolt/page.ts";
 import type { BackendTables } from "../../../../storage/etcdfile/backend.ts";
+import { FIRST_TERM } from "../../../../storage/etcdfile/first-log.ts";
 import { RowCheck } from "../../../../storage/etcdfile/logged-writes.ts";
 import {
   FRAME_BYTES,
@@ -97,6 +98,11 @@ export class ReadableLog {
   /** The entries from `index` to the next one that is missing. */
   *from(index: number): Generator<LoggedEntry> {
     for (let at = index; this.entries.has(at); at++) yield this.entries.get(at)!;
+  }
+
+  /** True if entry 1 was not applied to an empty store. The first leader has term 2, so only a restore has such a snapshot. */
+  get isRestored(): boolean {
+    return this.snapshots.some(({ term }) => term === FIRST_TERM);
   }
 
   /** Returns a check for the rows of a database with these tables. */

@@ -44,7 +44,7 @@ export async function salvageEtcd<T>(
     let best: History | undefined;
     for (const file of files) {
       const options = tableOptions(reading, ids);
-      const isSound = await isSoundDatabase(file.source, log, options);
+      const isSound = await isSoundDatabase(file, log, options);
       const history = new History(file, log, options, isSound);
       for (const { tables } of history.database.versions) refuseNewerVersion({ path: file.path, tables });
       await history.complete();
@@ -87,7 +87,11 @@ function outcomeOf(history: History, walDirectory: string): { state: StoppedStat
     const row = history.rows.findLast((one) => one.main < main && history.entryOf(one) > 0);
     return row === undefined ? 0 : history.entryOf(row);
   };
-  for (const span of [...gaps, ...holes]) {
+  // The key of such a row may be wrong too, and the true one is then missing.
+  const odd = history.rows
+    .filter((row) => contradicted.has(row) || history.isSuspect(row))
+    .slice(-LISTED_MAX);
+  for (const span of [...gaps, ...holes, ...odd.map(({ main }) => ({ first: main, last: main }))]) {
     const next = history.rows.find((row) => row.main > span.last && history.entryOf(row) > 0);
     for (const key of keysWritten(
       log,
