@@ -171,6 +171,7 @@ async function missingPart(
   const hasDatabase = await disk.exists(`${data}/${DATABASE}`);
   if (hasDatabase && (await disk.exists(`${log}${IMPORT_SUFFIX}`))) return undefined;
   const ifLost = `If it is lost: in a cluster, run cairn member join; otherwise move ${folders(data, wal)} away and restore a snapshot`;
+  const salvage = `. Before that, see what can be salvaged: cairn inspect ${data}`;
   const inside = logDirectory(data, "");
   if (inside !== log && (await disk.exists(inside)))
     return `this member's data is in ${inside}, not in ${log}: start without --wal-dir, or move that directory there`;
@@ -186,10 +187,10 @@ async function missingPart(
     );
   }
   if (hasDatabase && found.isLogMissing)
-    return `${found.logDirectory} contains no log (*.wal), as after an interrupted restore. If the log is elsewhere, pass its directory with --wal-dir. ${ifLost}`;
+    return `${found.logDirectory} contains no log (*.wal), as after an interrupted restore. If the log is elsewhere, pass its directory with --wal-dir. ${ifLost}${salvage}`;
   // A member replaced by `cairn member join` may be empty, because it gets its data from the other members.
   if (hasDatabase || (await findHealMarker(disk, data)) !== undefined) return undefined;
   if (found.format === "etcd" || (await disk.exists(`${data}/${FROZEN_DATABASE}`)))
-    return `a member has run here, but neither ${data}/${DATABASE} nor ${log} exists: check --data-dir and --wal-dir, or put the data back. ${ifLost}`;
+    return `a member has run here, but neither ${data}/${DATABASE} nor ${log} exists: check --data-dir and --wal-dir, or put the data back. ${ifLost}${found.format === "etcd" ? salvage : ""}`;
   return undefined;
 }

@@ -57,7 +57,7 @@ export async function requireImportable(
       ? "Check its limit, which this command cannot see"
       : `It may use ${mib(limitBytes)}`;
   asker.print(
-    `With this data, Cairn needs a memory limit of ${advisedLimitMib(indexBytes)} MiB for ${name}. ${limit}.`,
+    `With this data, a memory limit of ${advisedLimitMib(indexBytes)} MiB or more is advised for ${name}. ${limit}.`,
   );
 }
 

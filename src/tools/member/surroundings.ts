@@ -2,7 +2,7 @@
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { type Cluster, servingVoters, votersOf } from "../host/cluster/rules.ts";
-import { type Caller, doctorOn } from "../host/procedure/caller.ts";
+import { type Caller, doctorOn, isLocal } from "../host/procedure/caller.ts";
 import type { Next } from "../host/procedure/plan.ts";
 
 export type Surroundings = {
@@ -25,9 +25,11 @@ export const IF_MOST_ARE_LOST =
   'If most members have lost their data, run "cairn restore --from-member" on the node that still has it';
 
 /** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
-export function waysToQuorum({ there, local }: Caller, others: readonly Peer[]): Next[] {
+export function waysToQuorum({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
   const stopped = others.filter(({ state }) => state === "stopped");
-  if (stopped.length > 0) return stopped.map((peer) => there(nameOf(peer), "member start --apply"));
+  const start = "member start --apply";
+  if (stopped.length > 0)
+    return stopped.map((peer) => (isLocal(peer, local) ? here(start) : there(nameOf(peer), start)));
   return [doctorOn(local.name)];
 }
 

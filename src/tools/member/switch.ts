@@ -64,7 +64,15 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       : undefined;
   if (isThere) print(`${local.name} runs ${NAMES[server]} already.`);
   else if (server === "etcd") refuseUnknownFlags(local.settings, minor);
+  if (!isThere && facts.hasTwoHistories && (server === "cairn" || found.others.length === 0))
+    throw new Refusal(facts.problem!);
   const downgrade = isThere ? [] : await downgradeSteps(procedure, minor, found, facts);
+  // The version can be lowered only while the member serves, and the rest of the plan needs the operator to stop it.
+  if (downgrade.length > 0 && local.service === undefined)
+    return await runPlan(
+      { steps: downgrade, next: () => [procedure.here("member stop --apply"), procedure.again()] },
+      procedure,
+    );
   if (!isThere && server === "cairn" && facts.format === "etcd")
     await requireImportable(procedure, facts, found);
   if (!isThere && server === "cairn") enforce(checkSettingsForCairn(local.settings));

@@ -66,6 +66,10 @@ test("export and etcdutl read the log of a killed member, also in its --wal-dir"
   const printed = /nothing was saved.* run: (.*)/.exec(run("cairn export --data-dir more left.db", 1))![1]!;
   assert.match(run(printed), /^Lost: .*Snapshot saved at left.db: revision \d{10,}, 4 keys/ms);
 
+  renameSync(join(root, "new/member/wal"), join(root, "lost-wal"));
+  const salvage = /^salvage +keeps 5 keys.*: (cairn .*)$/m.exec(run("cairn inspect new", 1))![1]!;
+  assert.match(run(`${salvage} --accept-loss`), /Snapshot saved at salvaged.db: .* 5 keys/);
+
   renameSync(wal, `${wal}.away`);
   assert.match(run("cairn export --data-dir data none.db", 1), /is missing or empty/);
   assert.doesNotMatch(readdirSync(root).join(), /none/);

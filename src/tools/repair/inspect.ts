@@ -12,7 +12,13 @@ import { reportUnexpected } from "../../node/process/unexpected.ts";
 import { lastWalDirectory } from "../datafile/export.ts";
 import type { DirectoryFacts, Use } from "../host/data-directory/facts.ts";
 import { inspectDirectory } from "../host/data-directory/inspect.ts";
-import { keptText, lossText, SalvageError, withSalvaged } from "../host/data-directory/salvage.ts";
+import {
+  keptText,
+  lossText,
+  SalvageError,
+  salvageWords,
+  withSalvaged,
+} from "../host/data-directory/salvage.ts";
 import { settingsOf } from "../host/settings/discovery.ts";
 
 const LONG = `
@@ -152,13 +158,13 @@ function textOf(facts: Inspected): string {
     keys: figure(facts.keys),
     memory:
       problem === undefined && indexBytes !== undefined
-        ? `${advisedLimitMib(indexBytes)} MiB or more, to run Cairn on it`
+        ? `${advisedLimitMib(indexBytes)} MiB or more is advised to run Cairn on it`
         : undefined,
     unverified: facts.unverified
       ? `${countOf(facts.unverified, "value")}: etcd's database has no checksums, and its WAL does not have those writes`
       : undefined,
     salvage:
-      facts.salvage && `cairn restore --from-member keeps ${keptText(facts.salvage.keys, facts.salvage)}`,
+      facts.salvage && `keeps ${keptText(facts.salvage.keys, facts.salvage)}: cairn ${salvageWords(facts)}`,
     lost: facts.salvage && lossText(facts.salvage),
     "also has": facts.uncarried && `${facts.uncarried}, which neither an import nor a snapshot carries over`,
   };

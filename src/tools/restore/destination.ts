@@ -11,6 +11,7 @@ import {
   requireRightPlace,
 } from "../host/data-directory/guards.ts";
 import { memberOwner } from "../host/data-directory/owner.ts";
+import { salvageWords } from "../host/data-directory/salvage.ts";
 import { inspectLocal } from "../host/procedure/local-data.ts";
 import { Refusal } from "../host/procedure/plan.ts";
 import type { Procedure } from "../host/procedure/procedure.ts";
@@ -43,12 +44,14 @@ export async function inspectDestination(procedure: Procedure): Promise<Director
  * The refusal of --from-member without a log. The usual advice, to move the directory away, helps only with another
  * source.
  */
-function noOwnData({ dataDirectory, logDirectory }: DirectoryFacts, name: string): Refusal {
+function noOwnData(facts: DirectoryFacts, name: string): Refusal {
+  const { dataDirectory, logDirectory, isSalvageable } = facts;
   return new Refusal(
     `${dataDirectory} was used by a member, but its log is not in ${logDirectory}: mount its disk, or specify the ` +
-      "member's --wal-dir. If the log is lost, --from-member cannot work here: restore on another member, or move " +
-      `${dataDirectory}/member away and replace --from-member with a snapshot FILE or --store STORE`,
-    { on: name, command: "cairn doctor" },
+      "member's --wal-dir. If the log is lost, --from-member cannot work here: restore on another member, or " +
+      `${isSalvageable ? "export what the database has, " : ""}move ${dataDirectory}/member away and replace ` +
+      "--from-member with a snapshot FILE or --store STORE",
+    { on: name, command: isSalvageable ? `cairn ${salvageWords(facts)}` : "cairn doctor" },
   );
 }
 

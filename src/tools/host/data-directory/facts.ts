@@ -70,6 +70,8 @@ export type DirectoryFacts = DataPlace &
     readonly hasDamagedValues?: boolean;
     /** True if files are damaged, missing or give I/O errors, so that `withSalvaged` may recover the rest. */
     readonly isSalvageable?: boolean;
+    /** True if etcd has written to it since Cairn did. The operator must choose one of the two histories. */
+    readonly hasTwoHistories?: boolean;
     /** True if a `cairn restore` has not finished: the contents may be the old ones, the new ones, or neither. */
     readonly isRestoring?: boolean;
     /** True if the files or settings show that this is a replica's local copy of a journal in PostgreSQL. */

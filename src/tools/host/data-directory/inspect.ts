@@ -120,7 +120,8 @@ async function read(
     )
       note({ isSalvageable: true });
   } catch (error) {
-    if (isLossOfData(error)) note({ isSalvageable: true });
+    if (error instanceof EtcdDataError && error.kind === "written-by-etcd") note({ hasTwoHistories: true });
+    else if (isLossOfData(error)) note({ isSalvageable: true });
     if (error instanceof LogOpenError && error.kind === "newer-version")
       note({ format: "cairn", isNewer: true });
     if (error instanceof LogOpenError && error.kind === "corrupt") {
@@ -193,11 +194,7 @@ async function readEtcdOrJoining(log: string, reading: Reading, note: Note): Pro
 }
 
 function isLossOfData(error: unknown): boolean {
-  if (
-    error instanceof InapplicableError ||
-    (error instanceof EtcdDataError && error.kind === "written-by-etcd")
-  )
-    return false;
+  if (error instanceof InapplicableError) return false;
   const causes = [error, error instanceof Error && error.cause];
   return conditionOf(error) !== "unreadable" || causes.some((cause) => isDiskErrorCode(cause, "EIO"));
 }

@@ -4,6 +4,7 @@ import { latin1ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { escapeKey } from "../../../base/key-escape.ts";
+import { shellQuote } from "../../../base/shell-quote.ts";
 import { bool } from "../../../cli/specs.ts";
 import { NO_SLOT } from "../../../core/mvcc/contract.ts";
 import type { Loss } from "../../../member/salvage/loss.ts";
@@ -80,6 +81,13 @@ export async function withSalvaged(
       { cause },
     );
   }
+}
+
+/** The `cairn` command that salvages this directory. A restore would refuse one whose log may be on another disk. */
+export function salvageWords({ dataDirectory, walDirectory, isLogMissing }: DirectoryFacts): string {
+  const wal = walDirectory && ` --wal-dir=${shellQuote(walDirectory)}`;
+  const place = `--data-dir=${shellQuote(dataDirectory)}${wal}`;
+  return isLogMissing ? `export ${place} salvaged.db` : `restore --from-member ${place}`;
 }
 
 /** What is lost, in whole sentences and without the names of keys. */

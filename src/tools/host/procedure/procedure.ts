@@ -105,13 +105,22 @@ export function withLocalMember(
       const suffix = isUnchanged && !error.message.includes(UNCHANGED) ? `. ${UNCHANGED}` : "";
       const { message } = error as Error;
       output.err(`Error: ${suffix === "" ? message : message.replace(/\.$/, "")}${suffix}\n`);
-      const named = error instanceof Refusal ? error.next : [];
+      const named = error instanceof Refusal ? error.next.map((next) => aimed(next, procedure?.local)) : [];
       const isRepeatable = procedure !== undefined && flags.lookup("apply") !== undefined;
       if (named.length === 0 && isRepeatable) print("Once that is resolved, the same command continues.");
       printNext(named.length === 0 && isRepeatable ? [procedure!.again()] : named, print);
       throw new SilentExit(Exit.Error);
     }
   };
+}
+
+/** The doctor cannot find a stopped member that no file of this node describes, and would examine another. */
+function aimed(next: Next, local: LocalMember | undefined): Next {
+  if (local?.settings.kind !== "file" || local.settings.distribution !== undefined) return next;
+  if (next.on !== local.name || next.command !== doctorOn(local.name).command) return next;
+  const endpoints =
+    local.clientUrls.length === 0 ? "" : ` --endpoints=${shellQuote(local.clientUrls.join(","))}`;
+  return { ...next, command: `${next.command} --data-dir=${shellQuote(local.dataDirectory)}${endpoints}` };
 }
 
 /**
