@@ -78,6 +78,10 @@ function transactionOf(random: SeededRandom, depth: number): Transaction {
   return { compare: compares, success: branch(), failure: branch() };
 }
 
+async function commitDatabase(session: Scene["session"]): Promise<void> {
+  await session.raw("/etcdserverpb.Maintenance/Hash", new Uint8Array(0), await session.tokenOf("root"));
+}
+
 /** One write of any simple kind, for a client or a moment in which it may be refused. */
 export function anyWrite(random: SeededRandom, { kv }: ServiceClient): Promise<unknown> {
   return random.pick<() => Promise<unknown>>([
@@ -146,7 +150,7 @@ const failedRange: Draw = async ({ random, session, hasPeer, note }) => {
   const success = [op.put(keyOf(random), smallValue(random)), range];
   if (/required revision/.test(await refusalOf(session.root.kv.txn({ success }))))
     note("write with a failed range");
-  await session.raw("/etcdserverpb.Maintenance/Hash", new Uint8Array(0), await session.tokenOf("root"));
+  await commitDatabase(session);
 };
 
 const lock: Draw = async ({ random, session, note }) => {
@@ -210,6 +214,8 @@ const changePermission: Draw = async ({ random, session, note }) => {
 export const restrictedWrite: Draw = async ({ random, session, note }) => {
   const token = random.once(5) ? undefined : await session.tokenOf("app");
   const refusal = await session.withToken(token, (client) => refusalOf(anyWrite(random, client)));
+  // The permission may have been missing only for a range; see `failedRange`.
+  await commitDatabase(session);
   if (/permission denied|user name is empty/.test(refusal)) note("denied write");
 };
 

@@ -211,3 +211,18 @@ test("a key keeps its flushed value if a power cut keeps the checkpoint but not 
   const { revision, unreadableKeys } = await checkedSalvage(withoutValueOf(9, damaged), states);
   assert.deepEqual([revision, unreadableKeys], [7, []]);
 });
+
+test("a checkpoint that a kill has left unfinished is no damage", async () => {
+  const store = await newStore();
+  await store.write(20, 20);
+  await store.checkpoint();
+  const files = store.files();
+  const [path, bytes] = [...files].findLast(([name]) => name.endsWith(".image"))!;
+  for (const length of [0, bytes.length / 2]) {
+    const unfinished = [path.replace(/\d{3}\.image$/, "999.image"), bytes.slice(0, length)] as [
+      string,
+      Uint8Array,
+    ];
+    assert.deepEqual((await checkedSalvage(diskWith([...files, unfinished]), store.states)).damage, []);
+  }
+});

@@ -136,7 +136,7 @@ async function replayFrom(
   salvage: Salvage,
 ): Promise<Candidate | undefined> {
   const store = await unlessDamaged(readStore(head, salvage));
-  if (store === undefined) return void log.damage.push(`${head?.path} is unreadable`);
+  if (store === undefined) return void log.noteUnreadableImage(head!);
   const ids = log.identity ?? salvage.record ?? { clusterId: clusterId(0n), memberId: memberId(0n) };
   const tables = newSmallTables({
     ...salvage,

@@ -191,9 +191,14 @@ export class LogRemains implements ValueReader {
         if (file !== 0 && !found.has(file)) this.damage.push(`${filePath(directory, file, kind)} is missing`);
   }
 
+  /** An image that is newer than the manifest may only be unfinished, because the member was killed while it wrote it. */
+  noteUnreadableImage({ path, number }: Pick<ImageHead, "path" | "number">): void {
+    if (number <= (this.manifests[0]?.image ?? number)) this.damage.push(`${path} is unreadable`);
+  }
+
   async #surveyImage(path: string, number: number): Promise<void> {
     const head = await unlessDamaged(readImageHead(this.#world.disk, path, number, this.#world.digest));
-    if (head === undefined) return void this.damage.push(`${path} is unreadable`);
+    if (head === undefined) return this.noteUnreadableImage({ path, number });
     this.heads.unshift(head);
     this.highestIndex = Math.max(this.highestIndex, head.appliedIndex);
   }
