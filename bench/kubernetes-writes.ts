@@ -1,5 +1,5 @@
 // kube-apiserver's create, update and delete, which are transactions, beside Puts of the same size. One watcher receives
-// every change with its previous value, as kube-apiserver's cache does.
+// every change with its previous value, as kube-apiserver's cache did up to Kubernetes 1.37.
 
 import { fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection } from "../interop/lib/load/connection.ts";

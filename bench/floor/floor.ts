@@ -14,7 +14,7 @@ import { readTls } from "../../interop/lib/server.ts";
 import { until } from "../../interop/lib/until.ts";
 import { dayTimes, ORDINARY_RATE, usageOf, usedSince } from "../day.ts";
 import type { Measures, Session } from "../session.ts";
-import { ENVELOPE_BYTES, Kind, Link, MEMBER_COUNT, RESOURCES, writeBytes } from "./link.ts";
+import { ENVELOPE_BYTES, Kind, Link, MEMBER_COUNT, type Message, RESOURCES, writeBytes } from "./link.ts";
 
 export interface FloorOptions extends Pick<Session, "quick" | "seconds" | "log"> {
   /** The command that starts Node. */
@@ -25,6 +25,8 @@ export interface FloorOptions extends Pick<Session, "quick" | "seconds" | "log">
 /** Of ten requests, as in interop/go/dayload: the resource of each write, and two gets of a pod. */
 const WRITES = [0, 0, 0, 0, 0, 1, 1, 2];
 const PODS = 1;
+/** The shortest time between two progress requests of a cache. */
+const PROGRESS_PERIOD_MS = 100;
 
 export async function floor(options: FloorOptions): Promise<Measures> {
   const dir = makeRunDir("bench-floor");
@@ -87,6 +89,9 @@ class Load {
   /** Responses and events that have not arrived yet. */
   #outstanding = 0;
   #id = 0;
+  #lastWritten = PODS;
+  /** The caches of pods, by the member that serves their watch. */
+  readonly #caches = Array.from({ length: MEMBER_COUNT }, () => ({ isAwaited: false, isPausing: false }));
 
   async connect(ports: readonly number[], tls: Certificates): Promise<void> {
     for (const [origin, port] of ports.entries()) {
@@ -95,7 +100,7 @@ class Load {
         const socket = connect({ ...readTls(tls), host: "127.0.0.1", port });
         this.#sockets.push(socket);
         await once(socket, "secureConnect");
-        const link = new Link(socket, () => this.#outstanding--);
+        const link = new Link(socket, (message) => this.#receive(message, origin));
         this.#links[origin]!.push(link);
         link.send(Kind.Hello, { resource, origin, id: 0 });
         this.#outstanding++;
@@ -119,6 +124,7 @@ class Load {
   }
 
   close(): void {
+    for (const cache of this.#caches) cache.isAwaited = false;
     for (const socket of this.#sockets) socket.destroy();
   }
 
@@ -128,7 +134,32 @@ class Load {
     if (written === undefined) link.send(Kind.Get, message, ENVELOPE_BYTES);
     else link.send(Kind.Write, message, writeBytes(written));
     Link.flush();
+    this.#lastWritten = written ?? this.#lastWritten;
     this.#outstanding += written !== undefined && RESOURCES[written]!.watched ? 1 + MEMBER_COUNT : 1;
+  }
+
+  #receive({ kind, resource }: Message, member: number): void {
+    this.#outstanding--;
+    if (resource !== PODS) return;
+    if (kind === Kind.Event || kind === Kind.Progress) this.#caches[member]!.isAwaited = false;
+    // A cache is behind the store unless the last write was one of its own objects.
+    if (kind === Kind.Revision && this.#lastWritten !== PODS) {
+      this.#caches[member]!.isAwaited = true;
+      this.#requestProgress(member);
+    }
+  }
+
+  #requestProgress(member: number): void {
+    const cache = this.#caches[member]!;
+    if (!cache.isAwaited || cache.isPausing) return;
+    this.#links[member]![PODS]!.send(Kind.Progress, { resource: PODS, origin: member, id: 0 });
+    Link.flush();
+    this.#outstanding++;
+    cache.isPausing = true;
+    setTimeout(() => {
+      cache.isPausing = false;
+      this.#requestProgress(member);
+    }, PROGRESS_PERIOD_MS);
   }
 
   async #drain(): Promise<void> {

@@ -14,6 +14,8 @@ export const Kind = {
   HeartbeatResponse: 9,
   ReadIndex: 10,
   ReadIndexResponse: 11,
+  Revision: 12,
+  Progress: 13,
 } as const;
 
 /** The resources of interop/go/dayload. Each member serves one of the three watchers of a watched resource. */

@@ -4,16 +4,7 @@
 import { fdatasyncSync, openSync, readFileSync, writeSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { connect, createServer } from "node:tls";
-import {
-  ENVELOPE_BYTES,
-  Kind,
-  Link,
-  type Message,
-  PEER,
-  RESOURCES,
-  SMALL_BYTES,
-  writeBytes,
-} from "./link.ts";
+import { Kind, Link, type Message, PEER, RESOURCES, SMALL_BYTES, writeBytes } from "./link.ts";
 
 const HEARTBEAT_MS = 100;
 /** The log is filled in advance and in small writes, as Cairn's segments are. It is then overwritten in a circle. */
@@ -77,18 +68,20 @@ function receive(message: Message, from: Link): void {
     case Kind.ReadIndexResponse:
       answerGet(message);
       break;
+    case Kind.Progress:
+      from.send(Kind.Progress, message);
+      break;
   }
 }
 
+/** A get asks only for the revision, and takes the object from the client's cache. */
 function answerGet(message: Message): void {
-  clients[message.resource]!.send(Kind.Response, message, writeBytes(message.resource));
+  clients[message.resource]!.send(Kind.Revision, message);
 }
 
 function apply(message: Message): void {
-  const { valueBytes, watched } = RESOURCES[message.resource]!;
   const client = clients[message.resource]!;
-  // An event has the previous value too.
-  if (watched) client.send(Kind.Event, message, 2 * valueBytes + ENVELOPE_BYTES);
+  if (RESOURCES[message.resource]!.watched) client.send(Kind.Event, message, writeBytes(message.resource));
   if (message.origin === self) client.send(Kind.Response, message, SMALL_BYTES);
 }
 

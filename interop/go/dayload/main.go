@@ -1,4 +1,4 @@
-// Loads a cluster as a Kubernetes control plane does, in an open loop: time counts from when a request was due,
+// Loads a cluster as three API servers of Kubernetes 1.38 do, in an open loop: time counts from when a request was due,
 // so a pause of the server counts for every request that it delays. For each rate it prints the line "start" and
 // then its measurements as a line of JSON. A failed call, a wrong response or a missing event fails the run.
 // SIGTERM ends the measurement early.
@@ -51,6 +51,8 @@ type controlPlane struct {
 	compactor              sync.Mutex
 	compacted              int64
 	writes, reads, watches latencies
+	// A get is a read and then the wait for a cache, which a progress notification or an event ends.
+	gets, notifications latencies
 	// How late the generator was. It is part of every other latency.
 	lags latencies
 }
@@ -85,8 +87,8 @@ func main() {
 		random: rand.New(rand.NewPCG(1, 1)),
 	}
 	c.eventLease = must(c.events.client.Grant(ctx, 24*3600)).ID
-	c.pods.watch(&c.watches)
-	c.leases.watch(&c.watches)
+	c.pods.watch(&c.watches, &c.notifications)
+	c.leases.watch(&c.watches, &c.notifications)
 	if *hold {
 		released := make(chan os.Signal, 1)
 		signal.Notify(released, syscall.SIGUSR1)
@@ -135,6 +137,8 @@ func (c *controlPlane) measure(rate float64, duration time.Duration, busy bool) 
 	c.writes.drain(found, quantiles{"writeP50": 0.5, "writeP99": 0.99, "writeP999": 0.999, "writeMax": 1})
 	c.reads.drain(found, quantiles{"readP50": 0.5, "readP99": 0.99})
 	c.watches.drain(found, quantiles{"watchDelay": 0.5, "watchDelayP99": 0.99})
+	c.gets.drain(found, quantiles{"consistentGetP50": 0.5, "consistentGetP99": 0.99})
+	c.notifications.drain(found, quantiles{"progressDelay": 0.5, "progressDelayP99": 0.99})
 	c.lags.drain(found, quantiles{"lagP99": 0.99})
 	lists.drain(found, quantiles{"list": 0.5})
 	return found
@@ -151,14 +155,14 @@ func (c *controlPlane) nextRequest(due time.Duration) func() {
 		// The epoch makes the key unique even on a server that has run this load before.
 		return func() { c.events.put(n^epoch.Nanosecond(), 0, c.eventLease, due); c.writes.add(due) }
 	default:
-		return func() { c.pods.get(n); c.reads.add(due) }
+		return func() { c.pods.get(n, due, &c.reads); c.gets.add(due) }
 	}
 }
 
 // chores lists all pods early in each interval, and later compacts up to the interval's start.
 func (c *controlPlane) chores(interval time.Duration, lists *latencies) {
 	for range choreCount {
-		start, revision := now(), c.pods.get(0)
+		start, revision := now(), c.pods.revision()
 		time.Sleep(interval / 5)
 		began := now()
 		c.pods.list()
@@ -172,7 +176,7 @@ func (c *controlPlane) chores(interval time.Duration, lists *latencies) {
 // compactEvery compacts as kube-apiserver does: after each interval, up to the revision at its start.
 func (c *controlPlane) compactEvery(interval time.Duration) {
 	for {
-		revision := c.pods.get(0)
+		revision := c.pods.revision()
 		time.Sleep(interval)
 		c.compact(revision)
 	}

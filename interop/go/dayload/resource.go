@@ -1,4 +1,4 @@
-// The objects of one resource: their writes, reads and watchers. Every response is checked.
+// The objects of one resource: their writes, reads and caches. Every response is checked.
 package main
 
 import (
@@ -7,6 +7,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,8 +18,10 @@ import (
 )
 
 const (
-	watcherCount = 3
-	pageSize     = 500
+	// One for each API server.
+	cacheCount = 3
+	// The cache's CheckerListPageSize.
+	pageSize = 10000
 	// Enough for a short fill, but few enough that the fill does not determine peak memory.
 	fillCallers  = 32
 	eventWaitMax = 30 * time.Second
@@ -31,9 +35,9 @@ type resource struct {
 	prefix     string
 	valueBytes int
 	objects    []object
-	// Acknowledged updates, and the events that each watcher got.
+	caches     []*cache
+	// Acknowledged updates.
 	updates atomic.Int64
-	seen    [watcherCount]atomic.Int64
 }
 
 type object struct {
@@ -66,6 +70,10 @@ func (r *resource) key(i int) string {
 	return fmt.Sprintf("%snamespace-%02d/object-%08d", r.prefix, i%100, i)
 }
 
+func indexOf(key []byte) int {
+	return must(strconv.Atoi(string(key[len(key)-8:])))
+}
+
 // value is random, so that nothing can compress it. Its start tells the watchers when the write was due.
 func (r *resource) value(due time.Duration) []byte {
 	value := make([]byte, r.valueBytes)
@@ -77,7 +85,8 @@ func (r *resource) value(due time.Duration) []byte {
 func (r *resource) put(i int, expected int64, lease clientv3.LeaseID, due time.Duration) int64 {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	options := kubernetes.PutOptions{GetOnFailure: expected != 0, LeaseID: lease}
+	// No GetOnFailure: after a conflict, kube-apiserver reads the object from its cache.
+	options := kubernetes.PutOptions{LeaseID: lease}
 	response := must(r.client.OptimisticPut(ctx, r.key(i), r.value(due), expected, options))
 	if !response.Succeeded {
 		log.Fatalf("%s is not at revision %d", r.key(i), expected)
@@ -94,66 +103,68 @@ func (r *resource) update(n int, due time.Duration) {
 	r.updates.Add(1)
 }
 
-// get returns the revision of the store.
-func (r *resource) get(n int) int64 {
+func (r *resource) read(key string) kubernetes.GetResponse {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	i := n % len(r.objects)
-	acknowledged := r.objects[i].revision.Load()
-	response := must(r.client.Kubernetes.Get(ctx, r.key(i), kubernetes.GetOptions{}))
-	if kv := response.KV; kv == nil || kv.ModRevision < acknowledged || len(kv.Value) != r.valueBytes {
-		log.Fatalf("%s is missing, cut short or older than revision %d", r.key(i), acknowledged)
-	}
-	return response.Revision
+	return must(r.client.Kubernetes.Get(ctx, key, kubernetes.GetOptions{}))
 }
 
+// revision asks for the revision of the store as kube-apiserver does, with a Range of a key that does not exist.
+func (r *resource) revision() int64 {
+	return r.read(strings.TrimSuffix(r.prefix, "/")).Revision
+}
+
+// get is a consistent get: it asks for the revision of the store, and waits until a cache has reached it.
+func (r *resource) get(n int, due time.Duration, reads *latencies) {
+	i, cache := n%len(r.objects), r.caches[n/len(r.objects)%cacheCount]
+	acknowledged := r.objects[i].revision.Load()
+	revision := r.revision()
+	reads.add(due)
+	var found int64
+	if cache.await(revision) {
+		found = cache.objects[i].Load()
+	} else if kv := r.read(r.key(i)).KV; kv != nil {
+		found = kv.ModRevision
+	}
+	if min(revision, found) < acknowledged {
+		log.Fatalf("%s is at revision %d, but a get at revision %d found %d", r.key(i), acknowledged, revision, found)
+	}
+}
+
+// list reads all objects as the cache's consistency check does. The lists of clients are served by the cache.
 func (r *resource) list() {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	options := kubernetes.ListOptions{Limit: pageSize}
-	for seen := 0; seen < len(r.objects); {
-		page := must(r.client.List(ctx, r.prefix, options))
-		if len(page.Kvs) != min(pageSize, len(r.objects)-seen) {
-			log.Fatalf("%s: a page of %d objects after %d", r.prefix, len(page.Kvs), seen)
-		}
-		if seen == 0 {
-			options.Revision = page.Revision
-		}
-		seen += len(page.Kvs)
-		options.Continue = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
-	}
-}
-
-// watch starts the watchers, each on a stream of its own. Their revisions must rise, so a repeated event cannot
-// make up for a missing one.
-func (r *resource) watch(delays *latencies) {
-	for watcher := range r.seen {
-		last := r.get(0)
-		responses := clientv3.NewWatcher(r.client.Client).Watch(
-			clientv3.WithRequireLeader(ctx), r.prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(last+1))
-		go func() {
-			for response := range responses {
-				for _, event := range must(response.Events, response.Err()) {
-					if event.Kv.ModRevision <= last || event.PrevKv == nil || event.PrevKv.Version != event.Kv.Version-1 {
-						log.Fatalf("%s: the event after revision %d is out of order or is missing its previous value", event.Kv.Key, last)
-					}
-					last = event.Kv.ModRevision
-					delays.add(time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
-					r.seen[watcher].Add(1)
-				}
+	options := []clientv3.OpOption{
+		clientv3.WithRange(clientv3.GetPrefixRangeEnd(r.prefix)), clientv3.WithRev(r.revision()), clientv3.WithLimit(pageSize)}
+	for start, seen := r.prefix, 0; seen < len(r.objects); {
+		page := 0
+		for chunk := range must(r.client.GetStream(ctx, start, options...)) {
+			if kvs := must(chunk.RangeResponse, chunk.Err()).Kvs; len(kvs) > 0 {
+				page += len(kvs)
+				start = string(kvs[len(kvs)-1].Key) + "\x00"
 			}
-			log.Fatalf("a watch of %s has ended", r.prefix)
-		}()
+		}
+		if page != min(pageSize, len(r.objects)-seen) {
+			log.Fatalf("%s: a page of %d objects after %d", r.prefix, page, seen)
+		}
+		seen += page
 	}
 }
 
-// awaitEvents waits until every watcher has an event for each update so far.
+func (r *resource) watch(eventDelays, progressDelays *latencies) {
+	for range cacheCount {
+		r.caches = append(r.caches, newCache(r, eventDelays, progressDelays))
+	}
+}
+
+// awaitEvents waits until every cache has an event for each update so far.
 func (r *resource) awaitEvents() {
 	updates, limit := r.updates.Load(), now()+eventWaitMax
-	for watcher := range r.seen {
-		for r.seen[watcher].Load() < updates {
+	for _, cache := range r.caches {
+		for cache.events.Load() < updates {
 			if now() > limit {
-				log.Fatalf("a watcher of %s got %d events of %d", r.prefix, r.seen[watcher].Load(), updates)
+				log.Fatalf("a watcher of %s got %d events of %d", r.prefix, cache.events.Load(), updates)
 			}
 			time.Sleep(time.Millisecond)
 		}
