@@ -59,6 +59,8 @@ const NOT_TIMED = /verb="(WATCH|CONNECT)"|subresource="(proxy|attach|log|exec|po
 const TIMED = /^apiserver_(request_duration_seconds|response_sizes)$/;
 /** The doctor's own writes, which must not count as those of the clients. */
 const DRY_RUN = 'dry_run="All"';
+/** Since Kubernetes 1.38, a transaction whose comparison fails is counted as an error, although etcd has served it. */
+const CONFLICT = /^etcd_request_errors_total\{.*reason="Conflict"/;
 /** Bounds the memory for a page with too many series. */
 const SERIES_MAX = 20_000;
 
@@ -77,6 +79,7 @@ export class ApiMetrics {
       ? (KEPT_BUCKETS as Table)[base]?.concat("le")
       : (KEPT as Table)[base];
     if (labels === undefined || line.includes(DRY_RUN) || (TIMED.test(base) && NOT_TIMED.test(line))) return;
+    if (CONFLICT.test(line)) return;
     const value = Number(
       /^(?:[^"]|"(?:[^"\\]|\\.)*")*?[ }] ?([^ "{}]+)(?: \d+)?$/.exec(line.slice(end))?.[1],
     );

@@ -234,6 +234,13 @@ test("an API server that hangs half-way does not hold up the doctor", async () =
   );
 });
 
+test("conflicts between writers are not errors of etcd", () => {
+  const metrics = new ApiMetrics();
+  metrics.addLine('etcd_request_errors_total{operation="update",reason="Conflict",resource="pods"} 90');
+  metrics.addLine('etcd_request_errors_total{operation="update",reason="Unavailable",resource="pods"} 2');
+  assert.deepEqual(metrics.series, { etcd_request_errors_total: 2 });
+});
+
 test("metrics are added up over labels that nobody asks for", () => {
   const metrics = new ApiMetrics();
   for (const line of [
