@@ -126,6 +126,19 @@ export const RULES = [
     byHand: "npm run networks -- scenarios",
   },
   { paths: ["bench/"], stages: ["bench"] },
+  // The budget counts what a request and a start cost.
+  {
+    paths: [
+      "src/core/",
+      "src/storage/",
+      "src/member/",
+      "src/server/",
+      "src/node/",
+      "src/config/",
+      "src/main.ts",
+    ],
+    stages: ["bench"],
+  },
   { paths: ["scripts/fuzz/"], stages: ["fuzz"] },
   { paths: ["interop/cases/"], stages: ["interop"] },
   { paths: ["interop/conformance/", "interop/ctl-compare/"], stages: ["conformance"] },

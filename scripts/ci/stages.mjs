@@ -89,10 +89,10 @@ export function stages(seed) {
     },
     {
       name: "bench",
-      about: "one short pair of four workloads, to show that the benchmark runs",
-      needs: "Go",
+      about: "the budget of system calls and bytes, and one short pair of four workloads",
+      needs: "Go, strace",
       setup: [".ci/tools bench"],
-      steps: [`node dist/bench/run.js --quick --only ${WORKLOADS}`],
+      steps: ["node dist/bench/budget/run.js", `node dist/bench/run.js --quick --only ${WORKLOADS}`],
     },
   ];
 }

@@ -1,0 +1,186 @@
+// The operations of the budget, on three members with mutual TLS. Each request is sent alone, and is charged with all
+// that the members do until they are idle again.
+import { join } from "node:path";
+import { makeCertificates } from "../../interop/lib/certificates.ts";
+import type { Connection } from "../../interop/lib/load/connection.ts";
+import { countField, fieldOf } from "../../interop/lib/load/protobuf.ts";
+import * as requests from "../../interop/lib/load/requests.ts";
+import { freePort } from "../../interop/lib/ports.ts";
+import { Server } from "../../interop/lib/server.ts";
+import { sum } from "../../interop/lib/statistics.ts";
+import { computeClusterId, computeMemberId } from "../../src/core/cluster/ids.ts";
+import { nodeDigest } from "../../src/node/digest.ts";
+import { type Cost, combined, noCost } from "./counts.ts";
+import { SteppedCluster } from "./stepped-cluster.ts";
+
+const { keyOf, keyPrefixEnd, paths } = requests;
+const POD_KEY = Buffer.from("/registry/pods/default/web-7c5ddbdf54-x2x9k");
+const POD = Buffer.alloc(5000, "p");
+/** A page of these fits into a socket's buffer, so the number of writes does not depend on when the client reads. */
+const LISTED = Buffer.alloc(500, "c");
+const PAGE_KEYS = 500;
+const Field = { header: 1, revision: 3, succeeded: 2, kvs: 2, created: 3, events: 11 } as const;
+
+const SAMPLES = 20;
+/** The first start may write a code cache, and one of the others may meet the periodic probes of its peers. */
+const STARTS = 3;
+/** The time that passes after a request. A timer this short counts as part of it; heartbeats meet few samples. */
+const REQUEST_MILLIS = 5;
+
+/** With these flags, the first calls of a function allocate as much as the later ones. */
+const STEADY = [
+  // Optimized code allocates less, from whichever request makes it hot.
+  "--no-turbofan",
+  "--no-maglev",
+  "--no-sparkplug",
+  "--no-lazy-feedback-allocation",
+  "--no-flush-bytecode",
+  // A garbage collection adds a system call and some kilobytes to its sample, so there should be few.
+  "--min-semi-space-size=8",
+];
+
+/** Returns the cost of each operation. `program` is a copy of bin/etcd, and `directory` takes the data. */
+export async function measure(program: string, directory: string): Promise<Record<string, Cost>> {
+  const tls = await makeCertificates(directory);
+  const shared = { tls, peerTls: tls, logLevel: "info", extra: ["--max-txn-ops", `${PAGE_KEYS}`] };
+  const servers: Server[] = [];
+  for (const name of ["m1", "m2", "m3"]) {
+    const options = { name, dataDir: join(directory, name), ...shared };
+    servers.push(Server.plan({ label: "cairn", argv: [] }, options, await freePort(), await freePort()));
+  }
+  const initial = servers.map(({ options, peerUrl }) => `${options.name}=${peerUrl}`).join(",");
+  const token = tokenForLongIds(servers);
+  for (const server of servers) {
+    server.cluster = { state: "new", initial };
+    server.more = ["--initial-cluster-token", token];
+  }
+  // The first member always wins the election. The others would wait five times as long.
+  for (const server of servers.slice(1))
+    server.more = [...server.more, "--election-timeout=5000", "--initial-election-tick-advance=false"];
+  const cluster = new SteppedCluster(servers, program, STEADY);
+  try {
+    await cluster.elect();
+    const [leader, follower] = cluster.members;
+    const clients = { leader: await cluster.connect(leader!), follower: await cluster.connect(follower!) };
+    const requestCosts = await measureRequests(cluster, clients);
+    await writePage(cluster, clients.leader, 0);
+    const start = await measureStart(cluster);
+    return {
+      ...requestCosts,
+      "page of a list": await measurePage(cluster, clients),
+      "start of a follower": start,
+    };
+  } finally {
+    await cluster.stop();
+  }
+}
+
+/**
+ * IDs are hashes of the ports and the token. Their length as varints would shift the log's entries across pages from
+ * one run to the next, so this finds a token with which all have the greatest length, and the same order.
+ */
+function tokenForLongIds(servers: readonly Server[]): string {
+  const { sha1 } = nodeDigest();
+  // A request's ID begins with the low 16 bits of its member's. A half with bit 31 does not fit V8's small integers.
+  const highBits = 0x8000_8000n;
+  const isLong = (id: bigint): boolean => id >= 10n ** 19n && (id & highBits) === highBits;
+  // About one token in 40,000 fits.
+  for (let n = 1_000_000; ; n++) {
+    const ids = servers.map(({ peerUrl }) => computeMemberId([peerUrl], `${n}`, undefined, sha1));
+    const doesFit = ids.every((id, i) => isLong(id) && id > (ids[i - 1] ?? 0n));
+    if (doesFit && isLong(computeClusterId(ids, sha1))) return `${n}`;
+  }
+}
+
+type Clients = Readonly<Record<"leader" | "follower", Connection>>;
+
+async function measureRequests(cluster: SteppedCluster, clients: Clients): Promise<Record<string, Cost>> {
+  let revision = 0;
+  const update = (connection: Connection) => async () => {
+    const response = await cluster.call(connection, paths.txn, requests.txnPut(POD_KEY, POD, revision));
+    expect(countField(response, Field.succeeded), 1, "successful updates");
+    revision = fieldOf(fieldOf(response, Field.header)!.bytes, Field.revision)!.number;
+  };
+  const costs = {
+    "update at a follower": await sample(cluster, update(clients.follower)),
+    "update at the leader": await sample(cluster, update(clients.leader)),
+    "get at a follower": await sample(cluster, () => get(cluster, clients.follower)),
+    "get at the leader": await sample(cluster, () => get(cluster, clients.leader)),
+  };
+
+  const seen = { created: 0, events: 0 };
+  const onMessage = (body: Buffer): void => {
+    seen.created += countField(body, Field.created);
+    seen.events += countField(body, Field.events);
+  };
+  for (const member of cluster.members)
+    (await cluster.connect(member)).stream(paths.watch, { onMessage, onEnd() {} })(
+      requests.watchCreate(POD_KEY),
+    );
+  await cluster.runUntil(() => seen.created === cluster.members.length, "the watchers");
+  const watched = await sample(cluster, update(clients.leader));
+  expect(seen.events, seen.created * SAMPLES, "events");
+  const events = combined([watched, costs["update at the leader"]], ([all, alone]) => all! - alone!);
+  // An event writes no file. The two updates differ only in where their entries meet the end of a page.
+  events.counts.fileBytes = 0;
+  return { ...costs, "watch event on each member": events };
+}
+
+/** Each page is read only once, because a member caches the rows that are listed repeatedly. */
+async function measurePage(cluster: SteppedCluster, clients: Clients): Promise<Cost> {
+  await cluster.restartFollower(STEADY);
+  for (let page = 1; page <= SAMPLES; page++) await writePage(cluster, clients.leader, page);
+  return sample(cluster, async (page) => {
+    const request = requests.range(keyOf(page * PAGE_KEYS), { end: keyPrefixEnd, limit: PAGE_KEYS });
+    expect(
+      countField(await cluster.call(clients.follower, paths.range, request), Field.kvs),
+      PAGE_KEYS,
+      "keys",
+    );
+  });
+}
+
+/** Counts what a follower that was killed does in its first half second, and for its first get. */
+async function measureStart(cluster: SteppedCluster): Promise<Cost> {
+  const starts: Cost[] = [];
+  for (let i = 0; i < STARTS; i++) {
+    // With the flags of the requests, V8 would reject its code caches.
+    const member = await cluster.restartFollower([]);
+    await get(cluster, await cluster.connect(member));
+    starts.push(member.cost);
+  }
+  return combined(starts, (values) => Math.min(...values));
+}
+
+/**
+ * Takes the lower quartile of each count, and so leaves out what only some requests meet: code that runs for the first
+ * time, a heartbeat, a new block of the log, a table that grows.
+ */
+async function sample(cluster: SteppedCluster, request: (index: number) => Promise<void>): Promise<Cost> {
+  const samples: Cost[] = [];
+  for (let index = 0; index < SAMPLES; index++) {
+    for (const member of cluster.members) member.cost = noCost();
+    await request(index);
+    await cluster.settle(REQUEST_MILLIS);
+    const costs = cluster.members.map(({ cost }) => cost);
+    samples.push(combined(costs, sum));
+  }
+  return combined(samples, (values) => values.sort((a, b) => a - b)[(SAMPLES >> 2) - 1]!);
+}
+
+async function get(cluster: SteppedCluster, connection: Connection): Promise<void> {
+  expect(
+    countField(await cluster.call(connection, paths.range, requests.range(POD_KEY)), Field.kvs),
+    1,
+    "keys",
+  );
+}
+
+async function writePage(cluster: SteppedCluster, connection: Connection, page: number): Promise<void> {
+  const puts = Array.from({ length: PAGE_KEYS }, (_, n) => requests.put(keyOf(page * PAGE_KEYS + n), LISTED));
+  await cluster.call(connection, paths.txn, requests.txnOfPuts(puts));
+}
+
+function expect(actual: number, expected: number, what: string): void {
+  if (actual !== expected) throw new Error(`expected ${expected} ${what}, but got ${actual}`);
+}
