@@ -109,5 +109,5 @@ async function measure({ target }: Session): Promise<void> {
 
 await runProgram(async () => {
   const command = await (values.etcd ? realEtcd() : subject());
-  await withSession(command, { members: 1, quick: false, log: console.log }, measure);
+  await withSession([command], { quick: false, log: console.log }, measure);
 });

@@ -16,6 +16,8 @@ import type { Measures, Session } from "./session.ts";
 export const ORDINARY_RATE = 300;
 export const DAYS = {
   small: ["--pods=500", "--nodes=50", "--rates=15"],
+  /** Two such clusters fit on two cores. */
+  light: ["--pods=5000", "--nodes=1000", "--rates=100"],
   ordinary: ["--pods=20000", `--rates=${ORDINARY_RATE}`],
   busy: ["--pods=50000", "--rates=1000", "--busy"],
 } as const;

@@ -152,7 +152,7 @@ async function measure(command: ServerCommand): Promise<Map<string, Measured>> {
   const measured = new Map<string, Measured>();
   const filters = values.only.split(",");
   const chosen = wholePasses.filter(({ name }) => filters.some((word) => name.includes(word)));
-  await withSession(command, { members: Number(values.members), quick: false, log }, async (session) => {
+  await withSession(Array(Number(values.members)).fill(command), { quick: false, log }, async (session) => {
     const filled = await fill(session, keys);
     let term = await termOf(session.target);
     for (const pass of chosen) {

@@ -10,13 +10,14 @@ import { type Certificates, makeCertificates } from "../interop/lib/certificates
 import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { makeRunDir } from "../interop/lib/paths.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
-import { realEtcd, type ServerCommand, subject } from "../interop/lib/server.ts";
+import type { ServerCommand } from "../interop/lib/server.ts";
 import { median } from "../interop/lib/statistics.ts";
 import { NODE_VERSION } from "../scripts/executable/node-binary.ts";
 import { errorText } from "../src/base/error-text.ts";
+import { followersWorkload } from "./followers.ts";
 import { postgresWorkloads } from "./postgres.ts";
 import { type Measures, type MemorySeries, type Session, withSession } from "./session.ts";
-import { cairnOnShippedNode, shippedNode } from "./shipped-node.ts";
+import { cairnOnShippedNode, serverNamed, shippedNode } from "./shipped-node.ts";
 import { startWorkload } from "./start.ts";
 import { together } from "./together.ts";
 import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
@@ -49,17 +50,22 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
 
   --list         prints the names of the workloads
   --only WORDS   runs the workloads whose names contain one of the words (comma-separated);
-                 the bursts and postgres-soak run only when their whole name is given
+                 followers, day-light, the bursts and postgres-soak run only when their whole name is given
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
   --seconds N    how long idle and the days are measured (30), or the time before and after a burst (300)
   --together     runs both sides of all pairs at the same time; for idle, the days and the bursts
+  --side-by-side runs the two sides of each pair at the same time, and changes their order; for the same workloads
   --json FILE    also writes the results as JSON, with memory over time
   --alone        does not run etcd
   --no-floor     does not run the floor
   --logs DIR     stops the members cleanly, and keeps their output and last metrics there
   --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
-  --ours COMMAND measures another server instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships`;
+  --ours SERVER  a commit or a command, instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships
+  --against SERVER  a commit or a command, instead of etcd
+
+To see a change of 3 %: npm run bench -- --against COMMIT --only followers
+To see its latency too:  npm run bench -- --against COMMIT --only day-light --side-by-side`;
 
 const LEGEND = `× above 1 means that ours is better: the median of the pairs, with their range. The floor is bare Node.
 bench/README.md explains the workloads and their rows.
@@ -71,6 +77,8 @@ const OPTIONS = {
   quick: { type: "boolean", default: false },
   seconds: { type: "string" },
   together: { type: "boolean", default: false },
+  "side-by-side": { type: "boolean", default: false },
+  against: { type: "string" },
   json: { type: "string" },
   ours: { type: "string" },
   alone: { type: "boolean", default: false },
@@ -150,7 +158,14 @@ async function runWorkload(
     const log = (text: string): void => console.error(`  ${workload.name}: ${text}`);
     return rowsOf(
       workload,
-      await workload.compare({ command: commands.ours, pairs, quick: values.quick, log }),
+      await workload.compare({
+        command: commands.ours,
+        other: commands.peer,
+        pairs,
+        quick: values.quick,
+        seconds,
+        log,
+      }),
     );
   }
   const sides = values.alone ? (["ours"] as const) : (["ours", "peer"] as const);
@@ -163,14 +178,13 @@ async function runWorkload(
     const options = {
       quick: values.quick,
       seconds,
-      members: workload.members ?? 1,
       log,
       logPrefix: values.logs && join(values.logs, `${workload.name}-${commands[side].label}-${pair}`),
       ready,
       ...(workload.tls === true ? { tls } : {}),
     };
     log("starting");
-    return withSession(commands[side], options, async (session) => {
+    return withSession(Array(workload.members ?? 1).fill(commands[side]), options, async (session) => {
       const measures = await workload.run(session);
       if (session.memory.length > 0)
         report.memory.push({ workload: workload.name, side, pair, samples: session.memory });
@@ -197,6 +211,16 @@ async function runWorkload(
     }
     return comparison.ours.length === 0 ? [] : rowsOf(workload, comparison);
   }
+  if (values["side-by-side"]) {
+    for (const pair of numbers) {
+      // The cluster that is filled first waits longer, and its requests come earlier.
+      const order = pair % 2 === 1 ? sides : sides.toReversed();
+      const runs = order.map((side) => (ready: Session["ready"]) => measure(pair, side, ready));
+      const results = await together(runs, workload.spacingMs!);
+      for (const [i, side] of order.entries()) comparison[side].push(results[i]!);
+    }
+    return rowsOf(workload, comparison);
+  }
   for (const pair of numbers) {
     for (const side of sides) comparison[side].push(await measure(pair, side));
     if (workload.floor === undefined || values["no-floor"]) continue;
@@ -214,7 +238,7 @@ function fail(report: Report, what: string, error: unknown): undefined {
 
 async function main(): Promise<void> {
   const only = values.only?.split(",");
-  const all = [...workloads, startWorkload, ...postgresWorkloads];
+  const all = [...workloads, followersWorkload, startWorkload, ...postgresWorkloads];
   // A filter that is a complete name selects only that workload: put-1 does not select put-1000.
   const isName = (word: string): boolean => all.some(({ name }) => name === word);
   const chosen = all
@@ -225,11 +249,11 @@ async function main(): Promise<void> {
     return;
   }
   if (chosen.length === 0) refuse(USAGE, `no workload matches ${values.only}; --list shows all`);
-  const heavy = chosen.find((one) => !("spacingMs" in one));
-  if (values.together && heavy !== undefined)
+  const heavy = chosen.find((one) => !("spacingMs" in one) && one !== followersWorkload);
+  if ((values.together || values["side-by-side"]) && heavy !== undefined)
     refuse(
       USAGE,
-      `${heavy.name} needs the machine to itself; leave out --together, or choose others with --only`,
+      `${heavy.name} needs the machine to itself; leave out --together and --side-by-side, or choose others with --only`,
     );
   // A missing directory must not be noticed only at the end of a long run.
   for (const dir of [values.logs, values.json && dirname(values.json)])
@@ -239,12 +263,12 @@ async function main(): Promise<void> {
   const ours =
     values.ours === undefined
       ? cairnOnShippedNode(values["node-flags"]?.split(" ") ?? [])
-      : await subject(values.ours);
-  const peer = { ...(await realEtcd()), label: "peer" };
+      : await serverNamed(values.ours);
+  const peer = { ...(await serverNamed(values.against ?? "etcd")), label: "peer" };
   const tls = await makeCertificates(makeRunDir("bench-tls"));
   const node = values.ours === undefined ? `v${NODE_VERSION}` : null;
   console.log(
-    `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: etcd 3.7.5, or kine on PostgreSQL\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
+    `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: ${values.against ?? "etcd 3.7.5, or kine on PostgreSQL"}\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
   console.log(LEGEND);
   console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}${"floor".padStart(12)}`);

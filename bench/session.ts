@@ -47,11 +47,11 @@ export interface Session {
   readonly ready: () => Promise<void>;
 }
 
+/** Starts one member for each command. */
 export async function withSession<T>(
-  command: ServerCommand,
+  commands: readonly ServerCommand[],
   options: {
     readonly tls?: Certificates;
-    readonly members: number;
     /** The path prefix of the files to which the members' output and last metrics are copied. */
     readonly logPrefix?: string | undefined;
     readonly quick: boolean;
@@ -61,7 +61,7 @@ export async function withSession<T>(
   },
   body: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const dir = makeRunDir(`bench-${command.label}`);
+  const dir = makeRunDir(`bench-${commands[0]!.label}`);
   // If HTTP and gRPC share a TLS port, etcd serves gRPC through Go's slower HTTP server, and warns against that in
   // production (server/embed/serve.go of etcd 3.7.4).
   const tls =
@@ -69,7 +69,6 @@ export async function withSession<T>(
   // The quota is enough for a million keys. The log level suppresses lines that only one of the two servers would
   // write.
   const extra = ["--quota-backend-bytes", `${8 * 1024 ** 3}`];
-  const commands = Array.from({ length: options.members }, () => command);
   const cluster = await Cluster.start(dir, commands, { extra, logLevel: "error", ...tls });
   const { server } = cluster.members[0]!;
   const secure = options.tls === undefined ? {} : { tls: readTls(options.tls) };

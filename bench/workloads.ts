@@ -106,8 +106,10 @@ export interface StandaloneWorkload extends Pick<Workload, "name" | "main" | "pa
   compare(options: ComparisonOptions): Promise<Comparison>;
 }
 
-export interface ComparisonOptions extends Pick<Session, "quick" | "log"> {
+export interface ComparisonOptions extends Pick<Session, "quick" | "seconds" | "log"> {
   readonly command: ServerCommand;
+  /** The server of `--against`. */
+  readonly other: ServerCommand;
   readonly pairs: number;
 }
 
@@ -221,6 +223,7 @@ export const workloads: readonly Workload[] = [
   { name: "idle-burst", ...burstCluster, run: idleBurst },
   { name: "day-small", ...dayCluster, run: (session) => day(session, "small") },
   { name: "day-small-burst", ...burstCluster, run: smallDayBurst },
+  { name: "day-light", ...dayCluster, pairs: 4, onlyByName: true, run: (session) => day(session, "light") },
   dayWorkload("ordinary", 1),
   { ...dayWorkload("ordinary", 3), floor },
   dayWorkload("busy", 1),

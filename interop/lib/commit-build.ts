@@ -1,0 +1,40 @@
+// Builds a commit from the git history into the cache, once. Its code is never modified.
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { cacheDir, projectRoot } from "./paths.ts";
+import { mustRun, runCommand } from "./process/command.ts";
+
+const BUILD_MILLIS = 600_000;
+
+/** Returns the full id, or undefined if this clone has no such commit. */
+export async function findCommit(name: string): Promise<string | undefined> {
+  const command = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", `${name}^{commit}`];
+  const found = await runCommand(command, { cwd: projectRoot }).catch(() => undefined);
+  return found?.code === 0 ? found.stdout.trim() : undefined;
+}
+
+/** Returns the directory with the commit's etcd, etcdctl, etcdutl and cairn. */
+export async function programsOf(commit: string): Promise<string> {
+  const root = join(cacheDir, `cairn-${commit.slice(0, 7)}`);
+  if (!existsSync(root)) await build(commit, root);
+  return join(root, "bin");
+}
+
+async function build(commit: string, root: string): Promise<void> {
+  console.log(`        building ${commit.slice(0, 7)} (about a minute)`);
+  mkdirSync(cacheDir, { recursive: true });
+  const cwd = mkdtempSync(`${root}.part-`);
+  try {
+    await mustRun(["git", "archive", "--output", join(cwd, "source.tar"), commit], { cwd: projectRoot });
+    for (const command of [
+      "tar -xf source.tar",
+      "npm ci --ignore-scripts --no-audit --no-fund",
+      "npm run build",
+    ])
+      await mustRun(command.split(" "), { cwd, timeoutMs: BUILD_MILLIS });
+    // Another case may have built it meanwhile.
+    if (!existsSync(root)) renameSync(cwd, root);
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
+}
