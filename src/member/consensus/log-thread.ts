@@ -150,7 +150,7 @@ export class LogThread {
       const millis = clock.now() - started;
       this.#whenOpen(() => this.#ended(millis));
     };
-    writer.flush(done);
+    writer.flush(done, true);
     if (votes !== undefined) this.#whenOpen(() => votes.flush(done));
   }
 

@@ -97,7 +97,11 @@ export function forkReporter(replica: Replica): (fork: Fork) => void {
       return;
     }
     // The newest commit index is not on disk yet. Without it, the next start could overwrite the last writes.
-    replica.log.writer.flushSync();
-    replica.fatal(new CannotContinueError("this member's history differs from that of the leader", fields));
+    const { writer } = replica.log;
+    const exit = (): void =>
+      replica.fatal(new CannotContinueError("this member's history differs from that of the leader", fields));
+    if (writer.flushing) return writer.flush(exit);
+    writer.flushSync();
+    exit();
   };
 }

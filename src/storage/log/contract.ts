@@ -48,9 +48,10 @@ export interface LogWriter {
   tryFlushSync(): boolean;
   /**
    * Writes and flushes all staged records in the thread pool, one flush at a time. `done` runs when they
-   * are durable.
+   * are durable. With `isAlone`, the caller promises that nothing is written synchronously until then, so that the flush
+   * can write whole pages.
    */
-  flush(done: () => void): void;
+  flush(done: () => void, isAlone?: boolean): void;
   readonly flushing: boolean;
   /** True after a flush has failed and `onFatal` was called. Nothing is written from then on. */
   readonly failed: boolean;

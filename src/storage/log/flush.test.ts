@@ -12,8 +12,10 @@ import { entryFor, LogModel } from "../../sim/log-model.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { EntryPlace } from "./contract.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
+import { PAGE_BYTES } from "./files/format.ts";
 import type { Log } from "./log.ts";
 import { openTestLog } from "./testing/open-test-log.ts";
+import type { Appender } from "./write/appender.ts";
 
 const directory = "/data";
 const identity = { memberId: memberId(11n), clusterId: clusterId(22n) };
@@ -317,3 +319,26 @@ for (const death of ["killProcess", "crash"] as const) {
     }
   });
 }
+
+test("a flush writes every page that it enters whole, so that the kernel need not read it first", async (t) => {
+  const { disk, gate, log, append } = await start(1);
+  const file = (log.writer as Appender).file.disk;
+  const calls = [t.mock.method(file, "write"), t.mock.method(file, "writeSync")];
+  for (let i = 0; i < 8; i++) {
+    append(1500);
+    if (i % 2 === 0) log.writer.flushSync();
+    else await new Promise<void>((resolve) => log.writer.flush(resolve, true));
+  }
+  const writes = calls.flatMap(({ mock }) =>
+    mock.calls.map(({ arguments: [chunks, from] }) => ({
+      from,
+      to: from + chunks.reduce((bytes, { length }) => bytes + length, 0),
+    })),
+  );
+  const entering = writes.filter(({ from, to }) => Math.ceil(from / PAGE_BYTES) * PAGE_BYTES < to);
+  assert.ok(entering.length >= 2 && entering.length < writes.length);
+  for (const { to } of entering) assert.equal(to % PAGE_BYTES, 0);
+  disk.crash();
+  disk.restart();
+  assert.equal(await lastAfterRestart(disk, gate), 8);
+});

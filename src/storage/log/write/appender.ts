@@ -36,7 +36,7 @@ import {
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "../files/log-file.ts";
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
-import { chunksOf, completeBlocks, type FlushPart } from "./flush-part.ts";
+import { chunksOf, completeBlocks, type FlushPart, wholePagesOf } from "./flush-part.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const END_RECORD: Uint8Array = Uint8Array.of(END_BYTE);
@@ -91,6 +91,9 @@ export class Appender implements LogWriter {
   #behind: FlushPart[] = [];
   #failed = false;
   #waiting: (() => void)[] = [];
+  /** Whether the next asynchronous flush, and the running one, have the file to themselves. */
+  #isNextAlone = false;
+  #isAlone = false;
   #stagedBytes = 0;
   #appendedBytes = 0;
   writtenMillis = 0;
@@ -249,6 +252,10 @@ export class Appender implements LogWriter {
 
   #flushSync(mayDefer: boolean): boolean {
     if (this.#failed) return true;
+    assert(
+      !this.#isAlone,
+      "no record is written while the zeros behind a running flush may still overwrite it",
+    );
     const started = this.#options.clock.now();
     const parts = this.#issue();
     if (parts.length === 0 && !this.#flushing) return true;
@@ -279,7 +286,7 @@ export class Appender implements LogWriter {
   #writeSync(part: FlushPart, mayDefer: boolean): boolean {
     const started = this.#options.clock.now();
     try {
-      part.file.disk.writeSync(chunksOf(part, this.#options.cache), part.from);
+      part.file.disk.writeSync(wholePagesOf(part, this.#options.cache), part.from);
     } catch (error) {
       if (mayDefer && isDiskErrorCode(error, "ENOSPC")) return false;
       throw error;
@@ -289,14 +296,16 @@ export class Appender implements LogWriter {
     return true;
   }
 
-  flush(done: () => void): void {
+  flush(done: () => void, isAlone = false): void {
     if (this.#failed) return;
+    this.#isNextAlone ||= isAlone;
     this.#waiting.push(done);
     if (!this.#flushing) void this.#run();
   }
 
   async #run(): Promise<void> {
     this.#flushing = true;
+    [this.#isAlone, this.#isNextAlone] = [this.#isNextAlone, false];
     const waiting = this.#waiting;
     this.#waiting = [];
     const started = this.#options.clock.now();
@@ -319,6 +328,7 @@ export class Appender implements LogWriter {
       this.#fail(error);
       return;
     }
+    this.#isAlone = false;
     this.#noteSafe(parts, end);
     const behind = this.#behind;
     this.#inFlight = [];
@@ -342,7 +352,7 @@ export class Appender implements LogWriter {
    * nothing is acknowledged until there is space. Retrying is safe, because no fsync of these bytes has failed.
    */
   async #write(part: FlushPart): Promise<void> {
-    const chunks = chunksOf(part, this.#options.cache);
+    const chunks = (this.#isAlone ? wholePagesOf : chunksOf)(part, this.#options.cache);
     for (;;) {
       try {
         await part.file.disk.write(chunks, part.from);

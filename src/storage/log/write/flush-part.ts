@@ -2,6 +2,7 @@
 // has ended.
 
 import type { BlockCache } from "../files/block-cache.ts";
+import { PAGE_BYTES } from "../files/format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
 
 /** The bytes [from, to) of the file, held in the cache blocks of `slots`. */
@@ -24,6 +25,22 @@ export function chunksOf(part: FlushPart, cache: BlockCache, from: number = part
     chunks.push(cache.buffer(part.slots[block - base]!).subarray(start, start + end - at));
     at = end;
   }
+  return chunks;
+}
+
+const ZEROS = new Uint8Array(PAGE_BYTES);
+
+/**
+ * Like `chunksOf`, but a part that enters a new page fills it with the zeros that it already has. Otherwise the kernel
+ * would first read a page that has left its cache, and the commit would wait for that.
+ */
+export function wholePagesOf(part: FlushPart, cache: BlockCache): Uint8Array[] {
+  const { file, from, to, sealed } = part;
+  const chunks = chunksOf(part, cache);
+  const rest = -to & (PAGE_BYTES - 1);
+  const entersPage = to + rest - PAGE_BYTES >= from;
+  if (rest > 0 && entersPage && !sealed && to + rest <= file.allocatedBytes)
+    chunks.push(ZEROS.subarray(0, rest));
   return chunks;
 }
 
