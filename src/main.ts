@@ -4,7 +4,6 @@
 import { configureProcess } from "./config/process.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
-import { releaseMemoryRegularly } from "./node/process/release-memory.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
 import { handleSignals, handleUncaught, ignoreDebuggerSignal } from "./node/process/signals.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
@@ -16,7 +15,6 @@ import { StartError } from "./server/embed/start-error.ts";
 import { isInteractive, welcomeText } from "./server/embed/welcome.ts";
 
 tuneEngine();
-releaseMemoryRegularly();
 reportUnexpected("etcd");
 ignoreDebuggerSignal();
 const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];

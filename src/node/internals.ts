@@ -3,7 +3,6 @@
 // probe must never prevent startup: without these APIs the server is still correct, but easier to attack.
 //
 // The flags of v8-flags.ts have no probe. They protect nothing, and V8 itself prints an error for an unknown flag.
-// Neither has release-memory.ts, whose effects are tested on each supported version of Node.
 import { errorText } from "../base/error-text.ts";
 import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";

@@ -1,16 +1,12 @@
 // Tests a copy of the single executable in an otherwise empty directory. shipped.ts tests its threads and libraries.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal, match, withServer } from "../../lib/case.ts";
-import { openAll } from "../../lib/load/closed-loop.ts";
+import { type Case, equal, match, withServer } from "../../lib/case.ts";
 import { makeRunDir } from "../../lib/paths.ts";
 import { s3CannotRun, withS3 } from "../../lib/peers/s3-server.ts";
 import { missingTool } from "../../lib/process/client-program.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { executableDir } from "../../lib/process/own-programs.ts";
-import { memoryMb } from "../../lib/process/process-usage.ts";
-import { readTls } from "../../lib/server.ts";
-import { until } from "../../lib/until.ts";
 import { kubectl, peer } from "../../peers.ts";
 import { copyAlone, tourOfPrograms } from "./program-tour.ts";
 
@@ -59,29 +55,6 @@ async function envtest(): Promise<void> {
   match(report, /--- PASS: TestConfigMapIsStored/, "the report of go test");
 }
 
-/** The last connection stays open, because glibc itself returns the free memory at the end of its heap. */
-async function returnsMemory(): Promise<void> {
-  const command = { label: "executable", argv: copyAlone(await executableDir())("etcd") };
-  await withServer(command, { tls: true }, async (server) => {
-    const mib = (): number => memoryMb(server.pid, "RssAnon");
-    const before = mib();
-    const target = { host: "127.0.0.1", port: server.clientPort, tls: readTls(server.options.tls!) };
-    const connections = await openAll([target], 1000);
-    const taken = mib() - before;
-    for (const connection of connections.slice(0, -1)) connection.close();
-    try {
-      check(taken > 40, `the connections took only ${taken.toFixed(0)} MiB`);
-      const expected = {
-        what: `the return of three quarters of ${taken.toFixed(0)} MiB`,
-        logs: () => `${(mib() - before).toFixed(0)} MiB are still held`,
-      };
-      await until(() => mib() - before < taken / 4, expected, 300_000, 1000);
-    } finally {
-      connections.at(-1)!.close();
-    }
-  });
-}
-
 export const executableCases: readonly Case[] = [
   {
     name: "executable: --as chooses the program",
@@ -100,12 +73,6 @@ export const executableCases: readonly Case[] = [
     repeats: true,
     cannotRun: s3CannotRun,
     run: backup,
-  },
-  {
-    name: "executable: it returns the memory of a thousand closed TLS connections",
-    limitMs,
-    repeats: true,
-    run: returnsMemory,
   },
   { name: "executable: envtest runs on it", limitMs, repeats: true, run: envtest },
   {
