@@ -1,14 +1,16 @@
 // Measures the time from the start of a command to its exit, and from the start of a member to its first answer. Cairn's
 // programs run on the Node of its server command, and an empty script shows what that Node needs by itself.
 import { spawnSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { makeCertificates } from "../interop/lib/certificates.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
 import { ownProgram } from "../interop/lib/process/own-programs.ts";
+import { cpuMs } from "../interop/lib/process/process-usage.ts";
 import { realEtcd, Server } from "../interop/lib/server.ts";
 import { peer } from "../interop/peers.ts";
+import { errorText } from "../src/base/error-text.ts";
 import type { Measures } from "./session.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";
 
@@ -39,6 +41,31 @@ async function firstAnswer(server: Server): Promise<number> {
   return millis;
 }
 
+/** Like a pod with a CPU limit of 100m. Returns no measure if this user cannot create a cgroup. */
+async function withTenthOfCore(server: Server): Promise<Measures> {
+  const isUnified = existsSync("/sys/fs/cgroup/cgroup.controllers");
+  const group = `/sys/fs/cgroup${isUnified ? "" : "/cpu"}/cairn-${crypto.randomUUID()}`;
+  try {
+    mkdirSync(group);
+  } catch (error) {
+    console.error(`firstAnswerTenth is not measured: ${errorText(error)}`);
+    return {};
+  }
+  const { command } = server;
+  try {
+    // The default period is 100,000 microseconds.
+    writeFileSync(join(group, isUnified ? "cpu.max" : "cpu.cfs_quota_us"), "10000");
+    const launcher = ["sh", "-c", `echo $$ > ${group}/cgroup.procs && exec "$@"`, "sh"];
+    server.command = { ...command, argv: [...launcher, ...command.argv] };
+    return { firstAnswerTenth: await firstAnswer(server) };
+  } finally {
+    server.command = command;
+    await server.stop();
+    rmdirSync(group);
+    await server.restart();
+  }
+}
+
 export const startWorkload: StandaloneWorkload = { name: "start", compare: startTimes };
 
 async function startTimes({ command, pairs }: ComparisonOptions): Promise<Comparison> {
@@ -58,6 +85,8 @@ async function startTimes({ command, pairs }: ComparisonOptions): Promise<Compar
       getTls: millisOf([...etcdctl, ...secure.clientFlags, "get", "a"]),
       etcdutl: millisOf([...etcdutl, "version"]),
       firstAnswer: await firstAnswer(member),
+      firstAnswerCpu: cpuMs(member.pid),
+      ...(await withTenthOfCore(member)),
     });
     const results: Comparison = { ours: [], peer: [] };
     for (let pair = 0; pair < pairs; pair++) {

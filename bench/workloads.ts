@@ -74,6 +74,8 @@ export const metrics: Readonly<Record<string, Metric>> = {
   etcdutl: { unit: "ms", lessIsBetter: true },
   help: { unit: "ms", lessIsBetter: true },
   firstAnswer: { unit: "ms", lessIsBetter: true },
+  firstAnswerCpu: { unit: "ms", lessIsBetter: true },
+  firstAnswerTenth: { unit: "ms", lessIsBetter: true },
   tables: { unit: "MiB at most", lessIsBetter: true },
   written: { unit: "MiB", lessIsBetter: false },
   tenantRss: { unit: "MiB/cluster", lessIsBetter: true },

@@ -14,20 +14,22 @@ import { withAdvice } from "./server/embed/start-advice.ts";
 import { StartError } from "./server/embed/start-error.ts";
 import { isInteractive, welcomeText } from "./server/embed/welcome.ts";
 
-tuneEngine();
-reportUnexpected("etcd");
-ignoreDebuggerSignal();
-const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];
-if (args[1] === "gateway" || args[1] === "grpc-proxy") {
+/** The server is bundled as a script, which cannot await at its top level. */
+export const started: Promise<void> = main();
+
+async function main(): Promise<void> {
+  tuneEngine();
+  reportUnexpected("etcd");
+  ignoreDebuggerSignal();
+  const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];
+  if (args[1] !== "gateway" && args[1] !== "grpc-proxy") return await serve(args);
   // The proxy code is loaded only for the proxy commands, because a member does not need it.
   const { runProxyCommand } = await import("./server/proxy/command.ts");
   nameProcess(args);
   await runProxyCommand(args.slice(1));
-} else {
-  await serve();
 }
 
-async function serve(): Promise<void> {
+async function serve(args: readonly string[]): Promise<void> {
   const { config, logger } = configureProcess(args);
   nameProcess(args);
   handleUncaught(logger);

@@ -32,7 +32,7 @@ exports.Promise = inAnyRealm(Promise, types.isPromise);
 // The programs of worker threads are found relative to this.
 Object.defineProperty(exports, "url", {
   get() {
-    if (typeof __filename === "string") return new URL("../bin/etcd.js", pathToFileURL(__filename)).href;
+    if (typeof __filename === "string") return new URL("../bin/etcd.cjs", pathToFileURL(__filename)).href;
     throw new Error("only cairnd/client can be bundled, because the server needs its files: mark cairnd as external");
   },
 });

@@ -1,12 +1,39 @@
-// Bundles etcdctl and etcdutl, which scripts call in loops, into one script each, and the loader that runs them with
-// V8's code cache (decision 232).
+// Bundles the server, etcdctl and etcdutl into one script each, and the loader that runs them with V8's code cache
+// (decision 232).
 import { execFileSync } from "node:child_process";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { type BuildOptions, build } from "esbuild";
+import { dirname, join, relative, resolve } from "node:path";
+import { type BuildOptions, build, type Plugin } from "esbuild";
 
-export const SCRIPTS = ["etcdctl", "etcdutl"] as const;
-export const LOADER = "cached-script.cjs";
+const TOOLS = ["etcdctl", "etcdutl"] as const;
+const SCRIPTS = ["etcd", ...TOOLS] as const;
+const LOADER = "cached-script.cjs";
+
+/**
+ * The large parts that most members never use, by their name in dist/bin. They stay ES modules, outside the server's
+ * script and its cache. Each has its own copy of the code that it shares with the server, so `instanceof` does not work
+ * between them. They must be imported while the member starts, because an upgrade may replace the files later.
+ */
+export const SERVER_PARTS: Readonly<Record<string, string>> = {
+  "member-dashboard": "dist/src/tools/dashboard/server/member-source.js",
+  proxy: "dist/src/server/proxy/command.js",
+  "issue-certificate": "dist/src/node/x509/issue.js",
+  jose: "jose",
+};
+
+function withoutServerParts(root: string): Plugin {
+  return {
+    name: "without-server-parts",
+    setup({ onResolve }) {
+      onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
+        if (kind !== "dynamic-import") return undefined;
+        const file = relative(root, resolve(resolveDir, path)).replaceAll("\\", "/");
+        const part = Object.entries(SERVER_PARTS).find(([, source]) => source === file || source === path);
+        return part && { path: `./${part[0]}.js`, external: true };
+      });
+    },
+  };
+}
 
 /** Writes into dist/bin. Returns the paths of the files that it has read and written. */
 export async function bundleScripts(root: string): Promise<{ inputs: string[]; outputs: string[] }> {
@@ -19,8 +46,6 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
     platform: "node",
     target: "node20",
     external: ["pg", "ws", "yaml"],
-    // A script from the code cache cannot call import().
-    supported: { "dynamic-import": false },
     define: { "import.meta.url": "__url" },
     minifySyntax: true,
     sourcemap: "linked",
@@ -33,29 +58,49 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
     entryPoints: ["dist/src/node/process/cached-script.js"],
     banner: { js: '"use strict"; const __url = require("node:url").pathToFileURL(__filename).href;' },
   });
-  const scripts = await build({
+  const wrapped = {
     ...options,
-    entryPoints: SCRIPTS.map((name) => ({ in: `dist/src/tools/${name}/main.js`, out: name })),
-    banner: { js: '(function (module, require, lazily_, __url) { "use strict";' },
+    banner: { js: '(function (module, require, lazily_, $import, __url) { "use strict";' },
     footer: { js: "})" },
+  };
+  const tools = await build({
+    ...wrapped,
+    entryPoints: TOOLS.map((name) => ({ in: `dist/src/tools/${name}/main.js`, out: name })),
+    // require() spares these commands the start of Node's loader of ES modules.
+    supported: { "dynamic-import": false },
+  });
+  const server = await build({
+    ...wrapped,
+    entryPoints: { etcd: "dist/src/main.js" },
+    plugins: [withoutServerParts(root)],
   });
   const files = [
     ...loader.outputFiles,
-    ...scripts.outputFiles.map(({ path, text }) => ({
-      path,
-      // Defers the named imports of Node's modules; `lazily_` is as long as `require`, so the source map stays true.
-      text: path.endsWith(".map") ? text : text.replaceAll('= require("node:', '= lazily_("node:'),
-    })),
+    // Defers the named imports of Node's modules; `lazily_` is as long as `require`, so the source map stays true. The
+    // server must not do that, because it needs them before it sets V8's flags.
+    ...replacing(tools.outputFiles, '= require("node:', '= lazily_("node:'),
+    // A script from the code cache cannot call import() itself.
+    ...replacing(server.outputFiles, "await import(", "await $import("),
   ];
   writeBundles(files);
-  return { inputs: Object.keys(scripts.metafile.inputs), outputs: files.map(({ path }) => path) };
+  const inputs = Object.keys({ ...tools.metafile.inputs, ...server.metafile.inputs });
+  return { inputs, outputs: files.map(({ path }) => path) };
+}
+
+type Output = { readonly path: string; readonly text: string };
+
+function replacing(files: readonly Output[], from: string, to: string): Output[] {
+  return files.map(({ path, text }) => ({
+    path,
+    text: path.endsWith(".map") ? text : text.replaceAll(from, to),
+  }));
 }
 
 /**
  * Writes esbuild's output as ASCII, which is what the loader of the scripts reads. esbuild leaves other characters in
  * comments and regular expressions, and a single one makes V8 keep the whole source with two bytes per character.
  */
-export function writeBundles(files: readonly { readonly path: string; readonly text: string }[]): void {
+export function writeBundles(files: readonly Output[]): void {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
   for (const { path, text } of files) {
     mkdirSync(dirname(path), { recursive: true });

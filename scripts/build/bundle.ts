@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { bundleLibrary } from "./bundle-library.ts";
 import { bundlePage } from "./bundle-page.ts";
-import { bundleScripts, writeBundles, writeCaches } from "./bundle-scripts.ts";
+import { bundleScripts, SERVER_PARTS, writeBundles, writeCaches } from "./bundle-scripts.ts";
 import { LICENSES_FILE, licensesOf, mergeLicenses } from "./licenses.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -41,7 +41,7 @@ const pageLicenses = await bundlePage(ROOT);
 const { metafile, outputFiles } = await build({
   absWorkingDir: ROOT,
   entryPoints: {
-    etcd: "dist/src/main.js",
+    ...SERVER_PARTS,
     audit: "dist/src/tools/audit/main.js",
     backup: "dist/src/tools/backup/main.js",
     restore: "dist/src/tools/restore/main.js",

@@ -9,14 +9,14 @@ import { posixOnly } from "../node/testing/other-systems.ts";
 import { builtFile, projectFile } from "../node/testing/project-files.ts";
 import { temporaryDirectory } from "../node/testing/temporary-directory.ts";
 
-/** Creates a package with copies of the executables. `main` is the content of dist/bin/etcd.js. */
+/** Creates a package with copies of the executables. `main` is the code of dist/bin/etcd.cjs. */
 function packageWith(main: string | undefined): string {
   const directory = temporaryDirectory();
   cpSync(projectFile("bin"), join(directory, "bin"), { recursive: true });
   writeFileSync(join(directory, "package.json"), '{"type":"module"}');
   if (main !== undefined) {
     mkdirSync(join(directory, "dist/bin"), { recursive: true });
-    writeFileSync(join(directory, "dist/bin/etcd.js"), main);
+    writeFileSync(join(directory, "dist/bin/etcd.cjs"), `(function () { ${main} })`);
     cpSync(builtFile("dist/bin/cached-script.cjs"), join(directory, "dist/bin/cached-script.cjs"));
   }
   return directory;

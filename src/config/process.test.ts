@@ -37,9 +37,7 @@ test("etcd logs only JSON on a terminal, with the line that tools wait for", asy
 });
 
 test("cairn and npm start log readable lines on a terminal", async () => {
-  for (const program of ["bin/cairn", "dist/bin/etcd.js"]) {
-    const output = await outputOf(program);
-    assert.match(output, /is ready and serves/);
-    assert.doesNotMatch(output, /"level"/);
-  }
+  const output = await outputOf("bin/cairn");
+  assert.match(output, /is ready and serves/);
+  assert.doesNotMatch(output, /"level"/);
 });

@@ -25,8 +25,7 @@ export function configureProcess(args: readonly string[]): Configured {
     environment: process.env,
     readFile: (path) => readFileSync(path, "utf8"),
     defaultHost: findDefaultHost,
-    isTerminal:
-      process.stderr.isTTY === true && isStartedAsCairn(args[0] ?? "", process.env["npm_lifecycle_event"]),
+    isTerminal: isStartedAsCairn(args[0] ?? "") && process.stderr.isTTY === true,
   };
   const outcome = parseConfig(sources);
   if (outcome.kind === "printed") {

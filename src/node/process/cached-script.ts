@@ -7,32 +7,38 @@ import type * as V8 from "node:v8";
 import { Script } from "node:vm";
 import type * as Zlib from "node:zlib";
 import { IS_EXECUTABLE, readOwnFile } from "./own-files.ts";
+import { SEMI_SPACE_FLAG, START_FLAGS } from "./v8-flags.ts";
 
 /** The value of a bundle; scripts/build/bundle-scripts.ts writes this function around it. */
 type Wrapper = (
   module: object,
   require: NodeJS.Require,
   lazily_: (name: string) => object,
+  $import: (name: string) => Promise<unknown>,
   url: string,
 ) => void;
 
 const CHECKSUM_BYTES = 4;
 const requireOwn = createRequire(import.meta.url);
+const setFlag = (flag: string): void => (requireOwn("node:v8") as typeof V8).setFlagsFromString(flag);
 
 /** V8 checks its own version and flags, but not the architecture. */
 const cacheOf = (bundle: URL): URL => new URL(`${bundle.href}.${process.version}-${process.arch}.cache`);
 
 /** Returns the exports of a bundle, which is given relative to this module. */
 export function loadScript(name: string): unknown {
+  // Node 20 rejects every cache that was made without this flag, also those of its own modules. V8 has sized the heap by
+  // now, so the limit stays in force. The executable's caches are made with the flag.
+  if (!IS_EXECUTABLE && process.execArgv.includes(SEMI_SPACE_FLAG)) setFlag("--max-semi-space-size=0");
   const bundle = new URL(name, import.meta.url);
   const source = readOwnFile(bundle);
   // Cached code has no counters for coverage.
   const cachedData = process.env["NODE_V8_COVERAGE"]
     ? undefined
-    : (readCache(bundle, source) ?? addCache(bundle));
+    : (readCache(bundle, source) ?? addCache(bundle, source));
   const script = new Script(source.toString("latin1"), { filename: bundle.href, cachedData });
   const module = { exports: {} };
-  (script.runInThisContext() as Wrapper)(module, requireOwn, lazily, bundle.href);
+  (script.runInThisContext() as Wrapper)(module, requireOwn, lazily, (name) => import(name), bundle.href);
   return module.exports;
 }
 
@@ -83,32 +89,34 @@ function readCache(bundle: URL, source: Buffer): Buffer | undefined {
   }
 }
 
-/** Leaves a cache for the next start, if the installation is writable. */
-function addCache(bundle: URL): undefined {
+/** Leaves a cache for the next start, if the installation is writable. Returns it, so that nothing is compiled twice. */
+function addCache(bundle: URL, source: Buffer): Buffer | undefined {
   // A cache that was made with other flags would be rejected at every ordinary start.
-  if (IS_EXECUTABLE || process.execArgv.length > 0 || process.env["NODE_OPTIONS"]) return;
+  const hasOtherFlags = process.execArgv.some((flag) => !START_FLAGS.includes(flag));
+  if (IS_EXECUTABLE || hasOtherFlags || process.env["NODE_OPTIONS"]) return undefined;
   try {
-    writeCache(bundle);
+    return writeCache(bundle, source);
   } catch {
     // The command only starts more slowly.
+    return undefined;
   }
 }
 
 /** Compiles every function of the bundle, for this Node and its flags. */
-export function writeCache(bundle: URL): void {
+export function writeCache(bundle: URL, source: Buffer = fs.readFileSync(bundle)): Buffer {
   const part = new URL(`${bundle.href}.${process.pid}-${process.hrtime.bigint()}.part`);
   // Opened first, so that a read-only installation does not pay for the compilation.
   const fd = fs.openSync(part, "wx", 0o644);
   try {
-    const { setFlagsFromString } = requireOwn("node:v8") as typeof V8;
-    const source = fs.readFileSync(bundle);
-    setFlagsFromString("--no-lazy");
-    const script = new Script(source.toString("latin1"));
+    setFlag("--no-lazy");
+    // Stack traces show this name. It has no directory, because the installation may be moved.
+    const script = new Script(source.toString("latin1"), { filename: bundle.pathname.split("/").at(-1)! });
     // The cache records the flags that are set when it is written.
-    setFlagsFromString("--lazy");
+    setFlag("--lazy");
     const code = script.createCachedData();
     fs.writeFileSync(fd, Buffer.concat([code, checksum(source, code)]));
     fs.renameSync(part, cacheOf(bundle));
+    return code;
   } finally {
     fs.closeSync(fd);
     fs.rmSync(part, { force: true });

@@ -22,13 +22,12 @@ export function nameProcess(args: readonly string[]): void {
 }
 
 /**
- * True if started as `cairn` or by this package's `npm start`. Under any other name, such as `etcd` or a link to it,
- * the output must match etcd's, because tools parse it. That also applies to tools that use a pseudo-terminal or their
- * own `npm start`.
+ * True if started as `cairn`, as this package's `npm start` does too. Under any other name, such as `etcd` or a link to
+ * it, the output must match etcd's, because tools parse it. That also applies to tools that use a pseudo-terminal or
+ * their own `npm start`.
  */
-export function isStartedAsCairn(program: string, npmScript: string | undefined): boolean {
-  const name = basename(program);
-  return name.startsWith("cairn") || (name === "etcd.js" && npmScript === "start");
+export function isStartedAsCairn(program: string): boolean {
+  return basename(program).startsWith("cairn");
 }
 
 /** The script as it was typed, after `node` and its options. process.argv has the absolute path instead. */

@@ -1,18 +1,24 @@
 // V8 flags for compilation and garbage collection. Only Cairn's commands set them, at startup; a program that embeds
 // Cairn keeps its own flags.
+//
+// V8 rejects a code cache that was made with other flags, also that of Node's own modules. So code is loaded first, with
+// the default flags, and ours are set afterwards.
+import { createRequire } from "node:module";
 import { setFlagsFromString } from "node:v8";
 
 const V8_MAJOR = Number.parseInt(process.versions.v8, 10);
 /** V8 12 (Node 22) and later have Maglev, a compiler between the baseline and the optimizing one. */
 const HAS_MAGLEV = V8_MAJOR >= 12;
 
+/** Node 24 lets the young generation grow to 128 MiB. */
+export const SEMI_SPACE_FLAG = "--max-semi-space-size=8";
+
 /**
  * Flags that only work on Node's command line. The shell preambles of bin/etcd and bin/cairn repeat them, and the
  * executable has them built in (decision 015).
  */
 export const START_FLAGS: readonly string[] = [
-  // Node 24 lets the young generation grow to 128 MiB.
-  "--max-semi-space-size=8",
+  SEMI_SPACE_FLAG,
   // Each of V8's helper threads gets a heap of its own from glibc, which keeps the size of its largest compilation.
   "--v8-pool-size=1",
 ];
@@ -41,8 +47,13 @@ export const ENGINE_FLAGS: readonly string[] = [
  */
 export const SERVING_FLAGS: readonly string[] = HAS_MAGLEV ? [] : ["--interrupt-budget=20000"];
 
-/** Must be called first at startup. */
+/** Must be called at startup, when the code is loaded and before the data is. */
 export function tuneEngine(): void {
+  // Node would load these two at the first listen(), and then have to compile them.
+  createRequire(import.meta.url)("node:cluster");
+  createRequire(import.meta.url)("node:dns");
+  // cached-script.ts may have reset this flag, and worker threads read it when they start.
+  if (process.execArgv.includes(SEMI_SPACE_FLAG)) setFlagsFromString(SEMI_SPACE_FLAG);
   for (const flag of ENGINE_FLAGS) setFlagsFromString(flag);
 }
 

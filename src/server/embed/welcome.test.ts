@@ -66,9 +66,7 @@ test("the welcome text is printed only for interactive starts", () => {
   const [cairn, etcd] = ["/x/bin/cairn", "/x/bin/etcd"] as const;
   const npmScript = undefined;
   assert.ok(isInteractive(configOf(), { program: cairn, isTerminal: true, npmScript }));
-  assert.ok(
-    isInteractive(configOf(), { program: "dist/bin/etcd.js", isTerminal: false, npmScript: "start" }),
-  );
+  assert.ok(isInteractive(configOf(), { program: cairn, isTerminal: false, npmScript: "start" }));
   assert.ok(!isInteractive(configOf(), { program: cairn, isTerminal: false, npmScript }));
   assert.ok(!isInteractive(configOf(), { program: etcd, isTerminal: true, npmScript }));
   const logged = configOf("--log-outputs", "stdout");

@@ -21,7 +21,7 @@ export type Surroundings = {
  */
 export function isInteractive(config: Config, { program, isTerminal, npmScript }: Surroundings): boolean {
   if (config.logging.outputs.includes("stdout") || config.audit?.path === "-") return false;
-  return isStartedAsCairn(program, npmScript) && (isTerminal || npmScript === "start");
+  return isStartedAsCairn(program) && (isTerminal || npmScript === "start");
 }
 
 /** `directory` is the current directory, for relative paths in the printed commands. */

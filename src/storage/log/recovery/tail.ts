@@ -16,6 +16,7 @@
 //      crash does that: damage.
 //   7. Anything else (garbage, a half-written sector, a shorter file): nothing acknowledged can be proved
 //      lost, so it counts as torn.
+import { compareBytes } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
@@ -115,10 +116,13 @@ function goodSize(tail: Uint8Array, at: number, number: number, end: number, dig
 async function lastNonZero(file: DiskFile, from: number, size: number): Promise<number> {
   const chunk = new Uint8Array(Math.min(WINDOW_BYTES, 4 * Math.ceil(Math.max(1, size - from) / 4)));
   const words = new Int32Array(chunk.buffer);
+  const zeros = new Uint8Array(chunk.length);
   let last = from;
   for (let at = from; at < size; at += chunk.length) {
     const read = await file.read(chunk.subarray(0, Math.min(chunk.length, size - at)), at);
     chunk.fill(0, read);
+    // Most of a tail is zeros, and at startup the loop below runs in the interpreter.
+    if (compareBytes(chunk, zeros) === 0) continue;
     let word = words.length - 1;
     while (word >= 0 && words[word] === 0) word--;
     for (let i = word * 4 + 3; i >= 0; i--) {
