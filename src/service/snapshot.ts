@@ -3,7 +3,6 @@
 
 import { millis } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
-import { CopyArea } from "../base/copy-area.ts";
 import { Code, etcdError } from "../base/errors.ts";
 import { goDuration } from "../base/go/duration.ts";
 import { humanBytes } from "../base/go/human-bytes.ts";
@@ -51,10 +50,10 @@ type BackupParts = { readonly replica: Replica; readonly digest: Pick<Digest, "s
 export function sendSnapshot(parts: BackupParts, call: ServerCall): void {
   const { replica } = parts;
   // The output ring buffer and the read buffer share one allocation, so that values are copied within that allocation.
-  const area = new CopyArea(RING_BYTES + WINDOW_BYTES);
+  const area = new Uint8Array(new SharedArrayBuffer(RING_BYTES + WINDOW_BYTES));
   const values = new ValueWindow(replica.log.values, area, RING_BYTES);
   const backup = openBackup(replica, CHUNK_BYTES, values);
-  new SnapshotStream(parts, call, backup, area.bytes.subarray(0, RING_BYTES)).resume();
+  new SnapshotStream(parts, call, backup, area.subarray(0, RING_BYTES)).resume();
 }
 
 class SnapshotStream {

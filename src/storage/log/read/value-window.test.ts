@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, index, memberId } from "../../../base/brand.ts";
-import { CopyArea } from "../../../base/copy-area.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
 import { SimDisk } from "../../../sim/disk.ts";
 import { entryFor } from "../../../sim/log-model.ts";
@@ -77,12 +76,12 @@ async function write(log: Log, flushed: number): Promise<Value[]> {
 
 /** With `elsewhere`, every fiftieth value is copied to memory outside the copy area. */
 function walk(log: Log, values: readonly Value[], elsewhere = true): void {
-  const area = new CopyArea(ROOM_BYTES + WINDOW_BYTES);
+  const area = new Uint8Array(new SharedArrayBuffer(ROOM_BYTES + WINDOW_BYTES));
   const window = new ValueWindow(log.values, area, ROOM_BYTES);
   for (let i = 0; i < values.length; i++) {
     const { file, offset, data } = values[i]!;
     const at = (i * 37) % 5000;
-    const into = elsewhere && i % 50 === 0 ? new Uint8Array(at + data.length) : area.bytes;
+    const into = elsewhere && i % 50 === 0 ? new Uint8Array(at + data.length) : area;
     window.copyValue(file, offset, data.length, into, at);
     assert.ok(Buffer.from(into.buffer, at, data.length).equals(data), `value ${i}`);
   }

@@ -1,7 +1,6 @@
 // Sequential value reader, used by backups. Values that are read in write order come from a private read buffer (the
 // window), which is filled and verified one long range at a time. Values that are not durable yet, and values in runs
 // (which are in key order), are read through the block cache instead. Unverified bytes are never returned.
-import type { CopyArea } from "../../../base/copy-area.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { BlockCache } from "../files/block-cache.ts";
 import { PAGE_BYTES } from "../files/format.ts";
@@ -13,7 +12,8 @@ const OUTSIDE = -1;
 
 export class ValueWindow implements ValueReader {
   readonly #cache: BlockCache;
-  readonly #area: CopyArea;
+  /** The copy area holds the window and the usual destinations, so that a copy needs no view of its source. */
+  readonly #area: Uint8Array;
   /** Offset of the window in the copy area. */
   readonly #at: number;
   readonly #window: Uint8Array;
@@ -32,12 +32,12 @@ export class ValueWindow implements ValueReader {
   #missedFile = -1;
   #missedAt = 0;
 
-  constructor(cache: BlockCache, area: CopyArea, at: number) {
+  constructor(cache: BlockCache, area: Uint8Array, at: number) {
     this.#cache = cache;
     this.#area = area;
     this.#at = at;
-    this.#memory = area.bytes.buffer;
-    this.#window = area.bytes.subarray(at, at + WINDOW_BYTES);
+    this.#memory = area.buffer;
+    this.#window = area.subarray(at, at + WINDOW_BYTES);
   }
 
   readValue(file: FileNumber, offset: number, length: number): Uint8Array {
@@ -51,7 +51,8 @@ export class ValueWindow implements ValueReader {
       this.#cache.copyValue(file, offset, length, into, at);
       return;
     }
-    this.#area.copy(this.#intoAt + at, this.#at + offset - this.#from, length);
+    const from = this.#at + offset - this.#from;
+    this.#area.copyWithin(this.#intoAt + at, from, from + length);
   }
 
   #setDestination(into: Uint8Array): void {
