@@ -66,7 +66,6 @@ const peers = {
     coldSeconds: 20,
   },
   kine: { module: "interop/go/kine", package: ".", coldSeconds: 30 },
-  // Uses kube-apiserver's module versions, as envtest does.
   kwok: { module: "interop/pinned/kwok", package: "sigs.k8s.io/kwok/cmd/kwok", coldSeconds: 240, rare: true },
   crictl: { module: "interop/pinned/crictl", package: "sigs.k8s.io/cri-tools/cmd/crictl", coldSeconds: 60 },
   k3s: {
@@ -105,6 +104,7 @@ const peers = {
     coldSeconds: 60,
   },
   peerproxy: { module: "interop/conformance", package: "./peerproxy", coldSeconds: 10 },
+  // Kubernetes 1.38.0-rc.0, with the released staging modules (k8s.io/apiserver and the others) of v0.38.0.
   "kube-apiserver": { module: "interop/go/apiserver", package: ".", links: ["kubectl"], coldSeconds: 600 },
   // Uses kube-apiserver's module versions, so that Go reuses its build cache.
   envtest: { module: "interop/go/envtest", package: ".", isTest: true, coldSeconds: 120 },
@@ -189,7 +189,13 @@ function build(name: PeerName, cwd: string, pkg: string, target: string, coldSec
     const flags = inside === undefined ? buildFlags : foreignFlags(linkerFlags);
     const child = spawn("go", [...verb, ...flags, `-tags=${buildTags}`, "-o", part, pkg], {
       cwd: inside === undefined ? cwd : JSON.parse(goOutput(cwd, "mod", "download", "-json", inside)).Dir,
-      env: { ...process.env, CGO_ENABLED: inside === undefined ? "0" : "1", GOFLAGS: "-mod=readonly" },
+      env: {
+        ...process.env,
+        CGO_ENABLED: inside === undefined ? "0" : "1",
+        GOFLAGS: "-mod=readonly",
+        // Kubernetes may need a newer Go than the installed one. Its go.mod names it, and the module proxy serves it.
+        GOTOOLCHAIN: "auto",
+      },
       stdio: ["ignore", "inherit", "inherit"],
     });
     child.on("error", (error) => {

@@ -1,6 +1,6 @@
-// Runs a real kube-apiserver 1.37.2 on the server under test: everyday kubectl commands over TLS, twenty kill -9 of the
-// server under the apiserver's load, and three members that each fail once. kube-apiserver takes longer to build than
-// any other external test binary.
+// Runs a real kube-apiserver 1.38.0-rc.0 on the server under test: everyday kubectl commands over TLS, twenty kill -9
+// of the server under the apiserver's load, and three members that each fail once. kube-apiserver takes longer to
+// build than any other external test binary.
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { restoreInPlace } from "../../lib/backup.ts";

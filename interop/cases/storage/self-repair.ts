@@ -184,7 +184,9 @@ function underKubernetes({ subject, quick, seed }: Settings): Promise<void> {
   const body = async (cluster: Cluster): Promise<void> => {
     const { server } = await cluster.leader();
     const evict = await addBallast(server);
-    const kubernetes = await Kubernetes.start([server], dirname(server.options.dataDir));
+    // Otherwise the API server would answer each get from its watch cache, and never read the damaged value.
+    const flags = ["--feature-gates=ConsistentGetFromCache=false"];
+    const kubernetes = await Kubernetes.start([server], dirname(server.options.dataDir), flags);
     try {
       await flipObjects(kubernetes, server, { flips, next: random(seed), evict });
     } finally {
