@@ -17,6 +17,7 @@ function start(due: { reclaim: boolean; checkpoint: boolean }, reclaimError?: Er
   const replica = fakeReplica({
     engine: { appliedIndex: 7, committedIndex: 9 },
     settled: true,
+    isApplyingStopped: false,
     log: {
       reclaimDue: () => due.reclaim,
       get checkpointDue() {

@@ -35,8 +35,9 @@ test("the flags that kubeadm writes for one version of etcd are refused for a ve
 });
 
 test("a stopped cluster goes back only to an etcd that is not older than its version", async () => {
-  const procedure = { local: { name: "a" }, there: (on, command) => ({ on, command }) } as Procedure;
-  const found = { own: { name: "a", state: "stopped" } as Peer, others: [] };
+  const local = { name: "a", peerUrls: ["http://a:2380"] };
+  const procedure = { local, here: (command: string) => ({ on: "a", command }) } as unknown as Procedure;
+  const found = { own: { ...local, state: "stopped" } as unknown as Peer, others: [] };
   const steps = (minor: number, clusterVersion: string) =>
     downgradeSteps(procedure, minor, found, { clusterVersion } as DirectoryFacts);
   assert.deepEqual(await steps(5, "3.5.0"), []);
