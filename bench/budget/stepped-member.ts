@@ -37,6 +37,9 @@ export class SteppedMember {
     this.#report = fs.openSync(path("report"), "w+");
     this.#trace = fs.openSync(path("trace"), "w+");
     fs.copyFileSync(join(projectRoot, "bench/budget/probe.cjs"), path("probe.cjs"));
+    // The first start on this Node writes the code cache, and the counts must not depend on whether there has been one.
+    const [launcher, ...words] = [...shippedNode(), program, "--version"];
+    execFileSync(launcher!, words, { env: { PATH: process.env["PATH"] } });
     const environment = ["env", "-i", `BUDGET_PROBE=${this.#directory}`];
     // With --predictable, V8 compiles and collects on the main thread, and still accepts the usual code caches.
     const probe = ["--expose-internals", "--predictable", "--require", path("probe.cjs")];
