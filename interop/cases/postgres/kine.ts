@@ -85,7 +85,8 @@ async function moveKubernetes(
   const dir = makeRunDir("kine");
   const [endpoint, file] = [endpointOf(backend, postgres, dir), join(dir, "kine.db")];
   const { objects, keys } = await onKine(endpoint, async (kine) => {
-    const kubernetes = await Kubernetes.start([kine], dir);
+    // With that feature, an update has no failure branch, and kine 0.17 rejects such a transaction.
+    const kubernetes = await Kubernetes.start([kine], dir, ["--feature-gates=ConsistentGetFromCache=false"]);
     const filled = fill(kubernetes, quick ? 100 : 1000).then(() => objectsOf(kubernetes));
     return { objects: await filled.finally(() => kubernetes.stop()), keys: await keysOf(kine) };
   });
