@@ -149,3 +149,9 @@ export const errors = {
 export const OUT_OF_MEMORY: EtcdError = unavailable("this member is out of memory; use another endpoint");
 /** Its refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
 export const NO_CONNECTION: EtcdError = etcdError(Code.Unavailable, "there is no connection available");
+/** With these, a learner or a member that is out of memory refuses a request unexecuted. Another member may serve it. */
+export const MEMBER_REFUSALS: readonly EtcdError[] = [
+  errors.notSupportedForLearner,
+  OUT_OF_MEMORY,
+  NO_CONNECTION,
+];

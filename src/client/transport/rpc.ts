@@ -3,7 +3,7 @@
 
 import type { Duplex } from "node:stream";
 import { errorText } from "../../base/error-text.ts";
-import { Code, errors, NO_CONNECTION, OUT_OF_MEMORY } from "../../base/errors.ts";
+import { Code, errors, MEMBER_REFUSALS } from "../../base/errors.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { DecodeError, messageDecodeError } from "../../wire/decode-error.ts";
 import {
@@ -96,9 +96,7 @@ const REFUSALS = [
   errors.tooManyRequests,
   errors.invalidAuthToken,
   errors.authOldRevision,
-  errors.notSupportedForLearner,
-  OUT_OF_MEMORY,
-  NO_CONNECTION,
+  ...MEMBER_REFUSALS,
 ];
 
 /** A unary call, and the state of its latest attempt. */
@@ -338,9 +336,7 @@ export class Rpc {
       }
     }
     const endpoints = options?.endpoint === undefined ? this.channel.endpoints.length : 1;
-    // The member is a learner or out of memory, and has not executed the request. Another endpoint may serve it.
-    if (error.is(errors.notSupportedForLearner) || error.is(OUT_OF_MEMORY) || error.is(NO_CONNECTION))
-      return endpoints > 1;
+    if (MEMBER_REFUSALS.some((each) => error.is(each))) return endpoints > 1;
     if (call.policy !== "once") return error.code === Code.Unavailable;
     const isRefused = options?.requireLeader === true && error.is(errors.noLeader);
     return isRefused && this.options.plainErrors === true && attempt + 1 < endpoints;

@@ -1,6 +1,6 @@
 // The proxy's connections to the cluster. Each call carries the metadata of the client that made it, so the cluster
 // checks the client's own token, never a token of the proxy.
-import { Code, type EtcdError, errors, etcdError, NO_CONNECTION, OUT_OF_MEMORY } from "../../base/errors.ts";
+import { Code, type EtcdError, etcdError, MEMBER_REFUSALS } from "../../base/errors.ts";
 import { systemClock } from "../../client/clock.ts";
 import { RpcError } from "../../client/errors.ts";
 import { Call, type CallListener, type CallSettings, callOnce } from "../../client/transport/call.ts";
@@ -117,11 +117,7 @@ export class Upstream {
 }
 
 function mayRepeat(error: RpcError, repeatable: boolean): boolean {
-  // A learner, or a member that is out of memory, rejects the call without executing it.
-  const isRefused = [errors.notSupportedForLearner, OUT_OF_MEMORY, NO_CONNECTION].some((each) =>
-    error.is(each),
-  );
-  return isRefused || (repeatable && isConnectionLost(error));
+  return MEMBER_REFUSALS.some((each) => error.is(each)) || (repeatable && isConnectionLost(error));
 }
 
 /** True if the error is a connection failure. Errors that the cluster returned must reach the client. */
