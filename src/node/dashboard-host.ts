@@ -4,6 +4,9 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Relay } from "../ports/call.ts";
 import type { RequestLine } from "../service/audit/line.ts";
+import { relayOf } from "./audit/relay.ts";
+import { socketOf } from "./http1/connection.ts";
+import { type ExceptionHandler, exceptionHandlerOf } from "./net/containment.ts";
 
 type Member = {
   readonly id: bigint;
@@ -34,8 +37,27 @@ export type DashboardHost = {
   isAuthEnabled(): boolean;
 };
 
+/** What the listener knows about the connection of a request. */
+export type Visit = {
+  readonly browser: Relay;
+  readonly isSecure: boolean;
+  readonly onException: ExceptionHandler;
+};
+
+/**
+ * The owner of the listener must call this. A member's dashboard is bundled apart from the server, and its own copy of
+ * these functions would know nothing about the server's connections (decision 232).
+ */
+export function visitOf(request: IncomingMessage): Visit {
+  return {
+    browser: relayOf(request, "dashboard"),
+    isSecure: "encrypted" in socketOf(request),
+    onException: exceptionHandlerOf(request),
+  };
+}
+
 export type DashboardHandler = {
-  handle(request: IncomingMessage, response: ServerResponse): void;
+  handle(request: IncomingMessage, response: ServerResponse, visit: Visit): void;
   close(): Promise<void>;
 };
 

@@ -5,7 +5,7 @@ import { Duplex } from "node:stream";
 import { listenTargets } from "../../config/listening.ts";
 import { STANDARD_OUTPUT } from "../../node/audit/file.ts";
 import { lineOfRevision } from "../../node/audit/lookup.ts";
-import type { DashboardHost, OpenDashboard } from "../../node/dashboard-host.ts";
+import { type DashboardHost, type OpenDashboard, visitOf } from "../../node/dashboard-host.ts";
 import { socketOf } from "../../node/http1/connection.ts";
 import { createHttpServer } from "../../node/http1/server.ts";
 import { Listener } from "../../node/listener/listener.ts";
@@ -35,7 +35,7 @@ export async function serveDashboard(
   const http = createHttpServer(
     (request, response) => {
       connections.refresh(socketOf(request));
-      dashboard.handle(request, response);
+      dashboard.handle(request, response, visitOf(request));
     },
     { onLimit, account, headerTimeoutMillis: HEADER_TIMEOUT_MILLIS },
   );

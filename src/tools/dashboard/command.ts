@@ -11,6 +11,7 @@ import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { readKeyPair } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
+import { visitOf } from "../../node/dashboard-host.ts";
 import { firstAddress } from "../../node/dns/resolver.ts";
 import { createHttpServer } from "../../node/http1/server.ts";
 import { commandContainment, containServer } from "../../node/net/containment.ts";
@@ -27,7 +28,7 @@ export async function runDashboard({ flags, output }: Invocation): Promise<void>
   const clusters = [...(await clustersOf(flags))];
   const sources = clusters.map(([name, { found, backupUrl }]) => remoteSource(name, found, backupUrl));
   const isSecure = flags.string("listen-cert") + flags.string("listen-key") !== "";
-  const http = createHttpServer((request, response) => dashboard.handle(request, response));
+  const http = createHttpServer((request, response) => dashboard.handle(request, response, visitOf(request)));
   const server = await listen(flags, isSecure, http);
   const { address, port } = server.address() as AddressInfo;
   const isLoopback = address === "::1" || address.startsWith("127.");

@@ -8,6 +8,7 @@ import { type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { Client } from "../../../client/client.ts";
 import { systemClock } from "../../../client/clock.ts";
+import { visitOf } from "../../../node/dashboard-host.ts";
 import { createHttpServer } from "../../../node/http1/server.ts";
 import { MetricsRegistry } from "../../../node/metrics/registry.ts";
 import { listenOnLoopback } from "../../../node/testing/listen.ts";
@@ -45,7 +46,9 @@ async function start(
     recordMillis: 1e9,
     ...options,
   });
-  const server = createHttpServer((request, response) => dashboard.handle(request, response));
+  const server = createHttpServer((request, response) =>
+    dashboard.handle(request, response, visitOf(request)),
+  );
   const port = await listenOnLoopback(server);
   t.after(async () => {
     server.close().closeAllConnections();

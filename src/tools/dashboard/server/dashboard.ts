@@ -1,8 +1,7 @@
 // The dashboard's HTTP handler. Calls are POST /api/NAME with JSON. A call that fails, as is usual during an election,
 // still has status 200, with `error` and `kind`. A call never holds a concurrency slot during client I/O.
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { relayOf } from "../../../node/audit/relay.ts";
-import { contain, exceptionHandlerOf } from "../../../node/net/containment.ts";
+import type { Visit } from "../../../node/dashboard-host.ts";
 import type { Relay } from "../../../ports/call.ts";
 import { sendText, serveAsset } from "./assets.ts";
 import type { Context } from "./context.ts";
@@ -67,18 +66,19 @@ export class Dashboard {
       });
   }
 
-  handle(request: IncomingMessage, response: ServerResponse): void {
+  handle(request: IncomingMessage, response: ServerResponse, visit: Visit): void {
     const delay = this.#throttle.delayAt(performance.now());
+    const serve = (): void => void this.#serve(request, response, visit).catch(visit.onException);
     if (delay === undefined) request.socket.destroy();
-    else if (delay === 0) this.#serve(request, response);
-    else setTimeout(() => contain(request, () => this.#serve(request, response)), delay).unref();
+    else if (delay === 0) serve();
+    else setTimeout(serve, delay).unref();
   }
 
-  #serve(request: IncomingMessage, response: ServerResponse): void {
-    const refusal = refusalOf(request, this.#options.hosts);
+  async #serve(request: IncomingMessage, response: ServerResponse, visit: Visit): Promise<void> {
+    const refusal = refusalOf(request, visit.isSecure, this.#options.hosts);
     if (refusal !== undefined) sendText(response, 403, refusal);
     else if (request.method !== "POST") serveAsset(request, response);
-    else this.#call(request, response).catch(exceptionHandlerOf(request));
+    else await this.#call(request, response, visit.browser);
   }
 
   async close(): Promise<void> {
@@ -87,7 +87,7 @@ export class Dashboard {
     for (const source of this.#options.sources) await source.close();
   }
 
-  async #call(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #call(request: IncomingMessage, response: ServerResponse, browser: Relay): Promise<void> {
     const { socket } = request;
     if (socket.destroyed) return;
     const closed = new AbortController();
@@ -95,7 +95,7 @@ export class Dashboard {
       this.#transfers.end(response);
       if (!response.writableEnded) closed.abort();
     });
-    const result = await this.#read(request, response, closed.signal).catch((error: unknown) => {
+    const result = await this.#read(request, response, browser, closed.signal).catch((error: unknown) => {
       if (error instanceof Failure) return { kind: error.kind, error: error.message };
       throw error;
     });
@@ -105,12 +105,16 @@ export class Dashboard {
     sendText(response, 200, text, "application/json");
   }
 
-  async #read(request: IncomingMessage, response: ServerResponse, signal: AbortSignal): Promise<object> {
+  async #read(
+    request: IncomingMessage,
+    response: ServerResponse,
+    browser: Relay,
+    signal: AbortSignal,
+  ): Promise<object> {
     const { writable, forbidsSecrets, token } = this.#options;
     if (!hasToken(request, token))
       throw new Failure("token", "Open the link that cairn dashboard printed: it contains the access token.");
     const name = request.url!.replace(/^\/api\//, "");
-    const browser = relayOf(request, "dashboard");
     if (name === "setup") return { clusters: [...this.#clusters.keys()], writable, forbidsSecrets };
     if (name === "write" && !writable)
       throw new Failure(

@@ -3,7 +3,6 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
-import { socketOf } from "../../../node/http1/connection.ts";
 
 export const SECURITY_HEADERS = {
   "content-security-policy":
@@ -16,7 +15,11 @@ export const SECURITY_HEADERS = {
 } as const;
 
 /** Returns the reason for rejecting the request, or undefined. */
-export function refusalOf(request: IncomingMessage, hosts: readonly string[]): string | undefined {
+export function refusalOf(
+  request: IncomingMessage,
+  isSecure: boolean,
+  hosts: readonly string[],
+): string | undefined {
   const { headers, method } = request;
   const name = (headers.host ?? "")
     .replace(/:\d+$/, "")
@@ -25,7 +28,7 @@ export function refusalOf(request: IncomingMessage, hosts: readonly string[]): s
   // Prevent DNS rebinding. TLS needs no check, because this server has no certificate for an attacker's host name.
   const isKnown =
     isIP(name) !== 0 || name === "localhost" || hosts.some((host) => host.toLowerCase() === name);
-  if (!isKnown && !("encrypted" in socketOf(request)))
+  if (!isKnown && !isSecure)
     return "Unknown host name. Use an IP address, or add the name to --host-whitelist.";
   if (method === "GET" || method === "HEAD") return undefined;
   const site = headers["sec-fetch-site"];
