@@ -49,6 +49,8 @@ export class Ticker {
   #applyingMillis = 0;
   /** Until this time, a leader does not step down for lack of a quorum. */
   #extendedUntil = 0;
+  /** The extension is repeated at the next ticks, because messages from before the long apply would end it. */
+  #extension = { ticks: 0, repeats: 0 };
   /** True once this leader has asked another member to take over because its disk is stalled. */
   #transferRequested = false;
 
@@ -84,6 +86,7 @@ export class Ticker {
     const ticks = Math.ceil((APPLY_TIME_RATIO_MAX * millis) / heartbeatMillis);
     this.#extendedUntil = Math.max(this.#extendedUntil, clock.now() + (ticks + 1) * heartbeatMillis);
     extendElectionTimeout(ticks);
+    this.#extension = { ticks, repeats: 2 };
   }
 
   get #due(): number {
@@ -95,6 +98,10 @@ export class Ticker {
     if (clock.jumps === true) this.#heartbeatAt = undefined;
     const late = clock.jumps === true ? 0 : clock.now() - this.#due;
     this.#checkHeartbeat();
+    if (this.#extension.repeats > 0) {
+      this.#extension.repeats--;
+      if (!this.#options.isLeader()) this.#options.extendElectionTimeout(this.#extension.ticks);
+    }
     const applying = this.#applyingMillis;
     this.#applyingMillis = 0;
     const stalled = late - applying;
