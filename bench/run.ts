@@ -50,7 +50,7 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
 
   --list         prints the names of the workloads
   --only WORDS   runs the workloads whose names contain one of the words (comma-separated);
-                 followers, day-light, the bursts and postgres-soak run only when their whole name is given
+                 followers, day-light, day-tenth, the bursts and postgres-soak run only when their whole name is given
   --pairs N      runs of each side; the ratio is the median (3)
   --quick        a short form, for a first look
   --seconds N    how long idle and the days are measured (30), or the time before and after a burst (300)

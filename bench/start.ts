@@ -1,7 +1,7 @@
 // Measures the time from the start of a command to its exit, and from the start of a member to its first answer. Cairn's
 // programs run on the Node of its server command, and an empty script shows what that Node needs by itself.
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, rmdirSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { makeCertificates } from "../interop/lib/certificates.ts";
@@ -12,6 +12,7 @@ import { realEtcd, Server } from "../interop/lib/server.ts";
 import { peer } from "../interop/peers.ts";
 import { errorText } from "../src/base/error-text.ts";
 import type { Measures } from "./session.ts";
+import { type CpuLimit, tenthOfCore } from "./tenth.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";
 
 const RUNS = 7;
@@ -41,27 +42,24 @@ async function firstAnswer(server: Server): Promise<number> {
   return millis;
 }
 
-/** Like a pod with a CPU limit of 100m. Returns no measure if this user cannot create a cgroup. */
+/** Returns no measure if this user cannot create a cgroup. */
 async function withTenthOfCore(server: Server): Promise<Measures> {
-  const isUnified = existsSync("/sys/fs/cgroup/cgroup.controllers");
-  const group = `/sys/fs/cgroup${isUnified ? "" : "/cpu"}/cairn-${crypto.randomUUID()}`;
+  let limit: CpuLimit;
   try {
-    mkdirSync(group);
+    limit = tenthOfCore();
   } catch (error) {
     console.error(`firstAnswerTenth is not measured: ${errorText(error)}`);
     return {};
   }
   const { command } = server;
   try {
-    // The default period is 100,000 microseconds.
-    writeFileSync(join(group, isUnified ? "cpu.max" : "cpu.cfs_quota_us"), "10000");
-    const launcher = ["sh", "-c", `echo $$ > ${group}/cgroup.procs && exec "$@"`, "sh"];
+    const launcher = ["sh", "-c", `echo $$ > ${limit.members} && exec "$@"`, "sh"];
     server.command = { ...command, argv: [...launcher, ...command.argv] };
     return { firstAnswerTenth: await firstAnswer(server) };
   } finally {
     server.command = command;
     await server.stop();
-    rmdirSync(group);
+    limit.remove();
     await server.restart();
   }
 }

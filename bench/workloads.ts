@@ -11,6 +11,7 @@ import { kubernetesWrites } from "./kubernetes-writes.ts";
 import { million } from "./million.ts";
 import { idle, idleBurst, smallDayBurst } from "./quiet.ts";
 import { etcdBenchmark, fill, type Measures, ownLoad, type Session } from "./session.ts";
+import { smallDayWithTenth } from "./tenth.ts";
 import { fanOut, watchLatency } from "./watch.ts";
 
 export interface Metric {
@@ -225,6 +226,7 @@ export const workloads: readonly Workload[] = [
   { name: "idle-burst", ...burstCluster, run: idleBurst },
   { name: "day-small", ...dayCluster, run: (session) => day(session, "small") },
   { name: "day-small-burst", ...burstCluster, run: smallDayBurst },
+  { name: "day-tenth", ...dayCluster, onlyByName: true, run: smallDayWithTenth },
   { name: "day-light", ...dayCluster, pairs: 4, onlyByName: true, run: (session) => day(session, "light") },
   dayWorkload("ordinary", 1),
   { ...dayWorkload("ordinary", 3), floor },
