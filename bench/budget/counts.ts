@@ -59,7 +59,7 @@ const resultOf = (line: string): number => Number.parseInt(line.slice(line.lastI
  * The cost of the calls in `trace`, without those on paths below `ignored`, and without those of the host's programs,
  * such as flock(1). `pid` is also the ID of the main thread.
  */
-export function costOfTrace(trace: string, pid: number, ignored: string): Cost {
+export function costOfTrace(trace: string, pid: number, ignored: string, flushThread?: number): Cost {
   const { counts, calls } = noCost();
   const children = childrenIn(trace);
   for (const line of trace.split("\n")) {
@@ -68,8 +68,10 @@ export function costOfTrace(trace: string, pid: number, ignored: string): Cost {
     if (UNCOUNTED.test(line) || line.includes(ignored)) continue;
     counts.systemCalls++;
     calls[name] = (calls[name] ?? 0) + 1;
-    // A job wakes a thread of the pool, and its result wakes the main thread.
-    if (Number(thread) !== pid && (target.startsWith("/") || line.includes('"/'))) counts.wakeUps += 2;
+    // A job wakes another thread, and its result wakes the main thread. A job of the flush thread has one fdatasync.
+    const isOnFile = target.startsWith("/") || line.includes('"/');
+    const isJob = Number(thread) === flushThread ? name === "fdatasync" : Number(thread) !== pid && isOnFile;
+    if (isJob) counts.wakeUps += 2;
     const written = WRITE.test(name) ? resultOf(line) : 0;
     if (written <= 0) continue;
     if (target.startsWith("socket:")) {

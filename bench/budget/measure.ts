@@ -101,6 +101,8 @@ async function measureRequests(cluster: SteppedCluster, clients: Clients): Promi
     expect(countField(response, Field.succeeded), 1, "successful updates");
     revision = fieldOf(fieldOf(response, Field.header)!.bytes, Field.revision)!.number;
   };
+  // The members start their flush threads meanwhile.
+  await sample(cluster, update(clients.leader));
   const costs = {
     "update at a follower": await sample(cluster, update(clients.follower)),
     "update at the leader": await sample(cluster, update(clients.leader)),

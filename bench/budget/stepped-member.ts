@@ -7,6 +7,7 @@ import { projectRoot } from "../../interop/lib/paths.ts";
 import { tail } from "../../interop/lib/process/command.ts";
 import type { Server } from "../../interop/lib/server.ts";
 import { sum } from "../../interop/lib/statistics.ts";
+import { FLUSH_THREAD_NAME } from "../../src/node/flush-thread.ts";
 import { shippedNode } from "../shipped-node.ts";
 import { type Cost, childrenIn, combined, costOfTrace, noCost, straceCommand } from "./counts.ts";
 
@@ -74,10 +75,15 @@ export class SteppedMember {
     const report = new Float64Array(3);
     this.#steps++;
     this.#waitFor(() => fs.readSync(this.#report, report, 0, 24, 0) > 0 && report[2] === this.#steps);
-    const cost = costOfTrace(this.#readTrace(), this.server.pid, this.#directory);
+    const cost = costOfTrace(this.#readTrace(), this.server.pid, this.#directory, this.#flushThread());
     this.#traced = "";
     Object.assign(cost.counts, { heapBytes: report[0], bufferBytes: report[1] });
     return cost;
+  }
+
+  #flushThread(): number | undefined {
+    const threads = fs.readdirSync(`/proc/${this.server.pid}/task`).map(Number);
+    return threads.find((thread) => this.#status(`task/${thread}/comm`).trim() === FLUSH_THREAD_NAME);
   }
 
   #readTrace(): string {

@@ -4,9 +4,17 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { dirname, resolve as resolvePath, toNamespacedPath } from "node:path";
 import { errorText } from "../base/error-text.ts";
-import { type Disk, DiskError, type DiskFile, type NameState } from "../ports/disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type Flushed,
+  type Mark,
+  type NameState,
+} from "../ports/disk.ts";
 import { readDirectly } from "./direct-read.ts";
 import { lockFile } from "./disk-lock.ts";
+import { FlushThread } from "./flush-thread.ts";
 import { fsyncDirectory } from "./sync-directory.ts";
 
 const FILE_MODE = 0o600;
@@ -24,6 +32,9 @@ const zeros: Uint8Array = new Uint8Array(8 << 10);
 const RENAME_RETRIES_MAX = 100;
 const RENAME_RETRY_MILLIS = 50;
 
+type Identity = Pick<fs.Stats, "ino" | "dev">;
+/** What the files of one disk share. */
+type Shared = { readonly flushes: boolean; readonly thread: FlushThread };
 type Errno = NodeJS.ErrnoException;
 type Callback<T> = (error: Errno | null, value: T) => void;
 
@@ -68,7 +79,7 @@ function totalBytes(chunks: readonly Uint8Array[]): number {
 }
 
 /** On Windows, some versions of Node report different devices for a path and for its descriptor. */
-function isSameFile(one: fs.Stats | undefined, other: fs.Stats | undefined): boolean {
+function isSameFile(one: Identity | undefined, other: Identity | undefined): boolean {
   if (one === undefined || other === undefined) return false;
   return one.ino === other.ino && (one.dev === other.dev || process.platform === "win32");
 }
@@ -78,6 +89,7 @@ class NodeFile implements DiskFile {
   readonly #absolutePath: string;
   readonly #fd: number;
   readonly #flushes: boolean;
+  readonly #thread: FlushThread;
   #closed = false;
   #identity: fs.Stats | undefined;
   /**
@@ -87,11 +99,12 @@ class NodeFile implements DiskFile {
   #running = 0;
   #onIdle: (() => void) | undefined;
 
-  constructor(path: string, fd: number, flushes: boolean) {
+  constructor(path: string, fd: number, { flushes, thread }: Shared) {
     this.path = path;
     this.#absolutePath = resolvePath(path);
     this.#fd = fd;
     this.#flushes = flushes;
+    this.#thread = thread;
   }
 
   async write(chunks: readonly Uint8Array[], position: number): Promise<void> {
@@ -144,6 +157,35 @@ class NodeFile implements DiskFile {
     }
   }
 
+  flushAtOnce(chunks: readonly Uint8Array[], position: number, mark?: Mark): Promise<Flushed> | undefined {
+    const other = mark?.file ?? this;
+    if (!(other instanceof NodeFile) || this.#closed || other.#closed) return undefined;
+    const result = this.#thread.run({
+      fd: this.#fd,
+      path: this.#absolutePath,
+      chunks,
+      position,
+      syncs: this.#flushes,
+      mark: mark && { fd: other.#fd, bytes: mark.bytes, position: mark.position },
+    });
+    if (result === undefined) return undefined;
+    this.#running++;
+    other.#running++;
+    return result.then(({ writeMillis, inode, device, failure }) => {
+      this.#ended();
+      other.#ended();
+      if (isSameFile({ ino: inode, dev: device }, this.#identity)) return { writeMillis, isNamed: true };
+      const failed = failure && {
+        step: failure.step,
+        error: diskError(
+          Object.assign(new Error(failure.message), failure),
+          (failure.step === "mark" ? other : this).path,
+        ),
+      };
+      return this.name().then((name) => ({ writeMillis, isNamed: name === "kept", failure: failed }));
+    });
+  }
+
   async read(into: Uint8Array, position: number): Promise<number> {
     let filled = 0;
     while (filled < into.length) {
@@ -187,18 +229,33 @@ class NodeFile implements DiskFile {
     }
   }
 
+  async name(): Promise<NameState> {
+    try {
+      const named = await this.#call<fs.Stats | undefined>((done) =>
+        fs.stat(this.#absolutePath, (error, stats) => done(error?.code === "ENOENT" ? null : error, stats)),
+      );
+      if (isSameFile(named, this.#identity)) return "kept";
+      return this.#nameState(named, await this.#call<fs.Stats>((done) => fs.fstat(this.#fd, done)));
+    } catch {
+      return "moved";
+    }
+  }
+
   nameSync(): NameState {
     if (this.#closed) return "moved";
     try {
       const named = fs.statSync(this.#absolutePath, { throwIfNoEntry: false });
-      if (isSameFile(named, this.#identity)) return "kept";
-      // Some file systems renumber an open file, as overlayfs does when it copies one up.
-      this.#identity = fs.fstatSync(this.#fd);
-      if (isSameFile(named, this.#identity)) return "kept";
-      return this.#identity.nlink === 0 ? "deleted" : "moved";
+      return isSameFile(named, this.#identity) ? "kept" : this.#nameState(named, fs.fstatSync(this.#fd));
     } catch {
       return "moved";
     }
+  }
+
+  /** Some file systems renumber an open file, as overlayfs does when it copies one up. So `own` must be recent. */
+  #nameState(named: fs.Stats | undefined, own: fs.Stats): NameState {
+    this.#identity = own;
+    if (isSameFile(named, own)) return "kept";
+    return own.nlink === 0 ? "deleted" : "moved";
   }
 
   truncate(size: number): Promise<void> {
@@ -242,8 +299,12 @@ class NodeFile implements DiskFile {
     try {
       return await call<T>(this.path, start);
     } finally {
-      if (--this.#running === 0) this.#onIdle?.();
+      this.#ended();
     }
+  }
+
+  #ended(): void {
+    if (--this.#running === 0) this.#onIdle?.();
   }
 
   #callVoid(start: (done: (error: Errno | null) => void) => void): Promise<void> {
@@ -261,9 +322,9 @@ const openFlags = {
   create: fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL,
 } as const;
 
-async function open(path: string, mode: "read" | "write" | "create", flushes: boolean): Promise<DiskFile> {
+async function open(path: string, mode: "read" | "write" | "create", shared: Shared): Promise<DiskFile> {
   const fd = await call<number>(path, (done) => fs.open(path, openFlags[mode], FILE_MODE, done));
-  return new NodeFile(path, fd, flushes);
+  return new NodeFile(path, fd, shared);
 }
 
 async function exists(path: string): Promise<boolean> {
@@ -309,8 +370,9 @@ async function makeDirectory(directory: string): Promise<void> {
  * With `flushes: false` (--unsafe-no-fsync) a power loss can lose data, but a killed process loses nothing.
  */
 export function nodeDisk(options: { readonly flushes: boolean } = { flushes: true }): Disk {
+  const shared = { flushes: options.flushes, thread: new FlushThread() };
   return {
-    open: (path, mode) => open(path, mode, options.flushes),
+    open: (path, mode) => open(path, mode, shared),
     exists,
     list: async (directory) => {
       const names = await call<string[]>(directory, (done) => fs.readdir(directory, done));

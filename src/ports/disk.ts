@@ -22,6 +22,18 @@ export class DiskError extends Error {
 /** Whether its path still leads to an open file. If not, the file has another name ("moved") or none ("deleted"). */
 export type NameState = "kept" | "moved" | "deleted";
 
+/** A small write that follows an fsync. */
+export type Mark = { readonly file: DiskFile; readonly bytes: Uint8Array; readonly position: number };
+
+/** The outcome of a write, an fsync, a mark's write and a check of the name, in that order. */
+export type Flushed = {
+  /** The time that the first write took. */
+  readonly writeMillis: number;
+  readonly isNamed: boolean;
+  /** The step that has failed. After a failed write or fsync, the later steps were left out. */
+  readonly failure?: { readonly step: "write" | "sync" | "mark"; readonly error: unknown } | undefined;
+};
+
 export interface DiskFile {
   readonly path: string;
   /**
@@ -36,6 +48,11 @@ export interface DiskFile {
   sync(): Promise<void>;
   fsyncBlocking(): void;
   /**
+   * Does `write`, `sync`, the write of `mark` and `name` as one job, which is cheaper. Returns undefined if it cannot do
+   * that now, and has then done nothing.
+   */
+  flushAtOnce?(chunks: readonly Uint8Array[], position: number, mark?: Mark): Promise<Flushed> | undefined;
+  /**
    * Reads up to `into.length` bytes from `position`. Returns the number read, which is smaller only at the
    * end of the file.
    */
@@ -43,6 +60,7 @@ export interface DiskFile {
   readSync(into: Uint8Array, position: number): number;
   sizeSync(): number;
   /** Costs one stat. A closed file, or a path that cannot be looked up, counts as "moved". */
+  name(): Promise<NameState>;
   nameSync(): NameState;
   truncate(size: number): Promise<void>;
   /**

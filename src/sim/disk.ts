@@ -409,6 +409,10 @@ class SimFile implements DiskFile {
     throw error;
   }
 
+  async name(): Promise<NameState> {
+    return this.nameSync();
+  }
+
   nameSync(): NameState {
     if (this.#closed) return "moved";
     const { inodes } = this.#disk;

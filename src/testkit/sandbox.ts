@@ -99,6 +99,7 @@ export class Sandbox {
       fsyncBlocking: () => (this.#isAlive ? file.fsyncBlocking() : undefined),
       read: (into, position) => this.#run(() => file.read(into, position)),
       readSync: (into, position) => file.readSync(into, position),
+      name: async () => (this.#isAlive ? await file.name() : "kept"),
       nameSync: () => (this.#isAlive ? file.nameSync() : "kept"),
       sizeSync: () => file.sizeSync(),
       truncate: (size) => this.#run(() => file.truncate(size)),

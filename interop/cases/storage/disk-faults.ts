@@ -5,6 +5,7 @@ import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { constants } from "node:os";
 import { fileKind } from "../../../src/sim/file-kind.ts";
+import { refuseFlushThread } from "../../../src/tools/lab/engine/slow-disk.ts";
 
 export interface DiskFault {
   readonly operation: "open" | "read" | "write" | "sync" | "truncate" | "rename" | "remove";
@@ -86,6 +87,7 @@ function install(planFile: string): void {
       return original(...args.slice(0, -1), opened);
     };
   }
+  refuseFlushThread();
   syncBuiltinESMExports();
 }
 

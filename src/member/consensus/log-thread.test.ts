@@ -67,6 +67,7 @@ function thread(): {
   const delivered: string[] = [];
   const installs: { snapshot: Snapshot; done: () => void }[] = [];
   const log = new LogThread({
+    isAlone: () => true,
     writer,
     clock: new SimClock(),
     deliver: (responses) => {

@@ -1,6 +1,6 @@
 // The append thread of etcd's raft: stages raft's writes, syncs everything staged in one fsync, and delivers the
 // responses that depend on an fsync. Writes that arrive during an fsync share the next one: group commit without a
-// timer. An idle member on a fast disk calls fsync synchronously. Raft alone decides what is written.
+// timer. Only a member that is alone may call fsync synchronously. Raft alone decides what is written.
 import { assert } from "../../base/assert.ts";
 import {
   type HardState,
@@ -26,6 +26,8 @@ export interface FlushGate {
   isOpen(): boolean;
   /** Calls `done` immediately if the gate is open. */
   whenOpen(done: () => void): void;
+  /** Like `whenOpen`, but does not rely on what the last flush has found. */
+  afterLooking(done: () => void): void;
 }
 
 export type LogThreadOptions = {
@@ -33,6 +35,8 @@ export type LogThreadOptions = {
   readonly votes?: VoteStore | undefined;
   readonly writer: LogWriter;
   readonly clock: Clock;
+  /** True if no other member depends on this one's thread, so that a fast flush may block it. */
+  readonly isAlone: () => boolean;
   /** Handles responses whose writes are durable, by stepping them into raft or sending them. */
   readonly deliver: (responses: readonly Message[]) => void;
   /** Installs a snapshot in place of the log. Nothing is appended until `done` is called. */
@@ -102,7 +106,11 @@ export class LogThread {
    */
   flush(inline: boolean): void {
     if (!this.#mustSync || this.#since !== undefined || this.#blocked || this.#stopped) return;
-    this.#begin(inline || this.#options.writer.prefersSync);
+    this.#begin(inline || this.#prefersSync);
+  }
+
+  get #prefersSync(): boolean {
+    return this.#options.isAlone() && this.#options.writer.prefersSync;
   }
 
   #stage(message: Message, mustSync: boolean): void {
@@ -151,7 +159,10 @@ export class LogThread {
       this.#whenOpen(() => this.#ended(millis));
     };
     writer.flush(done, true);
-    if (votes !== undefined) this.#whenOpen(() => votes.flush(done));
+    if (votes === undefined) return;
+    const { gate } = this.#options;
+    if (gate === undefined) votes.flush(done);
+    else gate.afterLooking(() => votes.flush(done));
   }
 
   #whenOpen(done: () => void): void {
@@ -169,7 +180,7 @@ export class LogThread {
     this.#inFlight = [];
     this.#options.deliver(responses);
     if (this.#blocked) this.#flushThenInstall();
-    else if (this.#mustSync) this.#begin(writer.prefersSync);
+    else if (this.#mustSync) this.#begin(this.#prefersSync);
     this.#options.onDone();
   }
 

@@ -166,6 +166,7 @@ export class RaftEngine implements Engine {
       votes: options.votes,
       gate: options.gate,
       clock,
+      isAlone: () => this.#isSoleVoter && this.#confState.learners.length === 0,
       deliver: (responses) => this.#deliver(responses),
       install: (snapshot, done) => this.#install(snapshot, done),
       onDone: () => {

@@ -100,8 +100,6 @@ export function forkReporter(replica: Replica): (fork: Fork) => void {
     const { writer } = replica.log;
     const exit = (): void =>
       replica.fatal(new CannotContinueError("this member's history differs from that of the leader", fields));
-    if (writer.flushing) return writer.flush(exit);
-    writer.flushSync();
-    exit();
+    writer.flush(exit);
   };
 }

@@ -92,7 +92,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
 
 /** The disk for the member's files in the log's directory. They are written only after the log has started. */
 function diskBeside(log: Log, disk: World["disk"]): World["disk"] {
-  return fencedDisk(disk, () => log.repair.names.isOwnDirectory);
+  return fencedDisk(disk, () => log.repair.names.isOwnDirectory());
 }
 
 function isEmpty(log: Log): boolean {

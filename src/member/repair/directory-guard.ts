@@ -41,7 +41,7 @@ export class DirectoryGuard implements FlushGate {
   isOpen(): boolean {
     const { ownDamage, log, stopped } = this.#replica;
     this.#hasFlushed = true;
-    if (!stopped && !ownDamage.hasLostFiles && !log.repair.names.areFlushedNamed()) this.#lost();
+    if (!log.repair.names.wereFlushedNamed() && !stopped) this.#lost();
     return !ownDamage.hasLostFiles;
   }
 
@@ -50,14 +50,23 @@ export class DirectoryGuard implements FlushGate {
     else this.#waiting.push(done);
   }
 
+  afterLooking(done: () => void): void {
+    this.#replica.log.repair.names
+      .isSegmentNamed()
+      .then((isNamed) => {
+        if (this.#replica.stopped) return;
+        if (!isNamed) this.#lost();
+        this.whenOpen(done);
+      })
+      .catch((error: unknown) => this.#replica.fatal(error));
+  }
+
   /** Called once per heartbeat, so that an idle member needs no timer for it. */
   poll(now: number): void {
     if (now < this.#dueAt || this.#attempt !== undefined) return;
     const replica = this.#replica;
     this.#dueAt = now + CHECK_MILLIS;
-    if (replica.ownDamage.hasLostFiles) this.#begin(this.#recover());
-    else if (!replica.log.repair.names.areNamed(FILES_PER_CHECK)) this.#lost();
-    else if (this.#hasFlushed) this.#begin(this.#findCheckpoint());
+    this.#begin(replica.ownDamage.hasLostFiles ? this.#recover() : this.#check());
   }
 
   #begin(work: Promise<void>): void {
@@ -68,11 +77,16 @@ export class DirectoryGuard implements FlushGate {
       });
   }
 
-  /** The checkpoint is not kept open, so this needs the thread pool, which an idle member should not wake. */
-  async #findCheckpoint(): Promise<void> {
+  async #check(): Promise<void> {
+    const { repair } = this.#replica.log;
+    // The checkpoint is not kept open, and looking it up is not worth the wake-ups of an idle member.
+    const hasFlushed = this.#hasFlushed;
     this.#hasFlushed = false;
     // The scrubber reports a checkpoint that cannot be looked up.
-    if (await this.#replica.log.repair.isCheckpointMissing().catch(() => false)) this.#lost();
+    const isLost =
+      !(await repair.names.areNamed(FILES_PER_CHECK)) ||
+      (hasFlushed && (await repair.isCheckpointMissing().catch(() => false)));
+    if (isLost && !this.#replica.stopped) this.#lost();
   }
 
   /** Call it before the log is closed, which is the last chance for the data of a single member. */
@@ -82,13 +96,14 @@ export class DirectoryGuard implements FlushGate {
     if (
       wasRunning &&
       membership.members().length === 1 &&
-      (ownDamage.hasLostFiles || !log.repair.names.areNamed())
+      (ownDamage.hasLostFiles || !(await log.repair.names.areNamed()))
     )
       await this.#recover();
   }
 
   #lost(): void {
     const { ownDamage, clock, logger, options } = this.#replica;
+    if (ownDamage.hasLostFiles) return;
     ownDamage.hasLostFiles = true;
     // A recursive deletion must be able to finish.
     this.#dueAt = clock.now() + CHECK_MILLIS;
@@ -106,9 +121,11 @@ export class DirectoryGuard implements FlushGate {
       if (obstacle !== undefined)
         return this.#report(`${options.walDirectory || options.dataDirectory} was ${obstacle}`);
       await log.repair.restoreFiles(this.#parts.source);
-      if (!log.repair.names.areNamed()) return;
+      if (!(await log.repair.names.areNamed())) return;
       await this.#parts.writeMarkers();
-      if (!log.repair.names.areNamed()) return;
+      // What earlier flushes have found is out of date.
+      log.repair.names.wereFlushedNamed();
+      if (!(await log.repair.names.areNamed())) return;
     } catch (error) {
       if (!(error instanceof DiskError || error instanceof LogOpenError)) throw error;
       this.#dueAt = clock.now() + RETRY_MILLIS;

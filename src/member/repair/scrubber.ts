@@ -91,7 +91,12 @@ export class Scrubber implements Job {
     };
     const error = (await log.repair.verifyCheckpoint(pause)) ?? (await log.repair.verifySpare());
     // A lost directory is no damage of the disk, and is written again as a whole.
-    if (error !== undefined && !this.#stopped && !ownDamage.hasLostFiles && log.repair.names.isOwnDirectory)
+    if (
+      error !== undefined &&
+      (await log.repair.names.isOwnDirectory()) &&
+      !this.#stopped &&
+      !ownDamage.hasLostFiles
+    )
       this.#checkpointDamaged(error);
     for (const file of files) if (!this.#stopped) await log.repair.verify(file, pause);
     return read;

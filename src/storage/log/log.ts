@@ -140,7 +140,10 @@ export class Log {
   #onStuck: ((error: Error) => void) | undefined;
 
   constructor(options: LogOptions, lock: { unlock(): Promise<void> }, recovered: Recovered) {
-    const disk = fencedDisk(options.disk, () => this.#running?.repair.names.isOwnDirectory ?? true);
+    const disk = fencedDisk(
+      options.disk,
+      async () => (await this.#running?.repair.names.isOwnDirectory()) ?? true,
+    );
     this.timeBudget = new TimeBudget(options.clock);
     this.#options = { ...options, disk };
     this.#unfenced = options;

@@ -22,11 +22,11 @@ type FileNamesParts = {
 };
 
 /** A disk that refuses to create, rename or delete files unless `isOwn` returns true. */
-export function fencedDisk(disk: Disk, isOwn: () => boolean): Disk {
-  const fenced = <T>(path: string, change: () => Promise<T>): Promise<T> =>
-    isOwn()
-      ? change()
-      : Promise.reject(new DiskError("ESTALE", path, "the directory was deleted, moved or replaced"));
+export function fencedDisk(disk: Disk, isOwn: () => Promise<boolean>): Disk {
+  const fenced = async <T>(path: string, change: () => Promise<T>): Promise<T> => {
+    if (await isOwn()) return await change();
+    throw new DiskError("ESTALE", path, "the directory was deleted, moved or replaced");
+  };
   return {
     open: (path, mode) =>
       mode === "read" ? disk.open(path, mode) : fenced(path, () => disk.open(path, mode)),
@@ -41,11 +41,11 @@ export function fencedDisk(disk: Disk, isOwn: () => boolean): Disk {
   };
 }
 
-const isNamed = ({ disk }: { readonly disk: DiskFile }): boolean => disk.nameSync() === "kept";
+const isNamed = async ({ disk }: { readonly disk: DiskFile }): Promise<boolean> =>
+  (await disk.name()) === "kept";
 
 export class FileNames {
   readonly #parts: FileNamesParts;
-  #lastFlushed: LogFile | undefined;
   #cursor = 0;
 
   constructor(parts: FileNamesParts) {
@@ -53,33 +53,45 @@ export class FileNames {
   }
 
   /** Whether the path still leads to the directory of this log. */
-  get isOwnDirectory(): boolean {
-    return this.#parts.files.files.some(isNamed) || isNamed(this.#parts.mark);
+  async isOwnDirectory(): Promise<boolean> {
+    if (await isNamed(this.#parts.mark)) return true;
+    for (const file of [...this.#parts.files.files]) if (await isNamed(file)) return true;
+    return false;
   }
 
-  /** Whether the segments that were flushed since the last call have their names. */
-  areFlushedNamed(): boolean {
-    const { file } = this.#parts.appender.safe;
-    if (file === this.#lastFlushed) return isNamed(file);
-    this.#lastFlushed = file;
-    return this.areNamed();
+  /** Whether the segments that were flushed since the last call had their names after the fsync. */
+  wereFlushedNamed(): boolean {
+    const { appender } = this.#parts;
+    const { hasLostName } = appender;
+    appender.hasLostName = false;
+    return !hasLostName;
+  }
+
+  /** Whether the segment that is being written has its name. */
+  isSegmentNamed(): Promise<boolean> {
+    return isNamed(this.#parts.appender.file);
   }
 
   /** Checks the flush mark and `count` files. Each call continues where the last one ended. */
-  areNamed(count: number = Number.POSITIVE_INFINITY): boolean {
-    const { files } = this.#parts.files;
+  async areNamed(count: number = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const files = [...this.#parts.files.files];
     for (let left = Math.min(count, files.length); left > 0; left--) {
       this.#cursor = (this.#cursor + 1) % files.length;
-      if (!isNamed(files[this.#cursor]!)) return false;
+      if (await this.#isLost(files[this.#cursor]!)) return false;
     }
-    return isNamed(this.#parts.mark);
+    return await isNamed(this.#parts.mark);
+  }
+
+  /** A checkpoint may retire the file during the check. */
+  async #isLost(file: LogFile): Promise<boolean> {
+    return !(await isNamed(file)) && this.#parts.files.files.includes(file);
   }
 
   /** Why the files must not be written again, if there is a reason. */
   async obstacle(): Promise<"moved" | "replaced" | undefined> {
     const { disk, directory, appender } = this.#parts;
-    if (this.isOwnDirectory) return undefined;
-    if (appender.file.disk.nameSync() === "moved") return "moved";
+    if (await this.isOwnDirectory()) return undefined;
+    if ((await appender.file.disk.name()) === "moved") return "moved";
     const names = (await unlessMissing(disk.list(directory))) ?? [];
     return names.some((name) => name !== LOCK_NAME) ? "replaced" : undefined;
   }
@@ -87,17 +99,18 @@ export class FileNames {
   /** Copies each file without a name to its path. A file that is written meanwhile is left for the next call. */
   async restore(): Promise<void> {
     const { disk, directory, files, mark, spares, lockAgain } = this.#parts;
-    if (!this.isOwnDirectory || !(await disk.exists(`${directory}/${LOCK_NAME}`))) await lockAgain();
+    if (!(await this.isOwnDirectory()) || !(await disk.exists(`${directory}/${LOCK_NAME}`)))
+      await lockAgain();
     // The mark comes first: it claims the directory, and keeps a start from taking a part of the log for the whole.
-    if (!isNamed(mark)) await mark.recreate();
-    for (const file of [...files.files]) if (!isNamed(file)) await this.#copy(file);
-    await spares.replaceIfDamaged(async (spare) => (isNamed(spare) ? undefined : true));
+    if (!(await isNamed(mark))) await mark.recreate();
+    for (const file of [...files.files]) if (await this.#isLost(file)) await this.#copy(file);
+    await spares.replaceIfDamaged(async (spare) => ((await isNamed(spare)) ? undefined : true));
     await disk.syncDirectory(directory);
   }
 
   async #copy(file: LogFile): Promise<void> {
     const { directory, appender } = this.#parts;
-    const disk = fencedDisk(this.#parts.disk, () => this.isOwnDirectory);
+    const disk = fencedDisk(this.#parts.disk, () => this.isOwnDirectory());
     const old = file.disk;
     const { safe } = appender;
     const temporary = old.path + TEMPORARY_SUFFIX;

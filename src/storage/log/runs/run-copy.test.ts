@@ -135,7 +135,9 @@ test("drain rejects when the disk is full, and discard deletes all files", async
   const values = await write(from, 300, 0);
   const disk = new SimDisk({ random: new SeededRandom(9), capacityBytes: 4 << 20 });
   const to = await open(disk);
-  const before = await disk.attach().list(directory);
+  // The reserve is created in the background.
+  const names = async () => (await disk.attach().list(directory)).filter((name) => name !== "RESERVE");
+  const before = await names();
   disk.capacityBytes = disk.usedBytes + (300 << 10);
   const { runs, image } = to.newState();
   image.begin({
@@ -153,7 +155,7 @@ test("drain rejects when the disk is full, and discard deletes all files", async
   );
   await runs.discard();
   await image.discard();
-  assert.deepEqual(await disk.attach().list(directory), before);
+  assert.deepEqual(await names(), before);
   await from.close();
   await to.close();
 });

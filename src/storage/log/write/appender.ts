@@ -36,7 +36,7 @@ import {
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "../files/log-file.ts";
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
-import { chunksOf, completeBlocks, type FlushPart, wholePagesOf } from "./flush-part.ts";
+import { chunksOf, completeBlocks, type FlushPart, flushInSteps, wholePagesOf } from "./flush-part.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const END_RECORD: Uint8Array = Uint8Array.of(END_BYTE);
@@ -97,6 +97,8 @@ export class Appender implements LogWriter {
   #stagedBytes = 0;
   #appendedBytes = 0;
   writtenMillis = 0;
+  /** Set when a flush finds that the path no longer leads to its segment. Its reader resets it. */
+  hasLostName = false;
 
   /** Continues `file` at its dataEnd. */
   constructor(
@@ -273,6 +275,7 @@ export class Appender implements LogWriter {
       throw error;
     }
     this.#noteSafe([...this.#inFlight, ...parts], { file: this.#file, position: this.#issued });
+    this.#options.mark.writeNewestSync();
     if (this.#flushing) {
       this.#behind.push(...parts);
       return true;
@@ -293,6 +296,7 @@ export class Appender implements LogWriter {
     }
     this.writtenMillis += this.#options.clock.now() - started;
     part.file.disk.fsyncBlocking();
+    if (part.file.disk.nameSync() !== "kept") this.hasLostName = true;
     return true;
   }
 
@@ -317,12 +321,7 @@ export class Appender implements LogWriter {
       // `done` must not run before flush() has returned, even when there is nothing to write.
       if (parts.length === 0) await Promise.resolve();
       let writtenMillis = 0;
-      for (const part of parts) {
-        const began = this.#options.clock.now();
-        await this.#write(part);
-        writtenMillis += this.#options.clock.now() - began;
-        await part.file.disk.sync();
-      }
+      for (const part of parts) writtenMillis += await this.#flushPart(part, part === parts.at(-1));
       this.writtenMillis = writtenMillis;
     } catch (error) {
       this.#fail(error);
@@ -347,20 +346,25 @@ export class Appender implements LogWriter {
   }
 
   /**
-   * Writes one part of a flush, and retries while the disk is full. ENOSPC occurs beyond the segment's allocation, or
+   * Makes one part of a flush durable, and returns the time of its write. Retries while the disk is full. ENOSPC occurs beyond the segment's allocation, or
    * anywhere on a copy-on-write file system, and deleting the reserve file then frees space. Once the reserve is used up,
    * nothing is acknowledged until there is space. Retrying is safe, because no fsync of these bytes has failed.
    */
-  async #write(part: FlushPart): Promise<void> {
-    const chunks = (this.#isAlone ? wholePagesOf : chunksOf)(part, this.#options.cache);
+  async #flushPart(part: FlushPart, isLast: boolean): Promise<number> {
+    const { cache, clock, mark: flushMark, onNoSpace } = this.#options;
+    const chunks = (this.#isAlone ? wholePagesOf : chunksOf)(part, cache);
     for (;;) {
-      try {
-        await part.file.disk.write(chunks, part.from);
-        return;
-      } catch (error) {
-        if (!isDiskErrorCode(error, "ENOSPC")) throw error;
-        await this.#options.onNoSpace();
+      const { disk, number } = part.file;
+      const mark = isLast ? flushMark.newestAfter(number, part.to) : undefined;
+      const { writeMillis, isNamed, failure } = await (disk.flushAtOnce?.(chunks, part.from, mark) ??
+        flushInSteps(disk, { chunks, position: part.from, mark }, clock));
+      if (failure === undefined || failure.step === "mark") {
+        if (mark !== undefined) flushMark.written(failure?.error);
+        if (!isNamed) this.hasLostName = true;
+        return writeMillis;
       }
+      if (failure.step === "sync" || !isDiskErrorCode(failure.error, "ENOSPC")) throw failure.error;
+      await onNoSpace();
     }
   }
 

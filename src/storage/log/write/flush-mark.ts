@@ -11,7 +11,7 @@ import { errorText } from "../../../base/error-text.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
-import type { Disk, DiskFile } from "../../../ports/disk.ts";
+import type { Disk, DiskFile, Mark } from "../../../ports/disk.ts";
 import type { Logger } from "../../../ports/logger.ts";
 import { isDiskErrorCode } from "../errors.ts";
 import { FORMAT_VERSION, getU32, getU64, HEADER_BYTES, putU32, putU64 } from "../files/format.ts";
@@ -75,7 +75,8 @@ export type FlushMarkOptions = {
 export class FlushMark {
   readonly #options: FlushMarkOptions;
   #disk: DiskFile;
-  readonly #bytes = new Uint8Array(MARK_BYTES);
+  /** Flushes run one at a time, so they can share a buffer. */
+  readonly #newest = new Uint8Array(MARK_BYTES);
   /** The newest durable position, the position at the last timer tick, and the position that is written to the file. */
   #latest: FlushPlace;
   #aged: FlushPlace;
@@ -87,6 +88,8 @@ export class FlushMark {
   #syncTimer: Timer | undefined;
   #syncDelayMillis = SYNC_DELAY_MILLIS.min;
   #syncing: Promise<void> | undefined;
+  /** The write of the lagging mark that is in progress. */
+  #noting: Promise<void> | undefined;
   #isClosed = false;
 
   /**
@@ -137,8 +140,8 @@ export class FlushMark {
   async recreate(): Promise<void> {
     const old = this.#disk;
     this.#disk = (await FlushMark.open(this.#options, undefined, this.#noted.file as FileNumber)).#disk;
-    this.#note(this.#noted);
-    this.#write(this.#latest, MARK_BYTES);
+    await this.#write(this.#noted, 0);
+    await this.#write(this.#latest, MARK_BYTES);
     await old.close();
   }
 
@@ -156,9 +159,39 @@ export class FlushMark {
         offset: end.offset,
         "next-step": "check the last writes before the crash, and whether the disk ignores flushes",
       });
-      this.#write(end, MARK_BYTES);
+      await this.#write(end, MARK_BYTES);
     }
-    if (segment.dataEnd > 0) this.flushed(end.file, end.offset);
+    if (segment.dataEnd === 0 || !isAfter(end, this.#latest)) return;
+    this.flushed(end.file, end.offset);
+    await this.#write(end, MARK_BYTES);
+  }
+
+  /**
+   * Returns the write that a flush up to this position must make after its fsync, and report to `written`. After a
+   * failure only the timer tries again, which limits the warnings to one per second.
+   */
+  newestAfter(file: FileNumber, offset: number): Mark | undefined {
+    if (this.#hasFailed) return undefined;
+    return { file: this.#disk, bytes: this.#encode({ file, offset }, this.#newest), position: MARK_BYTES };
+  }
+
+  /** If a write has failed, the file keeps an older mark, which is still correct. */
+  written(error?: unknown): void {
+    if (error !== undefined) return void this.#failed(error);
+    this.#hasFailed = false;
+    this.#isDirty = true;
+    this.#scheduleSync();
+  }
+
+  /** Writes the newest mark for a flush that blocks the thread anyway. */
+  writeNewestSync(): void {
+    if (this.#hasFailed) return;
+    try {
+      this.#disk.writeSync([this.#encode(this.#latest)], MARK_BYTES);
+      this.written();
+    } catch (error) {
+      this.written(error);
+    }
   }
 
   /** Records that everything before this position is durable. */
@@ -166,33 +199,27 @@ export class FlushMark {
     const place = { file, offset };
     if (!isAfter(place, this.#latest)) return;
     this.#latest = place;
-    // After a failure only the timer tries again, which limits the warnings to one per second.
-    if (!this.#hasFailed) this.#write(place, MARK_BYTES);
     this.#timer ??= this.#options.clock.after(LAG_MILLIS, this.#onTimer);
   }
 
   readonly #onTimer = (): void => {
-    if (this.#aged !== this.#noted) this.#note(this.#aged);
+    if (this.#aged !== this.#noted && this.#noting === undefined) this.#noting = this.#note(this.#aged);
     this.#aged = this.#latest;
     const behind = this.#latest !== this.#noted;
     this.#timer = behind ? this.#options.clock.after(LAG_MILLIS, this.#onTimer) : undefined;
   };
 
-  #note(place: FlushPlace): void {
+  async #note(place: FlushPlace): Promise<void> {
     this.#noted = place;
-    this.#write(place, 0);
+    await this.#write(place, 0);
+    this.#noting = undefined;
   }
 
-  /** If the write fails, the file keeps an older mark, which is still correct. */
-  #write(place: FlushPlace, at: number): void {
-    try {
-      this.#disk.writeSync([this.#encode(place)], at);
-      this.#hasFailed = false;
-      this.#isDirty = true;
-      this.#scheduleSync();
-    } catch (error) {
-      this.#failed(error);
-    }
+  #write(place: FlushPlace, at: number): Promise<void> {
+    return this.#disk.write([this.#encode(place)], at).then(
+      () => this.written(),
+      (error: unknown) => this.written(error),
+    );
   }
 
   #failed(error: unknown): void {
@@ -219,8 +246,7 @@ export class FlushMark {
     this.#scheduleSync();
   }
 
-  #encode({ file, offset }: FlushPlace): Uint8Array {
-    const bytes = this.#bytes;
+  #encode({ file, offset }: FlushPlace, bytes: Uint8Array = new Uint8Array(MARK_BYTES)): Uint8Array {
     putU32(bytes, 0, MAGIC);
     putU32(bytes, 4, FORMAT_VERSION);
     putU64(bytes, 8, file);
@@ -234,7 +260,8 @@ export class FlushMark {
     this.#isClosed = true;
     this.#syncTimer?.cancel();
     this.#timer?.cancel();
-    if (this.#latest !== this.#noted) this.#note(this.#latest);
+    await this.#noting;
+    if (this.#latest !== this.#noted) await this.#note(this.#latest);
     await this.#syncing;
     if (this.#isDirty) await this.#sync();
     await this.#disk.close();

@@ -1,6 +1,8 @@
 // The bytes that one flush writes to one file. The cache blocks that hold them stay pinned until the flush
 // has ended.
 
+import type { Clock } from "../../../ports/clock.ts";
+import type { DiskFile, Flushed, Mark } from "../../../ports/disk.ts";
 import type { BlockCache } from "../files/block-cache.ts";
 import { PAGE_BYTES } from "../files/format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile } from "../files/log-file.ts";
@@ -42,6 +44,35 @@ export function wholePagesOf(part: FlushPart, cache: BlockCache): Uint8Array[] {
   if (rest > 0 && entersPage && !sealed && to + rest <= file.allocatedBytes)
     chunks.push(ZEROS.subarray(0, rest));
   return chunks;
+}
+
+/** Does the work of `DiskFile.flushAtOnce` with one call for each step. */
+export async function flushInSteps(
+  file: DiskFile,
+  { chunks, position, mark }: { chunks: readonly Uint8Array[]; position: number; mark: Mark | undefined },
+  clock: Clock,
+): Promise<Flushed> {
+  const began = clock.now();
+  let writeMillis: number | undefined;
+  try {
+    await file.write(chunks, position);
+    writeMillis = clock.now() - began;
+    await file.sync();
+  } catch (error) {
+    return {
+      writeMillis: 0,
+      isNamed: true,
+      failure: { step: writeMillis === undefined ? "write" : "sync", error },
+    };
+  }
+  const [failure, name] = await Promise.all([
+    mark?.file.write([mark.bytes], mark.position).then(
+      () => undefined,
+      (error: unknown) => ({ step: "mark", error }) as const,
+    ),
+    file.name(),
+  ]);
+  return { writeMillis, isNamed: name === "kept", failure };
 }
 
 /** Number of blocks of this part that no later record will extend. */

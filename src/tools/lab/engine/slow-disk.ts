@@ -2,9 +2,21 @@
 // Cairn member (node --import). For etcd the lab uses strace instead, see disk-faults.ts.
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
+import threads from "node:worker_threads";
+import { FLUSH_THREAD_NAME } from "../../../node/flush-thread.ts";
 import { DISK_DELAY_VARIABLE, type DiskDelay } from "./disk-delay.ts";
 
 type Callback = (error: Error | null) => void;
+
+/** Makes a member flush through the thread pool, because its flush thread would not see a change to `fs`. */
+export function refuseFlushThread(): void {
+  threads.Worker = class extends threads.Worker {
+    constructor(program: string | URL, options?: threads.WorkerOptions) {
+      if (options?.name === FLUSH_THREAD_NAME) throw new Error("this member's disk is simulated");
+      super(program, options);
+    }
+  };
+}
 
 function install({ millis, every }: DiskDelay): void {
   const patched = fs as unknown as {
@@ -20,6 +32,7 @@ function install({ millis, every }: DiskDelay): void {
     Atomics.wait(cell, 0, 0, delay());
     fdatasyncSync(fd);
   };
+  refuseFlushThread();
   syncBuiltinESMExports();
 }
 
