@@ -187,6 +187,7 @@ export const certificateFuzzCases: readonly Case[] = [
   {
     name: "certificates: random chains crash no member, and none that Go rejects is accepted",
     limitMs: 3 * 3600_000,
+    repeats: true,
     run: randomChains,
   },
   { name: "certificates: NIST's PKITS gets Go's verdicts", run: pkits },
