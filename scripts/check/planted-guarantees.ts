@@ -45,9 +45,9 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
   {
     guarantee: "No failed disk operation loses",
     name: "the failure of a background fsync is ignored",
-    file: "src/storage/log/write/appender.ts",
-    from: "await part.file.disk.sync();",
-    to: "await part.file.disk.sync().catch(() => {});",
+    file: "src/storage/log/write/flush-part.ts",
+    from: "await file.sync();",
+    to: "await file.sync().catch(() => {});",
     test: "src/sim/scenarios/disk-errors.test.ts",
     words: "a failed operation",
   },

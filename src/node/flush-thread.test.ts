@@ -1,3 +1,4 @@
+// Goal: a flush on its own thread writes and reports exactly what the same calls in the pool would. Method: real files.
 import assert from "node:assert/strict";
 import { closeSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

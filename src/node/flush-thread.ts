@@ -3,8 +3,8 @@
 // The thread starts when a member has flushed a few times, and exits after a minute without a flush. Whenever it is not
 // available, the caller uses the pool.
 import type * as Fs from "node:fs";
-import { createRequire } from "node:module";
 import type * as Threads from "node:worker_threads";
+import { startThreadFrom } from "./process/own-files.ts";
 
 export const FLUSH_THREAD_NAME = "flush";
 /** A larger flush takes so long that the pool's cost does not matter. */
@@ -217,9 +217,7 @@ export class FlushThread {
 }
 
 function startWorker(memory: Memory, settings: Settings): Threads.Worker {
-  const { Worker } = createRequire(import.meta.url)("node:worker_threads") as typeof Threads;
-  return new Worker(`(${serve})(require("node:fs"), ...require("node:worker_threads").workerData)`, {
-    eval: true,
+  return startThreadFrom(`(${serve})(require("node:fs"), ...require("node:worker_threads").workerData)`, {
     name: FLUSH_THREAD_NAME,
     workerData: [memory, settings],
     env: {},

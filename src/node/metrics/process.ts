@@ -168,7 +168,10 @@ function networkBytes(column: number): number {
 
 /** Counts the worker threads that start from now on. Returns a function that stops counting. */
 function registerWorkers(metrics: MetricsRegistry): () => void {
-  const running = metrics.gauge("cairn_worker_threads", "Threads that check passwords or hash a snapshot.");
+  const running = metrics.gauge(
+    "cairn_worker_threads",
+    "Threads that check passwords, hash a snapshot or flush the log.",
+  );
   const started = (message: unknown): void => {
     running.add(1);
     (message as { worker: Worker }).worker.once("exit", () => running.add(-1));

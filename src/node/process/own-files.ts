@@ -27,6 +27,12 @@ export function startThread(module: URL): Threads.Worker {
   return new Worker(launcher, { eval: true, argv: [module.href] });
 }
 
+/** Starts a worker thread from source text. Unlike a module, an upgrade cannot replace that while the process runs. */
+export function startThreadFrom(source: string, options: Threads.WorkerOptions): Threads.Worker {
+  const { Worker } = builtin("node:worker_threads") as typeof Threads;
+  return new Worker(source, { ...options, eval: true });
+}
+
 /** Returns the first two arguments of a command line that runs `etcd`, `etcdctl`, `etcdutl` or `cairn`. */
 export function ownCommand(name: string): readonly [string, string] {
   return [process.execPath, IS_EXECUTABLE ? PROGRAM_FLAG + name : join(packageRoot(), "bin", name)];
