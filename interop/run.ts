@@ -98,6 +98,7 @@ import { printedSalvageCases } from "./cases/storage/printed-salvage.ts";
 import { realDiskCases } from "./cases/storage/real-disks.ts";
 import { rollbackCases } from "./cases/storage/rollback.ts";
 import { selfRepairCases } from "./cases/storage/self-repair.ts";
+import { slowDiskCases } from "./cases/storage/slow-disk.ts";
 import { snapshotCases } from "./cases/storage/snapshot.ts";
 import { soundDirectoryCases } from "./cases/storage/sound-directories.ts";
 import { upgradeCases } from "./cases/storage/upgrade.ts";
@@ -183,6 +184,7 @@ const all: readonly Case[] = [
   ...selfRepairCases,
   ...etcdFilesCases,
   ...diskErrorCases,
+  ...slowDiskCases,
   ...realDiskCases,
   ...realNetworkCases,
   ...memoryCases,

@@ -30,8 +30,8 @@ environment variable: \`--data-dir\` is \`ETCD_DATA_DIR\`. With \`--config-file\
 ignored. \`--version\` prints the versions.`;
 
 const ETCD_FLAGS = `These flags have etcd's names, and are shown with their defaults, unless those are empty or false.
-\`cairn serve --help\` describes each flag, and [differences.md](differences.md) says where Cairn behaves differently. The
-unsafe flags break guarantees of the consensus protocol: do not use them with data that you need.`;
+\`cairn serve --help\` describes each flag, and [differences.md](differences.md) says where Cairn behaves differently,
+and why it refuses \`--memory-mlock\`. The unsafe flags break guarantees of the consensus protocol: do not use them with data that you need.`;
 
 const code = (text: string): string => `\`${text}\``;
 const fenced = (text: string): string => `\`\`\`\n${text.replace(/^ {2}/gm, "")}\n\`\`\``;

@@ -148,7 +148,6 @@ export function buildConfig(input: BuildInput): Config {
     grpcKeepaliveTimeoutMillis: duration(values, "grpc-keepalive-timeout"),
     enableGrpcGateway: values.bool("enable-grpc-gateway"),
     socketReusePort: values.bool("socket-reuse-port"),
-    memoryMlock: values.bool("memory-mlock"),
     clientTls: clientTls(input),
     peerTls: peerTls(values),
     cipherSuites: values.texts("cipher-suites"),

@@ -143,7 +143,6 @@ export type Config = {
   readonly enableGrpcGateway: boolean;
   readonly socketReusePort: boolean;
   /** If true, startup fails if the member's memory could be swapped out. */
-  readonly memoryMlock: boolean;
 
   readonly clientTls: TlsConfig;
   readonly peerTls: TlsConfig;

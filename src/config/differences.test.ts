@@ -28,6 +28,6 @@ test("the flags without an effect are those that the page lists", () => {
 
 test("every rejected flag is on the page", () => {
   const listed = flagsIn(firstColumn("Refused"));
-  const refused = [...UNSUPPORTED.map(({ flag }) => flag), "memory-mlock", "enable-distributed-tracing"];
+  const refused = [...UNSUPPORTED.map(({ flag }) => flag), "enable-distributed-tracing"];
   for (const flag of refused) assert.ok(listed.includes(flag), `--${flag}`);
 });

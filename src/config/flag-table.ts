@@ -87,7 +87,7 @@ const MEMBER = section("Member", [
     "memory-mlock",
     "bool",
     "false",
-    "Start only if the system cannot swap out this process. Node cannot lock memory itself.",
+    "Refused if true, because Node cannot lock the data into memory. See docs/sizing.md.",
   ],
   [
     "quota-backend-bytes",

@@ -15,6 +15,13 @@ export const UNSUPPORTED: readonly Unsupported[] = [
     why: `Node ${process.versions.node} cannot share ports; Node 22.12, 23.1 and later can`,
     isRequested: (values) => values.bool("socket-reuse-port") && !canReusePort(),
   },
+  {
+    flag: "memory-mlock",
+    why:
+      "Node cannot lock the data into memory. Remove the flag or its variable: the member keeps serving while it reads " +
+      "from the disk. docs/sizing.md says how to keep the data cached",
+    isRequested: (values) => values.bool("memory-mlock"),
+  },
 ];
 
 export function unsupportedProblem(values: FlagValues): string | undefined {

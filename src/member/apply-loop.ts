@@ -2,6 +2,7 @@
 // callers. Nothing here waits, and no other code applies entries.
 
 import type { Millis } from "../base/brand.ts";
+import { ColdDataError } from "../base/cold-data.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { InapplicableError } from "../base/inapplicable.ts";
 import { type Applied, Applier } from "../core/apply/applier.ts";
@@ -34,7 +35,7 @@ type ApplyParts = {
   readonly versions: Pick<VersionMonitor, "versionSet">;
   readonly changes: () => ChangeApplier;
   readonly memberChanged: (change: MemberChange) => void;
-  /** Whether an entry may wait for a repair. A row of a journal cannot be applied in part. */
+  /** Whether an entry may wait for a value. A row of a journal cannot be applied in part. */
   readonly mayWait: boolean;
   readonly skippedEntries: readonly SkippedEntry[];
 };
@@ -46,6 +47,8 @@ export class ApplyLoop {
   readonly #timer: ApplyTimer;
   /** True once an entry could not be applied. The process is then exiting, and later entries must not be applied. */
   #halted = false;
+  /** True while the next entry waits for a cold value. */
+  isWaiting = false;
   /** Size of the replies that are not sent yet. */
   #replyBytes = 0;
   readonly #replies: { readonly pending: Pending; readonly result: Applied }[] = [];
@@ -64,6 +67,7 @@ export class ApplyLoop {
 
   /** See EngineEvents.committed. */
   run(entries: readonly Entry[], until: number): number {
+    if (this.isWaiting) return 0;
     const { clock, timings } = this.#replica;
     const now = clock.now();
     this.#timer.begin(now);
@@ -98,7 +102,7 @@ export class ApplyLoop {
     if (events > 0) timings.watched(events, clock.now() - started);
   }
 
-  /** Returns false, and changes nothing, if the entry compares a value that is being repaired. */
+  /** Returns false, and changes nothing, if the entry compares a value that is cold or being repaired. */
   #applyEntry(entry: Entry, now: Millis): boolean {
     if (!isPut(entry)) this.#timer.separate();
     const replica = this.#replica;
@@ -158,6 +162,7 @@ export class ApplyLoop {
     try {
       return this.#applier.apply(atHand);
     } catch (error) {
+      if (error instanceof ColdDataError) return this.#awaitValue(error, entry, atHand);
       if (!(error instanceof InapplicableError) && !(error instanceof CorruptionError)) throw error;
       const { ownDamage } = this.#replica;
       if (error instanceof CorruptionError && this.#parts.mayWait && ownDamage.outlookOf(error) !== "lost")
@@ -165,6 +170,17 @@ export class ApplyLoop {
       this.#halted = !mayBeSkipped(this.#replica, this.#parts.skippedEntries, entry, error);
       return undefined;
     }
+  }
+
+  #awaitValue(cold: ColdDataError, entry: Entry, atHand: EntryAtHand): Applied | "later" | undefined {
+    const { log, engine } = this.#replica;
+    if (!this.#parts.mayWait) return log.values.blocking(() => this.#tryEntry(entry, atHand));
+    this.isWaiting = true;
+    cold.whenRead(() => {
+      this.isWaiting = false;
+      engine.resumeApplying?.();
+    });
+    return "later";
   }
 
   #applyMemberChange(entry: Entry): void {

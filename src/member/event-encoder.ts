@@ -1,6 +1,8 @@
 // Encodes a watch event as one `events` field of a WatchResponse, with the previous key-value pair when the
 // watcher wants it.
+
 import { allocate } from "../base/bytes.ts";
+import { ColdDataError } from "../base/cold-data.ts";
 import { NO_SLOT, type Slot, type ValueReader } from "../core/mvcc/contract.ts";
 import { KeyValueForm, keyValueSize, writeKeyValue } from "../core/mvcc/key-value.ts";
 import type { Store } from "../core/mvcc/store.ts";
@@ -16,9 +18,9 @@ const PREV_KV_TAG = 0x1a;
 const DELETE = 1;
 
 export function eventEncoder(store: Store, reader: ValueReader): EventEncoder {
-  const encode = (slot: Slot, withPrevious: boolean): Uint8Array => {
+  const encode = (slot: Slot, withPrevious: boolean, compacted: number): Uint8Array => {
     const isDelete = store.isTombstone(slot);
-    const previous = withPrevious ? visiblePrevious(store, slot, isDelete) : NO_SLOT;
+    const previous = withPrevious ? visiblePrevious(store, slot, compacted) : NO_SLOT;
     const kvSize = keyValueSize(store, slot, KeyValueForm.Full);
     const previousSize = previous === NO_SLOT ? 0 : keyValueSize(store, previous, KeyValueForm.Full);
     const size =
@@ -42,11 +44,11 @@ export function eventEncoder(store: Store, reader: ValueReader): EventEncoder {
     writeKeyValue(store, previous, KeyValueForm.Full, reader, out, at);
     return out;
   };
-  return (slot, withPrevious) => {
+  return (slot, withPrevious, compacted) => {
     try {
-      return encode(slot, withPrevious);
+      return encode(slot, withPrevious, compacted);
     } catch (error) {
-      if (error instanceof CorruptionError) return error;
+      if (error instanceof CorruptionError || error instanceof ColdDataError) return error;
       throw error;
     }
   };
@@ -56,9 +58,9 @@ export function eventEncoder(store: Store, reader: ValueReader): EventEncoder {
  * Returns the key's row at the revision before the event. There is none if the event created the key, or if that
  * revision is compacted.
  */
-function visiblePrevious(store: Store, slot: Slot, isDelete: boolean): Slot {
+function visiblePrevious(store: Store, slot: Slot, compacted: number): Slot {
   const main = store.mainOf(slot);
-  if (!isDelete && store.createRevisionOf(slot) === main) return NO_SLOT;
-  if (main - 1 < store.compactedRevision) return NO_SLOT;
+  if (!store.isTombstone(slot) && store.createRevisionOf(slot) === main) return NO_SLOT;
+  if (main - 1 < compacted) return NO_SLOT;
   return store.find(store.keyOf(slot), (main - 1) as never);
 }

@@ -96,6 +96,7 @@ export class LongReads {
   send(call: ServerCall, source: MessageSource, store: Store, pinned: number): void {
     let parts = 0;
     let isAborted = false;
+    let isWaiting = false;
     const remove = this.add({
       store,
       pinned,
@@ -110,8 +111,15 @@ export class LongReads {
       totalBytes: source.totalBytes,
       next: (bytesMax, wake) => {
         parts++;
-        if (!isAborted) return source.next(bytesMax, wake);
-        return store.retired ? errors.compacted : READ_ABORTED;
+        if (isAborted) return store.retired ? errors.compacted : READ_ABORTED;
+        // A connection asks whenever it has room, and each question would read the same cold values again.
+        if (isWaiting) return undefined;
+        const part = source.next(bytesMax, () => {
+          isWaiting = false;
+          wake();
+        });
+        isWaiting = part === undefined;
+        return part;
       },
       release: () => {
         if (remove()) source.release();

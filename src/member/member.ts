@@ -31,6 +31,7 @@ import { LeaderWatch } from "./network/leader-watch.ts";
 import type { Network } from "./network/network.ts";
 import { Peers } from "./network/peers.ts";
 import { stalledMillis } from "./problems.ts";
+import { readAhead } from "./read-ahead.ts";
 import type { DirectoryGuard } from "./repair/directory-guard.ts";
 import type { RepairHistory } from "./repair/history.ts";
 import { Repairer } from "./repair/repairer.ts";
@@ -198,6 +199,13 @@ export class Member implements EngineEvents {
     if (replication.job !== undefined) this.#jobs.push(replication.job);
     logRecoveredMembership(replica);
     replication.startEngine(this.#metronome);
+    const { values } = replica.log;
+    values.mayBlock = false;
+    values.cold.onError = (error) => replica.fatal(error);
+    values.cold.onWaited = (millis, count) => {
+      replica.timings.coldRead.observe(millis / 1000);
+      replica.slowLog.coldRead(millis, count, replica.clock.now());
+    };
     for (const job of this.#jobs) job.start(this.#metronome);
     if (store.compactionPending) this.compaction.resume();
   }
@@ -251,6 +259,14 @@ export class Member implements EngineEvents {
     if (count > 0) appliedWaits.reached(entries[count - 1]!.index);
     if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
     return count;
+  }
+
+  get awaitsValue(): boolean {
+    return this.#applyLoop.isWaiting;
+  }
+
+  appended(entries: readonly Entry[]): void {
+    readAhead(this.replica, entries);
   }
 
   roleChanged(): void {

@@ -1,13 +1,15 @@
 // Runs long calculations for requests in slices. Together they take about a millisecond per turn of the event loop,
 // regardless of the number of clients. A short calculation must never wait for a long one to end (decision 045).
+
+import type { ColdCall } from "../base/cold-data.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import { Lanes, type Work } from "../base/lanes.ts";
 import type { Pace, Steps } from "../base/pace.ts";
 import { type Sender, SenderTurns } from "../base/sender-turns.ts";
-import type { ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { TimeBudget } from "../ports/time-budget.ts";
 import type { OwnDamage } from "./repair/own-damage.ts";
+import { retryLater } from "./retry-later.ts";
 
 /**
  * Step budgets: the first is for a new calculation to use immediately, the second is shared in each turn by all young
@@ -27,7 +29,7 @@ const THE_MEMBER: Sender = { owner: "the member" };
 
 export type PacedOptions = {
   /** The owners of the calls take turns. The member's own calculations count as one owner. */
-  readonly call?: Pick<ServerCall, "peer">;
+  readonly call?: ColdCall;
   /** An estimate of the steps. Give it if the calculation's memory grows with them. */
   readonly size?: number;
 };
@@ -45,6 +47,7 @@ type Job = Work & {
   readonly options: PacedOptions;
   readonly steps: Steps<unknown>;
   readonly waiter: PacedWaiter<unknown>;
+  cold: Pace["cold"];
   slices: number;
   busyMillis: number;
 };
@@ -68,7 +71,7 @@ export class PacedWork {
     this.#ownDamage = ownDamage;
   }
 
-  /** If the calculation meets damaged data, `start` is called again after the repair. */
+  /** If the calculation throws because of damaged or cold data, `start` is called again later. */
   run<T>(start: () => Steps<T>, waiter: PacedWaiter<T>, options: PacedOptions = {}): void {
     const { call, size = 0 } = options;
     const job: Job = {
@@ -78,6 +81,7 @@ export class PacedWork {
       waiter,
       size,
       sender: call?.peer ?? THE_MEMBER,
+      cold: undefined,
       slices: 0,
       busyMillis: 0,
     };
@@ -88,7 +92,20 @@ export class PacedWork {
     this.#schedule();
   }
 
+  /** A calculation that waits for cold values keeps its place in its lane. */
   #enqueue(job: Job): void {
+    const { cold } = job;
+    job.cold = undefined;
+    const resume = (): void => {
+      this.#enqueue(job);
+      this.#schedule();
+    };
+    if (cold !== undefined) {
+      if (cold.whenRead(resume, job.options.call)) return;
+      job.steps.return(undefined);
+      job.waiter.failed(errors.stopped);
+      return;
+    }
     (job.slices++ < YOUNG_SLICES ? this.#young : this.#old).add(job);
   }
 
@@ -157,10 +174,17 @@ export class PacedWork {
     try {
       result = steps.next();
     } catch (error) {
-      const refusal = this.#ownDamage.retryLater(error, () => this.run(job.start, waiter, job.options));
+      const refusal = retryLater(
+        this.#ownDamage,
+        error,
+        () => this.run(job.start, waiter, job.options),
+        job.options.call,
+      );
       if (refusal !== undefined) waiter.failed(refusal);
       return true;
     }
+    job.cold = this.pace.cold;
+    this.pace.cold = undefined;
     job.busyMillis += this.#clock.now() - started;
     if (result.done === true) waiter.done(result.value, job.busyMillis);
     return result.done === true;

@@ -4,6 +4,7 @@
 import { must } from "../base/assert.ts";
 import type { MemberId, RequestId } from "../base/brand.ts";
 import { copyBytes } from "../base/bytes.ts";
+import type { ColdCall } from "../base/cold-data.ts";
 import { errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
@@ -33,6 +34,7 @@ import { PacedWork } from "./paced-work.ts";
 import { Proposals, type Waiter } from "./proposals.ts";
 import { OwnDamage } from "./repair/own-damage.ts";
 import { encodeRequest, type RequestField, requestName } from "./request.ts";
+import { retryLater } from "./retry-later.ts";
 
 type Proposer = Caller | "member" | "leader";
 
@@ -141,6 +143,7 @@ export class Replica {
   stop(): void {
     this.#stopped = true;
     this.appliedWaits.failAll(errors.stopped);
+    this.log.values.cold.stop();
     this.ownDamage.stop();
     this.pacedWork.stop();
     this.#engine?.stop();
@@ -266,13 +269,13 @@ export class Replica {
     };
   }
 
-  /** Calls `ready` when a read of the local state is linearizable, and again after a repair if it meets damaged data. */
-  read(waiter: ReadWaiter): void {
+  /** Calls `ready` when a read of the local state is linearizable, and again later if it meets damaged or cold data. */
+  read(waiter: ReadWaiter, call?: ColdCall): void {
     const ready = (): void => {
       try {
         waiter.ready();
       } catch (error) {
-        const refusal = this.ownDamage.retryLater(error, ready);
+        const refusal = retryLater(this.ownDamage, error, ready, call);
         if (refusal !== undefined) waiter.failed(refusal);
       }
     };

@@ -1,6 +1,8 @@
 // Delivers past events to watchers that are behind, a bounded amount in each turn of the event loop, and
 // spreads progress notifications over time.
+
 import type { Millis } from "../base/brand.ts";
+import { asCold } from "../base/cold-data.ts";
 import type { WatchHub } from "../core/watch/hub.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { TimeBudget } from "../ports/time-budget.ts";
@@ -42,7 +44,14 @@ export class WatchPacer {
     this.#scheduled = true;
     this.#timeBudget.schedule("pastEvents", () => {
       this.#scheduled = false;
-      if (!this.#stopped && this.#catchUp()) this.wake();
+      try {
+        if (!this.#stopped && this.#catchUp()) this.wake();
+      } catch (error) {
+        this.#scheduled = asCold(error).whenRead(() => {
+          this.#scheduled = false;
+          this.wake();
+        });
+      }
     });
   }
 

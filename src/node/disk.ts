@@ -220,6 +220,10 @@ class NodeFile implements DiskFile {
     return filled;
   }
 
+  async size(): Promise<number> {
+    return (await this.#call<fs.Stats>((done) => fs.fstat(this.#fd, done))).size;
+  }
+
   sizeSync(): number {
     this.#check();
     try {
@@ -265,7 +269,7 @@ class NodeFile implements DiskFile {
   /** Node has no fallocate, so this appends zeros and fsyncs them. Later fsyncs then write no metadata. */
   async allocate(size: number, content?: "incompressible"): Promise<void> {
     const filler = (): Uint8Array => (content === undefined ? zeros : randomBytes(zeros.length));
-    for (let at = this.sizeSync(); at < size; ) {
+    for (let at = await this.size(); at < size; ) {
       const start = at;
       const end = Math.min(at + ALLOCATE_CHUNK_BYTES, size);
       // The writes run concurrently, because on a busy member each await takes a whole turn of the event loop.
@@ -366,12 +370,19 @@ async function makeDirectory(directory: string): Promise<void> {
   }
 }
 
+/** bin/etcd and bin/cairn enlarge the pool. A program that embeds Cairn usually has Node's four threads. */
+function parallelReads(): number {
+  const threads = Number(process.env["UV_THREADPOOL_SIZE"]) || 4;
+  return Math.max(1, Math.floor(threads / 2), threads - 4);
+}
+
 /**
  * With `flushes: false` (--unsafe-no-fsync) a power loss can lose data, but a killed process loses nothing.
  */
 export function nodeDisk(options: { readonly flushes: boolean } = { flushes: true }): Disk {
   const shared = { flushes: options.flushes, thread: new FlushThread() };
   return {
+    parallelReads: parallelReads(),
     open: (path, mode) => open(path, mode, shared),
     exists,
     list: async (directory) => {

@@ -19,7 +19,7 @@ function throwUnlessUnsupported(error: unknown): void {
 export async function fsyncDirectory(path: string): Promise<void> {
   try {
     const fd = await promisify(fs.open)(path, openMode());
-    await promisify(fs.fsync)(fd).finally(() => fs.closeSync(fd));
+    await promisify(fs.fsync)(fd).finally(() => promisify(fs.close)(fd));
   } catch (error) {
     throwUnlessUnsupported(error);
   }

@@ -58,6 +58,7 @@ export interface DiskFile {
    */
   read(into: Uint8Array, position: number): Promise<number>;
   readSync(into: Uint8Array, position: number): number;
+  size(): Promise<number>;
   sizeSync(): number;
   /** Costs one stat. A closed file, or a path that cannot be looked up, counts as "moved". */
   name(): Promise<NameState>;
@@ -72,6 +73,8 @@ export interface DiskFile {
 }
 
 export interface Disk {
+  /** How many reads may run at once, and still leave threads for writes and fsyncs. 2 if absent. */
+  readonly parallelReads?: number;
   /**
    * "read": the file must exist. "write": opens for reading and writing, and creates the file (mode 0600)
    * when absent. "create": the file must not exist.

@@ -9,7 +9,7 @@ import type { BidiMethod, ServerCall } from "../ports/call.ts";
 import { sendReply } from "./held-reply.ts";
 import type { Request } from "./request.ts";
 
-/** `handle` may throw a DecodeError, or a CorruptionError if it has neither proposed nor sent anything. */
+/** `handle` may throw a DecodeError, or a CorruptionError or ColdDataError if it has neither proposed nor sent anything. */
 export type UnaryHandler = {
   readonly kind: "unary" | "server-stream";
   readonly handle: (request: Request) => void;

@@ -116,7 +116,7 @@ export class KvService {
       const forbidden = this.#callers.mayRead(call, message.key, message.rangeEnd);
       if (forbidden === undefined) serveRange(this.#ranges, call, message);
       else call.fail(forbidden);
-    } else this.#replica.read(new RangeWaiter(this.#ranges, call, keepRange(message)));
+    } else this.#replica.read(new RangeWaiter(this.#ranges, call, keepRange(message)), call);
   }
 
   rangeStream(request: Request): void {
@@ -275,7 +275,8 @@ export class KvService {
         call.fail(forbidden);
         return;
       }
-      if (!isLongTxn(replica.applyContext, txn)) {
+      // Only the long way keeps its revision while it waits for cold values.
+      if (replica.reader.isCold !== true && !isLongTxn(replica.applyContext, txn)) {
         this.#serveTxn(call, txn, started);
         return;
       }
@@ -287,7 +288,7 @@ export class KvService {
     if (this.#readsNow(isSerializableTxn(decoded))) respond(decoded);
     else {
       const kept = request.retain().decode(decodeTxnRequest);
-      replica.read({ ready: () => respond(kept), failed: (error) => call.fail(error) });
+      replica.read({ ready: () => respond(kept), failed: (error) => call.fail(error) }, call);
     }
   }
 

@@ -1,9 +1,11 @@
 // The stages that every request passes before its handler, whatever its transport. A stage only decides whether a
 // request continues, is refused or waits. The pipeline keeps its bytes, resumes it, and deals with cancellation,
-// exceptions and damaged data. A request that does not wait must cost no promise, closure or timer.
+// exceptions and unreadable data. A request that does not wait must cost no promise, closure or timer.
+
 import { copyBytes, EMPTY } from "../base/bytes.ts";
 import type { EtcdError } from "../base/errors.ts";
 import type { OwnDamage } from "../member/repair/own-damage.ts";
+import { retryLater } from "../member/retry-later.ts";
 import type { BidiMethod, Method, RequestStream, ServerCall } from "../ports/call.ts";
 import type { Clock } from "../ports/clock.ts";
 import { DecodeError, requestDecodeError } from "../wire/decode-error.ts";
@@ -24,7 +26,7 @@ export const STAGES = [
   "count",
 ] as const;
 
-/** After a repair, a request starts again here, because the member's state may have changed meanwhile. */
+/** After it has waited for a value, a request starts again here, because the member's state may have changed meanwhile. */
 const RETRY_FROM = STAGES.indexOf("gate");
 
 /** A stage that is absent is skipped. */
@@ -128,7 +130,7 @@ export class Pipeline {
     else refuse(request as Request<Route>, refusal);
   };
 
-  /** A request that has met damaged data is repeated, so a handler must read before it proposes or sends anything. */
+  /** A request that has met damaged or cold data is repeated, so a handler must read before it proposes or sends anything. */
   #recover(request: Request<Route>, error: unknown): void {
     if (request.rpc.kind === "bidi") passException(request.call, error);
     else if (error instanceof DecodeError) refuse(request, requestDecodeError(error));
@@ -136,7 +138,7 @@ export class Pipeline {
       containCall(request.call, () => {
         request.retain().dropDecoded();
         request.stage = RETRY_FROM;
-        const refusal = this.#parts.ownDamage.retryLater(error, () => this.#resume(request));
+        const refusal = retryLater(this.#parts.ownDamage, error, () => this.#resume(request), request.call);
         if (refusal !== undefined) refuse(request, refusal);
       });
   }

@@ -3,11 +3,13 @@
 
 import { millis } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
+import { ColdDataError } from "../base/cold-data.ts";
 import { Code, etcdError } from "../base/errors.ts";
 import { goDuration } from "../base/go/duration.ts";
 import { humanBytes } from "../base/go/human-bytes.ts";
 import { READ_ABORTED } from "../member/long-reads.ts";
 import type { Replica } from "../member/replica.ts";
+import { retryLater } from "../member/retry-later.ts";
 import { type Backup, openBackup } from "../member/snapshot/backup.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
@@ -75,6 +77,8 @@ class SnapshotStream {
   #sent = 0;
   /** After a repair the file is generated again, and this many of its bytes have already been sent. */
   #repeated = 0;
+  /** The chunk that waits for cold values. */
+  #unsent: Uint8Array | undefined;
 
   constructor({ replica, digest }: BackupParts, call: ServerCall, backup: Backup, memory: Uint8Array) {
     this.#replica = replica;
@@ -113,20 +117,24 @@ class SnapshotStream {
     }
     try {
       if (!this.#planned) this.#plan();
+      else if (this.#unsent !== undefined) this.#send(this.#unsent);
       else if (this.#backup.writer.nextChunkBytes() === 0) this.#finish();
       else this.#chunk();
     } catch (error) {
-      this.#awaitRepair(error);
+      this.#awaitValue(error);
     }
     this.resume();
   }
 
-  #awaitRepair(error: unknown): void {
-    const refusal = this.#replica.ownDamage.retryLater(error, this.#next);
+  #awaitValue(error: unknown): void {
+    const refusal = retryLater(this.#replica.ownDamage, error, this.#next, this.#call);
     this.#waiting = true;
-    this.#backup.rewind();
-    this.#planned = false;
-    this.#repeated = this.#sent;
+    if (!(error instanceof ColdDataError)) {
+      this.#backup.rewind();
+      this.#unsent = undefined;
+      this.#planned = false;
+      this.#repeated = this.#sent;
+    }
     if (refusal === undefined) return;
     this.#call.fail(refusal);
     this.#end();
@@ -159,7 +167,15 @@ class SnapshotStream {
       this.#replica.clock.after(RETRY_MILLIS, this.#next);
       return;
     }
-    const length = this.#fill(chunk);
+    this.#unsent = chunk.subarray(0, this.#fill(chunk));
+    this.#send(this.#unsent);
+  }
+
+  #send(chunk: Uint8Array): void {
+    const { writer } = this.#backup;
+    this.#backup.complete(true);
+    this.#unsent = undefined;
+    const { length } = chunk;
     const from = Math.min(length, this.#repeated);
     this.#repeated -= from;
     if (from === length) return;
@@ -177,10 +193,10 @@ class SnapshotStream {
 
   #fill(chunk: Uint8Array): number {
     const { clock } = this.#replica;
-    const { writer } = this.#backup;
+    const backup = this.#backup;
     const began = clock.now();
     // Each step normally fills only part of a chunk. If the next row does not fit into that part, use the whole chunk.
-    const length = writer.fill(chunk.subarray(0, this.#fillBytes)) || writer.fill(chunk);
+    const length = backup.fill(chunk.subarray(0, this.#fillBytes)) || backup.fill(chunk);
     const took = clock.now() - began;
     if (took < SLICE_MILLIS) this.#fillBytes = Math.min(2 * this.#fillBytes, CHUNK_BYTES);
     else if (took > 2 * SLICE_MILLIS) this.#fillBytes = Math.max(this.#fillBytes / 2, CHUNK_BYTES_FIRST);

@@ -4,11 +4,13 @@
 
 import { concatBytes } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
+import { ColdDataError } from "../base/cold-data.ts";
 import { Code, codeName, type EtcdError, errors } from "../base/errors.ts";
 import type { Pace, Steps } from "../base/pace.ts";
 import { type EventBatch, Filter, type Watcher, type WatchSink, watchRange } from "../core/watch/hub.ts";
 import type { Callers } from "../member/callers.ts";
 import type { Replica } from "../member/replica.ts";
+import { retryLater } from "../member/retry-later.ts";
 import type { WatchPacer } from "../member/watch-pacer.ts";
 import type { BidiMethod, RequestStream, ServerCall } from "../ports/call.ts";
 import type { Timer } from "../ports/clock.ts";
@@ -87,7 +89,7 @@ class WatchStream implements RequestStream, WatchSink {
   #endedIds: Set<string> | undefined;
   readonly #head = new Uint8Array(64);
   #nextId = 0n;
-  #awaitsRepair = false;
+  #awaitsData = false;
   #progressTimer: Timer | undefined;
 
   constructor({ replica, callers, watchPacer }: WatchParts, headers: Headers, call: ServerCall) {
@@ -102,7 +104,11 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   get full(): boolean {
-    return this.#awaitsRepair || this.#call.bufferedBytes > BUFFERED_BYTES_MAX;
+    return this.#awaitsData || this.#call.bufferedBytes > BUFFERED_BYTES_MAX;
+  }
+
+  get awaitsData(): boolean {
+    return this.#awaitsData && this.#call.bufferedBytes <= BUFFERED_BYTES_MAX;
   }
 
   message(bytes: Uint8Array): void {
@@ -168,8 +174,9 @@ class WatchStream implements RequestStream, WatchSink {
 
   unreadable(watcher: Watcher, error: Error): boolean {
     if (this.#call.done) return false;
-    const refusal = this.#replica.ownDamage.retryLater(error, this.#resume);
-    if (refusal === undefined) this.#awaitsRepair = true;
+    if (this.#awaitsData && error instanceof ColdDataError) return true;
+    const refusal = retryLater(this.#replica.ownDamage, error, this.#resume, this.#call);
+    if (refusal === undefined) this.#awaitsData = true;
     // If the other members have compacted the event, this one is about to.
     else if (refusal === errors.timeout) this.compacted(watcher, this.#replica.store.currentRevision);
     else {
@@ -203,7 +210,7 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   readonly #resume = (): void => {
-    this.#awaitsRepair = false;
+    this.#awaitsData = false;
     this.#pacer.wake();
   };
 

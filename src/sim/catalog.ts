@@ -12,7 +12,7 @@ import {
   lostStandby,
   outage,
 } from "./fault/database.ts";
-import { diskFull, failedFlush, slowFlush } from "./fault/disk.ts";
+import { coldCache, diskFull, failedFlush, slowFlush } from "./fault/disk.ts";
 import { lateKeepAlive } from "./fault/late-keep-alive.ts";
 import { leaveBehind } from "./fault/leave-behind.ts";
 import { damage, wipe } from "./fault/lost-disk.ts";
@@ -38,6 +38,7 @@ export const FAULTS: readonly FaultKind[] = [
   restart,
   diskFull,
   slowFlush,
+  coldCache,
   failedFlush,
   bitFlip,
 ];
@@ -52,7 +53,9 @@ export const CLUSTER_WORKLOADS: readonly Workload[] = [
 
 /** Faults of a cluster. */
 export const CLUSTER_FAULTS: readonly FaultKind[] = [
-  ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, failedFlush].map(onSomeMember),
+  ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, coldCache, failedFlush].map(
+    onSomeMember,
+  ),
   killMany,
   restartAll,
   pause,
@@ -72,7 +75,9 @@ export const JOURNAL_WORKLOADS: readonly Workload[] = [...WORKLOADS, leaderMoves
 
 /** Faults of replicas on a journal. */
 export const REPLICA_FAULTS: readonly FaultKind[] = [
-  ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, failedFlush].map(onSomeMember),
+  ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, coldCache, failedFlush].map(
+    onSomeMember,
+  ),
   ...[wipe, wipe, damage].map(onSomeMember),
   killMany,
   restartAll,
@@ -99,7 +104,7 @@ export const DAMAGE_FAULTS: readonly FaultKind[] = [
 
 /** The faults that overlap with the damage. */
 export const FAULTS_BESIDE_DAMAGE: readonly FaultKind[] = [
-  ...[crash, crashInRecovery, kill, restart, slowFlush].map(onSomeMember),
+  ...[crash, crashInRecovery, kill, restart, slowFlush, coldCache].map(onSomeMember),
   killMany,
   pause,
   partition,

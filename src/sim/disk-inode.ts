@@ -3,6 +3,7 @@ import type { Random } from "../ports/random.ts";
 
 /** A sector is written completely or not at all. */
 export const SECTOR_BYTES = 512;
+const PAGE_BYTES = 4096;
 
 /** Damage to the bytes [from, to) of a file. A read that touches a bad sector fails with EIO. */
 export type Damage = {
@@ -26,6 +27,25 @@ export class Inode {
   /** The bytes that would be in the place of each damage. */
   readonly #sound = new Map<Damage, Uint8Array>();
   readonly #remapped = new Set<Damage>();
+  /** The pages that are not in the page cache. */
+  readonly #evicted = new Set<number>();
+
+  /** Drops the whole file from the page cache. */
+  evict(): void {
+    for (let page = 0; page * PAGE_BYTES < this.size; page++) this.#evicted.add(page);
+  }
+
+  /** Returns the pages of [from, to) that only the disk has. */
+  coldPages(from: number, to: number): number[] {
+    const pages: number[] = [];
+    for (let page = Math.floor(from / PAGE_BYTES); this.#evicted.size > 0 && page * PAGE_BYTES < to; page++)
+      if (this.#evicted.has(page)) pages.push(page);
+    return pages;
+  }
+
+  cache(pages: readonly number[]): void {
+    for (const page of pages) this.#evicted.delete(page);
+  }
 
   write(bytes: Uint8Array, position: number): void {
     const end = position + bytes.length;

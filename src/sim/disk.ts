@@ -34,7 +34,11 @@ export type SimDiskOptions = {
   readonly clock?: Clock;
   /** Called for each synchronous write and fsync, to simulate the time for which the operation blocks. */
   readonly busy?: (kind: OperationKind) => void;
+  /** Called for each read that the page cache does not serve, to simulate its additional time. */
+  readonly coldReads?: ColdReads;
 };
+
+type ColdReads = { wait(): Promise<void>; block(): void };
 
 type NameChange = { readonly directory: string; readonly path: string; readonly inode: Inode | undefined };
 
@@ -120,6 +124,7 @@ export class SimDisk implements Disk {
     const alive = <T>(path: string, call: () => Promise<T>): Promise<T> =>
       this.isCurrent(generation) ? call() : Promise.reject(new DiskError("EIO", path, "the process is dead"));
     return {
+      parallelReads: 4,
       open: (path, mode) => alive(path, () => this.open(path, mode, generation)),
       exists: (path) => alive(path, () => this.exists(path)),
       list: (path) => alive(path, () => this.list(path)),
@@ -139,6 +144,11 @@ export class SimDisk implements Disk {
     this.#pendingNames = [];
     this.#directories.clear();
     this.#directories.add("/").add(".");
+  }
+
+  /** Empties the page cache. */
+  evict(): void {
+    for (const inode of this.#names.values()) inode.evict();
   }
 
   flipBit(path: string, offset: number, bit: number): void {
@@ -185,7 +195,7 @@ export class SimDisk implements Disk {
       inode = new Inode();
       this.#changeName(path, inode);
     }
-    return new SimFile(this, path, inode, this.#generation);
+    return new SimFile(this, path, inode, this.#generation, this.#options.coldReads);
   }
 
   async exists(path: string): Promise<boolean> {
@@ -362,9 +372,11 @@ class SimFile implements DiskFile {
   readonly #disk: SimDisk;
   readonly #inode: Inode;
   readonly #generation: number;
+  readonly #coldReads: ColdReads | undefined;
   #closed = false;
 
-  constructor(disk: SimDisk, path: string, inode: Inode, generation: number) {
+  constructor(disk: SimDisk, path: string, inode: Inode, generation: number, coldReads?: ColdReads) {
+    this.#coldReads = coldReads;
     this.#disk = disk;
     this.path = path;
     this.#inode = inode;
@@ -422,6 +434,9 @@ class SimFile implements DiskFile {
 
   async read(into: Uint8Array, position: number): Promise<number> {
     await this.#step("read");
+    const cold = this.#inode.coldPages(position, position + into.length);
+    if (cold.length > 0) await this.#coldReads?.wait();
+    this.#inode.cache(cold);
     this.#check();
     return this.#get(into, position);
   }
@@ -429,7 +444,14 @@ class SimFile implements DiskFile {
   readSync(into: Uint8Array, position: number): number {
     this.#check();
     this.#disk.stepNow("read", this.path);
+    const cold = this.#inode.coldPages(position, position + into.length);
+    if (cold.length > 0) this.#coldReads?.block();
+    this.#inode.cache(cold);
     return this.#get(into, position);
+  }
+
+  async size(): Promise<number> {
+    return this.sizeSync();
   }
 
   sizeSync(): number {

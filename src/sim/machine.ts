@@ -12,6 +12,7 @@ import { openMember } from "../member/open/open.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { World } from "../member/world.ts";
 import type { MethodTable, RequestStream } from "../ports/call.ts";
+import { sleep } from "../ports/clock.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Journal } from "../ports/journal.ts";
 import { type Logger, silentLogger } from "../ports/logger.ts";
@@ -28,6 +29,7 @@ import { simJournal } from "./journal/journal.ts";
 import type { SimNetwork } from "./network.ts";
 import { simPasswords } from "./passwords.ts";
 import type { SeededRandom } from "./random.ts";
+import { ThreadWaits } from "./thread-waits.ts";
 
 export const DATA_DIRECTORY = "/data";
 
@@ -38,6 +40,7 @@ export const SIM_LOG_LIMITS: LogLimits = {
   segmentBytesFirst: 16 << 10,
   segmentBytesMax: 64 << 10,
   cacheBytesMax: 256 << 10,
+  coldBytesMax: 256 << 10,
   reserveBytes: 16 << 10,
   catchUpEntries: 20,
   catchUpBytesMax: 1 << 20,
@@ -126,8 +129,9 @@ export class Machine {
   readonly #whenOff: (() => void)[] = [];
   /** Injects faults into disk operations. */
   fault: ((kind: OperationKind, path: string) => Fault) | undefined;
-  /** The duration of an fsync, and of any other disk operation. */
-  readonly diskMillis = { flush: 0, other: 0 };
+  /** The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache. */
+  readonly diskMillis = { flush: 0, other: 0, coldRead: 0 };
+  readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
   /** How many processes exited with a fatal error. */
@@ -153,7 +157,17 @@ export class Machine {
       random: options.random,
       clock: options.clock,
       delay: (kind) => this.#delay(kind),
-      busy: (kind) => this.#process?.clock.spend(this.#delay(kind)),
+      busy: (kind) => {
+        this.threadWaits.wrote(this.memberIfAny, kind);
+        this.#process?.clock.spend(this.#delay(kind));
+      },
+      coldReads: {
+        wait: () => sleep(options.clock, this.diskMillis.coldRead as Millis),
+        block: () => {
+          this.threadWaits.read(this.memberIfAny, options.clock.now(), this.diskMillis.coldRead);
+          this.#process?.clock.spend(this.diskMillis.coldRead);
+        },
+      },
     });
     this.disk.fault = (kind, path) => this.#injectFault(kind, path);
   }

@@ -336,6 +336,8 @@ class Simulation {
     sim.running = false;
     await Promise.race([Promise.all([...workloads, ...nemeses]), this.#endTimeout()]);
     this.#removeFaults();
+    for (const { threadWaits } of sim.machines)
+      if (threadWaits.problem !== undefined) this.#history.violation(threadWaits.problem);
     if (sim.damage === undefined) await sleep(sim.clock, SLOW_READER_MILLIS);
     else await this.#awaitRepairs(sim.damage);
     await this.#until(QUIET_MILLIS, () => sim.callsWaiting === 0 && sim.members.every(hasNoLease));
@@ -451,6 +453,7 @@ class Simulation {
       machine.disk.capacityBytes = Number.POSITIVE_INFINITY;
       machine.diskMillis.flush = 0;
       machine.diskMillis.other = 0;
+      machine.diskMillis.coldRead = 0;
     }
   }
 

@@ -101,6 +101,7 @@ export class Sandbox {
       readSync: (into, position) => file.readSync(into, position),
       name: async () => (this.#isAlive ? await file.name() : "kept"),
       nameSync: () => (this.#isAlive ? file.nameSync() : "kept"),
+      size: () => this.#run(() => file.size()),
       sizeSync: () => file.sizeSync(),
       truncate: (size) => this.#run(() => file.truncate(size)),
       allocate: (size) => this.#run(() => file.allocate(size)),

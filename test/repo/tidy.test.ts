@@ -67,16 +67,21 @@ const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
   ["src/member/replica.ts", 38],
   // Its jobs, which the wiring connects, and the events of the engine.
-  ["src/member/member.ts", 31],
+  ["src/member/member.ts", 33],
+  // The whole interface of an engine.
+  ["src/member/consensus/raft-engine.ts", 31],
   // The fields of one Raft node, which the message handlers in other files operate on.
   ["src/core/raft/raft.ts", 40],
   ["src/core/raft/raft-log.ts", 31],
   // The columns of one table, and the store's whole interface.
   ["src/core/mvcc/row-table.ts", 33],
-  ["src/core/mvcc/store.ts", 58],
+  ["src/core/mvcc/store.ts", 59],
   // These are on the hot path, where another object per call or connection would be costly.
   ["src/server/grpc/call.ts", 35],
   ["src/server/http2/connection.ts", 31],
+  // One member for each fault that a test can inject or observe.
+  ["src/sim/disk.ts", 31],
+  ["src/sim/machine.ts", 31],
 ]);
 
 /** Identifiers that core must not use, and what to use instead. */

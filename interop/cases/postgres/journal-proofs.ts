@@ -326,7 +326,7 @@ export const journalProofCases: readonly Case[] = [
       withPostgres((postgres) =>
         withJournals(async (open) => {
           await postgres.sql("create user guest");
-          await upgrade(postgres, open, "0.1.0", "1");
+          await upgrade(postgres, open, "0db53aa", "1");
           await upgrade(postgres, open, "journal-2", "2");
         }),
       ),

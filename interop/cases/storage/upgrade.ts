@@ -1,10 +1,9 @@
 // Tests docs/upgrading.md with the real binaries of the previous version. The commands come from that page; only
 // `install` and `systemctl` are simulated.
-import { cpSync, existsSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { COPY_FORMAT } from "../../../src/member/snapshot/copy-format.ts";
 import { TABLES } from "../../../src/node/postgres/schema.ts";
 import { type Case, check, equal, match } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
@@ -119,13 +118,12 @@ async function withLedger(
 }
 
 /**
- * Replaces a member while all others run another version, and checks in the sender's and receiver's logs which snapshot
- * format was sent.
+ * Replaces a member while all others run another version, and checks in the sender's and receiver's logs that the snapshot
+ * was etcd's database file, because the two versions have different copy formats.
  */
 async function replaced(
   cluster: Cluster,
   { name, server }: ClusterMember,
-  form: string,
   replace = () => cluster.wipe(name),
 ): Promise<void> {
   const [oldId, logged] = [await cluster.idOf(name), server.log().length];
@@ -139,10 +137,10 @@ async function replaced(
   );
   const { server: url } = (await cluster.list()).find((each) => each.id === from)!;
   const sender = cluster.members.find((each) => each.server.peerUrl === url)!.server;
-  const sent = new RegExp(`"sent merged snapshot".*"to":"${id}","form":"${form}".*"complete":true`);
-  await until(() => sent.test(sender.log()), `a complete ${form} from ${from}`);
+  const sent = new RegExp(`"sent merged snapshot".*"to":"${id}","form":"database".*"complete":true`);
+  await until(() => sent.test(sender.log()), `a complete database from ${from}`);
   check(sender.command.label !== server.command.label, "the sender runs the other version");
-  console.log(`        ${sender.command.label} sent a ${form} to ${server.command.label}`);
+  console.log(`        ${sender.command.label} sent a database to ${server.command.label}`);
 }
 
 async function rollingUpgrade(): Promise<void> {
@@ -168,45 +166,14 @@ async function rollingUpgrade(): Promise<void> {
           await step(`${heading}, ${name}`);
         };
         await on(a, "Upgrade a cluster");
-        await replaced(cluster, a, "copy");
+        await replaced(cluster, a);
         await on(b, "Upgrade a cluster");
-        await replaced(cluster, c, "copy");
+        await replaced(cluster, c);
         await on(c, "Upgrade a cluster");
-        await replaced(cluster, c, "copy", () => on(c, "Go back by replacing members"));
-        for (const member of [a, b]) await on(member, "Go one version back");
-        // Files that the older version left in these directories must not prevent a second upgrade.
+        await replaced(cluster, c, () => on(c, "Go back by replacing members"));
+        for (const member of [a, b]) await on(member, "Go back by replacing members");
+        // The directories that were set aside must not prevent a second upgrade.
         for (const member of [c, b, a]) await on(member, "Upgrade a cluster");
-      }),
-    OPTIONS,
-  );
-}
-
-/** Returns the command for a copy of this build whose snapshot format version (COPY_FORMAT) is one higher. */
-function withNextCopyFormat(): ServerCommand {
-  const root = makeRunDir("next-version");
-  const filter = (path: string): boolean => !/\.(map|ts|test\.js)$/.test(path);
-  cpSync(join(projectRoot, "dist/src"), join(root, "dist/src"), { recursive: true, filter });
-  for (const name of ["package.json", "node_modules"]) symlinkSync(join(projectRoot, name), join(root, name));
-  const path = join(root, "dist/src/member/snapshot/copy-format.js");
-  const text = readFileSync(path, "utf8");
-  writeFileSync(path, text.replace(`COPY_FORMAT = ${COPY_FORMAT};`, `COPY_FORMAT = ${COPY_FORMAT + 1};`));
-  return { label: `format-${COPY_FORMAT + 1}`, argv: [process.execPath, join(root, "dist/src/main.js")] };
-}
-
-async function differentCopies(): Promise<void> {
-  const [old, next] = [etcdIn(await earlierPrograms()), withNextCopyFormat()];
-  await withCluster(
-    [next, old, old],
-    (cluster) =>
-      withLedger(cluster, async (step) => {
-        const [a, b, c] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-        await replaced(cluster, a, "database");
-        await b.server.stop();
-        b.server.command = next;
-        await b.server.restart();
-        await step("two members have the next format");
-        await replaced(cluster, c, "database");
-        await step("both were replaced");
       }),
     OPTIONS,
   );
@@ -222,15 +189,20 @@ async function singleMember(): Promise<void> {
   const backUp = (version: keyof Versions, store: string) =>
     cairn(version, "backup", "run", "--once", "--store", join(dir, store), ...server.clientFlags);
   try {
-    for (const heading of [
-      "Upgrade a cluster",
-      "Go one version back",
-      "Upgrade a cluster",
-      "Go back with a snapshot",
-    ]) {
+    for (const [heading, OLD] of [
+      ["Upgrade a cluster", folders.OLD],
+      // This way back needs a version with the same formats, and only this build has them.
+      ["Go one version back", folders.NEW],
+      ["Go back with a snapshot", folders.OLD],
+    ] as const) {
       await callOnce(targetOf(server), paths.put, put(Buffer.from("last"), Buffer.from(heading)));
       const before = await hashKv(server);
-      await follow(heading, server, folders, { ALL: server.endpoint, WORK: mkdtempSync(join(dir, "back-")) });
+      await follow(
+        heading,
+        server,
+        { ...folders, OLD },
+        { ALL: server.endpoint, WORK: mkdtempSync(join(dir, "back-")) },
+      );
       equal(await hashKv(server), before, heading);
     }
     const expected = await hashKv(server);
@@ -247,11 +219,11 @@ async function singleMember(): Promise<void> {
       await runCommand(cairn(other, "backup", "prune", "--store", store, "--window=0s"));
       equal(treeOf(store), before, `the store of ${writer} after the commands of ${other}`);
       await mustRun(cairn(writer, ...restore));
-      const restored = await Server.start(etcdIn(folders[other]), { dataDir });
+      const restored = await Server.start(etcdIn(folders.NEW), { dataDir });
       const [found, wanted] = await Promise.all(
         [restored, server].map((each) => readAll(targetOf(each), "a", "z")),
       ).finally(() => restored.stop());
-      equal([...found!.keys], [...wanted!.keys], `${other} serves what ${writer} restored`);
+      equal([...found!.keys], [...wanted!.keys], `NEW serves what ${writer} restored`);
     }
     equal(await hashKv(server), expected, "the member after the backups");
   } finally {
@@ -309,11 +281,6 @@ export const upgradeCases: readonly Case[] = [
     ...withEarlier,
     name: `upgrade: three members of ${EARLIER} are upgraded and rolled back under load, and are replaced halfway`,
     run: rollingUpgrade,
-  },
-  {
-    ...withEarlier,
-    name: "upgrade: members with different copy formats send each other a database",
-    run: differentCopies,
   },
   {
     ...withEarlier,

@@ -1,8 +1,10 @@
 // Evaluates the compares of a txn as etcd does (etcdserver/txn of 3.7): in one pass while an entry is applied, or in
 // steps at a pinned revision.
+
 import { compareBytes, EMPTY } from "../../base/bytes.ts";
+import { ColdDataError, passOn } from "../../base/cold-data.ts";
 import { isSingleKey } from "../../base/key.ts";
-import type { Pace, Steps } from "../../base/pace.ts";
+import { awaitCold, type Pace, type Steps } from "../../base/pace.ts";
 import { type Compare, CompareResult, CompareTarget } from "../../wire/generated/etcdserverpb.ts";
 import type { Slot, SlotList } from "../mvcc/contract.ts";
 import { newSlotList } from "../mvcc/slot-list.ts";
@@ -17,11 +19,16 @@ const KEYS_PER_SLICE = 512;
 /** This list can be shared between computations, because it never holds rows across a yield. */
 const slice = newSlotList(KEYS_PER_SLICE);
 
-/** Whether all keys in the compare's range satisfy it. Overwrites `scratch`. */
-export function holds(source: RowSource, compare: Compare, scratch: SlotList): boolean {
+type Progress = { rows: number };
+
+/**
+ * Whether all keys in the compare's range satisfy it. Overwrites `scratch`. It skips `progress.rows` keys, and
+ * updates that number if a value is unreadable.
+ */
+export function holds(source: RowSource, compare: Compare, scratch: SlotList, progress?: Progress): boolean {
   scratch.length = 0;
   source.view.range(compare.key, compare.rangeEnd, source.at, Number.MAX_SAFE_INTEGER, scratch);
-  return scratch.length === 0 ? holdsWithoutKeys(compare) : holdsForRows(source, compare, scratch);
+  return scratch.length === 0 ? holdsWithoutKeys(compare) : holdsForRows(source, compare, scratch, progress);
 }
 
 /** Like holds(), but yields periodically. */
@@ -31,7 +38,13 @@ export function* holdsInSteps(source: RowSource, compare: Compare, pace: Pace): 
   if (pace.left <= 0) yield;
   if (isSingleKey(compare.rangeEnd)) {
     pace.left -= VALUE_STEPS + rowSteps;
-    return holds(source, compare, slice);
+    for (;;) {
+      try {
+        return holds(source, compare, slice);
+      } catch (error) {
+        yield* awaitCold(error, pace);
+      }
+    }
   }
   const cursor = source.view.cursor(compare.key, compare.rangeEnd, source.at);
   let isEmpty = true;
@@ -40,7 +53,12 @@ export function* holdsInSteps(source: RowSource, compare: Compare, pace: Pace): 
     slice.length = 0;
     if (cursor.next(slice, Math.ceil(KEYS_PER_SLICE / rowSteps), KEYS_PER_SLICE) > 0) isEmpty = false;
     pace.left -= Math.max(KEYS_PER_SLICE, slice.length * rowSteps);
-    if (!holdsForRows(source, compare, slice)) return false;
+    try {
+      if (!holdsForRows(source, compare, slice)) return false;
+    } catch (error) {
+      cursor.goBackBefore(slice.slots[0] as Slot);
+      yield* awaitCold(error, pace);
+    }
   }
   return !isEmpty || holdsWithoutKeys(compare);
 }
@@ -51,24 +69,39 @@ function holdsWithoutKeys(compare: Compare): boolean {
   return resultHolds(compare, compareNumbers(0, numberWanted(compare)));
 }
 
-function holdsForRows(source: RowSource, compare: Compare, rows: SlotList): boolean {
-  for (let i = 0; i < rows.length; i++) {
-    if (!resultHolds(compare, compareRow(source, compare, rows.slots[i] as Slot))) return false;
+function holdsForRows(source: RowSource, compare: Compare, rows: SlotList, progress?: Progress): boolean {
+  let i = progress?.rows ?? 0;
+  try {
+    for (; i < rows.length; i++)
+      if (!resultHolds(compare, compareRow(source, compare, rows.slots[i] as Slot))) return false;
+    return true;
+  } catch (error) {
+    if (progress !== undefined) progress.rows = i;
+    if (!(error instanceof ColdDataError)) return passOn(error);
+    const { view } = source;
+    for (let next = progress?.rows ?? 0; next < rows.length; next++) {
+      const slot = rows.slots[next] as Slot;
+      if (!error.add(view.fileOf(slot), view.offsetOf(slot), comparedBytes(view, slot, valueWanted(compare))))
+        break;
+    }
+    return passOn(error);
   }
-  return true;
 }
 
 export function valueWanted({ targetUnion }: Compare): Uint8Array {
   return targetUnion?.case === "value" ? targetUnion.value : EMPTY;
 }
 
+/** Reading one byte more than the request's value is enough to decide the order, however large the stored value is. */
+function comparedBytes(view: RowSource["view"], slot: Slot, wanted: Uint8Array): number {
+  return Math.min(view.valueLengthOf(slot), wanted.length + 1);
+}
+
 function compareRow({ view, reader }: RowSource, compare: Compare, slot: Slot): number {
   switch (compare.target) {
     case CompareTarget.VALUE: {
       const wanted = valueWanted(compare);
-      // Reading one byte more than the request's value is enough to decide the order, however large the stored value
-      // is.
-      const length = Math.min(view.valueLengthOf(slot), wanted.length + 1);
+      const length = comparedBytes(view, slot, wanted);
       return compareBytes(reader.readValue(view.fileOf(slot), view.offsetOf(slot), length), wanted);
     }
     case CompareTarget.CREATE:

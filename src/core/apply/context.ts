@@ -35,9 +35,14 @@ export type ApplyContext = {
   readonly scratch: SlotList;
   /** The entry being applied. The file offsets of its values are derived from its position in the log. */
   entry: EntryAtHand;
+  /** How far the compares of an entry have come, while it waits for a value. The key space cannot change meanwhile. */
+  compared?: Compared | undefined;
   /** What the most recently executed txn did, for the audit log. */
   lastTxn?: TxnPlan;
 };
+
+/** `rows` is the number of keys that satisfy the compare after those in `results`. */
+export type Compared = { readonly entry: number | undefined; readonly results: boolean[]; rows: number };
 
 export type EntryAtHand = {
   readonly term: Term;

@@ -3,7 +3,8 @@
 import type { LeaseId, Revision } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { IdMap } from "../../base/client-maps.ts";
-import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
+import { crc32c } from "../../base/crc32c.ts";
+import { rethrowUnlessUnreadable } from "../../base/damaged-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { isSingleKey, keyFromBytes, keyToBytes, type RangeEnd } from "../../base/key.ts";
 import {
@@ -69,7 +70,12 @@ export function put(context: ApplyContext, txn: WriteTxn, request: PutRequest, r
   }
   // The lease still exists: it was checked before, and no earlier op of a txn can revoke it.
   if (lease !== 0n) lessor.attach(lease as never, keyFromBytes(request.key));
-  pushSlot(context.changed, txn.put(request.key, lease as never, file, offset, length));
+  const slot = txn.put(request.key, lease as never, file, offset, length);
+  txn.setChecksum(
+    slot,
+    request.ignoreValue && previous !== NO_SLOT ? store.checksumOf(previous) : crc32c(request.value),
+  );
+  pushSlot(context.changed, slot);
   return response;
 }
 
@@ -145,7 +151,7 @@ export function deleteLeased(context: ApplyContext, txn: WriteTxn, lease: LeaseI
   for (const key of [...keys].sort()) txn.delete(keyToBytes(key), EMPTY, changed);
 }
 
-/** Returns false if the value is damaged. */
+/** Returns false if the value is damaged or cold. */
 function readPrevious(context: ApplyContext, slot: Slot, response: PutResponse): boolean {
   const { scratch } = context;
   scratch.length = 0;
@@ -162,12 +168,12 @@ function laterPrevious(txn: WriteTxn, { key }: PutRequest, response: PutResponse
   return laterRange({ ...createRangeRequest(), key }, fill, txn.readRevision, txn.changes || undefined);
 }
 
-/** Returns undefined if a value is damaged. */
+/** Returns undefined if a value is damaged or cold. */
 function soundRows(context: ApplyContext, rows: SlotList): KeyValue[] | undefined {
   try {
     return keyValuesOf(context, rows, KeyValueForm.Full);
   } catch (error) {
-    rethrowUnlessDamage(error);
+    rethrowUnlessUnreadable(error);
     return undefined;
   }
 }

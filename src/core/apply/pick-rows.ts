@@ -1,7 +1,9 @@
 // Finds the rows of a range request, in response order. Some ranges must read all rows before sending any: those that
 // are sorted, filtered, or counted at an old revision. Such ranges run in steps, so that a million keys do not block
 // the event loop. They keep a few bytes per row: the row's KeyName and its sort key.
+
 import type { Revision } from "../../base/brand.ts";
+import { asCold, passOn } from "../../base/cold-data.ts";
 import { goSortSteps } from "../../base/go/sort.ts";
 import type { RangeEnd } from "../../base/key.ts";
 import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
@@ -29,6 +31,8 @@ export type OrderedRows = {
 
 /** Keys read per slice. This bounds the longest step, and is the initial capacity for rows. */
 const KEYS_PER_SLICE = 512;
+/** When a sort meets a cold value, the same part of this many rows is read with it. */
+const ROWS_AHEAD = 4096;
 const ALL = Number.MAX_SAFE_INTEGER;
 
 /** Orders the rows of a request that has a sort or filters, and is not `countOnly`. */
@@ -147,7 +151,7 @@ class Rows {
   *sort(pace: Pace): Steps<void> {
     const { length, names } = this;
     if (this.#request.sortTarget === SortTarget.VALUE) {
-      const ranks = yield* rankValues(length, this.#readPart(), pace);
+      const ranks = yield* rankValues(length, this.#readPart(pace), pace);
       for (let i = 0; i < length; i++) this.#numbers[i] = this.#sign * ranks[i]!;
     }
     yield* goSortSteps(new Column(this.#numbers, names), length, pace);
@@ -175,13 +179,31 @@ class Rows {
     this.#numbers = numbers;
   }
 
-  #readPart(): ReadPart {
+  #readPart(pace: Pace): ReadPart {
     const { view, reader, at, changes } = this.#source;
     const { names } = this;
+    const slotOf = (row: number): Slot => view.slotOf(names[row]! as KeyName, at, changes);
+    const lengthOf = (slot: Slot, from: number, bytesMax: number): number =>
+      Math.max(0, Math.min(bytesMax, view.valueLengthOf(slot) - from));
     return (row, from, bytesMax) => {
-      const slot = view.slotOf(names[row]! as KeyName, at, changes);
-      const length = Math.max(0, Math.min(bytesMax, view.valueLengthOf(slot) - from));
-      return reader.readValue(view.fileOf(slot), view.offsetOf(slot) + from, length);
+      const slot = slotOf(row);
+      try {
+        return reader.readValue(
+          view.fileOf(slot),
+          view.offsetOf(slot) + from,
+          lengthOf(slot, from, bytesMax),
+        );
+      } catch (error) {
+        const cold = asCold(error);
+        for (let next = row + 1; next < Math.min(this.length, row + ROWS_AHEAD); next++) {
+          const other = slotOf(next);
+          if (!cold.add(view.fileOf(other), view.offsetOf(other) + from, lengthOf(other, from, bytesMax)))
+            break;
+        }
+        if (pace === UNPACED) return passOn(cold);
+        pace.cold = cold;
+        return undefined;
+      }
     };
   }
 }

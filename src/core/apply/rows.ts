@@ -1,7 +1,9 @@
 // Builds the KeyValue messages of a reply. All bytes of a list are copied into one allocation, after the size
 // limit has been checked.
 import { allocate, EMPTY } from "../../base/bytes.ts";
+import { passOn } from "../../base/cold-data.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
+import { withRows } from "../mvcc/cold-rows.ts";
 import type { Slot, SlotList } from "../mvcc/contract.ts";
 import { KeyValueForm } from "../mvcc/key-value.ts";
 import type { ApplyContext } from "./context.ts";
@@ -44,7 +46,11 @@ export function readKeyValues(
     store.copyKeyOf(slot, memory, at);
     const key = take(store.keyLengthOf(slot));
     const length = form === KeyValueForm.Full ? store.valueLengthOf(slot) : 0;
-    if (length > 0) memory.set(reader.readValue(store.fileOf(slot), store.offsetOf(slot), length), at);
+    try {
+      if (length > 0) memory.set(reader.readValue(store.fileOf(slot), store.offsetOf(slot), length), at);
+    } catch (error) {
+      passOn(withRows(error, store, rows));
+    }
     found.push({
       key,
       createRevision: store.createRevisionOf(slot),

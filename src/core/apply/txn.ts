@@ -4,7 +4,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Revision } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
-import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
+import { rethrowUnlessUnreadable } from "../../base/damaged-data.ts";
 import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { newKeyCover } from "../../base/key-cover.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
@@ -19,7 +19,7 @@ import type {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { WriteTxn } from "../mvcc/contract.ts";
 import { holds } from "./compare.ts";
-import type { ApplyContext } from "./context.ts";
+import type { ApplyContext, Compared } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteRange, put, revisionAfter } from "./key-space.ts";
 import { keysLookedAt, laterRange, mustDefer, type Reads, type WithLater, withLater } from "./later-range.ts";
@@ -37,12 +37,12 @@ type Target = Reads & {
 };
 
 /**
- * Applies a write txn. Nothing has been changed if it returns an error, or if it throws a DamagedDataError because a
- * compared value is unreadable.
+ * Applies a write txn. Nothing has been changed if it returns an error, or if it throws because a compared value is
+ * damaged or cold. The next attempt continues with that value.
  */
 export function applyTxn(context: ApplyContext, request: TxnRequest): WithLater<TxnResponse> | EtcdError {
   const before = context.store.currentRevision;
-  const plan = planAt(context, request, before);
+  const plan = planAt(context, request, before, context.entry.index);
   const refused = checkPlan(context, plan, before) ?? checkDeletedFirst(plan);
   if (refused !== undefined) return refused;
   context.lastTxn = plan;
@@ -95,15 +95,26 @@ function isSerializableRange(op: RequestOp): boolean {
   return op.request?.case === "requestRange" && op.request.value.serializable;
 }
 
-function planAt(context: ApplyContext, request: TxnRequest, at: Revision): TxnPlan {
+/** With `entry`, the compares that an earlier attempt at that entry has finished are not repeated. */
+function planAt(context: ApplyContext, request: TxnRequest, at: Revision, entry?: number): TxnPlan {
   const source = { view: context.store, reader: context.reader, at };
-  return planTxn(request, ({ compare }) => {
+  const earlier = entry !== undefined && context.compared?.entry === entry ? context.compared : undefined;
+  const progress: Compared = earlier ?? { entry, results: [], rows: 0 };
+  let next = 0;
+  if (entry !== undefined) context.compared = progress;
+  const plan = planTxn(request, ({ compare }) => {
     for (let i = 0; i < compare.length; i++) {
-      context.counts.ranges++;
-      if (!holds(source, compare[i]!, context.scratch)) return false;
+      if (next === progress.results.length) {
+        progress.results.push(holds(source, compare[i]!, context.scratch, progress));
+        progress.rows = 0;
+        context.counts.ranges++;
+      }
+      if (!progress.results[next++]) return false;
     }
     return true;
   });
+  if (entry !== undefined) context.compared = undefined;
+  return plan;
 }
 
 /** Checks all ops before anything is written. After this no op can fail. */
@@ -223,7 +234,7 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
     try {
       return readRange(context, request, header, requested === current ? write.readRevision : requested);
     } catch (error) {
-      rethrowUnlessDamage(error);
+      rethrowUnlessUnreadable(error);
     }
   }
   const response = { header, kvs: [], more: false, count: 0 };

@@ -6,9 +6,9 @@ import type { Pace, Steps } from "../../base/pace.ts";
 
 /**
  * Reads up to `bytesMax` bytes of a row's value, starting at `from`. The result is a view, valid until the
- * next call.
+ * next call. Undefined means that the caller must yield, and then ask again.
  */
-export type ReadPart = (row: number, from: number, bytesMax: number) => Uint8Array;
+export type ReadPart = (row: number, from: number, bytesMax: number) => Uint8Array | undefined;
 
 /**
  * This many bytes are packed into one number: six digits of base 257 are exact in a double. Digit 0 marks the end of
@@ -73,7 +73,9 @@ export function* rankValues(length: number, read: ReadPart, pace: Pace): Steps<F
     const begin = groups.pop()!;
     const from = yield* endOfCommon(rows, begin, end, known, read, pace);
     for (let i = begin; i < end; i++) {
-      heads[i] = headOf(read(rows[i]!, from, HEAD_BYTES));
+      heads[i] = headOf(
+        read(rows[i]!, from, HEAD_BYTES) ?? (yield* readLater(read, rows[i]!, from, HEAD_BYTES)),
+      );
       pace.left -= READ_COST;
       if (pace.left <= 0) yield;
     }
@@ -102,10 +104,12 @@ function* endOfCommon(
 ): Steps<number> {
   let from = known;
   for (let bytes = COMMON_BYTES; ; bytes = Math.min(2 * bytes, COMMON_BYTES_MAX)) {
-    const first = copyBytes(read(rows[begin]!, from, bytes));
+    const first = copyBytes(
+      read(rows[begin]!, from, bytes) ?? (yield* readLater(read, rows[begin]!, from, bytes)),
+    );
     let common = first.length;
     for (let i = begin + 1; i < end && common > 0; i++) {
-      const other = read(rows[i]!, from, common);
+      const other = read(rows[i]!, from, common) ?? (yield* readLater(read, rows[i]!, from, common));
       // The native comparison is much faster for long byte ranges, but does not report where they differ.
       const isSame = common > COMMON_BYTES && compareBytes(other, first.subarray(0, other.length)) === 0;
       let equal = isSame ? other.length : 0;
@@ -116,6 +120,14 @@ function* endOfCommon(
     }
     from += common;
     if (common < bytes) return from;
+  }
+}
+
+function* readLater(read: ReadPart, row: number, from: number, bytesMax: number): Steps<Uint8Array> {
+  for (;;) {
+    yield;
+    const part = read(row, from, bytesMax);
+    if (part !== undefined) return part;
   }
 }
 

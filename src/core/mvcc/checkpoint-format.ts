@@ -7,6 +7,7 @@
 //   LEASES  a = first index; lease ids as int64, by index
 //   ROWS    one chunk: a = rows, b = wide rows; the base as float64; rows of nine words; then the wide rows:
 //           [row, 0, create revision and version as float64]
+//   SUMS    a = rows; the CRC-32C of each value of the preceding ROWS block. Version 1 has no such blocks
 //   KEYS    a = keys, in byte order; each is [its newest row][length][bytes, padded to words]
 //   END     a, b = 0: the checkpoint is complete
 //
@@ -14,10 +15,10 @@
 // its slot in the restored store.
 
 /** Snapshots sent between members contain these blocks, so increase COPY_FORMAT together with this version. */
-export const VERSION = 1;
+export const VERSION = 2;
 export const MAGIC = 0x436b_7000; // "\0pkC": the low byte is the kind
 export const BLOCK_HEAD_BYTES = 16;
-export const BlockKind = { Head: 1, Files: 2, Leases: 3, Rows: 4, Keys: 5, End: 6 } as const;
+export const BlockKind = { Head: 1, Files: 2, Leases: 3, Rows: 4, Keys: 5, End: 6, Sums: 7 } as const;
 export type BlockKind = (typeof BlockKind)[keyof typeof BlockKind];
 
 export const HEAD_NUMBERS = 6;

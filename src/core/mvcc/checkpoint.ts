@@ -55,7 +55,7 @@ export interface Checkpoint {
   cancel(): void;
 }
 
-type Phase = "head" | "files" | "leases" | "rows" | "keys" | "end" | "done";
+type Phase = "head" | "files" | "leases" | "rows" | "sums" | "keys" | "end" | "done";
 
 export class RunningCheckpoint implements Checkpoint {
   readonly revision: Revision;
@@ -108,9 +108,11 @@ export class RunningCheckpoint implements Checkpoint {
       case "leases":
         return blockBytes(this.#leasesBlock());
       case "rows":
-        if (this.#index < this.#chunks) return blockBytes(this.#rowsBlock(this.#index++));
-        this.#phase = "keys";
-        return blockBytes(this.#keysBlock());
+        this.#phase = this.#index < this.#chunks ? "sums" : "keys";
+        return blockBytes(this.#phase === "sums" ? this.#rowsBlock(this.#index) : this.#keysBlock());
+      case "sums":
+        this.#phase = "rows";
+        return blockBytes(this.#sumsBlock(this.#index++));
       case "keys":
         return blockBytes(this.#keysBlock());
       case "end":
@@ -201,6 +203,20 @@ export class RunningCheckpoint implements Checkpoint {
       numbers[to / 2 + 2] = rows.versionOf(slot);
       to += WIDE_WORDS;
     }
+    return block;
+  }
+
+  #sumsBlock(index: number): Int32Array {
+    const { rows, checksums } = this.#tables;
+    const chunk = rows.order[index]!;
+    const words = rows.words[chunk]!;
+    const used = this.#usedOf(index, chunk);
+    let count = 0;
+    for (let row = 0; row < used; row++) if (words[row * ROW_WORDS + KEY] !== 0) count++;
+    const block = this.#block.next(BlockKind.Sums, count * 4, count, 0);
+    for (let row = 0, to = BLOCK_HEAD_BYTES / 4; row < used; row++)
+      if (words[row * ROW_WORDS + KEY] !== 0)
+        block[to++] = checksums.get(((chunk << CHUNK_BITS) | row) as Slot);
     return block;
   }
 

@@ -118,6 +118,8 @@ export interface WriteTxn {
   readonly mainRevision: Revision;
   /** Puts a key whose value is stored at (file, offset, length). Copies the key's bytes. Returns the slot. */
   put(key: Uint8Array, lease: LeaseId, file: FileNumber, offset: number, length: number): Slot;
+  /** Records the CRC-32C of a value that was just put. Without it, the first hash reads the value. */
+  setChecksum(slot: Slot, checksum: number): void;
   /**
    * Deletes the existing keys in [key, end), including those put by this txn, in ascending order. Appends the
    * tombstones' slots to `out` and returns their number.
@@ -141,9 +143,12 @@ export interface WriteTxn {
 
 /** Reads values from the log; implemented by src/storage/log. */
 export interface ValueReader {
+  /** True while a value that is not in memory throws a ColdDataError. */
+  readonly isCold?: boolean;
   /**
    * Returns a view of the bytes, valid until the next call. Reads synchronously, from the block cache or with a pread
-   * that the page cache usually serves. Throws a CorruptionError on a checksum mismatch or a short read.
+   * that the page cache has lately served. Throws a ColdDataError if the value must be read asynchronously, and a
+   * CorruptionError on a checksum mismatch or a short read.
    */
   readValue(file: FileNumber, offset: number, length: number): Uint8Array;
   /** Copies the bytes to `into` at `at`. */

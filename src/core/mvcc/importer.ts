@@ -23,6 +23,8 @@ export type ImportRow = {
   readonly file: FileNumber;
   readonly offset: number;
   readonly length: number;
+  /** The CRC-32C of the value. */
+  readonly checksum?: number;
 };
 
 export class Importer {
@@ -73,6 +75,7 @@ export class Importer {
       row.tombstone ? 0 : row.version,
     );
     tables.setValue(slot, row.lease, row.file, row.offset, row.length);
+    if (row.checksum !== undefined) tables.checksums.set(slot, row.checksum);
     return undefined;
   }
 

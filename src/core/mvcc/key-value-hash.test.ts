@@ -84,15 +84,12 @@ test("checksums follow their rows when chunks are merged and reused", () => {
   }
 });
 
-test("a relocated value is read again, so a wrong copy changes the hash", () => {
-  for (const distance of [VALUE_PERIOD, 1]) {
-    const [store, values] = [fill(10), new Values()];
-    const before = hashOf(store);
-    const to = { toFile: 2 as FileNumber, toOffset: 5 + distance };
-    assert.ok(store.relocate({ main: 5, sub: 0, fromFile: FILE, fromOffset: 5, ...to }));
-    assert.equal(hashOf(store, values) === before, distance === VALUE_PERIOD);
-    assert.equal(values.reads, 1);
-  }
+test("a relocated value keeps its checksum", () => {
+  const [store, values] = [fill(10), new Values()];
+  const before = hashOf(store);
+  const to = { toFile: 2 as FileNumber, toOffset: 5 + VALUE_PERIOD };
+  assert.ok(store.relocate({ main: 5, sub: 0, fromFile: FILE, fromOffset: 5, ...to }));
+  assert.deepEqual([hashOf(store, values), values.reads], [before, 0]);
 });
 
 test("a hash and a compaction continue after a failed read of any value", () => {

@@ -65,6 +65,9 @@ export class Restorer {
   readonly #leases: LeaseId[] = [];
   readonly #build: TreeBuild = { nodes: [], firsts: [], alive: [] };
   #previousKey = 0;
+  /** Version 1 has no checksums of values. */
+  #hasSums = false;
+  #needsSums = false;
   readonly #batch = new KeyBatch(KEYS_TOGETHER);
   #hashLoad: HashLoad;
   #assignedRows = 0;
@@ -164,12 +167,16 @@ export class Restorer {
 
   #take(block: Int32Array): void {
     const kind = block[0]! & 0xff;
+    const needsSums = this.#needsSums;
+    this.#needsSums = kind === BlockKind.Rows && this.#hasSums;
     if (this.#ended) this.#fail("unexpected data after the END block");
+    else if (needsSums !== (kind === BlockKind.Sums)) this.#fail("each ROWS block needs one SUMS block");
     else if (kind === BlockKind.Head) this.#takeHead(block);
     else if (this.#head === undefined) this.#fail("the first block is not a HEAD block");
     else if (kind === BlockKind.Files) this.#takeFiles(block);
     else if (kind === BlockKind.Leases) this.#takeLeases(block);
     else if (kind === BlockKind.Rows) this.#takeRows(block);
+    else if (kind === BlockKind.Sums) this.#takeSums(block);
     else if (kind === BlockKind.Keys) this.#takeKeys(block);
     else if (kind === BlockKind.End) this.#ended = true;
     else this.#fail(`unknown block kind ${kind}`);
@@ -178,7 +185,9 @@ export class Restorer {
   #takeHead(block: Int32Array): void {
     if (this.#head !== undefined || block.length !== HEAD_WORDS + HEAD_NUMBERS * 2)
       return void this.#fail("invalid HEAD block");
-    if (block[2] !== VERSION) return void this.#fail(`unsupported version ${block[2]}, expected ${VERSION}`);
+    if (block[2] !== VERSION && block[2] !== 1)
+      return void this.#fail(`unsupported version ${block[2]}, expected ${VERSION}`);
+    this.#hasSums = block[2] === VERSION;
     const [current, finished, scheduled, rows, keys, chunks] = float64s(block, HEAD_WORDS, HEAD_NUMBERS);
     const head: Head = {
       current: current!,
@@ -255,6 +264,19 @@ export class Restorer {
         return void this.#fail("invalid wide row");
       rows.setCreateAndVersion(slot, create, version);
     }
+  }
+
+  #takeSums(block: Int32Array): void {
+    const { rows, checksums } = this.#tables;
+    const [chunk, count] = [rows.order.at(-1), block[2]!];
+    if (
+      chunk === undefined ||
+      count !== rows.used[chunk] ||
+      block.length !== HEAD_WORDS + count + (count & 1)
+    )
+      return void this.#fail("invalid SUMS block");
+    for (let row = 0; row < count; row++)
+      checksums.set(((chunk << CHUNK_BITS) | row) as Slot, block[HEAD_WORDS + row]!);
   }
 
   #copyRows(block: Int32Array, chunk: number, count: number): boolean {

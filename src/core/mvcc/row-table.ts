@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import type { Slot } from "./contract.ts";
 import type { DeletedKeys } from "./key-arena.ts";
 import type { KeyId } from "./key-entry.ts";
-import { NO_CHECKSUM, type ValueChecksums } from "./value-checksums.ts";
+import type { ValueChecksums } from "./value-checksums.ts";
 
 export const CHUNK_BITS = 12;
 export const CHUNK_ROWS = 1 << CHUNK_BITS;
@@ -169,8 +169,6 @@ export class RowTable {
     words[at + FILE] = file | (Math.floor(offset / TWO_32) << 16);
     words[at + OFFSET] = offset | 0;
     words[at + LENGTH] = length;
-    // The next hash reads a relocated value again, so that a wrong copy shows as a difference between members.
-    this.#checksums.set(slot, NO_CHECKSUM);
   }
 
   word(slot: Slot, word: number): number {

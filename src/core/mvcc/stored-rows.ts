@@ -3,6 +3,7 @@
 // equal those of key-value.ts. Use it only while the store is held (Store.hold).
 
 import type { ByteBuffer } from "../../base/byte-buffer.ts";
+import type { ColdDataError } from "../../base/cold-data.ts";
 import {
   sizeBigint,
   sizeUint64Number,
@@ -24,6 +25,8 @@ import { CHUNK_BITS, FILE, KEY, LEASE, LENGTH, MAIN, OFFSET, ROW_WORDS, SUB, SUB
 import type { Tables } from "./tables.ts";
 
 const TWO_32 = 2 ** 32;
+/** Looking at more rows would take too long for one turn. */
+const ROWS_AHEAD_MAX = 65_536;
 const NO_WORDS = new Int32Array(0);
 
 export class StoredRows {
@@ -100,6 +103,26 @@ export class StoredRows {
     if (lease === 0) return;
     buffer.bytes[at] = LEASE_TAG;
     writeBigint(this.#tables.leases.ids[lease]!, buffer.bytes, at + 1);
+  }
+
+  /** Adds the values of the current row and of those after it to a cold read. */
+  addFollowing(cold: ColdDataError): void {
+    const { rows, files } = this.#tables;
+    let row = this.#at / ROW_WORDS;
+    for (
+      let index = Math.max(0, this.#index), left = ROWS_AHEAD_MAX;
+      index < rows.order.length;
+      index++, row = 0
+    ) {
+      const chunk = rows.order[index]!;
+      for (; row < rows.used[chunk]!; row++) {
+        const slot = ((chunk << CHUNK_BITS) | row) as Slot;
+        if (left-- === 0 || rows.mainOf(slot) > this.#until) return;
+        if (rows.word(slot, KEY) === 0) continue;
+        const file = files.numbers[rows.word(slot, FILE) & 0xffff]!;
+        if (!cold.add(file, rows.offsetOf(slot), rows.lengthOf(slot))) return;
+      }
+    }
   }
 
   #sizeOf(words: Int32Array, at: number): number {

@@ -20,7 +20,7 @@ import {
   SUB,
   TOMBSTONE,
 } from "./row-table.ts";
-import { ValueChecksums } from "./value-checksums.ts";
+import { NO_CHECKSUM, ValueChecksums } from "./value-checksums.ts";
 
 export class Tables {
   readonly arena: KeyArena;
@@ -79,6 +79,7 @@ export class Tables {
   setValue(slot: Slot, lease: LeaseId, file: FileNumber, offset: number, length: number): void {
     const { rows } = this;
     rows.setWord(slot, LEASE, this.leases.retain(lease));
+    this.checksums.set(slot, NO_CHECKSUM);
     // An empty value refers to no file, so it does not prevent a file from being deleted.
     if (length === 0) rows.setPlace(slot, this.files.retain(this.files.numbers[0]!, 0), 0, 0);
     else rows.setPlace(slot, this.files.retain(file, length), offset, length);

@@ -1,8 +1,8 @@
-// Caches the CRC-32C of each value that a hash has read, by slot (decision 182). A chunk's array is allocated on first
-// use, and is never part of a checkpoint.
+// The CRC-32C of each value, by slot, so that a hash reads no value (decision 182). A write computes it, and checkpoints
+// keep it. A chunk's array is allocated on first use.
 import type { Slot } from "./contract.ts";
 
-/** No checksum is cached. A value whose checksum happens to be this number is read by every hash. */
+/** The checksum is unknown, as in a checkpoint of version 1. A value that happens to have this one is read by every hash. */
 export const NO_CHECKSUM = 0;
 
 export class ValueChecksums {

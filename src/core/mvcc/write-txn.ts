@@ -91,6 +91,10 @@ export class StoreTxn implements WriteTxn {
     return slot;
   }
 
+  setChecksum(slot: Slot, checksum: number): void {
+    this.#tables.checksums.set(slot, checksum);
+  }
+
   delete(key: Uint8Array, end: RangeEnd, out: SlotList): number {
     assert(this.#open, "the txn is open");
     if (!isSingleKey(end)) return this.#deleteRange(key, end, ANY_LEASE, out);

@@ -45,6 +45,7 @@ type LogReader = Readonly<
     | "findConflictByTerm"
     | "slice"
     | "dropRecent"
+    | "retryDamaged"
   >
 >;
 

@@ -1,12 +1,16 @@
 // Delivers each event to every matching watcher, once and in order. Synced watchers get events as they happen. A
 // watcher whose sink is full becomes unsynced: it holds no events in memory, and later catches up by reading the store
 // in slices, starting at the first revision that it has not seen. No event may be dropped.
+
 import { assert } from "../../base/assert.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { ColdDataError, passOn } from "../../base/cold-data.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
 import { RoundRobin } from "../../base/round-robin.ts";
+import { addRow } from "../mvcc/cold-rows.ts";
 import { NO_SLOT, type ReadView, type Slot, type SlotList } from "../mvcc/contract.ts";
 import { clearSlots } from "../mvcc/slot-list.ts";
+import { Shelter } from "./shelter.ts";
 import { Slice, type SliceResult } from "./slice.ts";
 import { type Group, WatcherGroups, type WatchRange } from "./watcher-group.ts";
 
@@ -17,13 +21,15 @@ export const Filter = { NoPut: 1, NoDelete: 2 } as const;
 export interface WatchSink {
   /** True while the client is not reading. No events are queued meanwhile; they are read from the store later. */
   readonly full: boolean;
+  /** True if it is full only because `unreadable` has returned true. */
+  readonly awaitsData?: boolean;
   events(watcher: Watcher, batch: EventBatch): void;
   /** Called when a synced watcher becomes unsynced. */
   fellBehind?(watcher: Watcher): void;
   /** The watcher's next revision has been compacted. The hub has already removed the watcher. */
   compacted(watcher: Watcher, compactedRevision: number): void;
   /**
-   * An event cannot be read from disk. Returns true if the sink is full until the data may be repaired. Otherwise the
+   * An event cannot be read from disk. Returns true if the sink is full until the data is read or repaired. Otherwise the
    * hub removes the watcher, because it must not miss an event.
    */
   unreadable(watcher: Watcher, error: Error): boolean;
@@ -61,9 +67,10 @@ export type Watcher = {
 
 /**
  * Encodes a row as the `events` field of a WatchResponse, with the previous row when requested. The caller
- * owns the bytes. Returns an Error when the row is damaged on disk.
+ * owns the bytes. Returns an Error when a value is damaged or cold. A previous row from before the revision `compacted`
+ * is left out.
  */
-export type EventEncoder = (slot: Slot, withPrevious: boolean) => Uint8Array | Error;
+export type EventEncoder = (slot: Slot, withPrevious: boolean, compacted: number) => Uint8Array | Error;
 
 type PendingEvent = {
   readonly revision: number;
@@ -92,6 +99,8 @@ const WATCHERS_PER_SLICE = 512;
 export const REVISIONS_PER_SLICE = 1000;
 /** Event bytes in one slice, so that large values neither block the event loop nor exceed a client's receive limit. */
 const SLICE_BYTES_MAX = 1 << 20;
+/** Only a single revision can make a slice this large. */
+const LONG_SLICE_BYTES = 4 * SLICE_BYTES_MAX;
 /** The approximate size of an encoded key-value pair without its key and value. */
 const ROW_BYTES = 32;
 /**
@@ -155,6 +164,9 @@ export class WatchHub {
   /** Rows of the current slice. */
   readonly #rows: SlotList;
   #unfinished: Slice<Watcher> | undefined;
+  #shelter: Shelter<Watcher>;
+  /** True from when an event was cold until no watcher is behind. */
+  #hasMetCold = false;
   #slices = 0;
   #eventsTotal = 0;
   /** The remaining budgets for the current batch of txns. */
@@ -170,6 +182,7 @@ export class WatchHub {
     this.#view = view;
     this.#encode = encode;
     this.#rows = scratch;
+    this.#shelter = new Shelter(view);
   }
 
   get watcherCount(): number {
@@ -220,6 +233,14 @@ export class WatchHub {
     if (watcher.state === "synced") (this.#backlog?.groups ?? this.#synced).remove(watcher);
     else this.#dequeue(watcher);
     watcher.state = "gone";
+    this.#shelter.remove(watcher);
+  }
+
+  /** Whether a change of this key would make a synced watcher read its previous value. */
+  wantsPrevious(key: Uint8Array): boolean {
+    const groups: Group<Watcher>[] = [];
+    this.#synced.match(keyFromBytes(key), groups);
+    return groups.slice(0, FEW).some((group) => (formsOf(group) & Form.WithPrevious) !== 0);
   }
 
   #dequeue(watcher: Watcher): void {
@@ -299,6 +320,13 @@ export class WatchHub {
     }
     this.#refillBudgets();
     this.#queuedFrom = 0;
+    if (!this.#hasMetCold) {
+      this.#shelter.update(nobody);
+      return;
+    }
+    this.#shelter.update(() => this.#unsynced.peek(Number.POSITIVE_INFINITY, isReading));
+    this.#shelter.removeStalled(({ sink }) => !isReading(sink));
+    this.#hasMetCold = this.#unsynced.size > 0 || this.hasBacklog;
   }
 
   #refillBudgets(): void {
@@ -316,7 +344,7 @@ export class WatchHub {
 
   /**
    * Serves one slice of events to unsynced watchers. Must not run between notify and flush. Returns false
-   * when there was nothing to do.
+   * when there was nothing to do. Throws a ColdDataError if the slice must continue when its values have been read.
    */
   catchUp(): boolean {
     assert(this.#pending.size === 0, "nothing is queued while watchers catch up");
@@ -326,11 +354,13 @@ export class WatchHub {
     }
     const slice = this.#unfinished ?? this.#beginSlice();
     if (slice === undefined) return this.hasWork;
-    if (!this.#collect(slice)) {
+    const isCollected = this.#collect(slice);
+    if (isCollected !== true) {
       slice.pause();
       slice.hold ??= this.#view.hold();
       this.#unfinished = slice;
-      return true;
+      if (isCollected === false) return true;
+      passOn(isCollected);
     }
     this.#unfinished = undefined;
     slice.hold?.release();
@@ -358,6 +388,8 @@ export class WatchHub {
     this.#unfinished = undefined;
     this.#view = view;
     this.#encode = encode;
+    this.#shelter.removeStalled(() => true);
+    this.#shelter = new Shelter(view);
     this.#shortenBacklog(Number.POSITIVE_INFINITY);
     // A synced watcher is up to date even if none of the events matched it.
     for (const watcher of this.#synced.watchers()) this.#unsync(watcher, Math.max(watcher.minRevision, next));
@@ -397,8 +429,10 @@ export class WatchHub {
 
   /** Returns undefined when the event cannot be read from disk. */
   #encodeFor(pending: Pending, slot: Slot, withPrevious: boolean): Uint8Array | undefined {
-    const bytes = this.#encode(slot, withPrevious);
+    if (pending.unreadable) return undefined;
+    const bytes = this.#encode(slot, withPrevious, this.#view.compactedRevision);
     if (bytes instanceof Error) {
+      this.#hasMetCold ||= bytes instanceof ColdDataError;
       pending.unreadable = true;
       return undefined;
     }
@@ -461,7 +495,7 @@ export class WatchHub {
   #choose(): Watcher[] {
     const chosen: Watcher[] = [];
     for (const watcher of this.#unsynced.peek(WATCHERS_PER_SLICE, hasRoom)) {
-      if (watcher.minRevision < this.#view.compactedRevision) {
+      if (watcher.minRevision < this.#view.compactedRevision && !this.#shelter.has(watcher)) {
         this.remove(watcher);
         watcher.sink.compacted(watcher, this.#view.compactedRevision);
         continue;
@@ -487,7 +521,19 @@ export class WatchHub {
     const withPrevious = chosen.some(({ prevKv }) => prevKv);
     const until = from > this.#view.currentRevision ? from : this.#readRows(from, withPrevious);
     if (from >= until) this.#rows.length = 0;
-    return new Slice(chosen, from, until);
+    return new Slice(chosen, from, until, this.#isLong());
+  }
+
+  /** Whether the rows take more than one turn. */
+  #isLong(): boolean {
+    const [view, rows] = [this.#view, this.#rows];
+    if (rows.length > EVENTS_PER_TURN) return true;
+    let bytes = 0;
+    for (let i = 0; i < rows.length; i++) {
+      const [slot, previous] = [rows.slots[i]! as Slot, view.previousOf(rows.slots[i]! as Slot)];
+      bytes += view.valueLengthOf(slot) + (previous === NO_SLOT ? 0 : view.valueLengthOf(previous));
+    }
+    return bytes > LONG_SLICE_BYTES;
   }
 
   /** Reads whole revisions from `from` on into #rows. Returns the first revision that is not included. */
@@ -515,9 +561,12 @@ export class WatchHub {
 
   /**
    * Encodes the slice's events for each watcher, or records the error that cancels the watcher. Returns false if the
-   * work must continue in the next turn.
+   * work must continue in the next turn, or the error that it must wait for.
+   *
+   * If a value is cold, only the watchers that need it wait, and they start again with a new slice. A revision that takes
+   * several turns may not fit into memory, so there the slice itself waits.
    */
-  #collect(slice: Slice<Watcher>): boolean {
+  #collect(slice: Slice<Watcher>): boolean | ColdDataError {
     const view = this.#view;
     const rows = this.#rows;
     const matched: Group<Watcher>[] = [];
@@ -534,40 +583,72 @@ export class WatchHub {
       slice.groups.match(keyFromBytes(view.keyOf(slot)), matched);
       if (matched.length === 0) continue;
       for (const { watchers } of matched) matches += watchers.size;
-      bytes += this.#collectRow(slot, matched, slice);
+      const previousBytes = this.#collectRow(slot, matched, slice);
+      if (previousBytes instanceof ColdDataError) return this.#withRest(previousBytes, slice);
+      bytes += previousBytes;
       slice.limitSize();
     }
     return slice.next === rows.length;
   }
 
+  /** Adds the values of the slice's next events, so that they are read together. */
+  #withRest(cold: ColdDataError, slice: Slice<Watcher>): ColdDataError {
+    const view = this.#view;
+    const matched: Group<Watcher>[] = [];
+    for (let i = slice.next; i < Math.min(this.#rows.length, slice.next + EVENTS_PER_TURN); i++) {
+      const slot = this.#rows.slots[i]! as Slot;
+      matched.length = 0;
+      slice.groups.match(keyFromBytes(view.keyOf(slot)), matched);
+      if (matched.length === 0) continue;
+      const withPrevious = matched.some((group) => (formsOf(group) & Form.WithPrevious) !== 0);
+      const previous = withPrevious ? view.previousOf(slot) : NO_SLOT;
+      if (!addRow(cold, view, slot) || (previous !== NO_SLOT && !addRow(cold, view, previous))) break;
+    }
+    return cold;
+  }
+
   /**
    * Collects one row's event for the watchers of `groups`. Returns the size of the key's previous value, if that value
-   * was read.
+   * was read. In a long slice it returns the error of a cold value, and has then collected nothing.
    */
-  #collectRow(slot: Slot, groups: readonly Group<Watcher>[], slice: Slice<Watcher>): number {
+  #collectRow(slot: Slot, groups: readonly Group<Watcher>[], slice: Slice<Watcher>): number | ColdDataError {
     const revision = this.#view.mainOf(slot);
     const filterBit = this.#view.isTombstone(slot) ? Filter.NoDelete : Filter.NoPut;
+    const watchers: Watcher[] = [];
     let plain: Uint8Array | Error | undefined;
     let withPrevious: Uint8Array | Error | undefined;
     for (const group of groups) {
       for (const watcher of group.watchers) {
         // A watcher that is behind the start of this slice must not see later events before the earlier ones.
         if (watcher.minRevision > revision || watcher.minRevision < slice.from) continue;
-        if ((watcher.filters & filterBit) !== 0) continue;
-        let part: Uint8Array | Error;
-        if (watcher.prevKv) part = withPrevious ??= this.#encode(slot, true);
-        else part = plain ??= this.#encode(slot, false);
-        slice.add(watcher, part);
+        if ((watcher.filters & filterBit) !== 0 || slice.hasFailed(watcher)) continue;
+        watchers.push(watcher);
+        if (watcher.prevKv) withPrevious ??= this.#encodePast(slot, true, slice);
+        else plain ??= this.#encodePast(slot, false, slice);
       }
     }
+    if (slice.isLong)
+      for (const part of [plain, withPrevious]) if (part instanceof ColdDataError) return part;
+    for (const watcher of watchers) slice.add(watcher, watcher.prevKv ? withPrevious! : plain!);
     const previous = withPrevious === undefined ? NO_SLOT : this.#view.previousOf(slot);
     return previous === NO_SLOT ? 0 : this.#view.valueLengthOf(previous);
+  }
+
+  /** All watchers of a short slice wait for the same read. */
+  #encodePast(slot: Slot, withPrevious: boolean, slice: Slice<Watcher>): Uint8Array | Error {
+    const part = this.#encode(slot, withPrevious, this.#shelter.floor);
+    if (!(part instanceof ColdDataError)) return part;
+    this.#hasMetCold = true;
+    if (slice.isLong) return part;
+    slice.cold ??= this.#withRest(part, slice);
+    return slice.cold;
   }
 
   #advance(watcher: Watcher, { from, until }: Slice<Watcher>, result: SliceResult | undefined): void {
     if (watcher.minRevision < from || watcher.minRevision > until) return;
     this.#dequeue(watcher);
     watcher.minRevision = until;
+    this.#shelter.advanced(watcher);
     if (until > this.#view.currentRevision) {
       watcher.state = "synced";
       this.#synced.add(watcher);
@@ -590,6 +671,12 @@ export type WatchOptions = {
 function hasRoom(sink: WatchSink): boolean {
   return !sink.full;
 }
+
+function isReading(sink: WatchSink): boolean {
+  return !sink.full || sink.awaitsData === true;
+}
+
+const nobody = (): readonly Watcher[] => [];
 
 function formsOf({ watchers }: Group<Watcher>): number {
   let forms = 0;

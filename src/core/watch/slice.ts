@@ -1,6 +1,7 @@
 // Historical events of a range of revisions, collected for unsynced watchers over one or more turns. Watchers that get
 // the same events share them, because a revision may have a million events and there may be hundreds of watchers.
 import { concatBytes } from "../../base/bytes.ts";
+import type { ColdDataError } from "../../base/cold-data.ts";
 import type { Pin } from "../mvcc/pins.ts";
 import { WatcherGroups, type WatchRange } from "./watcher-group.ts";
 
@@ -45,12 +46,17 @@ export class Slice<W extends Watching> {
   /** The next row to encode, and the compaction hold that keeps the rows valid between turns. */
   next = 0;
   hold: Pin | undefined;
+  /** True for a revision that is too large for one turn. */
+  readonly isLong: boolean;
+  /** The read that the watchers with cold events wait for. */
+  cold: ColdDataError | undefined;
   readonly #twins = new Map<W, W>();
   readonly #collected = new Map<W, Collected | Error>();
   readonly #postponed = new Set<W>();
   #bytes = 0;
 
-  constructor(chosen: readonly W[], from: number, until: number) {
+  constructor(chosen: readonly W[], from: number, until: number, isLong: boolean) {
+    this.isLong = isLong;
     this.chosen = chosen;
     this.from = from;
     this.until = until;
@@ -91,6 +97,10 @@ export class Slice<W extends Watching> {
       this.#postponed.add(watcher);
       this.groups.remove(watcher);
     }
+  }
+
+  hasFailed(watcher: W): boolean {
+    return this.#collected.get(watcher) instanceof Error;
   }
 
   isPostponed(watcher: W): boolean {

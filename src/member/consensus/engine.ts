@@ -8,9 +8,13 @@ export interface EngineEvents {
   /**
    * Delivers committed entries in order. Applies at least one, and stops at the time `until`. Returns how many are
    * applied, with their events and replies queued; the others must be delivered again. Without a journal, it returns 0
-   * if the first entry waits for a repair.
+   * if the first entry waits for a repair or for a cold value.
    */
   committed(entries: readonly Entry[], until?: number): number;
+  /** True while the next entry waits for a cold value. The engine's `resumeApplying` is called at the end. */
+  readonly awaitsValue?: boolean;
+  /** Announces entries whose flush begins. */
+  appended?(entries: readonly Entry[]): void;
   /** Called when this member gains or loses leadership, or the cluster's leader changes. */
   roleChanged(): void;
   /**
@@ -69,5 +73,6 @@ export interface Engine {
   statusJson(): string;
   proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
   transferLeader(to: MemberId): void;
+  resumeApplying?(): void;
   stop(): void;
 }

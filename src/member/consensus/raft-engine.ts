@@ -4,6 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Index, MemberId } from "../../base/brand.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
@@ -150,6 +151,8 @@ export class RaftEngine implements Engine {
   #outgoing: Message[] = [];
   /** Committed entries that did not fit into their turn. Raft hands out no more while APPLY_BYTES_MAX are here. */
   readonly #unapplied: { entries: readonly Entry[]; readonly responses: readonly Message[] }[] = [];
+  /** The first index of each batch of entries that is being read from the disk. */
+  readonly #coldEntries = new Set<number>();
   #receivedBytes = 0;
   readonly #run = (): void => this.#work({ isDue: true });
 
@@ -444,11 +447,31 @@ export class RaftEngine implements Engine {
     try {
       return this.#options.storage.entries(low, high, bytesMax);
     } catch (error) {
+      if (error instanceof ColdDataError) return this.#awaitEntries(error, low);
       rethrowUnlessDamage(error);
       // The repair drops applied entries, and a member that needs them then gets a snapshot.
       if (low > this.#appliedIndex) this.#blockage.note();
       return "damaged";
     }
+  }
+
+  /** Raft treats cold entries like damaged ones: it does without them, and asks again. */
+  #awaitEntries(cold: ColdDataError, low: Index): "damaged" {
+    if (this.#coldEntries.has(low)) return "damaged";
+    this.#coldEntries.add(low);
+    cold.whenRead(() => {
+      this.#coldEntries.delete(low);
+      if (this.#stopped) return;
+      this.#node.log.retryDamaged();
+      // The response makes the leader send the entries that a member lacks.
+      if (this.isLeader) this.#node.beat();
+      this.#wake();
+    });
+    return "damaged";
+  }
+
+  resumeApplying(): void {
+    this.#wake();
   }
 
   #ticked(canWork: boolean): void {
@@ -514,7 +537,11 @@ export class RaftEngine implements Engine {
     }
     this.#applyUntil(turnEnds);
     if (this.#isApplyPaused) this.#node.log.dropRecent();
-    if (this.#node.hasReady() || (this.#unapplied.length > 0 && !this.#isApplyPaused)) this.#wake();
+    if (
+      this.#node.hasReady() ||
+      (this.#unapplied.length > 0 && !this.#isApplyPaused && this.#events.awaitsValue !== true)
+    )
+      this.#wake();
     this.#send();
     if (!this.#log.busy) this.#receivedBytes = 0;
     this.#working = false;
@@ -538,7 +565,10 @@ export class RaftEngine implements Engine {
         this.#outgoing.push(this.#history.outgoing(message));
     }
     this.#send();
-    if (append !== undefined) this.#log.append(append, mustSync);
+    if (append !== undefined) {
+      this.#log.append(append, mustSync);
+      this.#events.appended?.(append.entries);
+    }
     if (apply !== undefined) this.#unapplied.push({ entries: apply.entries, responses: apply.responses });
   }
 
@@ -615,6 +645,7 @@ export class RaftEngine implements Engine {
     this.#ticker.applied(this.#options.clock.now() - started);
     const last = entries.at(-1);
     if (last === undefined) {
+      if (this.#events.awaitsValue === true) return 0;
       this.#isApplyPaused = true;
       this.#blockage.note();
       return 0;

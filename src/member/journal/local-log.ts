@@ -5,11 +5,13 @@
 import { assert } from "../../base/assert.ts";
 import type { Index, Millis, Term } from "../../base/brand.ts";
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { formatBigJson, jsonObject, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { TurnTime } from "../../base/turn-time.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 import type { Log } from "../../storage/log/log.ts";
+import { repeatWhileCold } from "../retry-later.ts";
 import { type Row, shortHash } from "./row.ts";
 
 /** An fsync starts after this time, or when this many bytes are pending. */
@@ -99,7 +101,12 @@ export class LocalLog {
     const { log, clock } = this.#options;
     const end = (log.hardState?.commit ?? 0) + 1;
     while (!this.#stopped && this.appliedIndex + 1 < end) {
-      const entries = log.raft.entries((this.appliedIndex + 1) as Index, end as Index, REPLAY_BYTES);
+      const read = () => log.raft.entries((this.appliedIndex + 1) as Index, end as Index, REPLAY_BYTES);
+      const entries = await repeatWhileCold(read).catch((error: unknown) => {
+        if (!(error instanceof ColdDataError)) throw error;
+        return undefined;
+      });
+      if (entries === undefined || this.#stopped) return;
       assert(typeof entries !== "string", "the log has the entries after its checkpoint");
       this.#apply(entries, clock.now() + TURN_MILLIS);
       await clock.yield();

@@ -9,12 +9,12 @@ import { AlarmType } from "../../core/cluster/alarms.ts";
 import { EMPTY_CONF_STATE } from "../../core/raft/message.ts";
 import { sleep } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalSnapshot, type SnapshotStore } from "../../ports/journal.ts";
-import type { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import { EtcdFault } from "../fault.ts";
 import { READ_ABORTED } from "../long-reads.ts";
 import type { Replica } from "../replica.ts";
-import { openBackup } from "../snapshot/backup.ts";
+import { repeatWhileCold } from "../retry-later.ts";
+import { type Backup, openBackup } from "../snapshot/backup.ts";
 import { installStaged, type StageWorld, stageOptions } from "../snapshot/replace-state.ts";
 import { logSourceOf, stageSnapshot } from "../snapshot/snapshot-stage.ts";
 import { encodePosition, positionOf } from "./local-log.ts";
@@ -133,7 +133,7 @@ export class JournalSnapshots {
       backup.release();
     };
     const untrack = replica.longReads.add({ store: replica.store, abort });
-    const chunks = this.#chunks(backup.writer, () => isAborted);
+    const chunks = this.#chunks(backup, () => isAborted);
     const snapshot = await uploadSnapshot(this.#paced(journal.snapshots), name, chunks, digest).finally(
       () => {
         untrack();
@@ -164,7 +164,8 @@ export class JournalSnapshots {
     };
   }
 
-  async *#chunks(writer: BoltWriter, isAborted: () => boolean): AsyncGenerator<Uint8Array> {
+  async *#chunks(backup: Backup, isAborted: () => boolean): AsyncGenerator<Uint8Array> {
+    const { writer } = backup;
     const inSlice = <T>(step: () => T): Promise<T> =>
       this.#options.replica.log.timeBudget.run("transfer", () => {
         this.#requireRunning();
@@ -175,9 +176,10 @@ export class JournalSnapshots {
     for (;;) {
       const chunk = await inSlice(() => {
         const bytes = new Uint8Array(writer.nextChunkBytes());
-        return bytes.length === 0 ? undefined : bytes.subarray(0, writer.fill(bytes));
+        return bytes.length === 0 ? undefined : bytes.subarray(0, backup.fill(bytes));
       });
       if (chunk === undefined) return;
+      await repeatWhileCold(() => inSlice(() => backup.complete(false)));
       yield chunk;
     }
   }

@@ -21,9 +21,12 @@ import { describeEntry } from "./describe-request.ts";
 /** etcd's warnSyncDuration. */
 const FLUSH_WARNING_MILLIS = 1000;
 
+const COLD_WARNING_INTERVAL_MILLIS = 10_000;
+
 export class SlowLog {
   readonly warningMillis: number;
   #isStalled = false;
+  #coldLoggedAt = Number.NEGATIVE_INFINITY;
   readonly #logger: Logger;
   readonly #counters: Counters;
 
@@ -59,6 +62,19 @@ export class SlowLog {
     this.#logger.warn("slow fdatasync", {
       took: goDuration(millis),
       "expected-duration": goDuration(FLUSH_WARNING_MILLIS),
+    });
+  }
+
+  /** Called after each wait for cold values. */
+  coldRead(millis: number, values: number, now: number): void {
+    if (millis <= this.warningMillis || now - this.#coldLoggedAt < COLD_WARNING_INTERVAL_MILLIS) return;
+    this.#coldLoggedAt = now;
+    this.#logger.warn("waited for values that were not in the page cache", {
+      took: goDuration(millis),
+      "expected-duration": goDuration(this.warningMillis),
+      values,
+      advice:
+        "this is normal after a restart; if it goes on, give the member more memory, see docs/sizing.md",
     });
   }
 

@@ -45,6 +45,8 @@ export class Timings {
   readonly snapshot: Histogram;
   /** The time to receive a snapshot from another member and write it to disk. */
   readonly snapshotSaved: Histogram;
+  /** The time for which a request or a job has waited for values that were not in memory. */
+  readonly coldRead: Histogram;
   readonly hash: Histogram;
   readonly hashKv: Histogram;
   readonly leaseTtl: Histogram;
@@ -93,6 +95,11 @@ export class Timings {
       "etcd_snap_db_save_total_duration_seconds",
       "",
       exponentialBuckets(0.1, 2, 10),
+    );
+    this.coldRead = metrics.histogram(
+      "cairn_cold_read_wait_seconds",
+      "The time for which a request or a background job has waited for values to be read from the disk.",
+      DISK_BUCKETS,
     );
     this.hash = metrics.histogram("etcd_mvcc_hash_duration_seconds", "", HASH_BUCKETS);
     this.hashKv = metrics.histogram("etcd_mvcc_hash_rev_duration_seconds", "", HASH_BUCKETS);

@@ -33,6 +33,9 @@ import { claimFromEtcd } from "../snapshot/etcd-claim.ts";
 import { restoreTables, type Tables } from "../tables.ts";
 import type { World } from "../world.ts";
 
+/** A member with a small memory limit holds fewer cold values. */
+const COLD_MEMORY_SHARE = 1 / 16;
+
 /** Opens the log and builds a member on it. Closes the log if that fails. */
 export async function openOnLog(
   options: MemberOptions,
@@ -44,6 +47,11 @@ export async function openOnLog(
   // Placeholders that are replaced by the member's handlers once the member exists.
   const handlers = { spaceChanged: (_full: boolean): void => {}, fatal: world.onFatal };
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
+  const limits = world.logLimits ?? LOG_LIMITS;
+  const coldBytesMax = Math.min(
+    limits.coldBytesMax,
+    (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY) * COLD_MEMORY_SHARE,
+  );
   const logOptions: LogOptions = {
     directory,
     disk: world.disk,
@@ -52,7 +60,7 @@ export async function openOnLog(
     logger,
     expected: undefined,
     tolerates,
-    limits: { ...(world.logLimits ?? LOG_LIMITS), ...entryLimits(options) },
+    limits: { ...limits, ...entryLimits(options), coldBytesMax },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),
   };

@@ -1,5 +1,6 @@
 // Tells members what this one has of the log, in its current log and in the one that it has set aside (decision 332). Only
 // the log of the rebuild that this process has found counts, because an older one may be from before a restore.
+
 import type { Index } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { compareEnds, type EntryRange, type Piece, traceLog } from "../../core/raft/log-matching.ts";
@@ -27,6 +28,7 @@ import {
   WANTED_MAX,
 } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { repeatWhileCold } from "../retry-later.ts";
 import type { World } from "../world.ts";
 import { setAsidePath } from "./set-aside.ts";
 import type { LostLog } from "./vote-file.ts";
@@ -95,6 +97,8 @@ export class Holder {
     const range = { term, first, last: Math.min(last, first + WANTED_MAX - 1) };
     const aside = await this.#read();
     const entries = aside && (await readEntries(aside.remains, range, WANTED_BYTES_MAX).catch(this.#failed));
+    const inLog = () => (this.#replica.stopped ? [] : entriesOf(this.#replica.log.raft, range));
+    const own = await repeatWhileCold(inLog);
     const { log, options, ownDamage, stopped } = this.#replica;
     if (stopped) throw new EtcdFault(errors.stopped);
     const end = logEndOf(this.#replica);
@@ -106,7 +110,7 @@ export class Holder {
       pieces: [...(aside?.remains.pieces ?? []), ...piecesOf(log.raft)]
         .slice(-PIECES_MAX)
         .map(({ term, first, last, previousTerm }) => ({ term, first, last, previousTerm })),
-      entries: [...(entries ?? []), ...entriesOf(log.raft, range)],
+      entries: [...(entries ?? []), ...own],
     };
   }
 

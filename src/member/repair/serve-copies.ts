@@ -15,6 +15,7 @@ import { readRaw } from "../../storage/log/repair/verify.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Copy, CopyRequest, Wanted } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { repeatWhileCold } from "../retry-later.ts";
 
 type Holder = Pick<Replica, "log" | "store" | "engine" | "membership" | "stopped">;
 type Place = Span & { readonly file: FileNumber; readonly key?: Uint8Array };
@@ -40,14 +41,12 @@ export async function serveCopies(
   if (own !== undefined && other !== undefined && findFork(own, other, own.last) !== undefined)
     throw new EtcdFault(errors.corrupt);
   const copies: Copy[] = [];
-  for (const item of wanted) {
-    if (holder.stopped) throw new EtcdFault(errors.stopped);
-    copies.push(await copyOf(holder, item, digest));
-  }
+  for (const item of wanted) copies.push(await repeatWhileCold(() => copyOf(holder, item, digest)));
   return copies;
 }
 
 async function copyOf(holder: Holder, item: Wanted, digest: Digest): Promise<Copy> {
+  if (holder.stopped) throw new EtcdFault(errors.stopped);
   const place = placeOf(holder, item);
   if (typeof place === "string") return { state: place, bytes: EMPTY };
   if (place.length !== item.length) return { state: "compacted", bytes: EMPTY };

@@ -1,8 +1,10 @@
 // A backup: the whole state as an etcd database file (bbolt), generated from the index and the log as the client reads.
 // A first pass over the rows computes sizes, and a second pass writes the bytes, both in slices. Compaction waits for
 // the backup; writes do not.
+
 import { ByteBuffer } from "../../base/byte-buffer.ts";
 import { allocate, compareBytes, latin1FromBytes } from "../../base/bytes.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import type { ValueReader } from "../../core/mvcc/contract.ts";
 import type { HashJob } from "../../core/mvcc/hash-job.ts";
@@ -13,12 +15,17 @@ import { BoltWriter } from "../../storage/bbolt/writer.ts";
 import { type BackendTables, BucketName, MetaKey } from "../../storage/etcdfile/backend.ts";
 import { backendBuckets } from "../../storage/etcdfile/backend-writer.ts";
 import { REVISION_BYTES, TOMBSTONE_REVISION_BYTES, writeRevision } from "../../storage/etcdfile/key-row.ts";
+import { Holes } from "../../storage/log/read/holes.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
 import type { Replica } from "../replica.ts";
 import type { Tables } from "../tables.ts";
 
 export type Backup = {
   writer: BoltWriter;
+  /** Like `writer.fill`, but leaves holes for cold values. The bytes must not be used until `complete` has returned. */
+  fill(chunk: Uint8Array): number;
+  /** Throws a ColdDataError while a hole remains. With `readsAhead`, it also names the values of the next chunks. */
+  complete(readsAhead: boolean): void;
   /** Replaces `writer` by one that generates the same file from the start. A writer that has thrown is unusable. */
   rewind(): void;
   /** `X.Y.0`, for every message of the Snapshot RPC. */
@@ -28,20 +35,47 @@ export type Backup = {
 
 /** Starts a backup of the current state, in chunks of `chunkBytes`. The caller must always release it. */
 export function openBackup(replica: Replica, chunkBytes: number, reader = replica.reader): Backup {
-  const { store } = replica;
+  const { store, log } = replica;
   const hold = store.hold();
   const until = store.currentRevision;
-  const buckets = backendBuckets(
-    backendTables(replica),
-    () => new StoreRows(store.storedRows(until), reader),
-  );
+  const holes = new Holes(reader, () => log.pin());
+  let filling: Uint8Array | undefined;
+  let rows: StoredRows | undefined;
+  const values: ValueReader = {
+    readValue: (file, offset, length) => reader.readValue(file, offset, length),
+    copyValue: (file, offset, length, into, at) => {
+      if (into === filling) holes.copyValue(file, offset, length, into, at);
+      // The rows of a store of less than a kilobyte are copied again, into their parent's page, so they take no holes.
+      else log.values.blocking(() => reader.copyValue(file, offset, length, into, at));
+    },
+  };
+  const buckets = backendBuckets(backendTables(replica), () => {
+    rows = store.storedRows(until);
+    return new StoreRows(rows, values);
+  });
   return {
     writer: new BoltWriter(buckets, { chunkBytes }),
+    fill(chunk) {
+      filling = chunk;
+      return this.writer.fill(chunk);
+    },
+    complete(readsAhead) {
+      try {
+        holes.fill();
+      } catch (error) {
+        if (readsAhead && error instanceof ColdDataError) rows?.addFollowing(error);
+        throw error;
+      }
+    },
     rewind() {
+      holes.discard();
       this.writer = new BoltWriter(buckets, { chunkBytes });
     },
     storageVersion: storageVersionOf(replica) ?? "",
-    release: () => hold.release(),
+    release: () => {
+      holes.discard();
+      hold.release();
+    },
   };
 }
 
@@ -144,7 +178,12 @@ class StoreRows implements RowCursor {
   }
 
   copyValue(into: ByteBuffer, at: number): void {
-    this.#rows.write(this.#reader, into, at);
+    try {
+      this.#rows.write(this.#reader, into, at);
+    } catch (error) {
+      if (error instanceof ColdDataError) this.#rows.addFollowing(error);
+      throw error;
+    }
   }
 }
 
@@ -158,7 +197,7 @@ export class BackendHash implements HashJob {
   readonly #buckets: readonly BucketSource[];
   readonly #revision: number;
   #cursor: RowCursor | undefined;
-  /** True if the value of the current row was damaged, so that the next step must read it again. */
+  /** True if the value of the current row was unreadable, so that the next step must read it again. */
   #isOnRow = false;
   #bucket = 0;
   #crc = 0;

@@ -24,7 +24,7 @@ export const INDEX_BYTES = 8;
  * Version of this format, which members announce to each other (CairnTraits). If their versions differ, they send a
  * database file instead.
  */
-export const COPY_FORMAT = 5;
+export const COPY_FORMAT = 6;
 /** Cannot be confused with a database file, which starts with zero (the number of its first page). */
 export const MAGIC = latin1ToBytes(`cairn copy ${String(COPY_FORMAT).padStart(5, "0")}`);
 export const RecordKind = { Tables: 1, Block: 2, File: 3, Pages: 4 } as const;

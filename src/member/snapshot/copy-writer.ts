@@ -1,7 +1,9 @@
 // Writes the current state in the format of copy-format.ts, chunk by chunk, while writes continue. The copy starts with
 // a checkpoint, which blocks compaction and the last step of reclaim. The files that the checkpoint refers to are
 // pinned until everything is sent.
+
 import { concatBytes } from "../../base/bytes.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { Checkpoint } from "../../core/mvcc/checkpoint.ts";
 import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
@@ -9,6 +11,7 @@ import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { BlockCache } from "../../storage/log/files/block-cache.ts";
 import { PAGE_BYTES, putU64 } from "../../storage/log/files/format.ts";
+import { PAGES_PER_BLOCK as BLOCK_PAGES } from "../../storage/log/files/log-file.ts";
 import { LivePages } from "../../storage/log/read/live-pages.ts";
 import type { Replica } from "../replica.ts";
 import { encodeTables } from "../tables.ts";
@@ -31,6 +34,8 @@ const PAGES_RECORD_BYTES: number = RECORD_HEAD_BYTES + pagesAt(PAGES_MAX) + PAGE
  * this ratio, both finish at about the same time for values of typical size.
  */
 const PAGES_PER_BLOCK = 6;
+/** A cold copy reads this many pieces of up to 64 KiB at a time. */
+const PIECES_AHEAD = 64;
 /** Two alternating buffers, because the previous chunk may still be in transit. */
 const CHUNKS = 2;
 
@@ -86,10 +91,18 @@ export class CopyWriter {
     return this.#encoding === undefined;
   }
 
-  /** Returns the next chunk, which is valid until the call after the next; undefined at the end. */
+  /**
+   * Returns the next chunk, which is valid until the call after the next; undefined at the end. After a ColdDataError, it
+   * can be called again.
+   */
   next(): Uint8Array | undefined {
     while (!this.plan());
+    const chunk = this.#nextChunk();
     this.#turn = (this.#turn + 1) % CHUNKS;
+    return chunk;
+  }
+
+  #nextChunk(): Uint8Array | undefined {
     if (this.#tables !== undefined) return this.#first(this.#tables);
     if (this.#pagesDue > 0) {
       this.#pagesDue--;
@@ -145,9 +158,26 @@ export class CopyWriter {
         // The loop has checked that a record fits: pages follow in this chunk or in the next one.
         continue;
       }
-      used += this.#pagesRecord(this.#file, chunk.subarray(used));
+      try {
+        used += this.#pagesRecord(this.#file, chunk.subarray(used));
+      } catch (error) {
+        if (!(error instanceof ColdDataError)) throw error;
+        if (used > 0) break;
+        throw this.#withNextPages(error, this.#file);
+      }
     }
     return used === 0 ? undefined : chunk.subarray(0, used);
+  }
+
+  /** Adds the live pages that follow, in the pieces in which a cold cache returns them: up to the end of each block. */
+  #withNextPages(cold: ColdDataError, file: FileNumber): ColdDataError {
+    for (let page = this.#page, left = PIECES_AHEAD; page !== -1 && left > 0; left--) {
+      const blockEnd = page - (page % BLOCK_PAGES) + BLOCK_PAGES;
+      const stop = Math.min(this.#pages.endOf(file, page, PAGES_MAX), blockEnd);
+      cold.add(file, page * PAGE_BYTES, Math.min(stop * PAGE_BYTES, this.#end) - page * PAGE_BYTES);
+      page = this.#pages.next(file, stop);
+    }
+    return cold;
   }
 
   #beginFile(file: FileNumber, into: Uint8Array): number {

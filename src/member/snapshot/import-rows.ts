@@ -1,7 +1,9 @@
 // Imports the rows of an etcd database file into a new store. Values go to runs that the manifest does not list yet,
 // and keys go to a new index. The import runs in short slices, because the member may be serving clients, and never
 // changes the current state. On an invalid row, the runs are deleted and a FormatError is thrown.
+
 import type { LeaseId } from "../../base/brand.ts";
+import { crc32c } from "../../base/crc32c.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { HEAP_WEIGHT } from "../../core/apply/memory-quota.ts";
 import { attachedKeyBytes } from "../../core/lease/attached-keys.ts";
@@ -178,6 +180,7 @@ function addRow(
     file: place.file,
     offset: place.offset,
     length: value.length,
+    checksum: crc32c(value),
   });
   if (problem !== undefined) throw new FormatError(offset, problem);
   const { main, tombstone } = revision;

@@ -1,6 +1,7 @@
 // Sends snapshots to other members: fills in raft's MsgSnap from the currently applied state, and generates the body
 // while sending. The body is an etcd database file, or uses the copy format (copy-format.ts) if the receiver accepts
 // it. Only a few snapshots are sent at a time, to bound memory. Pauses leave most of the CPU time to client requests.
+
 import type { Index, MemberId, Millis } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go/duration.ts";
@@ -12,6 +13,7 @@ import { encodeV2Store } from "../../storage/etcdfile/v2-store.ts";
 import type { SnapshotBody } from "../network/transport.ts";
 import { peerTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
+import { repeatWhileCold } from "../retry-later.ts";
 import { type Backup, openBackup } from "./backup.ts";
 import { COPY_FORMAT } from "./copy-format.ts";
 import { CopyWriter } from "./copy-writer.ts";
@@ -256,7 +258,7 @@ type State = {
   readonly bytesTotal: number | undefined;
   /** Runs one step of the preparation that precedes the first chunk. Returns true when the preparation is complete. */
   plan(): boolean;
-  /** Returns the next chunk, which is valid until the call after the next; undefined at the end. */
+  /** Returns the next chunk, which is valid until the call after the next; undefined at the end. May be cold. */
   next(): Uint8Array | undefined;
   release(): void;
 };
@@ -266,6 +268,8 @@ class DatabaseState implements State {
   readonly #backup: Backup;
   #chunk = new Uint8Array(CHUNK_BYTES);
   #before = new Uint8Array(CHUNK_BYTES);
+  /** The chunk that waits for cold values. */
+  #unsent: Uint8Array | undefined;
 
   constructor(backup: Backup) {
     this.#backup = backup;
@@ -280,12 +284,20 @@ class DatabaseState implements State {
   }
 
   next(): Uint8Array | undefined {
-    const { writer } = this.#backup;
-    const room = writer.nextChunkBytes();
+    const chunk = this.#unsent ?? this.#fill();
+    this.#unsent = chunk;
+    // The receiver gives up on a transfer that pauses for long, so nothing is read ahead.
+    this.#backup.complete(false);
+    this.#unsent = undefined;
+    return chunk;
+  }
+
+  #fill(): Uint8Array | undefined {
+    const room = this.#backup.writer.nextChunkBytes();
     if (room === 0) return undefined;
     [this.#chunk, this.#before] = [this.#before, this.#chunk];
     if (room > this.#chunk.length) this.#chunk = new Uint8Array(room);
-    return this.#chunk.subarray(0, writer.fill(this.#chunk));
+    return this.#chunk.subarray(0, this.#backup.fill(this.#chunk));
   }
 
   release(): void {
@@ -340,7 +352,7 @@ class PeerBody implements SnapshotBody {
       return this.#state.next();
     };
     for (;;) {
-      const chunk = await this.#replica.log.timeBudget.run("transfer", next);
+      const chunk = await repeatWhileCold(() => this.#replica.log.timeBudget.run("transfer", next));
       if (chunk === undefined) break;
       this.#sent += chunk.length;
       yield chunk;

@@ -2,6 +2,7 @@
 // puts continue. The store decides which rows are deleted.
 
 import type { Millis } from "../../base/brand.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
@@ -22,8 +23,8 @@ export class Compaction {
   /** Called when nothing is left to delete. */
   readonly #onDone: () => void;
   #running = false;
-  /** True if a damaged value was found since the last resume(). */
-  #isCorrupt = false;
+  /** True if an unreadable value was found since the last resume(). */
+  #lacksValue = false;
   /** The newest compaction that computes a hash. */
   #hashedRevision = -1;
   #rowsPerSlice = 128;
@@ -56,7 +57,7 @@ export class Compaction {
   resume(): void {
     if (this.#running) return;
     this.#running = true;
-    this.#isCorrupt = false;
+    this.#lacksValue = false;
     this.#kind = "compaction";
     this.#started = this.#replica.clock.now();
     this.#dropped = 0;
@@ -117,17 +118,17 @@ export class Compaction {
   }
 
   /**
-   * Values are only needed for the hash. If one is damaged, there is no hash, and the rows are deleted
-   * anyway.
+   * Values are only needed for the hash, and only those without a checksum. If one is damaged or cold, there is no hash,
+   * and the rows are deleted anyway.
    */
   #compactSlice(rows: number): boolean {
     const { store, reader } = this.#replica;
-    const hashes = !this.#isCorrupt && store.finishedCompaction < this.#hashedRevision;
+    const hashes = !this.#lacksValue && store.finishedCompaction < this.#hashedRevision;
     try {
       return store.compactSlice(rows, hashes ? reader : undefined);
     } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error;
-      this.#isCorrupt = true;
+      if (!(error instanceof CorruptionError || error instanceof ColdDataError)) throw error;
+      this.#lacksValue = true;
       return false;
     }
   }

@@ -190,15 +190,14 @@ test("the other members get enough time for a hash that takes minutes", async ()
   assert.deepEqual(alarms, [3]);
 });
 
-test("a large store is hashed before it serves only if the operator requests it", async () => {
+test("a store of any size is hashed before it serves", async () => {
   const { member, actions } = setup([space(7)], () => space(8));
   const versions = () => Promise.resolve({ cairn: {} } as never);
   const network = { ...member.network, peers: { ...member.network.peers, versions } };
   const checkOf = (liveBytes: number) =>
     new CorruptionCheck({ ...member, network, store: { ...member.store, liveBytes } }, actions);
   assert.match((await checkOf(2e9).impliedInitial())!, /inconsistency/);
-  assert.equal(await checkOf(20e9).impliedInitial(), undefined);
-  assert.match((await checkOf(20e9).initial())!, /inconsistency/);
+  assert.match((await checkOf(20e9).impliedInitial())!, /inconsistency/);
 });
 
 test("the others get time to read every value, even if this member's hash took no time", async (t) => {

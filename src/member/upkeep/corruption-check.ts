@@ -57,10 +57,8 @@ const NOBODY = 0n as MemberId;
 const KIND_TIMEOUT_MILLIS = 2000;
 /** Another member may need this many times as long for a hash as this one. */
 const PEER_SLOWNESS_MAX = 3;
-/** The approximate speed of a hash that reads every value, as the first one after a start does (decision 182). */
-const FIRST_HASH_BYTES_PER_MILLI = 500_000;
-/** Up to this store size, which is the default quota, the initial check delays a start by a few seconds at most. */
-const INITIAL_CHECK_BYTES_MAX = 2 * 2 ** 30;
+/** The approximate speed of a hash that reads every value, as etcd's does (decision 182). */
+const FULL_HASH_BYTES_PER_MILLI = 500_000;
 
 export class CorruptionCheck implements Job {
   readonly #member: CheckedMember;
@@ -98,18 +96,12 @@ export class CorruptionCheck implements Job {
   /**
    * The default initial check, used if the operator has not enabled the check explicitly. It runs only while all other
    * members run Cairn. It fails only if this member's data differs from a quorum's, so that one corrupt member cannot
-   * keep the others from starting. It is skipped for a large store, because the first hash reads every value.
+   * keep the others from starting.
    */
   async impliedInitial(): Promise<string | undefined> {
-    const { membership, localId, store, logger } = this.#member;
+    const { membership, localId } = this.#member;
     const members = membership.members();
     if (members.every(({ id }) => id === localId) || !(await this.#allAreCairn())) return undefined;
-    if (store.liveBytes > INITIAL_CHECK_BYTES_MAX) {
-      logger.info("skipped initial corruption check of a large store", {
-        "enable-with": "--feature-gates=InitialCorruptCheck=true",
-      });
-      return undefined;
-    }
     return this.initial(quorumOf(members.length));
   }
 
@@ -217,7 +209,7 @@ export class CorruptionCheck implements Job {
     const began = clock.now();
     const own = await this.#actions.hashByRevision(0);
     // This member may have used cached checksums, which etcd and a member that has just started do not have.
-    const millis = Math.max(clock.now() - began, Math.floor(store.liveBytes / FIRST_HASH_BYTES_PER_MILLI));
+    const millis = Math.max(clock.now() - began, Math.floor(store.liveBytes / FULL_HASH_BYTES_PER_MILLI));
     return [own, await this.#ask(own.hashRevision, PEER_SLOWNESS_MAX * millis)];
   }
 

@@ -171,6 +171,11 @@ export class Listener {
     return { ...SOCKET_OPTIONS, allowHalfOpen: this.#takesPlain };
   }
 
+  /** Has the effect of `isHeld` on further connections. */
+  hold(): void {
+    this.#held ??= new Set();
+  }
+
   /** Serves the connections that have waited because of `isHeld`, and all later ones. */
   release(): void {
     const held = this.#held ?? [];

@@ -8,7 +8,7 @@ import { moduleUrl } from "../process/module-url.ts";
 import { temporaryDirectory } from "../testing/temporary-directory.ts";
 import { consoleLine, jsonLine, Timestamps } from "./format.ts";
 import { createLogger, DEFAULT_LOGGING, type LoggingOptions } from "./logger.ts";
-import { backupName, listBackups } from "./rotation.ts";
+import { backupName, backupsAmong } from "./rotation.ts";
 
 const TIME = "2026-01-02T03:04:05.678901Z";
 
@@ -85,17 +85,16 @@ test("of many equal lines within a second, the first hundred and then every hund
   assert.match(lines.at(-1) ?? "", /"msg":"other"/);
 });
 
-test("a full file is renamed, and old backups are deleted", () => {
+test("a full file is renamed, and old backups are deleted", async () => {
   const rotation = { sizeBytesMax: 300, ageDaysMax: 0, backupsMax: 2, localTime: false, compress: false };
   const { path, options } = inDirectory({ rotation });
   const logger = createLogger(options, "a.ts");
   for (let i = 0; i < 12; i++) {
     logger.info(`line ${i}`, { filler: "x".repeat(80) });
-    logger.flushSync();
+    await logger.flush();
   }
   logger.close();
-  assert.ok(listBackups(path).length <= 2);
-  assert.ok(listBackups(path).length >= 1);
+  assert.equal(backupsAmong(path, readdirSync(join(path, ".."))).length, 2);
   assert.match(readFileSync(path, "utf8"), /line 11/);
   assert.ok(
     readdirSync(join(path, "..")).every((name) =>

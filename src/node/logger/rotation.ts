@@ -1,16 +1,10 @@
 // Rotates a log file like lumberjack, which etcd uses: a size limit, backups named by time, old ones deleted
 // or compressed. Errors are ignored, so that logging continues.
-import {
-  createReadStream,
-  createWriteStream,
-  openSync,
-  readdirSync,
-  renameSync,
-  statSync,
-  unlinkSync,
-} from "node:fs";
+import { createReadStream, createWriteStream, open } from "node:fs";
+import { readdir, rename, stat, unlink } from "node:fs/promises";
 import { basename, dirname, extname, join } from "node:path";
 import { pipeline } from "node:stream";
+import { promisify } from "node:util";
 import { createGzip } from "node:zlib";
 
 export type RotationConfig = {
@@ -45,28 +39,29 @@ export function nextBackupName(path: string, names: readonly string[], localTime
 }
 
 /**
- * Renames the full file, opens a new one with the same mode, and cleans up old backups. Returns
- * the new descriptor.
+ * Renames the full file, opens a new one with the same mode, and cleans up old backups. Resolves with the new
+ * descriptor.
  */
-export function rotateFile(path: string, config: RotationConfig): number {
+export async function rotateFile(path: string, config: RotationConfig): Promise<number> {
   let mode = 0o600;
   try {
-    mode = statSync(path).mode & 0o777;
-    renameSync(path, nextBackupName(path, readdirSync(dirname(path)), config.localTime));
+    mode = (await stat(path)).mode & 0o777;
+    await rename(path, nextBackupName(path, await readdir(dirname(path)), config.localTime));
   } catch {
     // The file was deleted, so there is nothing to keep.
   }
-  const fd = openSync(path, "a", mode);
-  cleanUpBackups(path, config);
+  const fd = await promisify(open)(path, "a", mode);
+  await cleanUpBackups(path, config);
   return fd;
 }
 
-function cleanUpBackups(path: string, config: RotationConfig): void {
+async function cleanUpBackups(path: string, config: RotationConfig): Promise<void> {
   const directory = dirname(path);
-  listBackups(path).forEach((backup, newer) => {
-    if (isObsolete(backup, newer, config)) deleteIfPossible(join(directory, backup.name));
+  const names = await readdir(directory).catch(() => []);
+  for (const [newer, backup] of backupsAmong(path, names).entries()) {
+    if (isObsolete(backup, newer, config)) await deleteIfPossible(join(directory, backup.name));
     else if (config.compress && !backup.name.endsWith(".gz")) compressFile(join(directory, backup.name));
-  });
+  }
 }
 
 type Backup = { readonly name: string; readonly time: number };
@@ -75,10 +70,6 @@ type Backup = { readonly name: string; readonly time: number };
 export function isObsolete({ time }: Backup, newer: number, config: RotationConfig): boolean {
   const tooMany = config.backupsMax > 0 && newer >= config.backupsMax;
   return tooMany || (config.ageDaysMax > 0 && time < Date.now() - config.ageDaysMax * DAY_MILLIS);
-}
-
-export function listBackups(path: string): Backup[] {
-  return backupsAmong(path, readdirSync(dirname(path)));
 }
 
 /** Selects the backups of `path` from the names in its directory, newest first. */
@@ -101,14 +92,11 @@ export function backupsAmong(path: string, names: readonly string[]): Backup[] {
 function compressFile(path: string): void {
   const output = createWriteStream(`${path}.gz`, { mode: 0o600 });
   pipeline(createReadStream(path), createGzip(), output, (error) => {
-    deleteIfPossible(error === null || error === undefined ? path : `${path}.gz`);
+    void deleteIfPossible(error === null || error === undefined ? path : `${path}.gz`);
   });
 }
 
-function deleteIfPossible(path: string): void {
-  try {
-    unlinkSync(path);
-  } catch {
-    // The backup is already deleted, or permission was denied. The next rotation tries again.
-  }
+/** The backup may already be deleted, or permission may be denied. The next rotation tries again. */
+function deleteIfPossible(path: string): Promise<void> {
+  return unlink(path).catch(() => undefined);
 }

@@ -1,7 +1,7 @@
 // Outputs of the log: a file descriptor, a file, a rotated file, or the journal. Lines are buffered for one
 // turn and written together. The buffer is limited; lines dropped because of a slow pipe are counted and
 // reported. Nothing here may throw into a caller.
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
+import { close, closeSync, existsSync, fstatSync, mkdirSync, openSync, write, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import { type RotationConfig, rotateFile } from "./rotation.ts";
 
@@ -83,9 +83,7 @@ export class DescriptorSink implements LogSink {
       this.#inFlightCopied = true;
     }
     const bytes = this.#take();
-    if (bytes === undefined) return;
-    if (this.#inFlight === undefined) this.#rotateIfFull(bytes.length);
-    this.#writeSync(bytes);
+    if (bytes !== undefined) this.#writeSync(bytes);
   }
 
   close(): void {
@@ -98,8 +96,8 @@ export class DescriptorSink implements LogSink {
     if (this.#inFlight !== undefined) return;
     const bytes = this.#take();
     if (bytes !== undefined) {
-      this.#rotateIfFull(bytes.length);
-      this.#writeAsync(bytes);
+      if (this.#isFullWith(bytes.length)) void this.#rotate(bytes);
+      else this.#writeAsync(bytes);
       return;
     }
     const waiters = this.#onIdle;
@@ -158,16 +156,22 @@ export class DescriptorSink implements LogSink {
     }
   }
 
-  #rotateIfFull(bytes: number): void {
-    const rotation = this.#rotation;
-    const path = this.#path;
-    if (rotation === undefined || path === undefined) return;
-    if (this.#fileBytes > 0 && this.#fileBytes + bytes > rotation.sizeBytesMax) {
-      closeSync(this.#fd);
-      this.#fd = rotateFile(path, rotation);
-      this.#fileBytes = 0;
-    }
+  #isFullWith(bytes: number): boolean {
+    const before = this.#fileBytes;
     this.#fileBytes += bytes;
+    return this.#rotation !== undefined && before > 0 && this.#fileBytes > this.#rotation.sizeBytesMax;
+  }
+
+  /** If no new file can be opened, the lines go into the old one. */
+  async #rotate(bytes: Buffer): Promise<void> {
+    this.#inFlight = bytes;
+    const fd = await rotateFile(this.#path!, this.#rotation!).catch(() => undefined);
+    if (fd !== undefined) {
+      close(this.#fd, () => {});
+      this.#fd = fd;
+    }
+    this.#fileBytes = bytes.length;
+    this.#writeRest(bytes);
   }
 }
 

@@ -1,21 +1,19 @@
-// The client-facing side of the server: the sockets of all client and metrics URLs, and the gRPC and HTTP servers
-// behind them. It must be opened after the member is opened, and closed before the member is closed.
+// The client-facing side of the server: the gRPC and HTTP servers behind the sockets of all client and metrics
+// URLs. It must be opened after the member is opened, and closed before the member is closed.
 
 import type { Socket } from "node:net";
 import { goDuration } from "../../base/go/duration.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import type { Config } from "../../config/config.ts";
-import { connectionLimit } from "../../config/connection-limit.ts";
-import { type ListenTarget, listenTargets } from "../../config/listening.ts";
+import { listenTargets } from "../../config/listening.ts";
 import type { Member } from "../../member/member.ts";
 import { publish } from "../../member/membership/publish.ts";
-import { createHttpServer, type HttpServer } from "../../node/http1/server.ts";
 import { Listener } from "../../node/listener/listener.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { GrpcMetrics } from "../../node/metrics/grpc.ts";
-import { fileDescriptorLimit, type ProcessMetrics } from "../../node/metrics/process.ts";
+import type { ProcessMetrics } from "../../node/metrics/process.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
-import { type EndpointUrl, urlTexts } from "../../node/net/urls.ts";
+import { urlTexts } from "../../node/net/urls.ts";
 import type { TlsContext } from "../../node/tls/context.ts";
 import type { MethodTable } from "../../ports/call.ts";
 import type { HealthService } from "../../service/health.ts";
@@ -27,9 +25,9 @@ import { GrpcServer, type GrpcServerOptions } from "../grpc/server.ts";
 import { createClientHandler, createMetricsHandler, type HttpOptions } from "../http/handler.ts";
 import { clientRequestCounters } from "../metrics/member.ts";
 import { type AuditLog, auditorOf } from "./audit.ts";
+import { ClientListeners, type Handlers } from "./client-listeners.ts";
 import { healthSource } from "./health-source.ts";
 import { isPassedInParts, plainBridge } from "./plain-bridge.ts";
-import { StartError } from "./start-error.ts";
 import type { Tracing } from "./tracing.ts";
 
 /** Time that running calls get to finish when the server stops. */
@@ -52,74 +50,64 @@ export type ClientEdgeOptions = {
   readonly audit?: AuditLog | undefined;
   /** The command line, for /debug/vars. */
   readonly args: readonly string[];
+  /** The sockets, if they were created before the member. */
+  readonly listeners?: ClientListeners;
   /** For fault injection: replaces methods, and is called for every connection. */
   readonly intercept?: { methods(table: MethodTable): MethodTable; connection(socket: Socket): void };
 };
 
 type Shared = GatewayOptions & Pick<GrpcServerOptions, "clock">;
 
-/** What a socket serves, as named in etcd's log. */
-type Traffic = "grpc" | "http" | "grpc+http";
-type ClientListener = {
-  readonly listener: Listener;
-  readonly target: ListenTarget;
-  readonly traffic: Traffic;
-};
-
 export class ClientEdge {
   readonly grpc: GrpcServer;
   readonly #options: ClientEdgeOptions;
-  readonly #clientHttp: HttpServer;
-  readonly #metricsHttp: HttpServer;
+  readonly #listeners: ClientListeners;
+  readonly #handlers: Handlers;
   readonly #gateway: Gateway;
-  /** gRPC and HTTP are served on separate URLs. */
-  readonly #separateHttp: boolean;
-  readonly #connectionsMax: number;
-  /** In the order of the URLs: first --listen-client-urls, then --listen-client-http-urls. */
-  readonly #clientListeners: ClientListener[] = [];
-  readonly #listeners: Listener[] = [];
 
   /** Throws a StartError if the file descriptor limit leaves no descriptors for connections. */
   constructor(options: ClientEdgeOptions) {
     this.#options = options;
-    const { config, member } = options;
-    this.#connectionsMax = checkedConnectionsMax();
-    this.#separateHttp = config.listenClientHttpUrls.length > 0;
+    const { config, member, intercept } = options;
+    this.#listeners =
+      options.listeners ?? new ClientListeners({ ...options, onConnection: intercept?.connection });
+    const separateHttp = config.listenClientHttpUrls.length > 0;
     const shared = sharedByProtocols(options);
-    const { onLimit, unfinished: account } = shared.memory;
-    member.replica.counters.onLimit = onLimit;
+    member.replica.counters.onLimit = shared.memory.onLimit;
     this.#gateway = new Gateway(shared);
     const http = httpOptions(options, this.#gateway);
-    const clientHandler = createClientHandler(http);
-    this.#clientHttp = createHttpServer(clientHandler, { onLimit, account });
-    this.#metricsHttp = createHttpServer(createMetricsHandler(http), { onLimit, account });
-    const onPlainRequest = this.#separateHttp ? undefined : plainBridge(clientHandler);
-    this.grpc = grpcServer(options, shared, this.#separateHttp, onPlainRequest);
+    const client = createClientHandler(http);
+    this.grpc = grpcServer(options, shared, separateHttp, separateHttp ? undefined : plainBridge(client));
+    this.#handlers = {
+      client,
+      metrics: createMetricsHandler(http),
+      grpc: (socket, head) => this.grpc.accept(socket, head),
+    };
     member.batchReplied.add(() => this.grpc.flush());
     member.leaderWatch.onLeaderless = () => this.grpc.drainClients();
     member.replica.ranOutOfMemory.add(() => this.grpc.drainClients());
   }
 
   /** Rejects if an address cannot be bound. close() must still be called in that case. */
-  async listen(): Promise<void> {
-    const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#options.config;
-    await this.#listenForClients(listenClientUrls, this.#separateHttp ? "grpc" : "grpc+http");
-    await this.#listenForClients(listenClientHttpUrls, "http");
-    for (const target of listenTargets(listenMetricsUrls, this.#options.config.socketReusePort)) {
-      await this.#listenOn(target, "http", this.#metricsHttp);
-    }
+  listen(): Promise<void> {
+    const { ownDamage, membership } = this.#options.member.replica;
+    // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
+    // (decision 135). A member that is rebuilding has nothing to serve either.
+    const hasJoined = !ownDamage.isRebuilding && (membership.local?.clientUrls.length ?? 0) > 0;
+    this.#listeners.serve(this.#handlers, !hasJoined);
+    return this.#listeners.open();
   }
 
   /** The bound ports of --listen-client-urls, in order and without duplicates; 0 for unix sockets. */
   get clientPorts(): number[] {
-    return this.#clientListeners.flatMap(({ listener, traffic }) =>
+    return this.#listeners.clients.flatMap(({ listener, traffic }) =>
       traffic === "http" ? [] : [listener.port],
     );
   }
 
   /** --advertise-client-urls, with port 0 replaced by the port that the system chose. */
   get advertisedUrls(): string[] {
-    const chosen = this.#clientListeners.filter(
+    const chosen = this.#listeners.clients.filter(
       ({ target: { address } }) => address.kind === "tcp" && address.port === 0,
     );
     return urlTexts(this.#options.config.advertiseClientUrls).map((url) => {
@@ -139,12 +127,12 @@ export class ClientEdge {
    */
   async publish(): Promise<void> {
     await publish(this.#options.member.replica, this.advertisedUrls);
-    for (const { listener } of this.#clientListeners) listener.release();
+    this.#listeners.release();
   }
 
   /** Logs the startup lines that external tools wait for before they connect. */
   announce(logger: NodeLogger): void {
-    for (const { listener, target, traffic } of this.#clientListeners) {
+    for (const { listener, target, traffic } of this.#listeners.clients) {
       const fields = { traffic, address: listener.address };
       logger.info("ready to serve client requests");
       if (target.plain)
@@ -154,41 +142,10 @@ export class ClientEdge {
   }
 
   async close(): Promise<void> {
-    for (const listener of this.#listeners) listener.close();
+    await this.#listeners.close();
     this.#gateway.close();
     await this.grpc.drain(DRAIN_MILLIS);
-    for (const server of [this.#clientHttp, this.#metricsHttp]) server.closeAllConnections();
-  }
-
-  async #listenForClients(urls: readonly EndpointUrl[], traffic: Traffic): Promise<void> {
-    for (const target of listenTargets(urls, this.#options.config.socketReusePort)) {
-      const listener = await this.#listenOn(target, traffic, this.#clientHttp);
-      this.#clientListeners.push({ listener, target, traffic });
-    }
-  }
-
-  async #listenOn(target: ListenTarget, traffic: Traffic, http: HttpServer): Promise<Listener> {
-    const { tls, logger, member } = this.#options;
-    // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
-    // (decision 135). A member that is rebuilding has nothing to serve either.
-    const hasJoined =
-      !member.replica.ownDamage.isRebuilding && (member.replica.membership.local?.clientUrls.length ?? 0) > 0;
-    const listener = await Listener.open({
-      address: target.address,
-      tls: target.secure ? tls : undefined,
-      isHeld: !hasJoined && http === this.#clientHttp,
-      alsoPlain: target.plain,
-      onConnection: this.#options.intercept?.connection,
-      onHttp2: traffic === "http" ? undefined : (socket, head) => this.grpc.accept(socket, head),
-      onHttp1: traffic === "grpc" ? undefined : (socket: Socket) => http.emit("connection", socket),
-      logger: logger.named("node/listener/listener.ts"),
-      metrics: this.#options.metrics,
-      endpoint: http === this.#metricsHttp ? "metrics" : "client",
-      connectionsMax: this.#connectionsMax,
-      account: this.grpc.memory.unfinished,
-    });
-    this.#listeners.push(listener);
-    return listener;
+    this.#listeners.closeHttpConnections();
   }
 }
 
@@ -268,13 +225,6 @@ function slowUnaryLine(logger: NodeLogger): CallHost["slowUnary"] {
       "response size": responseBytes,
       "request content": "",
     });
-}
-
-/** Returns the limit of connections per listener. Like etcd, refuses to start if the limit is 0. */
-function checkedConnectionsMax(): number {
-  const limit = connectionLimit(fileDescriptorLimit());
-  if (!limit.ok) throw new StartError(limit.error, limit.fields);
-  return limit.connectionsMax;
 }
 
 function httpOptions(options: ClientEdgeOptions, gateway: Gateway): HttpOptions {

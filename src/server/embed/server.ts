@@ -19,7 +19,6 @@ import { sizeFields } from "../../member/upkeep/size-fields.ts";
 import { jwtTokens } from "../../node/auth/jwt-tokens.ts";
 import { nodeClock } from "../../node/clock.ts";
 import type { OpenDashboard } from "../../node/dashboard-host.ts";
-import { swapProblem } from "../../node/host/swap.ts";
 import { probeInternals } from "../../node/internals.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
@@ -38,6 +37,7 @@ import { registerVolumes } from "../metrics/volumes.ts";
 import type { PeerNetwork } from "../peer/network.ts";
 import { type AuditLog, auditExpiries, openAuditLog, registerAudit } from "./audit.ts";
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
+import { ClientListeners } from "./client-listeners.ts";
 import { serveDashboard } from "./dashboard-edge.ts";
 import { withJournal } from "./journal.ts";
 import { healIfRequested, openNetworkedMember } from "./networked-member.ts";
@@ -47,6 +47,9 @@ import type { Server } from "./running-server.ts";
 import { cannotStart, cannotStartFor, StartError } from "./start-error.ts";
 import { openTracing } from "./tracing.ts";
 import { nodeWorld } from "./world.ts";
+
+/** Node itself takes a few hundred milliseconds to start, so a probe is answered within the first second. */
+const EARLY_LISTEN_MILLIS = 400;
 
 /** Rejects with a StartError if the server cannot start. */
 export function startServer(
@@ -96,7 +99,6 @@ async function startParts(
     cannotStart(
       new Error("an embedded server does not support --listen-dashboard-url: run cairn dashboard separately"),
     );
-  if (given.memoryMlock) requireUnswappedMemory();
   const tracing = given.tracing === undefined ? undefined : await openTracing(given.tracing, logger);
   const metronome = new Metronome(nodeClock());
   const { metrics, processMetrics } = serverMetrics(given, metronome);
@@ -113,16 +115,18 @@ async function startParts(
     metronome,
   }).catch(cannotStart);
   // Check the addresses before the data directory is created, so that an invalid flag changes nothing.
-  await probeAddresses(config).catch(async (error: unknown) => {
-    await peers.close();
-    cannotStart(error);
-  });
+  const listeners = await probeAddresses(config)
+    .then(() => new ClientListeners({ config, memory: world.clientMemory, tls, metrics, logger }))
+    .catch(async (error: unknown) => {
+      await peers.close();
+      return cannotStart(error);
+    });
   const journalMetrics = journal && new JournalMetrics(journal, metrics);
   let onDamaged = (): void => {};
   const damaged = new Promise<void>((resolve) => {
     onDamaged = resolve;
   });
-  const member = await openNetworkedMember(peers, config, logger, {
+  const opening = openNetworkedMember(peers, config, logger, {
     ...world,
     clock: nodeClock(processMetrics.turnEnded),
     metronome,
@@ -134,6 +138,7 @@ async function startParts(
       onDamaged();
     },
   });
+  const member = await answeringProbes(opening, listeners, world.disk.exists(`${config.dataDir}/member`));
   removal.watch(member);
   warnOfLowMemory(member.replica);
   registerMember(metrics, member, world.clientMemory);
@@ -145,7 +150,7 @@ async function startParts(
   const health = new HealthService();
   const parts = { config, member, health, tls, metrics, processMetrics, logger, tracing, audit, args };
   const { edge, closeDashboard } = await openEdge(
-    { ...parts, memory: world.clientMemory },
+    { ...parts, listeners, memory: world.clientMemory },
     peers,
     openDashboard,
   );
@@ -204,13 +209,27 @@ export function serverMetrics(
   return { metrics, processMetrics };
 }
 
-/** --memory-mlock. Like etcd, refuses to start if the memory cannot be kept in RAM. */
-function requireUnswappedMemory(): void {
-  const problem = swapProblem();
-  if (problem === undefined) return;
-  const help =
-    "Node cannot lock memory; disable swap for this process (MemorySwapMax=0 in its systemd unit) or for the system (swapoff -a)";
-  throw new StartError("cannot keep memory in RAM as --memory-mlock requires", { error: problem, help });
+/** Opens the listeners early if a member takes long to read its data. A new member has none, and must join first. */
+async function answeringProbes(
+  opening: Promise<Member>,
+  listeners: ClientListeners,
+  hasData: Promise<boolean>,
+): Promise<Member> {
+  const isRestart = hasData.catch(() => false);
+  let isOpening = true;
+  const timer = setTimeout(async () => {
+    // A failure is reported when the edge opens the listeners again.
+    if ((await isRestart) && isOpening) await listeners.open().catch(() => undefined);
+  }, EARLY_LISTEN_MILLIS);
+  try {
+    return await opening.finally(() => {
+      isOpening = false;
+      clearTimeout(timer);
+    });
+  } catch (error) {
+    await listeners.close();
+    throw error;
+  }
 }
 
 /** Returns undefined if --auth-token is `simple`. */

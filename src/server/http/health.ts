@@ -20,6 +20,7 @@ type Check = {
   run(source: HealthSource, done: (problem: string | undefined) => void): void;
 };
 
+const HEALTHY = `{"health":"true","reason":""}`;
 const SERIALIZABLE_READ = readCheck("serializable_read", true);
 
 const CHECKS: Readonly<Record<CheckType, readonly Check[]>> = {
@@ -71,6 +72,21 @@ export function healthHandlers(options: HealthOptions): Map<string, Handler> {
   return handlers;
 }
 
+/**
+ * Responds to a liveness probe before the member is open, because a restart would only make a slow start slower. Returns
+ * false for any other request.
+ */
+export function answerWhileStarting(
+  { method, url = "" }: IncomingMessage,
+  response: ServerResponse,
+): boolean {
+  const [path, query] = url.split("?", 2);
+  const isOldProbe = path === "/health" && new URLSearchParams(query).get("serializable") === "true";
+  if (method !== "GET" || (path !== "/livez" && !isOldProbe)) return false;
+  sendText(response, isOldProbe ? HEALTHY : "ok\n");
+  return true;
+}
+
 function healthHandler(options: HealthOptions): Handler {
   const { logger, metrics } = options;
   const success = metrics.counter(
@@ -99,7 +115,7 @@ function finishHealth(
 ): void {
   if (reason === "") {
     success.add(1);
-    sendText(response, `{"health":"true","reason":""}`);
+    sendText(response, HEALTHY);
     logger.debug("/health OK", { "status-code": 200 });
     return;
   }

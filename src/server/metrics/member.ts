@@ -70,6 +70,8 @@ function registerServer(member: Member, gauge: Observe, counter: Observe): void 
 function registerDevice(metrics: MetricsRegistry, member: Member): void {
   const help = "Whether the device of this member's log is full.";
   metrics.observed("gauge", "cairn_device_full", help, () => (member.fullDevice.full ? 1 : 0));
+  const reads = "Reads of cold values from the disk, which ran in the thread pool.";
+  metrics.observed("counter", "cairn_cold_reads_total", reads, () => member.replica.log.values.cold.reads);
   const stalled =
     "Seconds for which the current disk write has been stalled, once this exceeds an election timeout.";
   metrics.observed(
@@ -84,7 +86,7 @@ function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: Hel
   registerMemoryParts(metrics, () => ({
     index: replica.store.memoryBytes,
     log_entries: entryTableBytes(replica.log.raft.firstIndex(), replica.log.raft.lastIndex()),
-    block_cache: replica.log.values.bytes,
+    block_cache: replica.log.values.bytes + replica.log.values.cold.bytes,
     list_cache: clients?.rowCache.bytes ?? 0,
   }));
   const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";

@@ -4,11 +4,13 @@
 
 import type { Revision } from "../../base/brand.ts";
 import { allocate, copyBytes, EMPTY } from "../../base/bytes.ts";
+import { type ColdCall, ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { rangesSteps } from "../../core/apply/estimate.ts";
 import { countRows, orderRows, type RowSource } from "../../core/apply/pick-rows.ts";
 import { formOf } from "../../core/apply/range.ts";
+import { addRow } from "../../core/mvcc/cold-rows.ts";
 import type { KeyName, SlotList } from "../../core/mvcc/contract.ts";
 import { type KeyValueForm, keyValueSize } from "../../core/mvcc/key-value.ts";
 import type { Pin } from "../../core/mvcc/pins.ts";
@@ -17,6 +19,7 @@ import type { Store } from "../../core/mvcc/store.ts";
 import { describeRange } from "../../member/observe/describe-request.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
 import type { Replica } from "../../member/replica.ts";
+import { retryLater } from "../../member/retry-later.ts";
 import type { MessageSource } from "../../ports/call.ts";
 import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
@@ -26,6 +29,7 @@ import { logWait, type Reply, rangeTailSize, recordReply, writeRangeTail, writeR
 const CHUNK_BYTES = 64 << 10;
 /** The number of pace steps charged for computing one row's encoded length. */
 const SIZE_COST = 3;
+const ROWS_AHEAD_MAX = 16_384;
 const NO_NAMES = new Int32Array(0);
 
 const scratch: SlotList = newSlotList(64);
@@ -109,7 +113,7 @@ class OrderedReply implements PacedWaiter<Prepared> {
     const { replica, headers, call, request } = this.#reply;
     const head = allocate(headers.size(this.#revision));
     headers.write(this.#revision, head, 0);
-    const rows = new OrderedSource(replica, this.source, request, prepared, head, this.#pin);
+    const rows = new OrderedSource(this.#reply, this.source, request, prepared, head, this.#pin);
     const total = rows.totalBytes;
     const { rangeTimer, slowLog } = replica;
     if (this.#waited && busyMillis > slowLog.warningMillis) {
@@ -137,7 +141,7 @@ class OrderedReply implements PacedWaiter<Prepared> {
   #sendWhole(rows: OrderedSource): void {
     const { call } = this.#reply;
     const out = rows.next(CHUNK_BYTES, () => {});
-    // The rows wait for a repair, which the call's sender can do.
+    // The rows wait for a repair or for the disk, which the call's sender can do.
     if (out === undefined) {
       this.#stream(rows);
       return;
@@ -159,6 +163,7 @@ class OrderedReply implements PacedWaiter<Prepared> {
 export class OrderedSource implements MessageSource {
   readonly totalBytes: number;
   readonly #replica: Replica;
+  readonly #call: ColdCall;
   readonly #rows: RowSource;
   readonly #form: KeyValueForm;
   readonly #prepared: Prepared;
@@ -167,7 +172,7 @@ export class OrderedSource implements MessageSource {
   #row = 0;
 
   constructor(
-    replica: Replica,
+    { replica, call }: Pick<Reply, "replica" | "call">,
     rows: RowSource,
     request: RangeRequest,
     prepared: Prepared,
@@ -175,6 +180,7 @@ export class OrderedSource implements MessageSource {
     pin: Pin,
   ) {
     this.#replica = replica;
+    this.#call = call;
     this.#rows = rows;
     this.#form = formOf(request);
     this.#prepared = prepared;
@@ -185,8 +191,8 @@ export class OrderedSource implements MessageSource {
   }
 
   /**
-   * The first chunk starts with the head, and the last one ends with `more` and `count`. A chunk with damaged data
-   * is encoded again after the repair.
+   * The first chunk starts with the head, and the last one ends with `more` and `count`. A chunk with damaged or
+   * cold data is encoded again later.
    */
   next(_bytesMax: number, wake: () => void): Uint8Array | EtcdError | undefined {
     if ((this.#rows.view as Store).retired) return errors.compacted;
@@ -195,8 +201,15 @@ export class OrderedSource implements MessageSource {
       return this.#next();
     } catch (error) {
       [this.#row, this.#head] = [row, head];
-      return this.#replica.ownDamage.retryLater(error, wake);
+      if (error instanceof ColdDataError) this.#addRest(error);
+      return retryLater(this.#replica.ownDamage, error, wake, this.#call);
     }
+  }
+
+  #addRest(cold: ColdDataError): void {
+    const { view, at } = this.#rows;
+    for (const name of this.#prepared.names.subarray(this.#row, this.#row + ROWS_AHEAD_MAX))
+      if (!addRow(cold, view, view.slotOf(name as KeyName, at))) return;
   }
 
   release(): void {

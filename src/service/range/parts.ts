@@ -1,11 +1,14 @@
 // Types and encoders shared by all kinds of range responses.
 
 import type { Revision } from "../../base/brand.ts";
+import type { ColdDataError } from "../../base/cold-data.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { isSingleKey } from "../../base/key.ts";
 import type { RowSource } from "../../core/apply/pick-rows.ts";
-import type { Slot, SlotList } from "../../core/mvcc/contract.ts";
+import { addRows } from "../../core/mvcc/cold-rows.ts";
+import type { RangeCursor, Slot, SlotList, SlotView } from "../../core/mvcc/contract.ts";
 import { type KeyValueForm, keyValueSize, writeKeyValue } from "../../core/mvcc/key-value.ts";
+import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import type { Callers } from "../../member/callers.ts";
 import { describeRange } from "../../member/observe/describe-request.ts";
 import type { Replica } from "../../member/replica.ts";
@@ -70,6 +73,29 @@ function logIfSlow({ replica, request }: Timed, millis: number, rows: number, by
   // Like etcd, log no response text for a range without a response.
   const response = bytes === 0 ? "" : `range_response_count:${rows} size:${bytes}`;
   replica.slowLog.slowRead("range", millis, describeRange(request), response);
+}
+
+/** Looking at more keys would take too long for one turn. */
+const KEYS_AHEAD_MAX = 16_384;
+const KEYS_PER_LOOK = 512;
+const ahead: SlotList = newSlotList(KEYS_PER_LOOK);
+
+/** Adds up to `rowsMax` of the cursor's next rows to a cold read, and leaves the cursor anywhere behind them. */
+export function addFollowing(
+  cold: ColdDataError,
+  view: SlotView,
+  cursor: RangeCursor,
+  rowsMax: number,
+): void {
+  for (
+    let keys = 0, left = rowsMax;
+    keys < KEYS_AHEAD_MAX && left > 0 && !cursor.done;
+    keys += KEYS_PER_LOOK
+  ) {
+    ahead.length = 0;
+    left -= cursor.next(ahead, Math.min(left, KEYS_PER_LOOK), KEYS_PER_LOOK);
+    if (!addRows(cold, view, ahead)) return;
+  }
 }
 
 /** Encoded length of `more` and `count` (fields 3 and 4). */

@@ -4,6 +4,7 @@
 // client.
 
 import { allocate } from "../../base/bytes.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { isSingleKey } from "../../base/key.ts";
@@ -74,8 +75,24 @@ function respond(
   scratch.length = 0;
   const count = request.countOnly ? store.countIfFast(request.key, request.rangeEnd, at) : undefined;
   if (count !== undefined) sendPicked(reply, false, count);
-  else if (isPlainRange(request) && !request.countOnly) servePlain(reply);
+  else if (isPlainRange(request) && !request.countOnly) serveOrStream(reply);
   else serveOrdered(reply);
+}
+
+function serveOrStream(reply: Reply): void {
+  try {
+    servePlain(reply);
+  } catch (error) {
+    if (!(error instanceof ColdDataError)) throw error;
+    plan.releaseBlocks();
+    if (isSingleKey(reply.request.rangeEnd)) {
+      // A get is repeated, and counted then.
+      reply.replica.applyContext.counts.ranges--;
+      throw error;
+    }
+    // A list keeps its revision while it waits, or new writes could keep it waiting forever.
+    streamRange(reply);
+  }
 }
 
 function servePlain(reply: Reply): void {

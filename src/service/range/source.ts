@@ -4,6 +4,7 @@
 
 import type { Revision } from "../../base/brand.ts";
 import { allocate, copyBytes } from "../../base/bytes.ts";
+import { type ColdCall, ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
 import { formOf } from "../../core/apply/range.ts";
@@ -13,10 +14,11 @@ import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import type { Store } from "../../core/mvcc/store.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
 import type { Replica } from "../../member/replica.ts";
+import { retryLater } from "../../member/retry-later.ts";
 import type { MessageSource } from "../../ports/call.ts";
 import { sizeDelimited } from "../../wire/writer.ts";
 import type { Headers } from "../headers.ts";
-import { logWait, type Reply, rangeTailSize, writeRangeTail, writeRows } from "./parts.ts";
+import { addFollowing, logWait, type Reply, rangeTailSize, writeRangeTail, writeRows } from "./parts.ts";
 import { BlockPlan, type RowBlockCache } from "./row-block-cache.ts";
 
 /** Maximum rows read for one chunk, and keys visited to find them: below 2 ms of the event loop. */
@@ -139,6 +141,7 @@ class List implements PacedWaiter<Measured> {
 class ListSource implements MessageSource {
   readonly totalBytes: number;
   readonly #replica: Replica;
+  readonly #call: ColdCall;
   readonly #headers: Headers;
   readonly #rowBlocks: RowBlockCache;
   /**
@@ -159,7 +162,7 @@ class ListSource implements MessageSource {
   #busyMillis: number;
 
   constructor(
-    { replica, headers, rowBlocks }: Reply,
+    { replica, headers, rowBlocks, call }: Reply,
     store: Store,
     cursor: RangeCursor,
     shape: Shape,
@@ -169,6 +172,7 @@ class ListSource implements MessageSource {
     busyMillis: number,
   ) {
     this.#replica = replica;
+    this.#call = call;
     this.#headers = headers;
     this.#rowBlocks = rowBlocks;
     this.#store = store;
@@ -195,9 +199,14 @@ class ListSource implements MessageSource {
       if (chunk === undefined) clock.endOfTurn(wake);
       return chunk;
     } catch (error) {
-      const refusal = this.#replica.ownDamage.retryLater(error, wake);
-      // The rows of this step are read again after the repair.
-      this.#cursor.goBackBefore(scratch.slots[0]! as Slot);
+      const first = scratch.slots[0]! as Slot;
+      if (error instanceof ColdDataError) {
+        this.#cursor.goBackBefore(first);
+        addFollowing(error, this.#store, this.#cursor, this.#rowsLeft);
+      }
+      const refusal = retryLater(this.#replica.ownDamage, error, wake, this.#call);
+      // The rows of this step are read again.
+      this.#cursor.goBackBefore(first);
       this.#encoded.length = 0;
       this.#aligned = false;
       return refusal;

@@ -4,8 +4,9 @@
 
 import type { Revision } from "../../base/brand.ts";
 import { allocate, concatBytes } from "../../base/bytes.ts";
+import { asCold } from "../../base/cold-data.ts";
 import { errors, isEtcdError } from "../../base/errors.ts";
-import type { Pace, Steps } from "../../base/pace.ts";
+import { awaitCold, type Pace, type Steps } from "../../base/pace.ts";
 import { countRows, pickUncounted } from "../../core/apply/pick-rows.ts";
 import { formOf, readRevision } from "../../core/apply/range.ts";
 import type { Slot, SlotList } from "../../core/mvcc/contract.ts";
@@ -14,10 +15,11 @@ import { newSlotList } from "../../core/mvcc/slot-list.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { ServerCall } from "../../ports/call.ts";
+import { Holes } from "../../storage/log/read/holes.ts";
 import type { RangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { sizeDelimited, writeVarint32 } from "../../wire/writer.ts";
 import type { Headers } from "../headers.ts";
-import { type Ranges, rangeTailSize, writeRangeTail } from "./parts.ts";
+import { addFollowing, type Ranges, rangeTailSize, writeRangeTail } from "./parts.ts";
 
 /** Keys in the first chunk (etcd's initialStreamChunkLimit). */
 const FIRST_CHUNK_KEYS = 10;
@@ -48,7 +50,7 @@ export function serveRangeStream(parts: StreamParts, call: ServerCall, request: 
     count(replica, call, request, at, (total) => {
       countRange(replica, began, true);
       scratch.length = 0;
-      sendChunk(replica, headers, call, request, { revision, more: false, count: total });
+      call.send(encodeChunk(replica, headers, request, { revision, more: false, count: total }).bytes);
       call.end();
     });
     return;
@@ -110,6 +112,9 @@ class ChunkStream {
   #chunkKeys: number;
   #delivered = 0;
   #ended = false;
+  readonly #holes: Holes;
+  /** The chunk that is encoded, and waits for its values. */
+  #unsent: Uint8Array | undefined;
 
   constructor(
     { replica, callers, headers }: StreamParts,
@@ -123,6 +128,7 @@ class ChunkStream {
     this.#call = call;
     this.#request = request;
     this.#at = at;
+    this.#holes = new Holes(replica.reader, () => replica.log.pin());
     this.#revision = replica.store.currentRevision;
     this.#left = request.limit === 0 ? Number.MAX_SAFE_INTEGER : request.limit;
     this.#chunkKeys = Math.min(FIRST_CHUNK_KEYS, this.#left);
@@ -138,11 +144,17 @@ class ChunkStream {
     const call = this.#call;
     const { pacedWork } = this.#replica;
     const waiter: PacedWaiter<void> = {
-      abandoned: () => call.done,
+      abandoned: () => {
+        if (call.done) this.#holes.discard();
+        return call.done;
+      },
       done: () => {
         this.#isRunning = false;
       },
-      failed: (error) => call.fail(error),
+      failed: (error) => {
+        this.#holes.discard();
+        call.fail(error);
+      },
     };
     pacedWork.run(() => this.#chunks(pacedWork.pace), waiter, { call });
   }
@@ -155,10 +167,29 @@ class ChunkStream {
 
   *#chunks(pace: Pace): Steps<void> {
     // Only the first chunk is known to be short, so only that one is sent without waiting.
-    if (this.#delivered === 0) this.#checkedChunk(pace);
+    if (this.#delivered === 0 && this.#unsent === undefined) this.#checkedChunk(pace);
+    yield* this.#send(pace);
     while (this.#maySend) {
       yield;
       this.#checkedChunk(pace);
+      yield* this.#send(pace);
+    }
+  }
+
+  *#send(pace: Pace): Steps<void> {
+    while (this.#unsent !== undefined) {
+      try {
+        this.#holes.fill();
+      } catch (error) {
+        const [cold, { store }, { key, rangeEnd }] = [asCold(error), this.#replica, this.#request];
+        if (!this.#ended && this.#at >= store.compactedRevision && !this.#request.keysOnly)
+          addFollowing(cold, store, store.cursor(key, rangeEnd, this.#at), this.#left);
+        yield* awaitCold(cold, pace);
+        continue;
+      }
+      this.#call.send(this.#unsent);
+      this.#unsent = undefined;
+      if (this.#ended) this.#call.end();
     }
   }
 
@@ -205,18 +236,22 @@ class ChunkStream {
     const isLast = !more || rows === this.#left;
     const ending = { revision: this.#revision, more, count: this.#delivered + rows + (this.#beyond ?? 0) };
     // Nothing has changed up to here, so a chunk that meets damaged data can be repeated.
-    const size = sendChunk(this.#replica, this.#headers, this.#call, request, isLast ? ending : undefined);
+    this.#holes.discard();
+    const { bytes, size } = encodeChunk(
+      { store, reader: this.#holes },
+      this.#headers,
+      request,
+      isLast ? ending : undefined,
+    );
+    this.#unsent = bytes;
     countRange(this.#replica, began, true);
     // etcd runs a further range for the rows beyond the limit.
     if (isLast && nextKey !== undefined) countRange(this.#replica, began, true);
     this.#delivered += rows;
     this.#left -= rows;
-    this.#ended = isLast;
+    this.#ended = isLast || nextKey === undefined;
     pace.left = Math.max(0, pace.left - ROW_COST * scratch.length - size / BYTES_PER_COST);
-    if (nextKey === undefined || this.#ended) {
-      this.#call.end();
-      return;
-    }
+    if (nextKey === undefined || this.#ended) return;
     request.key = nextKey;
     this.#chunkKeys = Math.min(
       nextChunkKeys(this.#chunkKeys, size, this.#replica.options.requestBytesMax),
@@ -235,15 +270,13 @@ function nextChunkKeys(keys: number, bytes: number, targetBytes: number): number
   return keys;
 }
 
-/** Sends `scratch` as one RangeStreamResponse. Returns the length of the RangeResponse in it. */
-function sendChunk(
-  replica: Replica,
+/** Encodes `scratch` as one RangeStreamResponse. `size` is the length of the RangeResponse in it. */
+function encodeChunk(
+  { store, reader }: Pick<Replica, "store" | "reader">,
   headers: Headers,
-  call: ServerCall,
   request: RangeRequest,
   ending: Ending | undefined,
-): number {
-  const { store, reader } = replica;
+): { bytes: Uint8Array; size: number } {
   const form = formOf(request);
   let size =
     ending === undefined ? 0 : headers.size(ending.revision) + rangeTailSize(ending.more, ending.count);
@@ -261,6 +294,5 @@ function sendChunk(
     at = writeKeyValue(store, slot, form, reader, out, at);
   }
   if (ending !== undefined) writeRangeTail(ending.more, ending.count, out, at);
-  call.send(out);
-  return size;
+  return { bytes: out, size };
 }

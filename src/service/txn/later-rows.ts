@@ -1,7 +1,8 @@
 // Completes the response to a write whose rows were too many to read while it was applied. They are read in steps, at
 // the revisions that the write has pinned, and those pins must be released on every path.
+import { asCold } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
-import type { Pace, Steps } from "../../base/pace.ts";
+import { awaitCold, type Pace, type Steps } from "../../base/pace.ts";
 import type { Applied } from "../../core/apply/applier.ts";
 import { BYTES_PER_STEP, VALUE_STEPS } from "../../core/apply/compare.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
@@ -15,6 +16,7 @@ import {
 import { formOf } from "../../core/apply/range.ts";
 import { RESPONSE_ROWS_MAX } from "../../core/apply/response-budget.ts";
 import { readKeyValues, rowBytes } from "../../core/apply/rows.ts";
+import { addRow } from "../../core/mvcc/cold-rows.ts";
 import type { KeyName, SlotList } from "../../core/mvcc/contract.ts";
 import { pushSlot } from "../../core/mvcc/slot-list.ts";
 import type { PacedWaiter } from "../../member/paced-work.ts";
@@ -26,6 +28,7 @@ import { type Prepared, prepare } from "../range/ordered-reply.ts";
 
 /** With values of the default maximum size, one slice copies 24 MB. */
 const ROWS_PER_SLICE = 16;
+const ROWS_AHEAD_MAX = 4096;
 
 /** Passes the result on to `next` once its response has all rows. */
 export class LaterRowsWaiter implements Waiter {
@@ -120,7 +123,10 @@ function* fill(context: ApplyContext, range: LaterRange, found: Prepared, pace: 
   range.fill({ kvs, more: found.more, count: found.count });
 }
 
-/** `visit` returns the steps that it has used. Rows can move between two turns, so it must not keep the slots. */
+/**
+ * `visit` returns the steps that it has used. Rows can move between two turns, so it must not keep the
+ * slots. It is called again if it meets a cold value.
+ */
 function* eachSlice(
   { store, scratch }: ApplyContext,
   { at, changes }: LaterRange,
@@ -128,11 +134,19 @@ function* eachSlice(
   pace: Pace,
   visit: (slots: SlotList) => number,
 ): Steps<void> {
-  for (let from = 0; from < names.length; from += ROWS_PER_SLICE) {
+  for (let from = 0; from < names.length; ) {
     if (pace.left <= 0) yield;
     scratch.length = 0;
     for (const name of names.subarray(from, from + ROWS_PER_SLICE))
       pushSlot(scratch, store.slotOf(name as KeyName, at, changes));
-    pace.left -= visit(scratch);
+    try {
+      pace.left -= visit(scratch);
+      from += ROWS_PER_SLICE;
+    } catch (error) {
+      const cold = asCold(error);
+      for (const name of names.subarray(from + ROWS_PER_SLICE, from + ROWS_AHEAD_MAX))
+        if (!addRow(cold, store, store.slotOf(name as KeyName, at, changes))) break;
+      yield* awaitCold(cold, pace);
+    }
   }
 }

@@ -135,7 +135,7 @@ export function serveLongTxn(
       observed(undefined, busyMillis);
       const sources = ranges.map(({ request: range, rows, pin }, i) => {
         const inner = encodeRangeResponse({ header: headerOf(revision), kvs: [], more: false, count: 0 });
-        return new OrderedSource(replica, rows, range, prepared[i]!, inner, pin);
+        return new OrderedSource({ replica, call }, rows, range, prepared[i]!, inner, pin);
       });
       const oldest = ranges.reduce<number>((at, { rows }) => Math.min(at, rows.at), revision);
       call.observer?.branchRead(request, succeeded);

@@ -1,4 +1,4 @@
-// Disks that are full, slow, or fail an fsync. A full disk may only make the member read-only; a slow one must break
+// Disks that are full, slow, cold, or fail an fsync. A full disk may only make the member read-only; a slow one must break
 // nothing. After a failed fsync the process must exit, because it is unknown which bytes were kept.
 
 import { sleep } from "../../ports/clock.ts";
@@ -25,6 +25,19 @@ export const slowFlush: FaultKind = {
     await sleep(sim.clock, random.between(500, 5000));
     sim.machine.diskMillis.flush = random.pick([0, 0, 0.3, 1]);
     sim.machine.diskMillis.other = random.pick([0, 0.1]);
+  },
+};
+
+export const coldCache: FaultKind = {
+  name: "cold-cache",
+  inject: async (sim, random) => {
+    const { disk, diskMillis } = sim.machine;
+    diskMillis.coldRead = random.pick([2, 20, 20, 100]);
+    countFault(sim, "cold-cache");
+    for (let evictions = random.between(1, 10); evictions > 0; evictions--) {
+      disk.evict();
+      await sleep(sim.clock, random.between(20, 400));
+    }
   },
 };
 

@@ -4,54 +4,21 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { utf8ToBytes } from "../../base/bytes.ts";
 import { errors } from "../../base/errors.ts";
-import type { MemberOptions } from "../../member/options.ts";
 import { REPAIRS_PER_DAY_MAX } from "../../member/repair/history.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import {
   AlarmAction,
   AlarmType,
-  CompareResult,
-  CompareTarget,
   createWatchCreateRequest,
-  decodeSnapshotResponse,
   decodeWatchResponse,
   encodeAlarmRequest,
-  encodeDeleteRangeRequest,
-  encodeHashKVRequest,
-  encodePutRequest,
-  encodeRangeRequest,
-  encodeTxnRequest,
   encodeWatchRequest,
-  type RangeRequest,
-  type RequestOp,
-  SortOrder,
-  SortTarget,
 } from "../../wire/generated/etcdserverpb.ts";
-import { compare, deleteRequest, op, putRequest, rangeRequest } from "../client.ts";
 import { DATA_DIRECTORY, type Machine } from "../machine.ts";
-import { type Cluster, others, started } from "../testing/cluster.ts";
+import type { Cluster } from "../testing/cluster.ts";
+import { COMPARING, evict, filled, NOTHING, READS, range, responseOf, valueOfKey } from "../testing/reads.ts";
 
 const DIRECTORY = logDirectory(DATA_DIRECTORY, "");
-const NOTHING = new Uint8Array(0);
-const valueOfKey = (key: string): string => `value of ${key}`;
-
-type Filled = { readonly cluster: Cluster; readonly leader: Machine; readonly follower: Machine };
-
-/** The keys k1 to k3 share a page. The `large` values before them, and those after them, do not fit into the cache. */
-async function filled(members = 3, settings: Partial<MemberOptions> = {}, large = 1): Promise<Filled> {
-  const cluster = await started(members, settings);
-  const leader = await cluster.leader();
-  for (let n = 0; n < large; n++)
-    await cluster.put(leader, `j${n}`, "j".repeat(large === 1 ? 70_000 : 900_000));
-  for (const key of ["k1", "k2", "k3"]) await cluster.put(leader, key, valueOfKey(key));
-  await evict(cluster, leader);
-  return { cluster, leader, follower: others(cluster, leader)[0] ?? leader };
-}
-
-async function evict(cluster: Cluster, leader: Machine): Promise<void> {
-  for (let n = 0; n < 8; n++) await cluster.put(leader, `z${n}`, "z".repeat(70_000));
-  await cluster.pass(200);
-}
 
 /** Returns a function that flips a bit of the key's value, and returns the path of its file. */
 function flipper({ member, disk }: Machine, key: string): () => string {
@@ -70,61 +37,6 @@ function repaired(cluster: Cluster, machine: Machine, files = 1): Promise<void> 
   const { repairer } = machine.member;
   return cluster.until("the repair", () => repairer.filesRepaired >= files && repairer.damagedFiles === 0);
 }
-
-async function responseOf(
-  { cluster, follower }: Filled,
-  method: string,
-  request: Uint8Array,
-): Promise<Buffer> {
-  const call = follower.call(`/etcdserverpb.${method}`, request, () => {})!;
-  await cluster.until(method, () => call.done);
-  assert.equal(call.error, undefined);
-  const isFile = method.endsWith("Snapshot");
-  return Buffer.concat(
-    call.messages.map((message) => (isFile ? decodeSnapshotResponse(message).blob : message)),
-  );
-}
-
-const range = (key: string, end = "", options: Partial<RangeRequest> = {}) =>
-  encodeRangeRequest(rangeRequest(key, end, options));
-const txn = (...success: RequestOp[]) => encodeTxnRequest({ compare: [], success, failure: [] });
-const COMPARING = encodeTxnRequest({
-  compare: [
-    compare("k2", CompareTarget.VALUE, CompareResult.EQUAL, {
-      case: "value",
-      value: utf8ToBytes(valueOfKey("k2")),
-    }),
-  ],
-  success: [op.put(putRequest("equal", "yes"))],
-  failure: [],
-});
-const OVERWRITE = putRequest("k2", "new", { prevKv: true });
-
-const READS: readonly [what: string, method: string, request: Uint8Array, large?: number][] = [
-  ["a linearizable read", "KV/Range", range("k2")],
-  ["a serializable read", "KV/Range", range("k2", "", { serializable: true })],
-  ["a streamed list", "KV/Range", range("j", "l"), 5],
-  ["a list in reverse", "KV/Range", range("k", "l", { sortOrder: SortOrder.DESCEND })],
-  [
-    "a list sorted by value",
-    "KV/Range",
-    range("j", "l", { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.VALUE }),
-  ],
-  ["a range stream", "KV/RangeStream", range("j", "zz")],
-  ["a read-only txn", "KV/Txn", txn(op.range(rangeRequest("k2")))],
-  ["a long read-only txn", "KV/Txn", txn(op.range(rangeRequest("j", "l", { revision: 5 })))],
-  ["a compare", "KV/Txn", COMPARING],
-  ["a put with prev_kv", "KV/Put", encodePutRequest(OVERWRITE)],
-  ["a delete with prev_kv", "KV/DeleteRange", encodeDeleteRangeRequest(deleteRequest("k", "l", true))],
-  [
-    "a txn that reads between its writes",
-    "KV/Txn",
-    txn(op.put(putRequest("k1", "new")), op.range(rangeRequest("k", "l")), op.put(OVERWRITE)),
-  ],
-  ["HashKV", "Maintenance/HashKV", encodeHashKVRequest({ revision: 0 })],
-  ["Hash", "Maintenance/Hash", NOTHING],
-  ["a snapshot", "Maintenance/Snapshot", NOTHING],
-];
 
 for (const [what, method, request, large] of READS) {
   test(`${what} waits for a damaged value, and gets the same response`, async () => {

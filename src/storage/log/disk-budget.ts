@@ -7,6 +7,10 @@ export type LogLimits = {
   readonly segmentBytesFirst: number;
   readonly segmentBytesMax: number;
   readonly cacheBytesMax: number;
+  /** The memory for values that were read asynchronously and wait to be used. */
+  readonly coldBytesMax: number;
+  /** For tests: no value is read synchronously, however fast the disk is. */
+  readonly isAlwaysCold?: boolean;
   /** Larger batches are flushed in the thread pool (see flush-pace.ts). */
   readonly inlineFlushBytesMax: number;
   /**
@@ -30,6 +34,7 @@ export const LOG_LIMITS: LogLimits = {
   segmentBytesFirst: 4 << 20,
   segmentBytesMax: 64 << 20,
   cacheBytesMax: 32 << 20,
+  coldBytesMax: 64 << 20,
   inlineFlushBytesMax: 64 << 10,
   reserveBytes: 32 << 20,
   checkpointEntries: 10_000,

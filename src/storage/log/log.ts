@@ -150,7 +150,7 @@ export class Log {
     this.#lock = lock;
     this.#recovered = recovered;
     this.#jobs = new JobQueue(options, () => this.#failure !== undefined);
-    this.#cache = new BlockCache(options.digest, options.clock, options.limits.cacheBytesMax);
+    this.#cache = new BlockCache(options);
     this.#superseded = new SupersededFiles({
       ...this.#options,
       delayMillis: options.limits.supersededMillis,

@@ -17,7 +17,12 @@ function setUp(bytesMax = 32 * MIB) {
   const disk = { readSync: (into: Uint8Array, at: number) => into.fill(at / BLOCK_BYTES).length } as DiskFile;
   const file = new LogFile(1 as FileNumber, "run", disk, 0, 256 * MIB);
   file.dataEnd = 256 * MIB;
-  const cache = new BlockCache({ ...nodeDigest(), crc32: () => 0 }, clock, bytesMax);
+  const cache = new BlockCache({
+    digest: { ...nodeDigest(), crc32: () => 0 },
+    clock,
+    limits: { cacheBytesMax: bytesMax, coldBytesMax: 0 },
+    disk: {},
+  });
   cache.addFile(file);
   const read = (blocks: number, rounds: number): void => {
     for (let i = 0; i < blocks * rounds; i++)

@@ -3,19 +3,26 @@
 // needed pages; the second access, or an access to the next block, reads the whole block. The appender
 // stages records directly in blocks of this cache, so the newest values are always in memory. A returned
 // view is valid until the next call. Every failed read of a segment or run is recorded here (`report`).
+// While the disk is slow, a value that is not cached throws a ColdDataError, and is read by cold-reads.ts.
 
 import { assert } from "../../../base/assert.ts";
 import { EMPTY } from "../../../base/bytes.ts";
+import type { ColdDataError } from "../../../base/cold-data.ts";
 import { Signal } from "../../../base/signal.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
+import type { Disk } from "../../../ports/disk.ts";
+import type { LogLimits } from "../disk-budget.ts";
 import { CorruptionError } from "../errors.ts";
 import { CacheSize } from "./cache-size.ts";
+import { ColdReads } from "./cold-reads.ts";
+import { ColdValueError, type Fetcher, type Place } from "./fetch.ts";
 import { FileDamage, pageParts } from "./file-damage.ts";
 import { PAGE_BYTES, PAGE_SHIFT } from "./format.ts";
 import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "./log-file.ts";
 import { PageSums } from "./page-sums.ts";
+import { ReadPace } from "./read-pace.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const ALL_PAGES = 0xffff;
@@ -27,13 +34,22 @@ function pagesOf(from: number, to: number): number {
   return ((2 << last) - 1) & ~((1 << first) - 1);
 }
 
-export function checksumMismatch(file: LogFile, offset: number, length: number): CorruptionError {
-  return new CorruptionError(file.disk.path, offset, `checksum mismatch in a range of ${length} bytes`);
-}
+export type BlockCacheOptions = {
+  readonly digest: Digest;
+  readonly clock: Clock;
+  readonly limits: Pick<LogLimits, "cacheBytesMax" | "coldBytesMax" | "isAlwaysCold">;
+  readonly disk: Pick<Disk, "parallelReads">;
+};
 
 export class BlockCache implements ValueReader {
   /** Emitted when a read finds damage that was not known. */
   readonly damaged = new Signal();
+  readonly cold: ColdReads;
+  /** True until the member serves, and for tools: every read is then synchronous. */
+  mayBlock = true;
+  readonly #options: BlockCacheOptions;
+  readonly #pace: ReadPace;
+  readonly #fetcher: Fetcher;
   readonly #digest: Digest;
   readonly #files = new Map<number, LogFile>();
   /** The capacity of the cache. Pinned blocks can exceed it temporarily. */
@@ -55,9 +71,47 @@ export class BlockCache implements ValueReader {
   #misses = 0;
   #sums: PageSums | undefined = undefined;
 
-  constructor(digest: Digest, clock: Clock, bytesMax: number) {
+  constructor(options: BlockCacheOptions) {
+    const { digest, clock, limits, disk } = options;
+    this.#options = options;
     this.#digest = digest;
-    this.#size = new CacheSize(bytesMax, clock, () => this.#trim());
+    this.#size = new CacheSize(limits.cacheBytesMax, clock, () => this.#trim());
+    this.#pace = new ReadPace(clock);
+    const parallelReads = disk.parallelReads ?? 2;
+    this.cold = new ColdReads({
+      clock,
+      digest,
+      pace: this.#pace,
+      bytesMax: limits.coldBytesMax,
+      parallelReads,
+    });
+    this.#fetcher = {
+      windowBytes: limits.coldBytesMax / 2,
+      placeOf: (file, offset, length) => this.#missingPlace(file, offset, length),
+      heldFrom: (start) => this.cold.heldFrom(start),
+      fetch: (wanted, retry, call) => this.cold.fetch(wanted, retry, call),
+    };
+  }
+
+  get isCold(): boolean {
+    return !this.mayBlock && (this.#pace.isCold || this.#options.limits.isAlwaysCold === true);
+  }
+
+  /** Runs `read` with synchronous reads. ARCHITECTURE.md lists each use. */
+  blocking<T>(read: () => T): T {
+    const { mayBlock } = this;
+    this.mayBlock = true;
+    try {
+      return read();
+    } finally {
+      this.mayBlock = mayBlock;
+    }
+  }
+
+  /** Returns the error with which to read a value ahead, unless it is cached. */
+  coldAt(number: FileNumber, offset: number, length: number): ColdDataError | undefined {
+    const place = this.#missingPlace(number, offset, length);
+    return place && new ColdValueError(this.#fetcher, place);
   }
 
   get misses(): number {
@@ -74,6 +128,7 @@ export class BlockCache implements ValueReader {
 
   close(): void {
     this.#size.stop();
+    this.cold.stop();
   }
 
   addFile(file: LogFile): void {
@@ -123,6 +178,8 @@ export class BlockCache implements ValueReader {
     const file = this.#fileFor(number, offset, length);
     const start = offset & BLOCK_MASK;
     if (start + length <= BLOCK_BYTES && file.damage === undefined) {
+      const fetched = this.#isLoaded(file, offset, length) ? undefined : this.#fetched(file, offset, length);
+      if (fetched !== undefined) return fetched;
       const slot = this.#slotFor(file, offset >>> BLOCK_SHIFT, start, start + length);
       return this.#buffers[slot]!.subarray(start, start + length);
     }
@@ -138,7 +195,7 @@ export class BlockCache implements ValueReader {
     if (length === 0) return;
     const file = this.#fileFor(number, offset, length);
     const start = offset & BLOCK_MASK;
-    if (start + length <= BLOCK_BYTES && file.damage === undefined) {
+    if (start + length <= BLOCK_BYTES && file.damage === undefined && this.#isLoaded(file, offset, length)) {
       const slot = this.#slotFor(file, offset >>> BLOCK_SHIFT, start, start + length);
       into.set(this.#buffers[slot]!.subarray(start, start + length), at);
     } else {
@@ -164,7 +221,7 @@ export class BlockCache implements ValueReader {
   /**
    * Reads and verifies bytes from `position`, which must be the start of a page, into the caller's buffer.
    * Returns the number of bytes, which excludes bytes that are not durable yet. Does not use the cache, and
-   * reads nothing of a file that is known to be damaged.
+   * reads nothing while the disk is slow, or of a file that is known to be damaged.
    */
   readRange(number: FileNumber, position: number, into: Uint8Array): number {
     const file = this.#fileFor(number, position, 0);
@@ -175,9 +232,9 @@ export class BlockCache implements ValueReader {
 
   #readDurable(file: LogFile, position: number, into: Uint8Array): number {
     const bytes = Math.min(into.length, this.#durableEnd(file, position, position + into.length) - position);
-    if (bytes <= 0 || file.damage !== undefined) return 0;
+    if (bytes <= 0 || file.damage !== undefined || this.isCold) return 0;
     try {
-      file.readSync(into.subarray(0, bytes), position);
+      this.#readSync(file, into.subarray(0, bytes), position);
     } catch (error) {
       throw this.report(file, error);
     }
@@ -228,7 +285,7 @@ export class BlockCache implements ValueReader {
     if (page === -1) return;
     const at = page * PAGE_BYTES;
     const length = Math.min(PAGE_BYTES, bytes.length - at);
-    throw this.report(file, checksumMismatch(file, position + at, length));
+    throw this.report(file, file.checksumMismatch(position + at, length));
   }
 
   /**
@@ -285,6 +342,39 @@ export class BlockCache implements ValueReader {
     return file;
   }
 
+  #readSync(file: LogFile, into: Uint8Array, position: number): void {
+    const began = this.#options.clock.now();
+    file.readSync(into, position);
+    this.#pace.noteRead(began, into.length);
+  }
+
+  /** Whether the bytes, which must lie in one block, need no read. */
+  #isLoaded(file: LogFile, offset: number, length: number): boolean {
+    const slot = file.slots[offset >>> BLOCK_SHIFT]!;
+    const needed = pagesOf(offset & BLOCK_MASK, (offset & BLOCK_MASK) + length);
+    return slot >= 0 && (this.#loaded[slot]! & needed) === needed;
+  }
+
+  /** Returns bytes that were read asynchronously, or undefined if they may be read now. Otherwise they are cold. */
+  #fetched(file: LogFile, offset: number, length: number): Uint8Array | undefined {
+    const found = this.cold.take(file, offset, length);
+    if (found instanceof CorruptionError) throw this.report(file, found);
+    if (found === undefined && this.isCold) throw new ColdValueError(this.#fetcher, { file, offset, length });
+    return found;
+  }
+
+  /** The part of a value that only the disk has, unless it is cached or damaged. */
+  #missingPlace(number: FileNumber, offset: number, whole: number): Place | undefined {
+    const file = this.#files.get(number);
+    if (file === undefined || whole === 0 || offset + whole > file.dataEnd) return undefined;
+    const length = this.#durableEnd(file, offset, offset + whole) - offset;
+    if (length <= 0 || file.damage?.overlaps({ offset, length })) return undefined;
+    for (let from = offset, end = offset + length; from < end; from = (from | BLOCK_MASK) + 1)
+      if (!this.#isLoaded(file, from, Math.min(end, (from | BLOCK_MASK) + 1) - from))
+        return { file, offset, length };
+    return undefined;
+  }
+
   /** The slot of a block whose bytes [from, to) are verified. */
   #slotFor(file: LogFile, block: number, from: number, to: number): number {
     let slot = file.slots[block]!;
@@ -316,7 +406,7 @@ export class BlockCache implements ValueReader {
     this.#verified[slot] = 0;
     this.#loaded[slot] = whole ? ALL_PAGES : needed;
     try {
-      file.readSync(this.#buffers[slot]!.subarray(from, to), position + from);
+      this.#readSync(file, this.#buffers[slot]!.subarray(from, to), position + from);
     } catch (error) {
       this.#release(slot);
       throw this.report(file, error);
@@ -334,7 +424,7 @@ export class BlockCache implements ValueReader {
       const crc = this.#digest.crc32(buffer.subarray(page * PAGE_BYTES, page * PAGE_BYTES + end));
       if (crc !== file.pageCrcs[block * PAGES_PER_BLOCK + page]) {
         this.#release(slot);
-        throw this.report(file, checksumMismatch(file, position, end));
+        throw this.report(file, file.checksumMismatch(position, end));
       }
       verified |= 1 << page;
     }
@@ -358,6 +448,16 @@ export class BlockCache implements ValueReader {
       const position = offset + done;
       const start = position & BLOCK_MASK;
       const count = Math.min(BLOCK_BYTES - start, length - done);
+      if (!this.#isLoaded(file, position, count)) {
+        // The end of the value may still be in the appender's blocks.
+        const durable = this.#durableEnd(file, offset, offset + length) - offset;
+        const fetched = durable > done ? this.#fetched(file, offset, durable) : undefined;
+        if (fetched !== undefined) {
+          into.set(fetched, at);
+          done = durable;
+          continue;
+        }
+      }
       const slot = this.#slotFor(file, position >>> BLOCK_SHIFT, start, start + count);
       into.set(this.#buffers[slot]!.subarray(start, start + count), at + done);
       done += count;

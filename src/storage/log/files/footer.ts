@@ -54,7 +54,7 @@ export async function openFile(
 ): Promise<LogFile> {
   const magic = kind === "segment" ? SEGMENT_MAGIC : RUN_MAGIC;
   const allocated = await readHeader(handle, magic, number, digest);
-  return new LogFile(number as FileNumber, kind, handle, allocated, handle.sizeSync());
+  return new LogFile(number as FileNumber, kind, handle, allocated, await handle.size());
 }
 
 export type SealPlace = { readonly offset: number; readonly next: number };

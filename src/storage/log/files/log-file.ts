@@ -70,12 +70,34 @@ export class LogFile {
     try {
       read = this.disk.readSync(into, position);
     } catch (error) {
-      if (!(error instanceof DiskError) || error.code === "EBADF") throw error;
-      const reason = `${into.length} bytes cannot be read (${errorText(error)})`;
-      throw new CorruptionError(this.disk.path, position, reason);
+      throw this.#unreadable(error, into, position);
     }
-    if (read < into.length)
-      throw new CorruptionError(this.disk.path, position + read, "unexpected end of file");
+    this.#requireAll(read, into, position);
+  }
+
+  /** Like `readSync`. Rejects with a DiskError if the file has been closed. */
+  async read(into: Uint8Array, position: number): Promise<void> {
+    const read = await this.disk.read(into, position).catch((error: unknown) => {
+      throw this.#unreadable(error, into, position);
+    });
+    this.#requireAll(read, into, position);
+  }
+
+  checksumMismatch(offset: number, length: number): CorruptionError {
+    return new CorruptionError(this.disk.path, offset, `checksum mismatch in a range of ${length} bytes`);
+  }
+
+  #unreadable(error: unknown, { length }: Uint8Array, position: number): unknown {
+    if (!(error instanceof DiskError) || error.code === "EBADF") return error;
+    return new CorruptionError(
+      this.disk.path,
+      position,
+      `${length} bytes cannot be read (${errorText(error)})`,
+    );
+  }
+
+  #requireAll(read: number, { length }: Uint8Array, position: number): void {
+    if (read < length) throw new CorruptionError(this.disk.path, position + read, "unexpected end of file");
   }
 
   /** Grows the tables: a segment may exceed its allocation while the next one is not ready. */

@@ -123,7 +123,7 @@ export async function readManifestFile(
   if (!(await disk.exists(path))) return undefined;
   const file = await disk.open(path, "read");
   try {
-    const size = file.sizeSync();
+    const size = await file.size();
     if (size > MANIFEST_BYTES_MAX)
       throw new CorruptionError(path, 0, `the manifest is too large (${size} bytes)`);
     const bytes = new Uint8Array(size);

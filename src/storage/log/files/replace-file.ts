@@ -51,7 +51,7 @@ export async function readWholeFile(disk: Disk, path: string): Promise<Uint8Arra
   const file = await unlessMissing(disk.open(path, "read"));
   if (file === undefined) return undefined;
   try {
-    const bytes = new Uint8Array(file.sizeSync());
+    const bytes = new Uint8Array(await file.size());
     return bytes.subarray(0, await file.read(bytes, 0));
   } finally {
     await file.close();

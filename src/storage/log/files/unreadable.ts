@@ -23,7 +23,7 @@ export async function readAround(
 ): Promise<number> {
   const read = await file.read(into, offset).catch(asDamage);
   if (typeof read === "number") return read;
-  const length = Math.max(0, Math.min(into.length, file.sizeSync() - offset));
+  const length = Math.max(0, Math.min(into.length, (await file.size()) - offset));
   for (const part of pageParts({ offset, length })) {
     const bytes = into.subarray(part.from, part.from + part.length);
     if ((await file.read(bytes, offset + part.from).catch(asDamage)) === bytes.length) continue;

@@ -2,6 +2,7 @@
 // verifies checksums. Returned entries own their bytes.
 
 import type { Index, Term } from "../../../base/brand.ts";
+import { ColdDataError } from "../../../base/cold-data.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Entry, EntryType, RaftStorage } from "../contract.ts";
 import { CorruptionError } from "../errors.ts";
@@ -49,8 +50,8 @@ export class RaftView implements RaftStorage {
   }
 
   /**
-   * Entries [low, high): at least one, then as many as are readable and fit into `bytesMax`. Throws a CorruptionError if
-   * the first one is damaged.
+   * Entries [low, high): at least one, then as many as are readable and fit into `bytesMax`. Throws a CorruptionError or
+   * a ColdDataError if the first one is not.
    */
   entries(low: Index, high: Index, bytesMax: number): Entry[] | "compacted" | "unavailable" {
     const table = this.#table;
@@ -71,7 +72,11 @@ export class RaftView implements RaftStorage {
       try {
         this.#values.copyValue(table.fileOf(index) as FileNumber, table.offsetOf(index), length, bytes, at);
       } catch (error) {
-        if (index === low || !(error instanceof CorruptionError)) throw error;
+        if (index === low && error instanceof ColdDataError)
+          for (let next = low + 1; next < end; next++)
+            error.add(table.fileOf(next), table.offsetOf(next), table.lengthOf(next));
+        if (index === low || !(error instanceof CorruptionError || error instanceof ColdDataError))
+          throw error;
         break;
       }
       entries.push({

@@ -114,12 +114,12 @@ export class FileNames {
     const old = file.disk;
     const { safe } = appender;
     const temporary = old.path + TEMPORARY_SUFFIX;
-    if ((await disk.freeBytes(directory)) < old.sizeSync())
+    if ((await disk.freeBytes(directory)) < (await old.size()))
       throw new DiskError("ENOSPC", old.path, "no space left for a copy of");
     await removeIfPresent(disk, temporary);
     const copy = await disk.open(temporary, "create");
     try {
-      await copyRange(old, copy, 0, old.sizeSync());
+      await copyRange(old, copy, 0, await old.size());
       await copy.sync();
     } finally {
       await copy.close();

@@ -4,7 +4,7 @@ import { equalBytes } from "../../../base/bytes.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
-import { type BlockCache, checksumMismatch } from "../files/block-cache.ts";
+import type { BlockCache } from "../files/block-cache.ts";
 import { FileDamage, type Span } from "../files/file-damage.ts";
 import { readHeader, readSeal } from "../files/footer.ts";
 import { PAGE_BYTES, SEGMENT_MAGIC } from "../files/format.ts";
@@ -63,7 +63,7 @@ export async function verifyFile(
           new CorruptionError(file.disk.path, page.offset, "the page cannot be read"),
         );
       else if (!isSound(file, page.offset, bytes, cache, options.digest))
-        markPage(file, page, cache, checksumMismatch(file, page.offset, page.length));
+        markPage(file, page, cache, file.checksumMismatch(page.offset, page.length));
     }
     if (!(await options.pause(length))) return;
   }

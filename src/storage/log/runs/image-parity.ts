@@ -52,7 +52,7 @@ export class ParityWriter {
 
 /** `end` is where the records end. An image of an earlier version has nothing after them. */
 export async function isParityDamaged(file: DiskFile, end: number, digest: Digest): Promise<boolean> {
-  if (file.sizeSync() === end) return false;
+  if ((await file.size()) === end) return false;
   const padding = paddingAfter(end);
   await readAround(file, padding, end);
   return padding.some((byte) => byte !== 0) || (await readParity(file, digest)) === undefined;
@@ -64,7 +64,7 @@ function paddingAfter(end: number): Uint8Array {
 
 /** Returns undefined if the parity is damaged, or if the image has none. */
 async function readParity(file: DiskFile, digest: Digest): Promise<Uint8Array | undefined> {
-  const size = file.sizeSync();
+  const size = await file.size();
   if (size <= PAGE_BYTES) return undefined;
   const end = new Uint8Array(END_BYTES);
   await readAround(file, end, size - END_BYTES);

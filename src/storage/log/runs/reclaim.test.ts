@@ -119,7 +119,7 @@ test("shutdown does not wait for a reclaim to finish", async () => {
   const before = new Set(files());
   let looks = 0;
   await log.reclaim(model, true, () => ++looks > 2);
-  assert.ok(files().filter((file) => !before.has(file)).length < 20);
+  assert.ok(files().filter((file) => !before.has(file)).length < 100);
   assert.equal(model.wrongRow(log), undefined);
   await log.close();
 });

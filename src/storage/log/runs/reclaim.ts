@@ -1,18 +1,17 @@
 // Frees disk space: copies the live values out of mostly dead files into runs and updates their positions in the store,
 // so that the next checkpoint can delete the old files. It runs in short time slices and uses a limited share of CPU
 // time while the member serves requests.
+
 import type { Revision } from "../../../base/brand.ts";
+import { asCold, type ColdDataError } from "../../../base/cold-data.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import { type Clock, sleep } from "../../../ports/clock.ts";
 import type { TimeBudget } from "../../../ports/time-budget.ts";
-import type { ReclaimStore } from "../contract.ts";
+import type { EntryPlace, ReclaimStore } from "../contract.ts";
 import type { LogFile } from "../files/log-file.ts";
 import { type RunOptions, RunWriter } from "./run.ts";
 
-/**
- * The rows and bytes copied between two clock reads. The row count adapts to the size of recent values, because 64
- * values of 1 MiB would block the thread noticeably.
- */
+/** The rows and bytes copied between two clock reads. */
 const BATCH_ROWS = 64;
 const BATCH_BYTES = 128 << 10;
 /** How often to check whether another checkpoint still blocks relocation. */
@@ -97,10 +96,15 @@ class Moves {
   offsets = new Uint32Array(MOVES_FIRST);
   length = 0;
 
-  /** Returns the next free row, growing the columns if needed. */
-  next(): number {
+  add({ main, sub, file, offset }: Row, to: EntryPlace): void {
     if (this.length === this.mains.length) this.#grow();
-    return this.length++;
+    const at = this.length++;
+    this.mains[at] = main;
+    this.subs[at] = sub;
+    this.fromFiles[at] = file;
+    this.fromOffsets[at] = offset;
+    this.files[at] = to.file;
+    this.offsets[at] = to.offset;
   }
 
   #grow(): void {
@@ -153,6 +157,14 @@ export async function copyLive(
   return copied;
 }
 
+type Row = {
+  readonly main: Revision;
+  readonly sub: number;
+  readonly file: FileNumber;
+  readonly offset: number;
+  readonly length: number;
+};
+
 /** Copies values until the cursor ends (returns false) or MOVES_MAX is reached (returns true). */
 async function fillRuns(
   cursor: ReturnType<ReclaimStore["rowsInFiles"]>,
@@ -161,27 +173,52 @@ async function fillRuns(
   options: ReclaimOptions,
 ): Promise<boolean> {
   const { timeBudget, values } = options;
-  let bytes = 0;
-  let rows = 1;
-  const visit = (main: Revision, sub: number, file: FileNumber, offset: number, length: number): void => {
-    if (options.skips?.(offset, length)) return;
-    bytes += length;
-    const place = writer.add(values.readValue(file, offset, length));
-    const at = moves.next();
-    moves.mains[at] = main;
-    moves.subs[at] = sub;
-    moves.fromFiles[at] = file;
-    moves.fromOffsets[at] = offset;
-    moves.files[at] = place.file;
-    moves.offsets[at] = place.offset;
+  /** The rows that the cursor has returned, of which the first `copied` are done. */
+  const rows: Row[] = [];
+  let copied = 0;
+  let more = true;
+  const look = (): void => {
+    more = cursor.next(BATCH_ROWS, (main, sub, file, offset, length) => {
+      if (options.skips?.(offset, length) !== true) rows.push({ main, sub, file, offset, length });
+    });
+  };
+  const copyBatch = (): void => {
+    if (copied === rows.length) {
+      rows.length = copied = 0;
+      look();
+    }
+    for (
+      let [count, bytes] = [0, 0];
+      copied < rows.length && count < BATCH_ROWS && bytes < BATCH_BYTES;
+      count++
+    ) {
+      const row = rows[copied]!;
+      moves.add(row, writer.add(values.readValue(row.file, row.offset, row.length)));
+      bytes += row.length;
+      copied++;
+    }
+  };
+  /** The rows are in key order. Many of them together can be read in file order. */
+  const readAhead = async (cold: ColdDataError): Promise<boolean> => {
+    rows.splice(0, copied);
+    copied = 0;
+    for (let next = 0; options.stopped?.() !== true && (next < rows.length || more); ) {
+      const row = rows[next];
+      if (row === undefined) await timeBudget.run("storage", look);
+      else if (cold.add(row.file, row.offset, row.length)) next++;
+      else break;
+    }
+    return await new Promise((resolve) => cold.whenRead(() => resolve(true)) || resolve(false));
   };
   for (;;) {
-    bytes = 0;
-    const more = await timeBudget.run("storage", () => cursor.next(rows, visit));
-    rows = bytes > BATCH_BYTES ? Math.max(1, rows >>> 1) : Math.min(BATCH_ROWS, rows * 2);
+    try {
+      await timeBudget.run("storage", copyBatch);
+    } catch (error) {
+      if (!(await readAhead(asCold(error)))) return false;
+    }
     if (writer.full) await writer.drain();
-    if (!more || options.stopped?.() === true) return false;
-    if (moves.length + BATCH_ROWS > MOVES_MAX) return true;
+    if (options.stopped?.() === true) return false;
+    if (copied === rows.length && (!more || moves.length + BATCH_ROWS > MOVES_MAX)) return more;
   }
 }
 

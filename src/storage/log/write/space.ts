@@ -199,7 +199,7 @@ export class Space {
     try {
       const file = await disk.open(this.#path, "write");
       try {
-        if (file.sizeSync() < reserveBytes) await file.allocate(reserveBytes, "incompressible");
+        if ((await file.size()) < reserveBytes) await file.allocate(reserveBytes, "incompressible");
       } finally {
         await file.close();
       }

@@ -83,6 +83,7 @@ const CATALOG = {
 
   cairn_device_full: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
+  cairn_cold_read_wait_seconds: { only: "cairn", isHistogram: true },
   cairn_memory_limit_bytes: { only: "cairn" },
   cairn_memory_needed_bytes: { only: "cairn" },
   cairn_memory_quota_used_ratio: { only: "cairn" },

@@ -26,6 +26,8 @@ const here = (changes: Parameters<typeof withNode>[1]): Observation => withNode(
 const onVolume = (changes: Partial<typeof volume>): Observation =>
   here({ filesystem: { ...volume, ...changes } });
 const isolated = withLog(withDown(healthy(), "a"), { "disk-full": 2 });
+const waitingForValues = (seconds: number): Observation =>
+  withMetrics(healthy("cairn"), "b", { cairn_cold_read_wait_seconds_sum: [0, seconds] });
 
 const CASES: readonly (readonly [Finding, Observation, severities: string])[] = [
   [diskFsyncSlow, withTimes(healthy(), "b", FSYNC, 0.03), "b info"],
@@ -41,6 +43,8 @@ const CASES: readonly (readonly [Finding, Observation, severities: string])[] = 
   [findingOf("disk.fsync-stall"), withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
   [findingOf("disk.commit-slow"), withTimes(healthy(), "c", COMMIT, 0.12), "c warning"],
   [findingOf("disk.commit-slow"), withTimes(healthy("cairn"), "c", COMMIT, 1), "c critical"],
+  [findingOf("disk.cold-reads"), waitingForValues(3), "b info"],
+  [findingOf("disk.cold-reads"), waitingForValues(300), "b warning"],
   [findingOf("disk.full"), onVolume({ bytesFree: 0.15 * volume.bytes }), "a info"],
   [findingOf("disk.full"), onVolume({ bytesFree: 0.07 * volume.bytes }), "a warning"],
   [findingOf("disk.full"), onVolume({ bytesFree: 0 }), "a critical"],

@@ -2,7 +2,7 @@
 import { restartStep, showMetric, startStep } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
-import { gauge } from "../../facts/metrics-view.ts";
+import { gauge, increase } from "../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../facts/node-facts.ts";
 import { slowLimits, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import { defragSteps } from "../../facts/space-facts.ts";
@@ -14,6 +14,7 @@ import { FSYNC_LIMITS } from "./fsync-slow.ts";
 
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
+const COLD = "cairn_cold_read_wait_seconds";
 const INODES_CRITICAL = 0.01;
 const NO_VOLUME = "the volumes of the members: run the doctor on their machines";
 
@@ -54,6 +55,41 @@ export const volumeFindings: readonly Finding[] = [
     summary: ({ subject }, shown) => `${subject} takes ${shown} to commit a batch to its database`,
     fix: ({ member }, observation) => commitSteps(observation, member),
     verify: ({ member }, observation) => showMetric(observation, member, COMMIT),
+  }),
+  memberThreshold({
+    id: "disk.cold-reads",
+    title: "Requests wait for values that are not in memory",
+    symptom:
+      "Lists, gets and watch events are slow, often after a reboot, while most writes are not. The log says `waited for values that were not in the page cache`.",
+    cause:
+      "The page cache is empty after a reboot, which ends by itself, or it is too small for the values that clients read.",
+    effect: "Requests for such values take as long as the disk needs. The member keeps serving meanwhile.",
+    layer: "resource",
+    explains: ["apply"],
+    what: "time that requests and jobs wait for the disk, in each second",
+    measure: (member) => {
+      if (member.metrics !== undefined && !isCairn(member)) return null;
+      const waited = increase(member.metrics, `${COLD}_sum`);
+      // A member that has never waited may have no such series.
+      return member.metrics && (waited === undefined ? null : { value: waited / member.metrics.seconds });
+    },
+    // A snapshot or a reclaim alone waits for at most one second in each second.
+    limits: { info: 0.2, warning: 2 },
+    unit: secondsText,
+    summary: ({ subject }) => `requests to ${subject} wait for values that are not in the page cache`,
+    fix: ({ subject: on }) => [
+      { text: "if the machine has just started, wait: this ends when the values have been read once." },
+      {
+        text: "otherwise see how much memory the host has left for the page cache.",
+        command: "grep MemAvailable /proc/meminfo",
+        on,
+      },
+      {
+        text: "raise the member's memory limit, or protect its cache with `MemoryMin=`, or use a disk with more IOPS: see docs/sizing.md#memory-and-reads.",
+      },
+    ],
+    verify: ({ member }, observation) =>
+      `${showMetric(observation, member, `${COLD}_sum`)}   # no longer grows`,
   }),
   {
     id: "disk.full",

@@ -1,0 +1,339 @@
+// Reads cold values in the thread pool, verifies them, and holds them until they are used (decision 380). Owners take
+// turns read by read, and so do the fetches of one owner, so a get never waits for a list. Memory is bounded by
+// `bytesMax` and one more fetch, apart from fetches that are no larger than a request. A fetch exceeds half of `bytesMax`
+// only if its waiter copies that much in one step.
+import type { Millis } from "../../../base/brand.ts";
+import type { ColdCall } from "../../../base/cold-data.ts";
+import { RoundRobin } from "../../../base/round-robin.ts";
+import type { Clock, Timer } from "../../../ports/clock.ts";
+import type { Digest } from "../../../ports/digest.ts";
+import { DiskError } from "../../../ports/disk.ts";
+import { CorruptionError } from "../errors.ts";
+import { bytesOf, type Place, planReads, type Read, readOf, type Wanted } from "./fetch.ts";
+import { PAGE_BYTES } from "./format.ts";
+import type { LogFile } from "./log-file.ts";
+import type { ReadPace } from "./read-pace.ts";
+
+/** A fetch up to this size never waits for memory. */
+const SMALL_BYTES_MAX = 64 << 10;
+/** A fetch may take this much however little is free, because its waiter may need all of it in one step. */
+const STEP_BYTES = 4 << 20;
+/** A waiter sends nothing meanwhile, so its wait must stay within seconds on a disk that does 500 reads a second. */
+const READS_MAX = 2048;
+/** Values that nobody has used for one or two of these intervals are dropped: their client has stalled or left. */
+const SWEEP_MILLIS = 5000 as Millis;
+const THE_MEMBER = "the member";
+
+type Fetch = {
+  readonly owner: string;
+  readonly call: ColdCall | undefined;
+  readonly retry: () => void;
+  readonly began: number;
+  readonly start: Place;
+  readonly neededBytes: number;
+  /** What was asked for; once the fetch has been admitted, what it holds. */
+  places: readonly Place[];
+  /** Reads that have not started, and the number of those that have not ended. */
+  reads: Read[];
+  unfinished: number;
+  bytes: number;
+  unused: number;
+  isTouched: boolean;
+  /** True once its values are no longer needed. They are kept while there is room, in case their work is repeated. */
+  isSpent: boolean;
+};
+
+/** `length` is that of the value, also if it could not be read. */
+type Held = {
+  readonly fetch: Fetch;
+  readonly length: number;
+  readonly value: Uint8Array | CorruptionError;
+  isUsed: boolean;
+};
+
+export type ColdReadsOptions = {
+  readonly clock: Clock;
+  readonly digest: Digest;
+  readonly pace: ReadPace;
+  readonly bytesMax: number;
+  readonly parallelReads: number;
+};
+
+export class ColdReads {
+  /** The memory of the fetches that are running or held. */
+  bytes = 0;
+  /** Reads from the disk since the start. */
+  reads = 0;
+  /** Called when a wait has ended. */
+  onWaited: ((millis: number, values: number) => void) | undefined;
+  /** Gets what a waiter has thrown. */
+  onError: (error: unknown) => void = (error) => {
+    throw error;
+  };
+  readonly #options: ColdReadsOptions;
+  readonly #held = new Map<LogFile, Map<number, Held>>();
+  /** Waiting for memory, waiting for their turn at the disk, and complete with the oldest first. */
+  readonly #unadmitted = new RoundRobin<Fetch, string>();
+  readonly #reading = new RoundRobin<Fetch, string>();
+  readonly #complete = new Set<Fetch>();
+  /** Bounded by the limit on concurrent calls, because each waits for one fetch at a time. */
+  readonly #waiting = new Set<Fetch>();
+  readonly #lastOfCall = new WeakMap<ColdCall, Fetch>();
+  /** The part of `bytes` that spent fetches hold. */
+  #spentBytes = 0;
+  #running = 0;
+  #isScheduled = false;
+  #sweep: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: ColdReadsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the bytes, or the damage that their read has found, if they are held. Damage is returned only once. */
+  take(file: LogFile, offset: number, length: number): Uint8Array | CorruptionError | undefined {
+    if (this.#held.size === 0) return undefined;
+    const held = this.#held.get(file)?.get(offset);
+    if (held === undefined || held.length < length) return undefined;
+    this.#use(held);
+    if (held.value instanceof Uint8Array)
+      return held.length === length ? held.value : held.value.subarray(0, length);
+    this.#held.get(file)!.delete(offset);
+    // The damage may lie beyond the part that is wanted now.
+    return held.length === length ? held.value : undefined;
+  }
+
+  /** See Fetcher.heldFrom. */
+  heldFrom({ file, offset }: Place): number {
+    const fetch = this.#held.get(file)?.get(offset)?.fetch;
+    return fetch?.start.file === file && fetch.start.offset === offset ? fetch.bytes : 0;
+  }
+
+  /** See ColdDataError.whenRead. */
+  fetch({ places, start, neededBytes }: Wanted, retry: () => void, call: ColdCall | undefined): boolean {
+    if (this.#isStopped) return false;
+    const owner = call?.peer.owner ?? THE_MEMBER;
+    const began = this.#options.clock.now();
+    const fetch = {
+      owner,
+      call,
+      retry,
+      began,
+      start,
+      neededBytes,
+      places,
+      reads: [],
+      unfinished: 0,
+      bytes: 0,
+      unused: 0,
+      isTouched: true,
+      isSpent: false,
+    };
+    if (call !== undefined) {
+      // A call that waits again has named all that it still needs.
+      const last = this.#lastOfCall.get(call);
+      if (last !== undefined) this.#spend(last);
+      this.#lastOfCall.set(call, fetch);
+    }
+    this.#waiting.add(fetch);
+    if (totalBytes(places) <= SMALL_BYTES_MAX) this.#admit(fetch);
+    else this.#unadmitted.add(owner, fetch);
+    this.#schedule();
+    return true;
+  }
+
+  /** Repeats the waiting work for the last time, while the files are still open. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#sweep?.cancel();
+    for (const fetch of this.#waiting) if (this.#waiting.delete(fetch)) fetch.retry();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#options.clock.endOfTurn(() => {
+      this.#isScheduled = false;
+      if (this.#isStopped) return;
+      const next = this.#unadmitted.size > 0 && this.#hasRoom() ? this.#unadmitted.shift() : undefined;
+      // Planning takes milliseconds, so only one large fetch is admitted in each turn.
+      if (next !== undefined) {
+        this.#admit(next);
+        this.#schedule();
+      }
+      this.#startReads();
+    });
+  }
+
+  #hasRoom(): boolean {
+    const isFull = (): boolean => this.bytes - this.#spentBytes >= this.#options.bytesMax;
+    if (isFull()) for (const fetch of this.#complete) if (fetch.call?.done === true) this.#spend(fetch);
+    return !isFull();
+  }
+
+  /** Reading ahead takes at most half of the free memory, so that some is always left for the next waiter. */
+  #admit(fetch: Fetch): void {
+    const { bytesMax, clock } = this.#options;
+    let room = Math.max(STEP_BYTES, fetch.neededBytes, (bytesMax - this.bytes + this.#spentBytes) / 2);
+    const [kept, missing]: [Place[], Place[]] = [[], []];
+    for (const place of fetch.call?.done === true ? [] : fetch.places) {
+      if (room <= 0) break;
+      const held = this.#held.get(place.file)?.get(place.offset);
+      if (held?.value instanceof Uint8Array && held.length >= place.length) {
+        // The next attempt needs this value again, and its fetch may be dropped before that.
+        this.#hold(fetch, place, held.value.slice(0, place.length));
+        kept.push(place);
+      } else {
+        missing.push(place);
+        room -= bytesOf(place);
+      }
+    }
+    fetch.reads = planReads(missing);
+    if (fetch.reads.length > READS_MAX) {
+      missing.length = READS_MAX;
+      fetch.reads = planReads(missing);
+    }
+    fetch.places = kept.concat(missing);
+    fetch.bytes = totalBytes(fetch.places);
+    fetch.unfinished = fetch.reads.length;
+    this.bytes += fetch.bytes;
+    for (const old of this.#complete) {
+      if (this.bytes <= bytesMax / 2 || this.#spentBytes === 0) break;
+      if (old.isSpent) this.#drop(old);
+    }
+    if (fetch.unfinished > 0) this.#reading.add(fetch.owner, fetch);
+    else clock.endOfTurn(() => this.#finish(fetch));
+  }
+
+  #startReads(): void {
+    while (this.#running < this.#options.parallelReads && !this.#isStopped) {
+      const fetch = this.#reading.shift();
+      if (fetch === undefined) return;
+      if (fetch.call?.done === true) fetch.unfinished -= fetch.reads.splice(1).length;
+      const read = fetch.reads.pop()!;
+      if (fetch.reads.length > 0) this.#reading.add(fetch.owner, fetch);
+      this.#running++;
+      this.#read(fetch, read).catch((error: unknown) => this.onError(error));
+    }
+  }
+
+  async #read(fetch: Fetch, read: Read): Promise<void> {
+    const { clock, pace } = this.#options;
+    const began = clock.now();
+    const pages = new Uint8Array(read.to - read.from);
+    this.reads++;
+    let failure: unknown;
+    try {
+      await read.file.read(pages, read.from);
+    } catch (error) {
+      failure = error;
+    }
+    this.#running--;
+    pace.noteFetch(began);
+    if (this.#isStopped) return;
+    if (failure === undefined) this.#verify(fetch, read, pages);
+    else if (failure instanceof CorruptionError) this.#failed(fetch, read, failure);
+    // A file is closed once its values have moved. The next attempt finds them in their new place.
+    else if (!(failure instanceof DiskError)) throw failure;
+    this.#startReads();
+    if (--fetch.unfinished === 0) this.#finish(fetch);
+  }
+
+  /** Only a value's own pages may fail it, so the values of a failed read are read again one by one. */
+  #failed(fetch: Fetch, { places }: Read, error: CorruptionError): void {
+    if (places.length === 1) {
+      this.#hold(fetch, places[0]!, error);
+      return;
+    }
+    for (const place of places) fetch.reads.push(readOf(place));
+    fetch.unfinished += places.length;
+    this.#reading.add(fetch.owner, fetch);
+  }
+
+  #verify(fetch: Fetch, { file, from, places }: Read, pages: Uint8Array): void {
+    const values = new Uint8Array(places.reduce((sum, { length }) => sum + length, 0));
+    let [verified, at] = [from, 0];
+    for (const place of places) {
+      const { offset, length } = place;
+      let error: CorruptionError | undefined;
+      for (
+        verified = Math.max(verified, offset - (offset % PAGE_BYTES));
+        verified < offset + length;
+        verified += PAGE_BYTES
+      ) {
+        const page = pages.subarray(verified - from, verified - from + PAGE_BYTES);
+        if (this.#options.digest.crc32(page) === file.pageCrcs[verified / PAGE_BYTES]) continue;
+        error = file.checksumMismatch(verified, page.length);
+        break;
+      }
+      values.set(pages.subarray(offset - from, offset - from + length), at);
+      this.#hold(fetch, place, error ?? values.subarray(at, at + length));
+      at += length;
+    }
+  }
+
+  #hold(fetch: Fetch, { file, offset, length }: Place, value: Held["value"]): void {
+    const ofFile = this.#held.get(file) ?? new Map<number, Held>();
+    this.#held.set(file, ofFile);
+    const before = ofFile.get(offset);
+    // A compare reads only the start of a value.
+    if (before?.value instanceof Uint8Array && before.length > length) return;
+    ofFile.set(offset, { fetch, length, value, isUsed: false });
+    fetch.unused++;
+    if (before !== undefined) this.#use(before);
+  }
+
+  #use(held: Held): void {
+    const { fetch } = held;
+    fetch.isTouched = true;
+    if (held.isUsed) return;
+    held.isUsed = true;
+    if (--fetch.unused === 0) this.#spend(fetch);
+  }
+
+  #spend(fetch: Fetch): void {
+    if (fetch.isSpent || !this.#complete.has(fetch)) return;
+    fetch.isSpent = true;
+    this.#spentBytes += fetch.bytes;
+    if (this.#unadmitted.size > 0) this.#schedule();
+  }
+
+  #finish(fetch: Fetch): void {
+    if (!this.#waiting.delete(fetch)) return;
+    const { clock } = this.#options;
+    this.#complete.add(fetch);
+    fetch.isTouched = true;
+    const { call } = fetch;
+    const isUnwanted = call !== undefined && (call.done === true || this.#lastOfCall.get(call) !== fetch);
+    if (fetch.unused === 0 || isUnwanted) this.#spend(fetch);
+    this.#sweep ??= clock.after(SWEEP_MILLIS, this.#dropIdle);
+    this.onWaited?.(clock.now() - fetch.began, fetch.places.length);
+    fetch.retry();
+  }
+
+  readonly #dropIdle = (): void => {
+    for (const fetch of this.#complete) {
+      if (!fetch.isTouched) this.#drop(fetch);
+      fetch.isTouched = false;
+    }
+    this.#sweep =
+      this.#complete.size > 0 ? this.#options.clock.after(SWEEP_MILLIS, this.#dropIdle) : undefined;
+    if (this.#unadmitted.size > 0) this.#schedule();
+  };
+
+  #drop(fetch: Fetch): void {
+    this.#complete.delete(fetch);
+    this.bytes -= fetch.bytes;
+    if (fetch.isSpent) this.#spentBytes -= fetch.bytes;
+    for (const { file, offset } of fetch.places) {
+      const ofFile = this.#held.get(file);
+      if (ofFile?.get(offset)?.fetch === fetch) ofFile.delete(offset);
+      if (ofFile?.size === 0) this.#held.delete(file);
+    }
+    fetch.places = [];
+  }
+}
+
+function totalBytes(places: readonly Place[]): number {
+  return places.reduce((sum, place) => sum + bytesOf(place), 0);
+}

@@ -1,0 +1,116 @@
+// The values that one waiter needs, and the reads that bring them: in file order, with neighbours in one read.
+import { type ColdCall, ColdDataError } from "../../../base/cold-data.ts";
+import type { FileNumber } from "../../../core/mvcc/contract.ts";
+import { PAGE_BYTES } from "./format.ts";
+import type { LogFile } from "./log-file.ts";
+
+/** Reading across a gap of this size takes a cloud disk about as long as another request. */
+const GAP_BYTES_MAX = 32 << 10;
+const READ_BYTES_MAX = 512 << 10;
+/** Sorting more would take too long for one turn. */
+export const PLACES_MAX = 16_384;
+/** The memory of a fetched value besides its bytes. */
+const PLACE_BYTES = 256;
+
+export type Place = { readonly file: LogFile; readonly offset: number; readonly length: number };
+
+/** The pages [from, to) of a file, which hold `places`. */
+export type Read = { readonly file: LogFile; readonly from: number; to: number; readonly places: Place[] };
+
+export const bytesOf = ({ length }: Place): number => length + PLACE_BYTES;
+
+export type Wanted = {
+  /** The value that was missing, and then the others in the order of their use. */
+  readonly places: readonly Place[];
+  /** The first value of the waiter's step, which may have been read before. */
+  readonly start: Place;
+  /** So much must be held at once, whatever is free, because the step has failed with less. */
+  readonly neededBytes: number;
+};
+
+export interface Fetcher {
+  /** The most that one waiter may read ahead. */
+  readonly windowBytes: number;
+  /** Undefined if the value needs no read, or cannot have one. */
+  placeOf(file: FileNumber, offset: number, length: number): Place | undefined;
+  /** The bytes of the held fetch whose step starts with this value, or 0. */
+  heldFrom(start: Place): number;
+  fetch(wanted: Wanted, retry: () => void, call: ColdCall | undefined): boolean;
+}
+
+export class ColdValueError extends ColdDataError {
+  readonly #fetcher: Fetcher;
+  readonly #places: Place[];
+  #bytes: number;
+  #start: Place | undefined;
+  #neededBytes = 0;
+  /** Watchers of many streams can wait for the same values. */
+  #retries: (() => void)[] | undefined;
+
+  constructor(fetcher: Fetcher, place: Place) {
+    super(`the value at offset ${place.offset} of ${place.file.disk.path} has not been read yet`);
+    this.#fetcher = fetcher;
+    this.#places = [place];
+    this.#bytes = bytesOf(place);
+  }
+
+  add(file: number, offset: number, length: number): boolean {
+    const first = this.#places[0]!;
+    const isFirst = offset === first.offset && file === first.file.number && length <= first.length;
+    const place = isFirst ? first : this.#fetcher.placeOf(file as FileNumber, offset, length);
+    if (place !== undefined && this.#start === undefined) {
+      this.#start = place;
+      // A step that has used a whole fetch and starts again would never finish with fetches of that size.
+      this.#neededBytes = isFirst ? 0 : 2 * this.#fetcher.heldFrom(place);
+    }
+    const isFull = this.#bytes >= Math.max(this.#fetcher.windowBytes, this.#neededBytes);
+    if (isFull || this.#places.length >= PLACES_MAX) return false;
+    if (place === undefined || isFirst) return true;
+    this.#places.push(place);
+    this.#bytes += bytesOf(place);
+    return true;
+  }
+
+  whenRead(retry: () => void, call?: ColdCall): boolean {
+    if (this.#retries !== undefined) return this.#retries.push(retry) > 0;
+    const retries = [retry];
+    const retryAll = (): void => {
+      this.#retries = undefined;
+      for (const each of retries) each();
+    };
+    const wanted = {
+      places: this.#places,
+      start: this.#start ?? this.#places[0]!,
+      neededBytes: this.#neededBytes,
+    };
+    const isWaiting = this.#fetcher.fetch(wanted, retryAll, call);
+    if (isWaiting) this.#retries = retries;
+    return isWaiting;
+  }
+}
+
+/** Returns the reads of `places`, with the first one last. */
+export function planReads(places: readonly Place[]): Read[] {
+  const reads: Read[] = [];
+  for (const place of places.toSorted((a, b) => a.file.number - b.file.number || a.offset - b.offset)) {
+    const next = readOf(place);
+    const last = reads.at(-1);
+    // In a damaged file, a page in the gap could make the read fail.
+    const joins =
+      last?.file === place.file &&
+      place.file.damage === undefined &&
+      next.from - last.to <= GAP_BYTES_MAX &&
+      next.to - last.from <= READ_BYTES_MAX;
+    if (joins) {
+      last.to = Math.max(last.to, next.to);
+      last.places.push(place);
+    } else reads.push(next);
+  }
+  return reads.reverse();
+}
+
+export function readOf(place: Place): Read {
+  const { file, offset, length } = place;
+  const to = Math.min(file.dataEnd, Math.ceil((offset + length) / PAGE_BYTES) * PAGE_BYTES);
+  return { file, from: offset - (offset % PAGE_BYTES), to, places: [place] };
+}
