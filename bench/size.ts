@@ -1,20 +1,22 @@
 // Grows one member through several sizes, and prints the table of docs/sizing.md. It never starts a step that could
 // leave less than `--spare` GB of disk.
 import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readdirSync, statfsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { Cluster } from "../interop/lib/cluster.ts";
+import { Cluster, type ClusterMember } from "../interop/lib/cluster.ts";
 import { readCommandLine } from "../interop/lib/command-line.ts";
 import { callOn, callOnce, fixedCount } from "../interop/lib/load/closed-loop.ts";
 import { Connection, type Target } from "../interop/lib/load/connection.ts";
 import { countField, fieldOf, numberField } from "../interop/lib/load/protobuf.ts";
-import { compact, paths, put, range, txnPut } from "../interop/lib/load/requests.ts";
+import { compact, paths, put, range, txnOfPuts, txnPut } from "../interop/lib/load/requests.ts";
+import { withMemoryLimit } from "../interop/lib/memory-limit.ts";
 import { makeRunDir, removeRunDir } from "../interop/lib/paths.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
 import { runProgram } from "../interop/lib/process/run-program.ts";
-import { type Server, subject } from "../interop/lib/server.ts";
+import { type Server, type ServerCommand, subject } from "../interop/lib/server.ts";
 import { until } from "../interop/lib/until.ts";
 import { cairnOnShippedNode } from "./shipped-node.ts";
 
@@ -27,19 +29,23 @@ const UPDATE_STRIDE = 10;
 const DISK_FACTOR = 1.7;
 const STEP_LIMIT_MS = 1_800_000;
 const PUT_PAUSE_MS = 20;
+const PUTS_PER_TXN = 100;
 const SUCCEEDED_FIELD = 2;
 const NOTHING = Buffer.alloc(0);
 const noise = randomBytes(1 << 20);
 
-const USAGE = `node dist/bench/size.js [--sizes GB,…] [--ours CMD] [--defragment] [--spare GB]
+const USAGE = `node dist/bench/size.js [--sizes GB,…] [--ours CMD] [--defragment] [--spare GB] [--cold GIB]
 
-Grows one member through several sizes, and prints the table of docs/sizing.md.`;
+Grows one member through several sizes, and prints the table of docs/sizing.md.
+With --cold, which needs root and takes one size, the member has that much memory, half of its data is history, and
+each step begins with an empty page cache.`;
 
 const { values } = readCommandLine(USAGE, {
   options: {
     sizes: { type: "string", default: "1,8,20" },
     ours: { type: "string" },
     defragment: { type: "boolean", default: false },
+    cold: { type: "string" },
     spare: { type: "string", default: "12" },
   },
 });
@@ -115,18 +121,18 @@ async function putPods(server: Server, count: number, pod: (n: number) => number
   assert.equal(failed, 0, "transactions did not succeed");
 }
 
-/** Records the duration of `work`, and the highest put latency that another client sees meanwhile. */
+/** Records the duration of `work`, and the latency of another client's puts: the highest, after the p99 if `--cold`. */
 async function step<T>(row: string, server: Server, work: () => Promise<T>): Promise<T> {
   const writer = await Connection.open(targetOf(server));
   const body = put(Buffer.from("/registry/leases/other"), noise.subarray(0, 500));
-  const puts = { over: false, longestMs: 0, failed: 0 };
+  const puts = { over: false, millis: [] as number[], failed: 0 };
   const [cpu, began] = [cpuMs(server.pid), performance.now()];
   const keepPutting = async (): Promise<void> => {
     for (; !puts.over; await delay(PUT_PAUSE_MS)) {
       const sent = performance.now();
       assert.ok(sent - began < STEP_LIMIT_MS, `${row}: timed out after ${STEP_LIMIT_MS} ms`);
       await callOn(writer, paths.put, body).catch(() => puts.failed++);
-      puts.longestMs = Math.max(puts.longestMs, performance.now() - sent);
+      puts.millis.push(performance.now() - sent);
     }
   };
   const working = work().finally(() => {
@@ -134,7 +140,9 @@ async function step<T>(row: string, server: Server, work: () => Promise<T>): Pro
   });
   const [result] = await Promise.all([working, keepPutting()]).finally(() => writer.close());
   const failures = puts.failed === 0 ? "" : `, ${puts.failed} failed`;
-  record(row, `${times(began, cpuMs(server.pid) - cpu)}, ${puts.longestMs.toFixed(0)} ms${failures}`);
+  const sorted = puts.millis.sort((a, b) => a - b).map((millis) => millis.toFixed(0));
+  const p99 = values.cold === undefined ? "" : `${sorted[Math.floor(0.99 * sorted.length)]} / `;
+  record(row, `${times(began, cpuMs(server.pid) - cpu)}, ${p99}${sorted.at(-1)} ms${failures}`);
   return result;
 }
 
@@ -223,18 +231,53 @@ async function measure(cluster: Cluster, before: number, pods: number): Promise<
   record("Memory at the end", memory(server));
 }
 
-await runProgram(async () => {
-  const sizes = values.sizes.split(",").map(Number);
-  const counts = sizes.map((size) => Math.round((size * GB) / VALUE_BYTES));
-  assert.ok(
-    counts.every((count, i) => count >= (counts[i - 1] ?? 0) + UPDATE_STRIDE),
-    "--sizes takes increasing sizes in GB, such as 1,8,20",
-  );
-  const command = values.ours === undefined ? cairnOnShippedNode([]) : await subject(values.ours);
+/** Drops the member's files from the page cache. The kernel keeps the pages that a process has mapped. */
+function evict({ options: { dataDir } }: Server): void {
+  const drop = ["-exec", "dd", "if={}", "iflag=nocache", "count=0", "status=none", ";"];
+  execFileSync("sync", ["-f", dataDir]);
+  spawnSync("find", [dataDir, "-type", "f", ...drop]);
+}
+
+/** Writes each of half as many pods twice. Large transactions save time; `putPods` says why memory is not compared. */
+async function measureCold({ server }: ClusterMember, versions: number): Promise<void> {
+  const pods = Math.floor(versions / 2 / PUTS_PER_TXN) * PUTS_PER_TXN;
+  const call = (path: string, body: Buffer) => callOnce(targetOf(server), path, body);
+  const cold = async <T>(row: string, work: () => Promise<T>): Promise<T> => {
+    evict(server);
+    return await step(row, server, work);
+  };
+  needDisk(server, versions * VALUE_BYTES);
+  const putOf = (n: number): Buffer => put(podKey(n % pods), podValue(n % pods));
+  const request = (txn: number) =>
+    txnOfPuts(Array.from({ length: PUTS_PER_TXN }, (_, n) => putOf(txn * PUTS_PER_TXN + n)));
+  const load = { targets: [targetOf(server)], connections: 2, clients: 8, path: paths.txn, request };
+  await step("Load", server, () => fixedCount({ ...load, count: (2 * pods) / PUTS_PER_TXN }));
+  record("Disk", `${(diskBytes(server) / GB).toFixed(1)} GB`);
+  await server.stop();
+  evict(server);
+  await restart("Restart after a clean stop", server, pods);
+  record("Memory after the restart", memory(server));
+  const revision = await revisionOf(server);
+  await cold("The first HashKV", () => hashOf(server, revision));
+  const namespace = "/registry/pods/namespace-100";
+  const list = range(Buffer.from(`${namespace}/`), { end: Buffer.from(`${namespace}0`) });
+  const listed = countField(await cold("A list of one namespace", () => call(paths.range, list)), 2);
+  record("Objects in that list", listed.toLocaleString("en-US"));
+  await cold("Snapshot", () => snapshot(server));
+  await cold("Compaction", () => call(paths.compact, compact(revision, true)));
+  record("Memory at the end", memory(server));
+}
+
+async function grow(
+  command: ServerCommand,
+  sizes: readonly number[],
+  counts: readonly number[],
+): Promise<void> {
   const extra = ["--quota-backend-bytes", `${Math.ceil(3 * sizes.at(-1)!) * GB}`];
   const cluster = await Cluster.start(makeRunDir("bench-size"), [command], { extra, logLevel: "error" });
   try {
-    for (const [i, count] of counts.entries()) await measure(cluster, counts[i - 1] ?? 0, count);
+    if (values.cold !== undefined) await measureCold(cluster.members[0]!, counts[0]!);
+    else for (const [i, count] of counts.entries()) await measure(cluster, counts[i - 1] ?? 0, count);
   } catch (error) {
     console.error(cluster.logs());
     throw error;
@@ -244,4 +287,17 @@ await runProgram(async () => {
     for (const [row, cells] of table) console.log(`| ${row} | ${cells.join(" | ")} |`);
     await cluster.stop();
   }
+}
+
+await runProgram(async () => {
+  const sizes = values.sizes.split(",").map(Number);
+  const counts = sizes.map((size) => Math.round((size * GB) / VALUE_BYTES));
+  assert.ok(
+    counts.every((count, i) => count >= (counts[i - 1] ?? 0) + UPDATE_STRIDE),
+    "--sizes takes increasing sizes in GB, such as 1,8,20",
+  );
+  const command = values.ours === undefined ? cairnOnShippedNode([]) : await subject(values.ours);
+  if (values.cold === undefined) return await grow(command, sizes, counts);
+  assert.equal(sizes.length, 1, "--cold takes one size, such as --sizes 30");
+  await withMemoryLimit(command, Number(values.cold) * 2 ** 30, (limited) => grow(limited, sizes, counts));
 });
