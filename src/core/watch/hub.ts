@@ -595,7 +595,9 @@ export class WatchHub {
   #withRest(cold: ColdDataError, slice: Slice<Watcher>): ColdDataError {
     const view = this.#view;
     const matched: Group<Watcher>[] = [];
-    for (let i = slice.next; i < Math.min(this.#rows.length, slice.next + EVENTS_PER_TURN); i++) {
+    // A short slice starts again.
+    const from = slice.isLong ? slice.next : 0;
+    for (let i = from; i < Math.min(this.#rows.length, from + EVENTS_PER_TURN); i++) {
       const slot = this.#rows.slots[i]! as Slot;
       matched.length = 0;
       slice.groups.match(keyFromBytes(view.keyOf(slot)), matched);

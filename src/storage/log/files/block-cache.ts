@@ -88,8 +88,7 @@ export class BlockCache implements ValueReader {
     this.#fetcher = {
       windowBytes: limits.coldBytesMax / 2,
       placeOf: (file, offset, length) => this.#missingPlace(file, offset, length),
-      heldFrom: (start) => this.cold.heldFrom(start),
-      fetch: (wanted, retry, call) => this.cold.fetch(wanted, retry, call),
+      fetch: (places, retry, call) => this.cold.fetch(places, retry, call),
     };
   }
 

@@ -1,7 +1,7 @@
 // Reads cold values in the thread pool, verifies them, and holds them until they are used (decision 380). Owners take
 // turns read by read, and so do the fetches of one owner, so a get never waits for a list. Memory is bounded by
 // `bytesMax` and one more fetch, apart from fetches that are no larger than a request. A fetch exceeds half of `bytesMax`
-// only if its waiter copies that much in one step.
+// only by what its waiter has copied in one turn.
 import type { Millis } from "../../../base/brand.ts";
 import type { ColdCall } from "../../../base/cold-data.ts";
 import { RoundRobin } from "../../../base/round-robin.ts";
@@ -9,7 +9,7 @@ import type { Clock, Timer } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import { DiskError } from "../../../ports/disk.ts";
 import { CorruptionError } from "../errors.ts";
-import { bytesOf, type Place, planReads, type Read, readOf, type Wanted } from "./fetch.ts";
+import { bytesOf, type Place, planReads, type Read, readOf } from "./fetch.ts";
 import { PAGE_BYTES } from "./format.ts";
 import type { LogFile } from "./log-file.ts";
 import type { ReadPace } from "./read-pace.ts";
@@ -29,7 +29,7 @@ type Fetch = {
   readonly call: ColdCall | undefined;
   readonly retry: () => void;
   readonly began: number;
-  readonly start: Place;
+  /** The bytes of its first places, which must be held together however little is free. */
   readonly neededBytes: number;
   /** What was asked for; once the fetch has been admitted, what it holds. */
   places: readonly Place[];
@@ -49,6 +49,7 @@ type Held = {
   readonly length: number;
   readonly value: Uint8Array | CorruptionError;
   isUsed: boolean;
+  usedInTurn: number;
 };
 
 export type ColdReadsOptions = {
@@ -82,6 +83,9 @@ export class ColdReads {
   /** The part of `bytes` that spent fetches hold. */
   #spentBytes = 0;
   #running = 0;
+  /** Counts the turns in which a value was taken. */
+  #turn = 1;
+  #isTurnCounted = false;
   #isScheduled = false;
   #sweep: Timer | undefined;
   #isStopped = false;
@@ -96,6 +100,9 @@ export class ColdReads {
     const held = this.#held.get(file)?.get(offset);
     if (held === undefined || held.length < length) return undefined;
     this.#use(held);
+    held.usedInTurn = this.#turn;
+    if (!this.#isTurnCounted) this.#options.clock.endOfTurn(this.#countTurn);
+    this.#isTurnCounted = true;
     if (held.value instanceof Uint8Array)
       return held.length === length ? held.value : held.value.subarray(0, length);
     this.#held.get(file)!.delete(offset);
@@ -103,24 +110,27 @@ export class ColdReads {
     return held.length === length ? held.value : undefined;
   }
 
-  /** See Fetcher.heldFrom. */
-  heldFrom({ file, offset }: Place): number {
-    const fetch = this.#held.get(file)?.get(offset)?.fetch;
-    return fetch?.start.file === file && fetch.start.offset === offset ? fetch.bytes : 0;
-  }
+  readonly #countTurn = (): void => {
+    this.#turn++;
+    this.#isTurnCounted = false;
+  };
 
   /** See ColdDataError.whenRead. */
-  fetch({ places, start, neededBytes }: Wanted, retry: () => void, call: ColdCall | undefined): boolean {
+  fetch(wanted: readonly Place[], retry: () => void, call: ColdCall | undefined): boolean {
     if (this.#isStopped) return false;
     const owner = call?.peer.owner ?? THE_MEMBER;
     const began = this.#options.clock.now();
+    const last = call && this.#lastOfCall.get(call);
+    // A step that starts again needs the values that it has just used, or it might never have all of them at once.
+    const needed = [wanted[0]!, ...(last?.places.filter((place) => this.#wasJustUsed(place)) ?? [])];
+    const keys = new Set(needed.map(keyOf));
+    const places = needed.concat(wanted.filter((place) => !keys.has(keyOf(place))));
     const fetch = {
       owner,
       call,
       retry,
       began,
-      start,
-      neededBytes,
+      neededBytes: totalBytes(needed),
       places,
       reads: [],
       unfinished: 0,
@@ -129,12 +139,8 @@ export class ColdReads {
       isTouched: true,
       isSpent: false,
     };
-    if (call !== undefined) {
-      // A call that waits again has named all that it still needs.
-      const last = this.#lastOfCall.get(call);
-      if (last !== undefined) this.#spend(last);
-      this.#lastOfCall.set(call, fetch);
-    }
+    if (last !== undefined) this.#spend(last);
+    if (call !== undefined) this.#lastOfCall.set(call, fetch);
     this.#waiting.add(fetch);
     if (totalBytes(places) <= SMALL_BYTES_MAX) this.#admit(fetch);
     else this.#unadmitted.add(owner, fetch);
@@ -147,6 +153,10 @@ export class ColdReads {
     this.#isStopped = true;
     this.#sweep?.cancel();
     for (const fetch of this.#waiting) if (this.#waiting.delete(fetch)) fetch.retry();
+  }
+
+  #wasJustUsed({ file, offset }: Place): boolean {
+    return this.#held.get(file)?.get(offset)?.usedInTurn === this.#turn;
   }
 
   #schedule(): void {
@@ -278,7 +288,7 @@ export class ColdReads {
     const before = ofFile.get(offset);
     // A compare reads only the start of a value.
     if (before?.value instanceof Uint8Array && before.length > length) return;
-    ofFile.set(offset, { fetch, length, value, isUsed: false });
+    ofFile.set(offset, { fetch, length, value, isUsed: false, usedInTurn: 0 });
     fetch.unused++;
     if (before !== undefined) this.#use(before);
   }
@@ -332,6 +342,10 @@ export class ColdReads {
     }
     fetch.places = [];
   }
+}
+
+function keyOf({ file, offset }: Place): number {
+  return file.number * 2 ** 32 + offset;
 }
 
 function totalBytes(places: readonly Place[]): number {

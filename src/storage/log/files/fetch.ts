@@ -19,31 +19,18 @@ export type Read = { readonly file: LogFile; readonly from: number; to: number; 
 
 export const bytesOf = ({ length }: Place): number => length + PLACE_BYTES;
 
-export type Wanted = {
-  /** The value that was missing, and then the others in the order of their use. */
-  readonly places: readonly Place[];
-  /** The first value of the waiter's step, which may have been read before. */
-  readonly start: Place;
-  /** So much must be held at once, whatever is free, because the step has failed with less. */
-  readonly neededBytes: number;
-};
-
 export interface Fetcher {
   /** The most that one waiter may read ahead. */
   readonly windowBytes: number;
   /** Undefined if the value needs no read, or cannot have one. */
   placeOf(file: FileNumber, offset: number, length: number): Place | undefined;
-  /** The bytes of the held fetch whose step starts with this value, or 0. */
-  heldFrom(start: Place): number;
-  fetch(wanted: Wanted, retry: () => void, call: ColdCall | undefined): boolean;
+  fetch(places: readonly Place[], retry: () => void, call: ColdCall | undefined): boolean;
 }
 
 export class ColdValueError extends ColdDataError {
   readonly #fetcher: Fetcher;
   readonly #places: Place[];
   #bytes: number;
-  #start: Place | undefined;
-  #neededBytes = 0;
   /** Watchers of many streams can wait for the same values. */
   #retries: (() => void)[] | undefined;
 
@@ -55,17 +42,11 @@ export class ColdValueError extends ColdDataError {
   }
 
   add(file: number, offset: number, length: number): boolean {
+    if (this.#bytes >= this.#fetcher.windowBytes || this.#places.length >= PLACES_MAX) return false;
     const first = this.#places[0]!;
     const isFirst = offset === first.offset && file === first.file.number && length <= first.length;
-    const place = isFirst ? first : this.#fetcher.placeOf(file as FileNumber, offset, length);
-    if (place !== undefined && this.#start === undefined) {
-      this.#start = place;
-      // A step that has used a whole fetch and starts again would never finish with fetches of that size.
-      this.#neededBytes = isFirst ? 0 : 2 * this.#fetcher.heldFrom(place);
-    }
-    const isFull = this.#bytes >= Math.max(this.#fetcher.windowBytes, this.#neededBytes);
-    if (isFull || this.#places.length >= PLACES_MAX) return false;
-    if (place === undefined || isFirst) return true;
+    const place = isFirst ? undefined : this.#fetcher.placeOf(file as FileNumber, offset, length);
+    if (place === undefined) return true;
     this.#places.push(place);
     this.#bytes += bytesOf(place);
     return true;
@@ -78,12 +59,7 @@ export class ColdValueError extends ColdDataError {
       this.#retries = undefined;
       for (const each of retries) each();
     };
-    const wanted = {
-      places: this.#places,
-      start: this.#start ?? this.#places[0]!,
-      neededBytes: this.#neededBytes,
-    };
-    const isWaiting = this.#fetcher.fetch(wanted, retryAll, call);
+    const isWaiting = this.#fetcher.fetch(this.#places, retryAll, call);
     if (isWaiting) this.#retries = retries;
     return isWaiting;
   }
