@@ -142,7 +142,6 @@ export type Config = {
   readonly grpcKeepaliveTimeoutMillis: Millis;
   readonly enableGrpcGateway: boolean;
   readonly socketReusePort: boolean;
-  /** If true, startup fails if the member's memory could be swapped out. */
 
   readonly clientTls: TlsConfig;
   readonly peerTls: TlsConfig;

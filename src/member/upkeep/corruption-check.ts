@@ -208,7 +208,7 @@ export class CorruptionCheck implements Job {
     const { clock, store } = this.#member;
     const began = clock.now();
     const own = await this.#actions.hashByRevision(0);
-    // This member may have used cached checksums, which etcd and a member that has just started do not have.
+    // This member may have used stored checksums, which etcd and a member that was just upgraded do not have.
     const millis = Math.max(clock.now() - began, Math.floor(store.liveBytes / FULL_HASH_BYTES_PER_MILLI));
     return [own, await this.#ask(own.hashRevision, PEER_SLOWNESS_MAX * millis)];
   }

@@ -9,8 +9,6 @@ export type LogLimits = {
   readonly cacheBytesMax: number;
   /** The memory for values that were read asynchronously and wait to be used. */
   readonly coldBytesMax: number;
-  /** For tests: no value is read synchronously, however fast the disk is. */
-  readonly isAlwaysCold?: boolean;
   /** Larger batches are flushed in the thread pool (see flush-pace.ts). */
   readonly inlineFlushBytesMax: number;
   /**

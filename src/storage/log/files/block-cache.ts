@@ -37,7 +37,7 @@ function pagesOf(from: number, to: number): number {
 export type BlockCacheOptions = {
   readonly digest: Digest;
   readonly clock: Clock;
-  readonly limits: Pick<LogLimits, "cacheBytesMax" | "coldBytesMax" | "isAlwaysCold">;
+  readonly limits: Pick<LogLimits, "cacheBytesMax" | "coldBytesMax">;
   readonly disk: Pick<Disk, "parallelReads">;
 };
 
@@ -93,7 +93,7 @@ export class BlockCache implements ValueReader {
   }
 
   get isCold(): boolean {
-    return !this.mayBlock && (this.#pace.isCold || this.#options.limits.isAlwaysCold === true);
+    return !this.mayBlock && this.#pace.isCold;
   }
 
   /** Runs `read` with synchronous reads. ARCHITECTURE.md lists each use. */

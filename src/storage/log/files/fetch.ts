@@ -8,7 +8,7 @@ import type { LogFile } from "./log-file.ts";
 const GAP_BYTES_MAX = 32 << 10;
 const READ_BYTES_MAX = 512 << 10;
 /** Sorting more would take too long for one turn. */
-export const PLACES_MAX = 16_384;
+const PLACES_MAX = 16_384;
 /** The memory of a fetched value besides its bytes. */
 const PLACE_BYTES = 256;
 
