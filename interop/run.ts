@@ -43,6 +43,7 @@ import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { realNetworkCases } from "./cases/cluster/real-networks.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
+import { sickMemberCases } from "./cases/cluster/sick-member.ts";
 import { smallMemberCases } from "./cases/cluster/small-member.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
@@ -169,6 +170,7 @@ const all: readonly Case[] = [
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
+  ...sickMemberCases,
   ...postgresFailoverCases,
   ...patroniCases,
   ...inspectCases,

@@ -475,6 +475,21 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
 
+  - name: one member stays sick, and another recovers within a minute
+    interval: 1m
+    input_series:
+      - series: cairn_member_sick{job="cairn", instance="a", resource="disk"}
+        values: 0x9 1x50
+      - series: cairn_member_sick{job="cairn", instance="b", resource="cpu"}
+        values: 0x4 1 0x6 1 0x40
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnMemberSick, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 13m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberSick", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", resource="disk", severity="warning"}', value: 1 }
+
   - name: one disk is slow
     interval: 1m
     input_series:

@@ -315,6 +315,20 @@ groups:
           description: The member cannot acknowledge writes. Check the device and the kernel log.
           runbook_url: docs/runbook.md#disk-fsync-stall
 
+      - alert: CairnMemberSick
+        expr: cairn_member_sick{job=~".*(cairn|etcd).*"} > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            The cluster {{ $labels.job }} is hiding that {{ $labels.instance }} is much slower than the others
+            ({{ $labels.resource }}).
+          description: >-
+            The cluster has lost its margin: if another member stops, every write waits for this one. Repair it before you
+            restart another.
+          runbook_url: docs/runbook.md#member-sick
+
       - alert: CairnDiskSlow
         expr: |
           histogram_quantile(0.99, sum by (cluster, namespace, job, instance, le) (

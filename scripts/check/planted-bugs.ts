@@ -33,6 +33,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     to: "if (false)\n            join(this.#staged, message.responses);",
   },
   {
+    name: "an entry that a follower has only received counts as acknowledged",
+    file: "core/raft/tracker/progress.js",
+    from: "this.received = Math.max(this.received, index);",
+    to: "this.match = index;",
+  },
+  {
     name: "a vote is not saved",
     file: "core/raft/outbox.js",
     from: "job.vote = raft.vote;",

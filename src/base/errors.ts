@@ -147,11 +147,14 @@ export const errors = {
 
 /** The refusal of a member that is out of memory. etcd has no such state. */
 export const OUT_OF_MEMORY: EtcdError = unavailable("this member is out of memory; use another endpoint");
-/** Its refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
+/** The refusal of a sick member that has fallen behind. */
+export const CANNOT_KEEP_UP: EtcdError = unavailable("this member cannot keep up; use another endpoint");
+/** Their refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
 export const NO_CONNECTION: EtcdError = etcdError(Code.Unavailable, "there is no connection available");
-/** With these, a learner or a member that is out of memory refuses a request unexecuted. Another member may serve it. */
+/** With these, a learner or a member that sends its clients away refuses a request unexecuted. Another member may serve it. */
 export const MEMBER_REFUSALS: readonly EtcdError[] = [
   errors.notSupportedForLearner,
   OUT_OF_MEMORY,
+  CANNOT_KEEP_UP,
   NO_CONNECTION,
 ];

@@ -12,6 +12,7 @@ import type { Lineage } from "../core/cluster/lineage.ts";
 import type { ClusterMember, MemberChange } from "../core/cluster/membership.ts";
 import { quorumOf } from "../core/cluster/quorum.ts";
 import type { Timer } from "../ports/clock.ts";
+import type { Cpu } from "../ports/cpu.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Metronome } from "../ports/metronome.ts";
@@ -20,6 +21,7 @@ import { ApplyLoop } from "./apply-loop.ts";
 import { Callers } from "./callers.ts";
 import type { Engine, EngineEvents } from "./consensus/engine.ts";
 import { transferBeforeStop } from "./consensus/leadership.ts";
+import { Sickness } from "./consensus/sickness.ts";
 import type { Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
 import type { LineageFile } from "./membership/lineage-file.ts";
@@ -53,6 +55,7 @@ export type MemberParts = ReplicaParts & {
   readonly takeCopy: (why: string) => void;
   readonly metronome: Metronome;
   readonly hasJournal: boolean;
+  readonly cpu: Cpu | undefined;
   readonly clientMemory: HeldMemory;
   readonly auditExpiries: ((replica: Replica) => ObserveExpiry) | undefined;
   readonly repairHistory: RepairHistory;
@@ -98,6 +101,7 @@ export class Member implements EngineEvents {
   readonly watchPacer: WatchPacer;
   readonly fullDevice: FullDevice;
   readonly fullMemory: FullMemory;
+  readonly sickness: Sickness;
   readonly lineage: LineageGuard | undefined;
   /**
    * Emitted when a batch has been applied and its replies written, so that the server flushes its sockets before the
@@ -139,6 +143,7 @@ export class Member implements EngineEvents {
     this.alarms = new AlarmRaiser(replica, () => this.fullMemory.room);
     this.fullMemory = new FullMemory(replica, this.alarms);
     this.fullDevice = new FullDevice(replica, this.alarms);
+    this.sickness = new Sickness(replica, parts.cpu);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     this.leaderWatch = new LeaderWatch(replica);
@@ -167,6 +172,7 @@ export class Member implements EngineEvents {
       this.corruptionCheck,
       ...(autoCompaction === undefined ? [] : [new AutoCompactor(replica, autoCompaction)]),
       this.fullDevice,
+      this.sickness,
     ];
     this.#applyLoop = new ApplyLoop(replica, {
       alarms: this.alarms,
@@ -296,7 +302,7 @@ export class Member implements EngineEvents {
   }
 
   successor(): MemberId | undefined {
-    return this.#peers?.longestConnected();
+    return this.#peers?.successor(this.replica.engine.progress());
   }
 
   #stateReplaced(): void {

@@ -1,7 +1,7 @@
 // This member's own problems, for Status, alarms and /health. Tools treat a member with errors as unhealthy, so another
 // member's full disk must not appear here.
 import type { EtcdError } from "../base/errors.ts";
-import { Code, errors, etcdError } from "../base/errors.ts";
+import { CANNOT_KEEP_UP, Code, errors, etcdError } from "../base/errors.ts";
 import { type Alarm, AlarmType } from "../core/cluster/alarms.ts";
 import type { Replica } from "./replica.ts";
 
@@ -17,6 +17,7 @@ type ReplicaHealth = Pick<
   | "ownDamage"
   | "neededMemoryBytes"
   | "isApplyingStopped"
+  | "diversion"
 >;
 
 /** The outcome is unknown: the write may be committed on the other members' disks. */
@@ -75,6 +76,8 @@ export function localProblems(replica: ReplicaHealth): string[] {
   if (replica.ownDamage.hasLostFiles) found.push(LOST_FILES);
   const memory = memoryProblem(replica);
   if (memory !== undefined) found.push(memory);
+  if (replica.diversion.refusal === CANNOT_KEEP_UP)
+    found.push("this member cannot keep up, and serves no clients");
   const stalled = stalledMillis(replica);
   if (stalled > 0)
     found.push(`a disk write of this member has been stalled for ${Math.floor(stalled / 1000)}s`);

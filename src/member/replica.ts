@@ -23,6 +23,7 @@ import type { Log } from "../storage/log/log.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./applied-waits.ts";
 import type { Engine } from "./consensus/engine.ts";
+import { Diversion } from "./diversion.ts";
 import { LongReads } from "./long-reads.ts";
 import { LONE_NETWORK, type Network } from "./network/network.ts";
 import { Counters } from "./observe/counters.ts";
@@ -108,7 +109,7 @@ export class Replica {
   neededMemoryBytes = 0;
   /** True while it applies no entries for that reason, so that its state falls behind. */
   isApplyingStopped = false;
-  readonly ranOutOfMemory = new Signal();
+  readonly diversion = new Diversion();
   #engine: Engine | undefined;
   #network: Network = LONE_NETWORK;
   #stopped = false;
@@ -298,6 +299,8 @@ export class Replica {
 }
 
 /** Whether another proposal would be rejected, or would have to wait behind thousands of others. */
-export function isBacklogged({ engine, proposals }: Replica): boolean {
+export function isBacklogged({ engine, proposals, diversion }: Replica): boolean {
+  // The writes in the queue must go on, to be refused.
+  if (diversion.refusal !== undefined) return false;
   return proposals.size >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -2,6 +2,7 @@
 
 import type { HeldMemory } from "../base/held-memory.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { Cpu } from "../ports/cpu.ts";
 import type { Passwords, SignedTokens } from "../ports/credentials.ts";
 import type { Digest } from "../ports/digest.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -21,6 +22,8 @@ export type World = {
   readonly clock: Clock;
   /** Shared with the periodic work outside the member. If undefined, the member has its own. */
   readonly metronome?: Metronome;
+  /** If undefined, only late ticks show that the member lacks CPU time. */
+  readonly cpu?: Cpu;
   readonly digest: Digest;
   readonly random: Random;
   readonly passwords: Passwords;

@@ -1,5 +1,5 @@
-// The grpc.health.v1 service. The service "" is SERVING from the start until the member stops; other names
-// are unknown.
+// The grpc.health.v1 service. The service "" is SERVING until the member stops, except while it sends its clients away.
+// Other names are unknown.
 import { errors } from "../base/errors.ts";
 import type { ServerCall } from "../ports/call.ts";
 import {
@@ -14,6 +14,7 @@ import type { Request } from "./request.ts";
 
 export class HealthService {
   #status: number = ServingStatus.SERVING;
+  readonly #causes = new Set<string>();
   readonly #watchers = new Set<ServerCall>();
 
   methods(): [string, Handler][] {
@@ -24,9 +25,11 @@ export class HealthService {
     ];
   }
 
-  /** Changes the status and sends it to all watchers. */
-  setServing(serving: boolean): void {
-    const status = serving ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
+  /** Sends a changed status to all watchers. It is NOT_SERVING as long as any cause says so. */
+  setServing(serving: boolean, cause: "stop" | "diversion" = "stop"): void {
+    if (serving) this.#causes.delete(cause);
+    else this.#causes.add(cause);
+    const status = this.#causes.size === 0 ? ServingStatus.SERVING : ServingStatus.NOT_SERVING;
     if (status === this.#status) return;
     this.#status = status;
     for (const call of this.#watchers) call.send(encodeHealthCheckResponse({ status }));

@@ -16,11 +16,12 @@ import type { Digest } from "../ports/digest.ts";
 import { LOAD_PATH } from "../wire/load.ts";
 import { identifying } from "./admission/caller-gate.ts";
 import { CostlyWrites } from "./admission/costly-writes.ts";
+import { Divert } from "./admission/divert.ts";
 import { FairQueue } from "./admission/fair-queue.ts";
 import { Gate } from "./admission/gate.ts";
 import { LoadCounter } from "./admission/load.ts";
-import { OutOfMemory } from "./admission/out-of-memory.ts";
 import { FLOWS } from "./admission/request-flow.ts";
+import { settling } from "./admission/settle.ts";
 import { TimeoutReasons } from "./admission/timeout-reasons.ts";
 import { AuthService } from "./auth.ts";
 import { ClusterService } from "./cluster.ts";
@@ -98,14 +99,30 @@ export function methodTable(
     for (const [path, handler] of served) to.set(path, pipeline.method(path, handler));
   };
   const identify = identifying(parts.callers);
-  const divert = new OutOfMemory(replica);
+  const divert = new Divert(replica);
+  const { diversion } = replica;
+  const report = (): void => health.setServing(diversion.refusal === undefined, "diversion");
+  diversion.changed.add(report);
+  report();
+  const settle = settling(replica);
   const gate = new Gate(replica);
   const explain = new TimeoutReasons(replica);
-  add(table, handlers, { trace, audit, divert, queue, identify, gate, explain, count: load });
+  add(table, handlers, {
+    trace,
+    audit,
+    divert,
+    settle,
+    queue,
+    divertAgain: divert,
+    identify,
+    gate,
+    explain,
+    count: load,
+  });
   // An internal request is traced and audited as a part of the call that has caused it.
   add(inner, handlers, { divert, queue: innerQueue, identify, gate, explain, count: load });
   // A health check needs no credentials, and a member reports its load in any state.
-  add(table, health.methods(), { trace, audit, divert, gate });
+  add(table, health.methods(), { trace, audit, gate });
   add(table, [[LOAD_PATH, load.method(parts.callers)]], { trace, audit, identify });
   return table;
 }

@@ -17,8 +17,10 @@ export const STAGES = [
   "trace",
   "audit",
   "divert",
+  "settle",
   // Everything after the queue is paid for with the time of the request's owner.
   "queue",
+  "divertAgain",
   "identify",
   // No stage waits after the gate, so what it has checked still holds when the handler runs.
   "gate",

@@ -19,6 +19,7 @@ import { damage, wipe } from "./fault/lost-disk.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
+import { deathAhead, littleCpu, sharedPause, sickDisk } from "./fault/sickness.ts";
 import { coldValues } from "./workload/cold-values.ts";
 import { compactor } from "./workload/compactor.ts";
 import { leaderHunt } from "./workload/leader-hunt.ts";
@@ -51,6 +52,12 @@ export const CLUSTER_WORKLOADS: readonly Workload[] = [
   leaderHunt,
 ];
 
+/** Faults of a member that is sick rather than dead. */
+export const SICKNESS_FAULTS: readonly FaultKind[] = [
+  ...[sickDisk, deathAhead, deathAhead, littleCpu].map(onSomeMember),
+  sharedPause,
+];
+
 /** Faults of a cluster. */
 export const CLUSTER_FAULTS: readonly FaultKind[] = [
   ...[crash, crashInRecovery, kill, wallJump, restart, diskFull, slowFlush, coldCache, failedFlush].map(
@@ -68,6 +75,7 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   lateKeepAlive,
   splitVote,
   storm,
+  ...SICKNESS_FAULTS,
 ];
 
 /** Replicas on a journal register by themselves, so no operator changes the membership. */

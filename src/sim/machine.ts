@@ -41,6 +41,7 @@ export const SIM_LOG_LIMITS: LogLimits = {
   segmentBytesMax: 64 << 10,
   cacheBytesMax: 256 << 10,
   coldBytesMax: 256 << 10,
+  aheadBytesMax: 128 << 10,
   reserveBytes: 16 << 10,
   catchUpEntries: 20,
   catchUpBytesMax: 1 << 20,

@@ -23,6 +23,7 @@ import {
   FAULTS_BESIDE_DAMAGE,
   JOURNAL_WORKLOADS,
   REPLICA_FAULTS,
+  SICKNESS_FAULTS,
   WORKLOADS,
 } from "./catalog.ts";
 import { CommittedCheck } from "./check/committed.ts";
@@ -57,6 +58,8 @@ export type SimulationOptions = {
   readonly damage?: boolean;
   /** With `damage`: each time, all members lose power, and a sector of their logs. */
   readonly together?: boolean;
+  /** In a cluster on Raft, some member is always sick, beside the other faults. */
+  readonly sick?: boolean;
   /** Receives the members' log lines and the injected damage. */
   readonly log?: ((line: string) => void) | undefined;
   readonly digest: Digest;
@@ -98,6 +101,8 @@ const TIMEOUT_MILLIS = [200, 800, Number.POSITIVE_INFINITY] as const;
 const SLOW_READER_MILLIS = 3000;
 /** Longer than any workload's lease can live after a restart. */
 const QUIET_MILLIS = 12_000;
+/** How long a member that was sick may take to serve again. The last fsync of its fault can take half of that. */
+const RETURN_MILLIS = 12_000;
 /** Far more than any history needs. Exceeding it means that something loops without time passing. */
 const STEPS_MAX = 150_000;
 /** A fault may audit four damaged copies, each with a timeout of its own. */
@@ -115,12 +120,14 @@ const DAMAGE_SECONDS = [2, 3] as const;
 const DAMAGE_ROUNDS_MAX = 3;
 /** How long a cluster without faults may take to find and repair all damage. */
 const REPAIR_MILLIS_MAX = 45_000;
-/** The log lines that are counted as repairs. */
+/** The log lines that are counted as repairs, or as responses to sickness. */
 const REPAIR_LINES: ReadonlyMap<string, string> = new Map([
   ["repaired a damaged file", "repairs: files"],
   ["rebuilt this member's data from the leader", "repairs: copies from the leader"],
   ["reassembled the damaged log with the other members", "repairs: reassembled logs"],
   ["moved the local data aside; rebuilding from the journal", "repairs: copies from the journal"],
+  ["transferring leadership; this member is much slower than a follower", "sick: hand-overs"],
+  ["this member cannot keep up, and sends its clients to the other members", "sick: clients sent away"],
 ]);
 
 /** The fatal errors that injected disk faults cause. */
@@ -406,7 +413,7 @@ class Simulation {
       return {
         seconds: CLUSTER_SECONDS,
         workloads: CLUSTER_WORKLOADS,
-        faults: [CLUSTER_FAULTS, CLUSTER_FAULTS],
+        faults: [this.#options.sick ? SICKNESS_FAULTS : CLUSTER_FAULTS, CLUSTER_FAULTS],
       };
     return { seconds: SECONDS, workloads: WORKLOADS, faults: [FAULTS] };
   }
@@ -425,7 +432,7 @@ class Simulation {
   async #nemesis(usual: readonly FaultKind[], random: SeededRandom): Promise<void> {
     const sim = this.#sim;
     const faults = (this.#options.faults ?? usual).filter(
-      () => this.#options.faults !== undefined || random.once(2),
+      () => this.#options.faults !== undefined || usual === SICKNESS_FAULTS || random.once(2),
     );
     const pace =
       random.pick(sim.damage === undefined ? [0.1, 0.5, 2] : [1, 2, 4]) * this.#settings.electionMillis;
@@ -608,6 +615,7 @@ class Simulation {
     const client = new SimClient(sim, Number.POSITIVE_INFINITY);
     if (this.#isCluster) {
       await this.#until(LEADERLESS_MILLIS_MAX, () => leading(sim) !== undefined);
+      await this.#until(RETURN_MILLIS, () => sim.members.every(servesClients));
       if (sim.database === undefined) await settle(sim, client);
       // A newly elected leader restarts the full TTL of every lease.
       await this.#until(QUIET_MILLIS, () => sim.members.every(hasNoLease));
@@ -626,6 +634,7 @@ class Simulation {
     if (sim.database !== undefined) checkRegistrations(sim);
     else if (this.#isCluster) checkConfigurations(sim);
     for (const machine of sim.members) {
+      if (!machine.up) return this.#history.violation("a member does not run at the end");
       await machine.stop();
       while (!machine.up) await sleep(sim.clock, 10);
     }
@@ -731,6 +740,10 @@ class Simulation {
 
 function errorStack(error: unknown): string {
   return (error instanceof Error ? error.stack : undefined) ?? String(error);
+}
+
+function servesClients({ memberIfAny }: Machine): boolean {
+  return memberIfAny?.replica.diversion.refusal === undefined;
 }
 
 function hasNoLease(machine: Machine): boolean {

@@ -67,12 +67,12 @@ const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
   ["src/member/replica.ts", 38],
   // Its jobs, which the wiring connects, and the events of the engine.
-  ["src/member/member.ts", 33],
+  ["src/member/member.ts", 34],
   // The whole interface of an engine.
-  ["src/member/consensus/raft-engine.ts", 31],
+  ["src/member/consensus/raft-engine.ts", 34],
   // The fields of one Raft node, which the message handlers in other files operate on.
-  ["src/core/raft/raft.ts", 40],
-  ["src/core/raft/raft-log.ts", 31],
+  ["src/core/raft/raft.ts", 41],
+  ["src/core/raft/raft-log.ts", 32],
   // The columns of one table, and the store's whole interface.
   ["src/core/mvcc/row-table.ts", 33],
   ["src/core/mvcc/store.ts", 59],

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -46,6 +47,17 @@ func runContainer(c container) {
 	}()
 }
 
+// runWithFsyncDelay runs a server whose fsyncs are delayed as the file beside its data directory says.
+func runWithFsyncDelay(argv []string) {
+	command := exec.Command(argv[0], argv[1:]...)
+	command.Stdout, command.Stderr = os.Stdout, os.Stderr
+	command.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	runtime.LockOSThread()
+	go delayFsyncs(interceptFsyncs(), argv[slices.Index(argv, "--data-dir")+1]+".fsync-delay")
+	check(command.Run())
+	os.Exit(0)
+}
+
 // interceptFsyncs returns the descriptor on which the kernel reports each fsync and fdatasync (seccomp_unotify(2)).
 func interceptFsyncs() uintptr {
 	const jumpIfEqual = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
@@ -76,6 +88,10 @@ func delayFsyncs(listener uintptr, delayFile string) {
 		}
 		go func() {
 			text, _ := os.ReadFile(delayFile)
+			for string(text) == "stall" {
+				time.Sleep(20 * time.Millisecond)
+				text, _ = os.ReadFile(delayFile)
+			}
 			millis, _ := strconv.ParseFloat(string(text), 64)
 			time.Sleep(time.Duration(millis * (0.5 + rand.Float64()) * float64(time.Millisecond)))
 			response := struct {

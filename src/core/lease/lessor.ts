@@ -244,9 +244,15 @@ export class Lessor {
     this.#spread();
   }
 
-  /** Lets every lease that has not expired live longer, because keepalives have been held up for that long. */
-  extend(millis: number, now: Millis): void {
-    for (const lease of this.#leases.values()) if (lease.expiry > now - millis) lease.expiry += millis;
+  /**
+   * Lets every lease that had not expired at `since` live longer, because keepalives have been held up for `millis`. No
+   * lease gets more than a renewal at `now` would give it.
+   */
+  extend(millis: number, now: Millis, since: number = now - millis): void {
+    for (const lease of this.#leases.values()) {
+      const { expiry, ttl } = lease;
+      if (expiry > since) lease.expiry = Math.max(expiry, Math.min(expiry + millis, now + ttl * 1000));
+    }
   }
 
   demote(): void {

@@ -23,6 +23,7 @@ export function handleAppendEntries(raft: Raft, message: Message): void {
   }
   const last = log.maybeAppend(message.index, message.logTerm, message.entries, message.commit);
   if (last >= 0) {
+    raft.received = Math.max(raft.received, last);
     response.index = last;
     send(raft, response);
     return;
@@ -70,6 +71,8 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
   else log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
+  // This is no acknowledgement. It only lets the leader go on sending while the disk is busy, and etcd ignores it.
+  if (log.ahead === "within bound") response.index = Math.max(raft.received, log.committed);
   send(raft, response);
 }
 

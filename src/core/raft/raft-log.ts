@@ -30,8 +30,15 @@ export class RaftLog {
   #barrier = 0;
   /** True if the next entry to apply is damaged. It is read again after `retryDamaged`. */
   #isNextDamaged = false;
+  readonly #aheadBytesMax: () => number;
 
-  constructor(storage: Storage, logger: RaftLogger, applyingBytesMax: number) {
+  constructor(
+    storage: Storage,
+    logger: RaftLogger,
+    applyingBytesMax: number,
+    aheadBytesMax = (): number => 0,
+  ) {
+    this.#aheadBytesMax = aheadBytesMax;
     this.storage = storage;
     this.#logger = logger;
     this.applyingBytesMax = applyingBytesMax;
@@ -105,7 +112,10 @@ export class RaftLog {
 
   /** See Unstable.stableTo. */
   stableTo(index: number, term: number): void {
-    this.#recent.keep(this.unstable.stableTo(index, term));
+    const stored = this.unstable.stableTo(index, term);
+    if (index <= this.applied) return;
+    this.#recent.keep(stored);
+    this.#recent.dropApplied(this.applied);
   }
 
   /**
@@ -211,8 +221,22 @@ export class RaftLog {
     this.#isNextDamaged = false;
   }
 
+  /** Whether the log is ahead of the storage by entries, and whether the member may go on without waiting for it. */
+  get ahead(): "no" | "within bound" | "at bound" {
+    const { entries, snapshot, bytes } = this.unstable;
+    if (entries.length === 0 || snapshot !== undefined) return "no";
+    return bytes < this.#aheadBytesMax() ? "within bound" : "at bound";
+  }
+
+  /** A membership change always waits for the storage, so that the configuration comes only from stored entries. */
   #appliableIndex(allowUnstable: boolean): number {
-    return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
+    const { committed } = this;
+    const { offset, entries } = this.unstable;
+    if (allowUnstable || committed < offset) return committed;
+    if (this.ahead !== "within bound") return offset - 1;
+    let index = Math.max(this.applying, offset - 1);
+    while (index < committed && entries[index + 1 - offset]!.type === EntryType.Normal) index++;
+    return index;
   }
 
   /** The snapshot to send to a member that is too far behind. */

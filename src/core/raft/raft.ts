@@ -49,6 +49,8 @@ export class Raft {
   reads: ReadQueue;
   /** On a leader, the index of its first entry in this term. */
   termStart = 0;
+  /** On a follower, the last index that is known to match the log of this term's leader, whether it is stored or not. */
+  received = 0;
 
   /**
    * Ticks since the leader was last heard from (follower), since the last election timeout (leader), or since the
@@ -100,6 +102,7 @@ export class Raft {
       config.maxCommittedSizePerReady === undefined || config.maxCommittedSizePerReady === 0
         ? config.maxSizePerMsg
         : config.maxCommittedSizePerReady,
+      () => (this.lostLog() === undefined ? (config.aheadBytesMax ?? 0) : 0),
     );
     this.tracker = new ProgressTracker(config.maxInflightMsgs, orNoLimit(config.maxInflightBytes));
     this.electionTimeout = config.electionTick;

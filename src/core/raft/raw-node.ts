@@ -38,6 +38,8 @@ type LogReader = Readonly<
     RaftLog,
     | "committed"
     | "applied"
+    | "ahead"
+    | "unstable"
     | "firstIndex"
     | "lastIndex"
     | "term"
@@ -64,9 +66,14 @@ export class RawNode {
     return bootstrap(this.#raft, peers);
   }
 
-  /** Advances raft's logical clock by one tick. */
-  tick(): void {
-    tick(this.#raft);
+  /** Advances raft's logical clock by one tick. A "passive" follower forgets a silent leader, but does not campaign. */
+  tick(how?: "passive"): void {
+    const raft = this.#raft;
+    if (how === undefined) tick(raft);
+    else {
+      raft.log.retryDamaged();
+      if (++raft.electionElapsed >= raft.randomizedElectionTimeout) this.forgetLeader();
+    }
   }
 
   /** Makes a leader send heartbeats now instead of at the next heartbeat tick. */

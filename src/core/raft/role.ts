@@ -26,7 +26,10 @@ function enter(raft: Raft, role: StateType, term: number, lead: MemberId): void 
     abortLeaderTransfer(raft);
     raft.reads = new ReadQueue(raft.id);
   }
-  if (term !== raft.term) raft.vote = role === Candidate ? raft.id : NONE;
+  if (term !== raft.term) {
+    raft.vote = role === Candidate ? raft.id : NONE;
+    raft.received = 0;
+  }
   raft.term = term;
   raft.state = role;
   raft.lead = lead;

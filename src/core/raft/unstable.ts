@@ -7,6 +7,9 @@ import { type Entry, NO_ENTRIES, type Snapshot } from "./message.ts";
 /** Returned instead of a term when there is no such entry. Real terms are never negative. */
 export const NO_TERM = -1;
 
+/** About the memory that an entry takes beside its data. */
+const ENTRY_OVERHEAD_BYTES = 256;
+
 export class Unstable {
   readonly #logger: RaftLogger;
   /** A received snapshot that Storage does not hold yet. */
@@ -19,6 +22,8 @@ export class Unstable {
    */
   entries: Entry[] = [];
   offset: number;
+  /** About the memory that `entries` take. */
+  bytes = 0;
   /** How many entries at the end have not been handed out for writing. */
   #toWrite = 0;
 
@@ -79,6 +84,7 @@ export class Unstable {
     const written = this.entries;
     this.entries = written.splice(index + 1 - this.offset);
     this.offset += written.length;
+    this.#forget(written);
     this.#toWrite = Math.min(this.#toWrite, this.entries.length);
     return written;
   }
@@ -101,6 +107,7 @@ export class Unstable {
   push(entry: Entry): void {
     assert(entry.index === this.offset + this.entries.length, "a pushed entry follows the last one");
     this.entries.push(entry);
+    this.bytes += entry.data.length + ENTRY_OVERHEAD_BYTES;
     this.#toWrite++;
   }
 
@@ -118,5 +125,10 @@ export class Unstable {
   #keep(count: number): void {
     const dropped = this.entries.splice(count);
     this.#toWrite = Math.max(0, this.#toWrite - dropped.length);
+    this.#forget(dropped);
+  }
+
+  #forget(entries: readonly Entry[]): void {
+    for (let i = 0; i < entries.length; i++) this.bytes -= entries[i]!.data.length + ENTRY_OVERHEAD_BYTES;
   }
 }

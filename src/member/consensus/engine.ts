@@ -33,6 +33,18 @@ export type MemberProgress = { readonly match: number; readonly recentActive: bo
 
 export type EngineProblem = { readonly text: string; readonly isCorrupt: boolean };
 
+/** How a Raft member stands in relation to the cluster and to its own disk. */
+export type Standing = {
+  /** The last entry on this member's disk. */
+  readonly flushedIndex: number;
+  /** True if so many entries wait for the disk that applying waits too. */
+  readonly isAtBound: boolean;
+  /** For how long a read has been waiting for entries that the cluster has committed. */
+  readonly lagMillis: number;
+  /** True if an operator has recently made this member the leader. */
+  readonly isChosen: boolean;
+};
+
 export interface Engine {
   /**
    * Queues an entry for the end of this turn. An error means that the entry was not proposed. Success does not
@@ -53,6 +65,11 @@ export interface Engine {
   barrier(ready: () => void, failed: (error: EtcdError) => void): void;
   readonly leader: MemberId;
   readonly isLeader: boolean;
+  /** True while there may be no leader only because a leadership transfer is under way. */
+  readonly isHandingOver?: boolean;
+  readonly standing?: Standing;
+  /** Fails all reads that wait in `barrier`. */
+  failReads?(error: EtcdError): void;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */
   readonly isActive: boolean;
   readonly term: number;
@@ -72,7 +89,7 @@ export interface Engine {
   /** The engine's status as JSON, for /debug/vars. */
   statusJson(): string;
   proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
-  transferLeader(to: MemberId): void;
+  transferLeader(to: MemberId, by?: "operator"): void;
   resumeApplying?(): void;
   stop(): void;
 }

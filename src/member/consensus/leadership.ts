@@ -18,7 +18,7 @@ export async function transferLeadership(
   replica: Replica,
   to: MemberId,
   timeoutMillis: number,
-  isFutile: () => boolean = () => false,
+  { isFutile, by }: { readonly isFutile?: () => boolean; readonly by?: "operator" } = {},
 ): Promise<EtcdError | undefined> {
   const { membership, engine, clock, logger, options } = replica;
   const target = membership.member(to);
@@ -31,11 +31,11 @@ export async function transferLeadership(
     "transferee-member-id": hexId(to),
   });
   const started = clock.now();
-  engine.transferLeader(to);
+  engine.transferLeader(to, by);
   while (engine.leader !== to) {
     if (clock.now() - started >= timeoutMillis) return errors.timeoutLeaderTransfer;
     if (replica.stopped) return errors.stopped;
-    if (isFutile()) return errors.unhealthy;
+    if (isFutile?.()) return errors.unhealthy;
     await sleep(clock, options.heartbeatMillis);
   }
   logger.info("leadership transfer finished", {
@@ -73,8 +73,10 @@ export async function transferBeforeStop(
   while (error === errors.unhealthy && engine.isLeader) {
     const to = electable();
     if (to === undefined) break;
-    const isFutile = () => electable() !== to || isLedByAnother();
-    error = await transferLeadership(replica, to, deadline - clock.now(), isFutile);
+    const isGone = () =>
+      replica.network.transport.activeSince(to) === undefined || !isQuorumConnected(replica);
+    const isFutile = () => isGone() || isLedByAnother();
+    error = await transferLeadership(replica, to, deadline - clock.now(), { isFutile });
   }
   if (error === undefined) return;
   logger.warn("leadership transfer failed", { "local-member-id": hexId(localId), error: error.message });

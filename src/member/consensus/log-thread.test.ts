@@ -67,6 +67,7 @@ function thread(): {
   const delivered: string[] = [];
   const installs: { snapshot: Snapshot; done: () => void }[] = [];
   const log = new LogThread({
+    runningMillis: () => 0,
     isAlone: () => true,
     writer,
     clock: new SimClock(),

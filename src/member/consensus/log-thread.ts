@@ -7,6 +7,7 @@ import {
   isEmptyHardState,
   isEmptySnapshot,
   type Message,
+  MessageType,
   newHardState,
   type Snapshot,
 } from "../../core/raft/message.ts";
@@ -35,6 +36,8 @@ export type LogThreadOptions = {
   readonly votes?: VoteStore | undefined;
   readonly writer: LogWriter;
   readonly clock: Clock;
+  /** See Ticker. Only a flush that blocks the thread is timed with `clock`. */
+  readonly runningMillis: () => number;
   /** True if no other member depends on this one's thread, so that a fast flush may block it. */
   readonly isAlone: () => boolean;
   /** Handles responses whose writes are durable, by stepping them into raft or sending them. */
@@ -58,7 +61,7 @@ export class LogThread {
   #inFlight: Message[] = [];
   #mustSync = false;
   #hasStagedVote = false;
-  /** When the fsync in progress started; undefined if there is none. */
+  /** When the fsync in progress started, in `runningMillis`; undefined if there is none. */
   #since: number | undefined;
   /**
    * Writes that wait until a snapshot is installed. If the snapshot must first wait for an earlier fsync, the snapshot
@@ -76,9 +79,9 @@ export class LogThread {
     this.#stopped = true;
   }
 
-  /** When the fsync in progress started; undefined if there is none. */
-  get flushingSince(): number | undefined {
-    return this.#since;
+  /** For how long the fsync in progress has run, without pauses of the process; undefined if there is none. */
+  get flushingMillis(): number | undefined {
+    return this.#since === undefined ? undefined : this.#options.runningMillis() - this.#since;
   }
 
   /** True while an fsync is in progress, or writes are blocked behind a snapshot. */
@@ -126,14 +129,14 @@ export class LogThread {
   }
 
   #begin(inline: boolean): void {
-    const { writer, clock } = this.#options;
+    const { writer, clock, runningMillis } = this.#options;
     const responses = this.#staged;
     this.#staged = [];
     this.#mustSync = false;
-    const started = clock.now();
     const votes = this.#hasStagedVote ? this.#options.votes : undefined;
     this.#hasStagedVote = false;
     if (inline && votes === undefined) {
+      const started = clock.now();
       let isDurable: boolean;
       try {
         isDurable = writer.tryFlushSync();
@@ -149,13 +152,14 @@ export class LogThread {
         return;
       }
     }
-    this.#since = started;
+    const since = runningMillis();
+    this.#since = since;
     this.#inFlight = responses;
     let running = votes === undefined ? 1 : 2;
     const done = (): void => {
       if (--running > 0) return;
       // The wait at the gate says nothing about the speed of the disk.
-      const millis = clock.now() - started;
+      const millis = runningMillis() - since;
       this.#whenOpen(() => this.#ended(millis));
     };
     writer.flush(done, true);
@@ -218,8 +222,14 @@ function hardStateOf({ term, vote, commit }: Message): HardState | undefined {
 function join(list: Message[], responses: readonly Message[]): void {
   for (let i = 0; i < responses.length; i++) {
     const next = responses[i]!;
-    const known = list.findIndex((earlier) => covers(next, earlier));
+    const known = list.findIndex((earlier) => covers(next, earlier) || isRejectedAgain(next, earlier));
     if (known >= 0) list.splice(known, 1);
     list.push(next);
   }
+}
+
+/** The leader needs only the newest rejection, and a stalled disk must not collect one for each of its messages. */
+function isRejectedAgain(next: Message, earlier: Message): boolean {
+  const isRejection = ({ type, reject }: Message): boolean => reject && type === MessageType.MsgAppResp;
+  return isRejection(next) && isRejection(earlier) && next.to === earlier.to;
 }

@@ -1,5 +1,5 @@
 // The Raft engine, on top of Cairn's log. It first sends messages to other members, then stages and syncs entries
-// (log-thread.ts), then applies committed entries, even while an earlier fsync is in progress. The proposals of one
+// (log-thread.ts), then applies committed entries, even if only other members have them on disk yet. The proposals of one
 // turn share one message per follower and one fsync.
 
 import { assert } from "../../base/assert.ts";
@@ -36,7 +36,8 @@ import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { Blockage } from "./blockage.ts";
 import { elections } from "./elections.ts";
-import type { Engine, EngineEvents, MemberProgress } from "./engine.ts";
+import type { Engine, EngineEvents, MemberProgress, Standing } from "./engine.ts";
+import { HandOver } from "./hand-over.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { type FlushGate, LogThread, type VoteStore } from "./log-thread.ts";
@@ -91,6 +92,8 @@ export type RaftEngineOptions = {
   readonly votes?: VoteStore;
   readonly gate?: FlushGate;
   readonly restraint: Restraint;
+  /** See raft's Config. */
+  readonly aheadBytesMax: number;
   /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
   readonly lost?:
     | { readonly end: () => LogEnd | undefined; readonly voters: readonly MemberId[] }
@@ -109,6 +112,8 @@ export type RaftEngineOptions = {
   readonly onReadSlow: () => void;
   readonly onReadFailed: () => void;
   readonly onHeartbeatLate: () => void;
+  /** See Ticker. */
+  readonly onPaused: (millis: number) => void;
   /** Reports the duration of a log sync in milliseconds: in total, and for the writes alone. */
   readonly onFlushed: (millis: number, writtenMillis: number) => void;
 };
@@ -128,6 +133,7 @@ export class RaftEngine implements Engine {
   readonly #probes = new RepeatedProbes();
   readonly #leaderLog: LeaderLog;
   readonly #ticker: Ticker;
+  readonly #handOver: HandOver;
   readonly #history: HistoryGuard;
   readonly #staleProgress: StaleProgress | undefined;
   #transport: Transport | undefined;
@@ -154,6 +160,8 @@ export class RaftEngine implements Engine {
   /** The first index of each batch of entries that is being read from the disk. */
   readonly #coldEntries = new Set<number>();
   #receivedBytes = 0;
+  /** True once this leader has tried to hand over before its own removal. */
+  #hasOfferedLeadership = false;
   readonly #run = (): void => this.#work({ isDue: true });
 
   constructor(options: RaftEngineOptions, events: EngineEvents) {
@@ -169,6 +177,7 @@ export class RaftEngine implements Engine {
       votes: options.votes,
       gate: options.gate,
       clock,
+      runningMillis: () => this.#ticker.runningMillis,
       isAlone: () => this.#isSoleVoter && this.#confState.learners.length === 0,
       deliver: (responses) => this.#deliver(responses),
       install: (snapshot, done) => this.#install(snapshot, done),
@@ -199,17 +208,18 @@ export class RaftEngine implements Engine {
       electionTicks: options.electionTicks,
       isLeader: () => this.isLeader,
       isSoleVoter: () => this.#isSoleVoter,
-      flushingSince: () => this.#log.flushingSince,
-      onTick: (canWork) => this.#ticked(canWork),
-      transferLeadership: () => this.#transferLeadership(),
-      stepDown: () => this.#node.stepDown(),
+      onTick: (ticks) => this.#ticked(ticks),
+      onPaused: options.onPaused,
+      confirmLeadership: (context) => this.#node.readIndex(context),
       onHeartbeatLate: options.onHeartbeatLate,
       extendElectionTimeout: (ticks) => this.#node.extendElectionTimeout(ticks),
     });
     this.#acknowledgements = new Acknowledgements(clock, (message) => {
       if (!this.#stopped) this.#transport?.send([message]);
     });
-    const take = (entries: readonly Entry[]) => this.#node.proposeAll(entries) === undefined;
+    this.#handOver = new HandOver(clock, options.electionTicks * options.heartbeatMillis);
+    const take = (entries: readonly Entry[]) =>
+      this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined;
     this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, options.onLimit);
     this.#node = new RawNode({
       id: options.id,
@@ -228,6 +238,7 @@ export class RaftEngine implements Engine {
       lostLog: options.lost?.end,
       isReluctant: () => options.restraint.isOut,
       asyncStorageWrites: true,
+      aheadBytesMax: options.aheadBytesMax,
       readIndexCountsAsAck: true,
       maxSizePerMsg: BATCH_BYTES_MAX,
       maxCommittedSizePerReady: APPLY_BYTES_MAX,
@@ -278,14 +289,13 @@ export class RaftEngine implements Engine {
 
   proposeAsLeader(data: Uint8Array): EtcdError | undefined {
     if (this.#stopped) return errors.stopped;
-    if (!this.isLeader || this.#node.propose(data) !== undefined) return DROPPED;
+    if (!this.isLeader || this.#ticker.isInDoubt || this.#node.propose(data) !== undefined) return DROPPED;
     this.#wake();
     return undefined;
   }
 
   proposeMemberChange(encoded: Uint8Array): EtcdError | undefined {
     if (this.#stopped) return errors.stopped;
-    this.#transferIfRemoved([{ type: EntryType.ConfChange, data: encoded }]);
     this.#proposals.add(EntryType.ConfChange, encoded);
     this.#wake();
     return undefined;
@@ -313,10 +323,10 @@ export class RaftEngine implements Engine {
     this.#probes.received(message);
     this.#acknowledgements.received(message, this.committedIndex);
     this.#staleProgress?.received(message);
-    if (message.type === MessageType.MsgProp) this.#transferIfRemoved(message.entries);
+    this.#handOver.received(message, this.term);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
     // until there is a leader.
-    if (message.type === MessageType.MsgProp && !this.#takesProposals)
+    if (message.type === MessageType.MsgProp && !this.#mayPropose(message.entries))
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
     else this.#node.step(message);
     this.#wake();
@@ -358,8 +368,10 @@ export class RaftEngine implements Engine {
   /**
    * Requests a leadership transfer from the current leader, which may be this member. Check `leader` for the result.
    */
-  transferLeader(to: MemberId): void {
+  transferLeader(to: MemberId, by?: "operator"): void {
     if (this.#stopped) return;
+    this.#handOver.operatorsTarget = by === "operator" ? to : NONE;
+    if (by === "operator" && to === this.#options.id) this.#handOver.choose(this.term);
     this.#node.transferLeader(to);
     this.#wake();
   }
@@ -387,6 +399,23 @@ export class RaftEngine implements Engine {
       this.#reads.add(ready, failed);
       this.#wake();
     }
+  }
+
+  failReads(error: EtcdError): void {
+    this.#reads.failAll(error);
+  }
+
+  get isHandingOver(): boolean {
+    return this.#handOver.isUnderWay;
+  }
+
+  get standing(): Standing {
+    return {
+      flushedIndex: this.#node.log.unstable.offset - 1,
+      isAtBound: this.#node.log.ahead === "at bound" && this.#options.lost?.end() === undefined,
+      lagMillis: this.#reads.lagMillis,
+      isChosen: this.#handOver.isChosen(this.term),
+    };
   }
 
   get leader(): MemberId {
@@ -418,9 +447,10 @@ export class RaftEngine implements Engine {
     return this.#node.status();
   }
 
-  /** When the log's fsync in progress started; undefined if there is none. */
+  /** When the log's fsync in progress started, moved forward by the pauses since then; undefined if there is none. */
   get flushingSince(): number | undefined {
-    return this.#log.flushingSince;
+    const millis = this.#log.flushingMillis;
+    return millis === undefined ? undefined : this.#options.clock.now() - millis;
   }
 
   /** See RawNode. */
@@ -474,31 +504,40 @@ export class RaftEngine implements Engine {
     this.#wake();
   }
 
-  #ticked(canWork: boolean): void {
+  #ticked(ticks: number): void {
     this.#isApplyPaused = false;
     const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
     this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
     if (duty === "transfer") this.#transferLeadership();
     else if (duty === "step down") this.#node.stepDown();
-    if (canWork) this.#node.tick();
+    // A member with a stalled disk must not campaign: it would depose the leader, and could not store its own vote.
+    const { electionTicks, heartbeatMillis } = this.#options;
+    const isStalled = (this.#log.flushingMillis ?? 0) > electionTicks * heartbeatMillis;
+    if (isStalled && !this.isLeader && !this.#isSoleVoter) this.#node.tick("passive");
+    else for (let tick = 0; tick < ticks; tick++) this.#node.tick();
     this.#staleProgress?.tick();
     this.#proposals.expire(this.#options.clock.now());
     this.#reads.tick();
     this.#wake();
   }
 
-  /**
-   * A leader transfers its leadership before it is removed. The proposals are held for the next leader (see
-   * #takesProposals).
-   */
-  #transferIfRemoved(entries: readonly Pick<Entry, "type" | "data">[]): void {
-    if (this.isLeader && this.#takesProposals && removes(this.#options.id, entries))
-      this.#transferLeadership();
+  /** Returns false if the entries must be held. A leader begins to transfer its leadership if they would remove it. */
+  #mayPropose(entries: readonly Entry[]): boolean {
+    if (!this.#takesProposals) return false;
+    if (entries.every(isNormal)) return true;
+    // A new leader turns a membership change into an empty entry until it has applied all entries of earlier terms.
+    const { log } = this.#node;
+    if (log.term(log.applied) !== this.term) return false;
+    if (!this.isLeader || !removes(this.#options.id, entries)) return true;
+    // If the transfer fails, the leader is removed all the same.
+    if (!this.#hasOfferedLeadership) this.#transferLeadership();
+    this.#hasOfferedLeadership = !this.#takesProposals;
+    return this.#takesProposals;
   }
 
   #transferLeadership(): void {
     const to = this.#events.successor();
-    if (to !== undefined) this.#node.transferLeader(to);
+    if (to !== undefined) this.transferLeader(to);
   }
 
   #wake(): void {
@@ -530,7 +569,10 @@ export class RaftEngine implements Engine {
       needsBatch = false;
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
-      for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
+      for (const state of ready.readStates) {
+        if (this.#ticker.confirms(state.requestContext)) this.#wake();
+        else this.#reads.received(state, this.#appliedIndex);
+      }
       this.#dispatch(ready.messages, ready.mustSync);
       this.#applyUntil(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
       this.#log.flush(unserved);
@@ -561,6 +603,8 @@ export class RaftEngine implements Engine {
       else if (message.to === LOCAL_APPLY_THREAD) apply = message;
       else if (message.type === MessageType.MsgSnap) this.#snapshots?.send(this.#history.outgoing(message));
       else if (message.type === MessageType.MsgHeartbeatResp && this.#options.restraint.isCutOff) continue;
+      else if (message.type === MessageType.MsgTimeoutNow)
+        this.#outgoing.push(this.#history.outgoing(this.#handOver.marked(message)));
       else if (!isWriting || !this.#probes.holds(message))
         this.#outgoing.push(this.#history.outgoing(message));
     }
@@ -626,16 +670,21 @@ export class RaftEngine implements Engine {
 
   #roleChanged(): void {
     this.#leaderLog.log(this.leader, this.term);
+    this.#ticker.roleChanged();
+    this.#hasOfferedLeadership = false;
+    this.#handOver.operatorsTarget = NONE;
+    // Held proposals may go to the new leader.
+    this.#wake();
     this.#events.roleChanged();
     this.#reads.leaderKnown(this.leader);
   }
 
   /**
-   * False without a leader and during a leadership transfer: proposals are held until there is a leader that
-   * accepts them.
+   * False without a leader, during a leadership transfer, and on a leader that was paused: proposals are held until there
+   * is a leader that accepts them.
    */
   get #takesProposals(): boolean {
-    return this.leader !== NONE && this.#node.leadTransferee === NONE;
+    return this.leader !== NONE && this.#node.leadTransferee === NONE && !this.#ticker.isInDoubt;
   }
 
   /** Returns the number of entries that were applied. */
@@ -656,10 +705,16 @@ export class RaftEngine implements Engine {
     if (this.isLeader && last.term === this.#node.term && this.#readableTerm !== last.term) {
       this.#readableTerm = last.term;
       this.#events.leadershipProved(true);
+      // A membership change may be held.
+      this.#wake();
       if (this.#isSoleVoter) this.#reads.releaseAll();
       else this.#reads.leaderKnown(this.leader);
     }
     this.#reads.applied(last.index);
     return entries.length;
   }
+}
+
+function isNormal({ type }: Entry): boolean {
+  return type === EntryType.Normal;
 }

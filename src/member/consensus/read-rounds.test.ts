@@ -97,7 +97,7 @@ test("a read index is requested again after half a second, and either response c
   assert.equal(counts.slow, 2);
 });
 
-test("a round fails with etcd's error when the leader changes, but not when the first leader is elected", () => {
+test("a round is repeated when the leader changes, and counted as failed unless that is the first leader", () => {
   const { reads, asked, results, add, counts } = rounds();
   add("a");
   reads.begin(NONE);
@@ -107,7 +107,9 @@ test("a round fails with etcd's error when the leader changes, but not when the 
   reads.leaderKnown(A);
   assert.deepEqual(results, []);
   reads.leaderKnown(B);
-  assert.deepEqual(results, ["a: etcdserver: leader changed"]);
+  assert.deepEqual([results, asked.length], [[], 4]);
+  reads.received({ index: 1, requestContext: asked[3]! }, 1);
+  assert.equal(results.length, 1);
   assert.equal(counts.failed, 1);
 });
 

@@ -28,7 +28,7 @@ export type ReadRoundsOptions = {
   readonly ask: (context: Uint8Array) => void;
   /** Called when a round times out, or a response arrives after its round has ended (etcd's slow_read_indexes). */
   readonly onSlow: () => void;
-  /** Called when a round fails because the leader changed (etcd's read_indexes_failed). */
+  /** Called when a round must be repeated because the leader changed (etcd's read_indexes_failed). */
   readonly onFailed: () => void;
 };
 
@@ -45,7 +45,7 @@ type Round = {
   leader: MemberId;
   askedAt: number;
 };
-type Confirmed = { readonly index: number; readonly readers: readonly Reader[] };
+type Confirmed = { readonly index: number; readonly at: number; readonly readers: readonly Reader[] };
 
 export class ReadRounds {
   readonly #options: ReadRoundsOptions;
@@ -81,18 +81,22 @@ export class ReadRounds {
     this.#ask(round);
   }
 
-  /** Fails the current round if it was sent to a different leader. If it was waiting for a leader, sends it now. */
+  /**
+   * Sends the current round to the new leader. etcd fails these reads, but any read index that was requested after a read
+   * began is valid for it, and a change of leader should cost no request.
+   */
   leaderKnown(leader: MemberId): void {
     const round = this.#round;
     if (round === undefined || leader === NONE) return;
-    if (round.leader === NONE || round.leader === leader) {
-      round.leader = leader;
-      this.#ask(round);
-      return;
-    }
-    this.#round = undefined;
-    this.#options.onFailed();
-    this.#refuse(round.readers, errors.leaderChanged);
+    if (round.leader !== NONE && round.leader !== leader) this.#options.onFailed();
+    round.leader = leader;
+    this.#ask(round);
+  }
+
+  /** For how long the oldest read with a read index has been waiting for that index to be applied; 0 if there is none. */
+  get lagMillis(): number {
+    const oldest = this.#confirmed[0];
+    return oldest === undefined ? 0 : this.#options.clock.now() - oldest.at;
   }
 
   received({ index, requestContext }: ReadState, applied: number): void {
@@ -106,7 +110,7 @@ export class ReadRounds {
       return;
     }
     this.#round = undefined;
-    this.#confirmed.push({ index, readers: round.readers });
+    this.#confirmed.push({ index, at: this.#options.clock.now(), readers: round.readers });
     this.applied(applied);
   }
 
@@ -172,7 +176,7 @@ export class ReadRounds {
       }
     }
     this.#confirmed = this.#confirmed
-      .map(({ index, readers }) => ({ index, readers: inTime(readers) }))
+      .map((each) => ({ ...each, readers: inTime(each.readers) }))
       .filter(({ readers }) => readers.length > 0);
     if (late.length === 0) return;
     this.#options.logger.warn(

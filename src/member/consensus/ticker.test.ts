@@ -19,10 +19,9 @@ test("heartbeats that a stall has delayed are counted once, and only at the lead
     electionTicks: 10,
     isLeader: () => isLeader,
     isSoleVoter: () => false,
-    flushingSince: () => undefined,
     onTick: nothing,
-    transferLeadership: nothing,
-    stepDown: nothing,
+    confirmLeadership: nothing,
+    onPaused: nothing,
     onHeartbeatLate: () => {
       late++;
     },

@@ -1,6 +1,7 @@
-// Raft's clock: one tick per heartbeat interval. A leader steps down if its process or disk was stalled for an election
-// timeout, because the other members may not notice the stall (decision 018). Applying an entry with very many keys is
-// not a stall: all members apply that entry at the same time, and extend their timeouts (decision 046).
+// Raft's clock: one tick per heartbeat interval. A pause of the process counts as one tick, because the messages of that
+// time are still in the sockets. A leader cannot know whether it still leads after a pause, so it waits until a quorum
+// has confirmed that (decision 018). Applying an entry with very many keys is not a pause: all members apply that entry
+// at the same time, and extend their timeouts (decision 046).
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome, PeriodicTimer } from "../../ports/metronome.ts";
@@ -23,15 +24,14 @@ export type TickerOptions = {
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
   readonly isLeader: () => boolean;
-  /** True when no other member could lead: a stalled leader then keeps its leadership. */
+  /** True when no other member could lead. */
   readonly isSoleVoter: () => boolean;
-  /** When the fsync in progress started; undefined if there is none. */
-  readonly flushingSince: () => number | undefined;
-  /** `canWork` is false while the disk is stalled: raft then sends no heartbeats and does not campaign. */
-  readonly onTick: (canWork: boolean) => void;
-  /** Requests a leadership transfer to another member. */
-  readonly transferLeadership: () => void;
-  readonly stepDown: () => void;
+  /** `ticks` is how far raft's clock must advance. */
+  readonly onTick: (ticks: number) => void;
+  /** Requests a read index, whose read state must be passed to `confirms`. */
+  readonly confirmLeadership: (context: Uint8Array) => void;
+  /** Called when a leader that has other voters finds that it was paused for `millis`. */
+  readonly onPaused: (millis: number) => void;
   /** Called when the leader's heartbeats were further apart than allowed. */
   readonly onHeartbeatLate: () => void;
   /** See RawNode. */
@@ -51,8 +51,11 @@ export class Ticker {
   #extendedUntil = 0;
   /** The extension is repeated at the next ticks, because messages from before the long apply would end it. */
   #extension = { ticks: 0, repeats: 0 };
-  /** True once this leader has asked another member to take over because its disk is stalled. */
-  #transferRequested = false;
+  /** The context of the read that will confirm the leadership after a pause; undefined if there is no doubt. */
+  #doubt: Uint8Array | undefined;
+  /** The total time for which ticks were held up, up to the tick that was due at #countedDue. */
+  #pausedMillis = 0;
+  #countedDue = 0;
 
   constructor(options: TickerOptions) {
     this.#options = options;
@@ -75,7 +78,28 @@ export class Ticker {
   get isActive(): boolean {
     const { clock, heartbeatMillis } = this.#options;
     const now = clock.now();
-    return this.#inTime && now >= this.#extendedUntil && now <= this.#due + TICKS_LATE_MAX * heartbeatMillis;
+    if (!this.#inTime || this.#doubt !== undefined) return false;
+    return now >= this.#extendedUntil && now <= this.#due + TICKS_LATE_MAX * heartbeatMillis;
+  }
+
+  /** True on a leader from a pause until a quorum has responded to a later heartbeat. Sockets are read before the tick. */
+  get isInDoubt(): boolean {
+    return this.#doubt !== undefined || (this.#late > this.#electionMillis / 2 && this.#leadsOthers);
+  }
+
+  /** Returns false if the read state is not the response to `confirmLeadership`. */
+  confirms(context: Uint8Array): boolean {
+    if (context === this.#doubt) this.#doubt = undefined;
+    return context.length === 0;
+  }
+
+  roleChanged(): void {
+    this.#doubt = undefined;
+  }
+
+  /** A clock that stands still while the process is paused or blocked, so that this time is not blamed on the disk. */
+  get runningMillis(): number {
+    return this.#options.clock.now() - this.#pausedMillis - this.#newPauseMillis;
   }
 
   /** Call after each applied batch, with the time that the batch blocked the event loop. */
@@ -93,31 +117,49 @@ export class Ticker {
     return this.#timer?.due ?? 0;
   }
 
-  #tick(): void {
+  /** By how much the next tick is overdue. */
+  get #late(): number {
     const { clock } = this.#options;
+    if (clock.jumps === true || this.#due === this.#countedDue) return 0;
+    return clock.now() - this.#due;
+  }
+
+  get #newPauseMillis(): number {
+    return Math.max(0, this.#late - this.#options.heartbeatMillis);
+  }
+
+  get #leadsOthers(): boolean {
+    return this.#options.isLeader() && !this.#options.isSoleVoter();
+  }
+
+  #tick(): void {
+    const { clock, heartbeatMillis, electionTicks, confirmLeadership, onTick } = this.#options;
     if (clock.jumps === true) this.#heartbeatAt = undefined;
-    const late = clock.jumps === true ? 0 : clock.now() - this.#due;
+    const late = this.#late;
+    this.#pausedMillis += this.#newPauseMillis;
+    this.#countedDue = this.#due;
     this.#checkHeartbeat();
     if (this.#extension.repeats > 0) {
       this.#extension.repeats--;
       if (!this.#options.isLeader()) this.#options.extendElectionTimeout(this.#extension.ticks);
     }
-    const applying = this.#applyingMillis;
+    const isPaused = late - this.#applyingMillis > this.#electionMillis / 2;
     this.#applyingMillis = 0;
-    const stalled = late - applying;
-    // After a stall this long the others have elected another leader. Proposals must wait for that leader.
-    if (stalled > this.#electionMillis) this.#stepDown(`no tick for ${Math.round(stalled)} ms`);
-    const canWork = !this.#isDiskStalled(applying);
-    this.#inTime = late <= TICKS_LATE_MAX * this.#options.heartbeatMillis && canWork;
-    this.#options.onTick(canWork);
+    // A leader that pauses again and again without hearing from a quorum must still reach its quorum check.
+    const ticks = isPaused && this.#doubt !== undefined ? Math.ceil(electionTicks / 2) : 1;
+    if (late > this.#electionMillis / 2 && this.#leadsOthers) this.#doubt = new Uint8Array(0);
+    if (isPaused && this.#leadsOthers) this.#options.onPaused(late);
+    if (this.#doubt !== undefined && this.#options.isLeader()) confirmLeadership(this.#doubt);
+    this.#inTime = late <= TICKS_LATE_MAX * heartbeatMillis;
+    onTick(ticks);
   }
 
   /** A late heartbeat is reported once, whereas etcd reports it for each follower. */
   #checkHeartbeat(): void {
-    const { clock, logger, heartbeatMillis, isLeader, isSoleVoter, onHeartbeatLate } = this.#options;
+    const { clock, logger, heartbeatMillis, onHeartbeatLate } = this.#options;
     const now = clock.now();
     const exceeded = now - (this.#heartbeatAt ?? now) - HEARTBEATS_APART_MAX * heartbeatMillis;
-    this.#heartbeatAt = isLeader() && !isSoleVoter() ? now : undefined;
+    this.#heartbeatAt = this.#leadsOthers ? now : undefined;
     if (exceeded <= 0) return;
     onHeartbeatLate();
     logger.warn(
@@ -128,37 +170,5 @@ export class Ticker {
         "exceeded-duration": `${Math.round(exceeded)}ms`,
       },
     );
-  }
-
-  /**
-   * Checks whether an fsync has taken longer than an election timeout. Such a member does not campaign. A leader
-   * transfers leadership to a connected, up-to-date member, and steps down if that fails for another election timeout.
-   * `applying` is the time spent applying entries, during which a completed fsync could not be noticed.
-   */
-  #isDiskStalled(applying: number): boolean {
-    const { clock, isLeader, isSoleVoter, flushingSince, transferLeadership } = this.#options;
-    const since = isSoleVoter() ? undefined : flushingSince();
-    const stalled = since === undefined ? 0 : clock.now() - since - applying;
-    if (stalled <= this.#electionMillis) {
-      this.#transferRequested = false;
-      return false;
-    }
-    if (!isLeader()) return true;
-    if (stalled > 2 * this.#electionMillis) this.#stepDown(`an fsync has taken ${Math.round(stalled)} ms`);
-    else if (!this.#transferRequested) {
-      this.#transferRequested = true;
-      transferLeadership();
-    }
-    return !isLeader();
-  }
-
-  #stepDown(why: string): void {
-    const { logger, isLeader, isSoleVoter, stepDown } = this.#options;
-    if (!isLeader() || isSoleVoter()) return;
-    logger.warn("stepping down: the leader was stalled for an election timeout", {
-      reason: why,
-      "election-timeout": `${this.#electionMillis}ms`,
-    });
-    stepDown();
   }
 }

@@ -51,7 +51,9 @@ export function publish(
       // A snapshot cannot contain an entry of this process before a leader is known.
       if (replica.engine.leader === 0n || replica.ownDamage.isRebuilding) return;
       const known = replica.membership.member(localId);
-      if (known?.name === options.name && String(known.clientUrls) === String(clientUrls)) published();
+      if (known?.name === options.name && String(known.clientUrls) === String(clientUrls))
+        // The snapshot may be older than what this member has served before its restart.
+        replica.read({ ready: published, failed: () => {} });
     });
     const attempt = (): void => {
       if (done) return;

@@ -47,13 +47,13 @@ export async function callLeader<T>(host: ForwardingHost, call: LeaderCall<T>): 
   throw new EtcdFault(errors.timeout);
 }
 
-/** Waits until there is a leader, checking once per election timeout. */
+/** Waits until there is a leader. etcd checks once per election timeout, which would hold up a transfer's requests. */
 async function waitForLeader(
   host: ForwardingHost,
   deadline: number,
   call: { abandoned(): boolean },
 ): Promise<ClusterMember> {
-  const { clock, options, membership } = host;
+  const { clock, membership } = host;
   for (;;) {
     if (host.stopped) throw new EtcdFault(errors.stopped);
     if (call.abandoned()) throw new EtcdFault(errors.requestCanceled);
@@ -61,6 +61,6 @@ async function waitForLeader(
     if (leader !== undefined && leader.peerUrls.length > 0) return leader;
     const left = deadline - clock.now();
     if (leader !== undefined || left <= 0) throw new EtcdFault(errors.noLeader);
-    await sleep(clock, Math.min(options.electionMillis, left));
+    await sleep(clock, Math.min(RETRY_MILLIS, left));
   }
 }

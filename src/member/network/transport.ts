@@ -9,6 +9,7 @@ import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
 import type { LogEnd } from "../../core/raft/lost-log.ts";
 import type { Message } from "../../core/raft/message.ts";
 import type { Entry } from "../../storage/log/contract.ts";
+import type { Slowness } from "../observe/slowness.ts";
 
 /**
  * Sends outgoing messages. Messages to one receiver stay in order unless the network reorders them; raft tolerates
@@ -205,7 +206,12 @@ export type CairnTraits = {
   readonly copyFormat: number;
   /** Older versions do not report it. */
   readonly memory?: MemoryReport;
+  /** Older versions and replicas on a journal do not report it. */
+  readonly health?: HealthReport | undefined;
 };
+
+/** `handOvers` counts how often the member has recently given up its leadership because it was sick. */
+export type HealthReport = Slowness & { readonly handOvers: number; readonly isDiverting: boolean };
 
 /** `isOut` is true while the member is out of memory. */
 export type MemoryReport = ProcessMemory & MemoryUse & { readonly isOut: boolean };

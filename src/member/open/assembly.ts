@@ -103,6 +103,7 @@ export function newMember(state: RecoveredState, world: World, given: GivenParts
     signedTokens,
     clientMemory: world.clientMemory ?? new HeldMemory(),
     auditExpiries: world.auditExpiries,
+    cpu: world.cpu,
     hasJournal: world.journal !== undefined,
     hub: new WatchHub(state.store, eventEncoder(state.store, given.log.values), newSlotList()),
     random: (bound) => world.random.below(bound),

@@ -8,6 +8,7 @@ import { type ClusterMember, Membership } from "../../core/cluster/membership.ts
 import type { Digest } from "../../ports/digest.ts";
 import type { Logger } from "../../ports/logger.ts";
 import { encodeMember } from "../../storage/etcdfile/member-json.ts";
+import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
@@ -56,6 +57,8 @@ import { MemberPeerService } from "./peer-service.ts";
 
 /** A silent peer delays a restart by this long. If it responds later, the lineage guard finds the restore. */
 const RESTORE_QUESTION_MILLIS = 500;
+/** A member with a small memory limit runs less far ahead of its disk. */
+const AHEAD_MEMORY_SHARE = 1 / 32;
 
 /** Thrown when the directory exists but has no durable data, because an earlier first start was interrupted. */
 export class NoDataError extends Error {
@@ -282,6 +285,10 @@ function newEngine(
       writer: log.writer,
       gate: guard,
       restraint: member.fullMemory,
+      aheadBytesMax: Math.min(
+        (world.logLimits ?? LOG_LIMITS).aheadBytesMax,
+        AHEAD_MEMORY_SHARE * (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY),
+      ),
       clock: world.clock,
       random: (bound) => world.random.below(bound),
       logger: world.raftLogger ?? world.logger,
@@ -316,9 +323,11 @@ function newEngine(
       onHeartbeatLate: () => {
         counters.heartbeatsLate++;
       },
+      onPaused: (millis) => member.leases.paused(millis),
       onFlushed: (millis, writtenMillis) => {
         replica.timings.flushed(millis, writtenMillis);
         replica.slowLog.flushed(millis);
+        member.sickness.flushed(millis);
       },
     },
     member,

@@ -10,6 +10,7 @@ import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/ver
 import type { EntryRange } from "../../core/raft/log-matching.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Callers } from "../callers.ts";
+import type { Sickness } from "../consensus/sickness.ts";
 import { EtcdFault } from "../fault.ts";
 import type { Reconfiguration } from "../membership/reconfiguration.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
@@ -35,6 +36,7 @@ export type PeerServiceParts = {
   readonly replica: Replica;
   readonly digest: Digest;
   readonly fullDevice: Pick<FullDevice, "full">;
+  readonly sickness: Pick<Sickness, "report">;
   readonly leases: Pick<LeaseKeeper, "renewed" | "timeToLiveHere">;
   readonly reconfiguration: Pick<Reconfiguration, "promote">;
   readonly callers: Pick<Callers, "ofToken">;
@@ -79,6 +81,7 @@ export class MemberPeerService implements PeerService {
       version: CAIRN_VERSION,
       deviceFull: this.#parts.fullDevice.full,
       copyFormat: COPY_FORMAT,
+      health: this.#parts.sickness.report,
       ...(memory && { memory: { ...memory, ...memoryUseOf(replica), isOut: replica.neededMemoryBytes > 0 } }),
     };
   }

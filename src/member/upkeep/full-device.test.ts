@@ -29,6 +29,7 @@ function setup(peers: readonly State[], matches: readonly number[] = [5, 5]) {
       transferLeader: (id) => void transferees.push(id),
     },
     network: {
+      transport: { activeSince: () => 0 } as never,
       peers: {
         versions: async (urls: readonly string[]) => {
           const state = states[Number(urls[0])];

@@ -346,6 +346,7 @@ export class FullMemory {
     if (isOut) this.#stayOut();
     else if (this.isOut) {
       replica.neededMemoryBytes = 0;
+      replica.diversion.set("memory", false);
       this.#loggedBytes = 0;
       logger.warn("this member serves clients again", { "memory-quota-used": used.toFixed(2) });
     }
@@ -358,7 +359,7 @@ export class FullMemory {
     const bytes = Math.max(memoryUseOf(replica).indexBytes, this.#clusterUse?.indexBytes ?? 0);
     const wasOut = this.isOut;
     replica.neededMemoryBytes = Math.max(limitBytes, advisedLimitMib(bytes) * MIB);
-    if (!wasOut) replica.ranOutOfMemory.emit();
+    replica.diversion.set("memory", true);
     if (wasOut && memoryLimitFor(bytes) <= Math.max(this.#loggedBytes, limitBytes)) return;
     this.#loggedBytes = replica.neededMemoryBytes;
     replica.logger.error("this member is out of memory and serves no clients; the other members continue", {

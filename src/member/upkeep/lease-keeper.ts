@@ -70,6 +70,12 @@ export class LeaseKeeper implements Job {
     this.#time.tick(this.#input.inputWaitsSince);
   }
 
+  /** A leader's pause does not count for leases, because their clients may have given up on it meanwhile. */
+  paused(millis: number): void {
+    const { lessor, clock } = this.#replica;
+    if (lessor.isPrimary) lessor.extend(millis, clock.now(), this.#time.now());
+  }
+
   start(metronome: Metronome): void {
     this.#timer = metronome.every(
       EXPIRY_INTERVAL_MILLIS,
@@ -133,11 +139,16 @@ export class LeaseKeeper implements Job {
 
   /** Queries the leader for the remaining time of a lease. */
   timeToLive(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
-    const { engine, network } = this.#replica;
-    if (engine.isLeader) {
-      this.timeToLiveHere(id, withKeys, waiter, abandoned);
-      return;
-    }
+    const failed = (error: EtcdError): void =>
+      error === errors.leaderChanged
+        ? this.#askLeader(id, withKeys, waiter, abandoned)
+        : waiter.failed(error);
+    if (!this.#replica.engine.isLeader) this.#askLeader(id, withKeys, waiter, abandoned);
+    else this.timeToLiveHere(id, withKeys, { found: (lease) => waiter.found(lease), failed }, abandoned);
+  }
+
+  #askLeader(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
+    const { network } = this.#replica;
     callLeader(this.#replica, {
       ask: (peerUrls, timeoutMillis) => network.peers.leaseTimeToLive(peerUrls, id, withKeys, timeoutMillis),
       own: () =>

@@ -1,6 +1,6 @@
-// What a member with a full disk or full memory asks the other voters, to learn whether the cluster can do without it.
-// Cairn members report their disk and memory in the headers of /version. An etcd member exits when it runs out of
-// either, so any response from it shows that it has both.
+// What a member that is slow, or has a full disk or full memory, asks the other voters, to learn whether the cluster can
+// do without it. Cairn members report in the headers of /version. An etcd member exits when it runs out of disk or memory,
+// so any response from it shows that it has both.
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
@@ -45,19 +45,27 @@ export function canLead({ cairn }: Report): boolean {
   return cairn?.deviceFull !== true && cairn?.memory?.isOut !== true;
 }
 
-/** On a leader, transfers leadership to the most up-to-date candidate. Call it again to retry a failed attempt. */
-export function handOver({ engine, logger }: Replica, candidates: readonly Report[], why: string): void {
-  if (!engine.isLeader) return;
+/**
+ * On a leader, transfers leadership to the most up-to-date candidate. Returns false if there is none. Call it again to
+ * retry a failed attempt.
+ */
+export function handOver(
+  { engine, logger, network }: Replica,
+  candidates: readonly Report[],
+  why: string,
+): boolean {
+  if (!engine.isLeader) return false;
   const progress = engine.progress();
   let best: MemberId | undefined;
   let most = -1;
   for (const { id } of candidates) {
     const one = progress.get(id);
-    if (one === undefined || !one.recentActive || one.match <= most) continue;
+    if (one === undefined || network.transport.activeSince(id) === undefined || one.match <= most) continue;
     best = id;
     most = one.match;
   }
-  if (best === undefined) return;
+  if (best === undefined) return false;
   logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(best) });
   engine.transferLeader(best);
+  return true;
 }

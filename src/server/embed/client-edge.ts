@@ -85,7 +85,10 @@ export class ClientEdge {
     };
     member.batchReplied.add(() => this.grpc.flush());
     member.leaderWatch.onLeaderless = () => this.grpc.drainClients();
-    member.replica.ranOutOfMemory.add(() => this.grpc.drainClients());
+    const { diversion } = member.replica;
+    diversion.changed.add(() => {
+      if (diversion.refusal !== undefined) this.grpc.drainClients();
+    });
   }
 
   /** Rejects if an address cannot be bound. close() must still be called in that case. */

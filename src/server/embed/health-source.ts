@@ -2,7 +2,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { errorText } from "../../base/error-text.ts";
-import { Code, type EtcdError, etcdError, OUT_OF_MEMORY } from "../../base/errors.ts";
+import { Code, type EtcdError, etcdError } from "../../base/errors.ts";
 import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Slot } from "../../core/mvcc/contract.ts";
@@ -60,14 +60,14 @@ function readThroughJournal(replica: Replica, done: (error: EtcdError | undefine
 }
 
 export function healthSource(member: Member): HealthSource {
-  const { membership } = member.replica;
+  const { membership, diversion } = member.replica;
   return {
     alarms: () =>
       shownAlarms(member.replica).map(({ memberId, alarm }) => ({
         memberId: hexId(memberId),
         name: alarmName(alarm),
       })),
-    hasLeader: () => member.replica.engine.leader !== 0n,
+    hasLeader: () => member.replica.engine.leader !== 0n || member.replica.engine.isHandingOver === true,
     isLearner: () => membership.local?.isLearner ?? false,
     deviceFull: () => member.fullDevice.full,
     diskStalled: () => stalledMillis(member.replica) > 0,
@@ -76,7 +76,7 @@ export function healthSource(member: Member): HealthSource {
     journalProblem: () => member.replica.engine.problem?.text,
     probe: (serializable, done) => {
       if (serializable) done(readOne(member.replica));
-      else if (member.fullMemory.isOut) done(OUT_OF_MEMORY);
+      else if (diversion.refusal !== undefined) done(diversion.refusal);
       else if (member.replica.engine instanceof JournalEngine) readThroughJournal(member.replica, done);
       else member.replica.read({ ready: () => done(readOne(member.replica)), failed: done });
     },

@@ -10,6 +10,7 @@ import { tryLockDatabase } from "../../node/database-lock.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { hashThread } from "../../node/hash-thread.ts";
+import { nodeCpu } from "../../node/host/cpu.ts";
 import { memoryLimit } from "../../node/host/memory-limit.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
@@ -35,6 +36,7 @@ export function nodeWorld(
   return {
     disk: nodeDisk({ flushes: !config.unsafeNoFsync }),
     clock: nodeClock(),
+    cpu: nodeCpu(),
     digest: { ...nodeDigest(), sha256Stream: hashThread() },
     random: nodeRandom(),
     logLimits: { ...LOG_LIMITS, cacheBytesMax: LOG_LIMITS.cacheBytesMax * memoryShare(memoryLimit()) },

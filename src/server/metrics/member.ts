@@ -80,6 +80,12 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
     stalled,
     () => stalledMillis(member.replica) / 1000,
   );
+  const sick =
+    "Whether this member is much slower than the others in this resource, which the cluster hides.";
+  for (const resource of ["disk", "cpu"] as const) {
+    const isSick = (): number => Number(member.sickness.resources.includes(resource));
+    metrics.observed("gauge", "cairn_member_sick", sick, isSick, { resource });
+  }
 }
 
 function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: HeldMemory | undefined): void {

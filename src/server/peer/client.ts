@@ -15,6 +15,7 @@ import { EtcdFault } from "../../member/fault.ts";
 import type {
   Copy,
   CopyRequest,
+  HealthReport,
   Holdings,
   LeaseTimeToLive,
   PeerClient,
@@ -35,8 +36,10 @@ import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../w
 import {
   CAIRN_COPY_HEADER,
   CAIRN_DEVICE_HEADER,
+  CAIRN_HEALTH_HEADER,
   CAIRN_MEMORY_HEADER,
   CLUSTER_ID_MISMATCH,
+  HEALTH_FIGURES,
   headerText,
   idFromHex,
 } from "./compatibility.ts";
@@ -402,5 +405,12 @@ function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> 
   const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0, out] = numbers;
   const isValid = out !== undefined && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
   const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut: out === 1 };
-  return { cairn: { version, deviceFull, copyFormat, ...(isValid && { memory }) } };
+  return { cairn: { version, deviceFull, copyFormat, ...(isValid && { memory }), ...healthOf(headers) } };
+}
+
+function healthOf(headers: IncomingHttpHeaders): { health?: HealthReport } {
+  const numbers = headerText(headers, CAIRN_HEALTH_HEADER).split(" ").map(Number);
+  if (numbers.length <= HEALTH_FIGURES.length || !numbers.every((each) => each >= 0)) return {};
+  const figures = Object.fromEntries(HEALTH_FIGURES.map((name, at) => [name, numbers[at]]));
+  return { health: { ...figures, isDiverting: numbers[HEALTH_FIGURES.length] === 1 } as HealthReport };
 }

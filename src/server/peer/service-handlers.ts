@@ -25,8 +25,10 @@ import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../w
 import {
   CAIRN_COPY_HEADER,
   CAIRN_DEVICE_HEADER,
+  CAIRN_HEALTH_HEADER,
   CAIRN_MEMORY_HEADER,
   CLUSTER_ID_MISMATCH,
+  HEALTH_FIGURES,
   headerText,
 } from "./compatibility.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
@@ -285,6 +287,11 @@ export function handleVersion(host: PeerHost, request: IncomingMessage, response
       const { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut } = traits.memory;
       const numbers = [limitBytes, heapLimitBytes, indexBytes, heapBytes, Number(isOut)];
       response.setHeader(CAIRN_MEMORY_HEADER, numbers.map(Math.ceil).join(" "));
+    }
+    const { health } = traits;
+    if (health !== undefined) {
+      const numbers = HEALTH_FIGURES.map((name) => Number(health[name].toFixed(3)));
+      response.setHeader(CAIRN_HEALTH_HEADER, [...numbers, Number(health.isDiverting)].join(" "));
     }
     if (traits.copyFormat > 0) response.setHeader(CAIRN_COPY_HEADER, traits.copyFormat);
   }

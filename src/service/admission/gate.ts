@@ -14,7 +14,7 @@ import type { Request, Rpc } from "../request.ts";
 
 /** The state of a member that the checks need. */
 export interface GateMember {
-  readonly engine: { readonly leader: bigint };
+  readonly engine: { readonly leader: bigint; readonly isHandingOver?: boolean };
   readonly membership: {
     readonly version: string | undefined;
     readonly local: { readonly isLearner: boolean } | undefined;
@@ -58,6 +58,12 @@ export class Gate implements Stage {
     return membership.version === this.#version ? this.#capable : this.#isCapable();
   }
 
+  /** Requests wait for the end of a leadership transfer, which takes one round trip and one fsync. */
+  get #isLeaderless(): boolean {
+    const { leader, isHandingOver } = this.#member.engine;
+    return leader === 0n && isHandingOver !== true;
+  }
+
   #isCapable(): boolean {
     const { version } = this.#member.membership;
     this.#version = version;
@@ -69,19 +75,19 @@ export class Gate implements Stage {
     // Clients retry this error on another member.
     if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
-    const { engine, membership } = this.#member;
+    const { membership } = this.#member;
     if (membership.local?.isLearner === true && !isForLearners(request)) return errors.notSupportedForLearner;
-    return engine.leader === 0n && wantsLeader(request.call) ? errors.noLeader : undefined;
+    return this.#isLeaderless && wantsLeader(request.call) ? errors.noLeader : undefined;
   }
 
   #refuseStream(path: string, call: ServerCall): EtcdError | undefined {
     if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
-    const { engine, membership } = this.#member;
+    const { membership } = this.#member;
     if (membership.local?.isLearner === true && traitsOf(path).learner !== "always")
       return errors.notSupportedForLearner;
     if (!wantsLeader(call)) return undefined;
-    if (engine.leader === 0n) return errors.noLeader;
+    if (this.#isLeaderless) return errors.noLeader;
     this.#streams.add(call);
     if (this.#timer === undefined) this.#scheduleCheck();
     return undefined;
@@ -116,7 +122,7 @@ export function cancel(call: ServerCall, reason: EtcdError): void {
   onCancel?.(reason);
 }
 
-function wantsLeader(call: ServerCall): boolean {
+export function wantsLeader(call: ServerCall): boolean {
   return call.metadata("hasleader") === "true";
 }
 

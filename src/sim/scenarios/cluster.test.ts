@@ -115,6 +115,7 @@ test("a leader with a stalled disk transfers its leadership, and writes continue
   leader.diskMillis.flush = 60_000;
   const stuck = leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "kept")), () => {})!;
   await cluster.until("another leads", () => rest.some(({ member }) => member.replica.engine.isLeader));
+  await cluster.leader();
   assert.equal(leader.member.replica.engine.isLeader, false);
   assert.equal(
     await cluster.get(rest[0]!, "k"),
@@ -122,7 +123,7 @@ test("a leader with a stalled disk transfers its leadership, and writes continue
     "the followers have the entry that the leader could not flush",
   );
   await cluster.put(rest[0]!, "k", "new");
-  assert.equal(stuck.done, false);
+  assert.deepEqual([stuck.done, stuck.error], [true, undefined]);
 });
 
 test("while a leader's thread is blocked, the others elect a new leader", async () => {

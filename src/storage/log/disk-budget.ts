@@ -9,6 +9,8 @@ export type LogLimits = {
   readonly cacheBytesMax: number;
   /** The memory for values that were read asynchronously and wait to be used. */
   readonly coldBytesMax: number;
+  /** How far a member may run ahead of its disk (decision 381). */
+  readonly aheadBytesMax: number;
   /** Larger batches are flushed in the thread pool (see flush-pace.ts). */
   readonly inlineFlushBytesMax: number;
   /**
@@ -33,6 +35,7 @@ export const LOG_LIMITS: LogLimits = {
   segmentBytesMax: 64 << 20,
   cacheBytesMax: 32 << 20,
   coldBytesMax: 64 << 20,
+  aheadBytesMax: 32 << 20,
   inlineFlushBytesMax: 64 << 10,
   reserveBytes: 32 << 20,
   checkpointEntries: 10_000,

@@ -32,8 +32,10 @@ function handleRejection(raft: Raft, message: Message, progress: Progress): void
     return;
   }
   if (!progress.awaitsResponseAt(message.index)) return;
-  // In state Replicate, a rejection means that a message was lost, not that the logs diverge.
-  progress.probeAt(progress.state === ProgressState.Replicate ? progress.match : nextGuess(raft, message));
+  // In state Replicate, a rejection means that a message was lost, not that the logs diverge. But a member that was ahead
+  // of its disk may have restarted, and its `match` may be long compacted.
+  const isLost = progress.state === ProgressState.Replicate && progress.received <= progress.match;
+  progress.probeAt(isLost ? progress.match : nextGuess(raft, message));
   if (logger.debugEnabled) {
     logger.debug(`${name} decreased progress of ${from} to [${progress.describe()}]`);
   }

@@ -18,7 +18,7 @@ export function handleSnapshotStatus(raft: Raft, message: Message, progress: Pro
 
 /** Messages in flight are probably lost, so return to probing. */
 export function handleUnreachable(raft: Raft, message: Message, progress: Progress): void {
-  if (progress.state === ProgressState.Replicate) progress.probeAt(progress.match);
+  if (progress.state === ProgressState.Replicate) progress.probeAt(progress.received);
   if (raft.logger.debugEnabled) {
     raft.logger.debug(
       `${raft.name} failed to send message to ${message.from.toString(16)} because it is unreachable [${progress.describe()}]`,

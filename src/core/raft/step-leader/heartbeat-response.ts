@@ -3,18 +3,21 @@
 import type { Message } from "../message.ts";
 import type { Raft } from "../raft.ts";
 import { confirmReads } from "../read-index.ts";
-import { sendAppend } from "../replication.ts";
+import { hasBacklog, sendAppend } from "../replication.ts";
 import { type Progress, ProgressState } from "../tracker/progress.ts";
 
 export function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progress): void {
   progress.recentActive = true;
   progress.msgAppFlowPaused = false;
+  const hasReceived = message.index > 0 && message.index <= raft.log.lastIndex();
+  if (hasReceived) progress.noteReceived(message.index);
   // If the member is missing entries or is still being probed, send a MsgApp, so that its response restarts
   // replication. If the in-flight window is full, send an empty MsgApp anyway, because all in-flight messages may have
   // been lost.
   if (progress.match < raft.log.lastIndex() || progress.state === ProgressState.Probe) {
     sendAppend(raft, progress);
   }
+  while (hasReceived && hasBacklog(raft, progress) && sendAppend(raft, progress));
   if (message.context.length > 0) {
     confirmReads(raft, message);
   }

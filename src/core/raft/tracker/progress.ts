@@ -25,6 +25,8 @@ export class Progress {
   match = 0;
   /** Next index to send. Entries between match and next are in flight. In state Snapshot it is pendingSnapshot + 1. */
   next: number;
+  /** In state Replicate, the last entry that the member has reported as received. It may lose it, so this commits nothing. */
+  received = 0;
   /** The highest commit index sent to the member. It is lowered if the message that carried it may have been lost. */
   #sentCommit = 0;
   /** The size of the entries in all probes at the current index. */
@@ -49,6 +51,7 @@ export class Progress {
   /** Resets the progress, as at the start of a term. */
   restart(match: number, next: number, inflights: Inflights): void {
     this.match = match;
+    this.received = 0;
     this.next = next;
     this.#sentCommit = 0;
     this.#probeBytes = 0;
@@ -70,6 +73,15 @@ export class Progress {
 
   becomeReplicate(): void {
     this.#continueAfter(this.match, ProgressState.Replicate);
+  }
+
+  /** Records that the member has the entries up to `index` in memory. That ends a probe, and frees the window. */
+  noteReceived(index: number): void {
+    if (this.state === ProgressState.Snapshot || index <= this.match) return;
+    if (this.state === ProgressState.Probe || index >= this.next)
+      this.#continueAfter(index, ProgressState.Replicate);
+    else this.inflights.freeTo(index);
+    this.received = Math.max(this.received, index);
   }
 
   becomeSnapshot(index: number): void {
@@ -156,6 +168,7 @@ export class Progress {
   #continueAfter(index: number, state: ProgressState): void {
     this.state = state;
     this.next = index + 1;
+    this.received = 0;
     this.pendingSnapshot = state === ProgressState.Snapshot ? index : 0;
     this.msgAppFlowPaused = false;
     this.#probeBytes = 0;
@@ -165,6 +178,7 @@ export class Progress {
   #copy(inflights: Inflights): Progress {
     const copy = new Progress(this.id, this.next, inflights, this.isLearner);
     copy.match = this.match;
+    copy.received = this.received;
     copy.#sentCommit = this.#sentCommit;
     copy.#probeBytes = this.#probeBytes;
     copy.state = this.state;

@@ -82,6 +82,7 @@ const CATALOG = {
   grpc_server_handling_seconds: { labels: ["grpc_method"], isHistogram: true, after: "--metrics=extensive" },
 
   cairn_device_full: { only: "cairn" },
+  cairn_member_sick: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
   cairn_cold_read_wait_seconds: { only: "cairn", isHistogram: true },
   cairn_memory_limit_bytes: { only: "cairn" },

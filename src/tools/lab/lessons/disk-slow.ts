@@ -1,24 +1,25 @@
-// Every fsync on the leader's disk takes 150 ms longer than normal.
+// Every fsync on one member's disk takes 150 ms longer than normal.
 import { whyNoSlowDisk, writeToSlowDisk } from "../engine/disk-faults.ts";
 import { replaceDisk } from "../engine/repairs.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const diskSlow: Lesson = {
   name: "disk-slow",
-  title: "The leader's disk is slow",
-  see: "Writes are slow at any load, and the log warns of slow fsyncs. Sometimes the leader changes.",
+  title: "A member's disk is slow",
+  see: "On etcd, writes through this member are slow, and all writes if it leads. On Cairn, writes stay fast, and the member logs that the cluster is hiding it.",
   diagnose: [
     "cairn doctor",
     "Compare etcd_disk_wal_fsync_duration_seconds between the members: one of them is high.",
+    "On Cairn, cairn_member_sick is 1 there. Stop a healthy member, and see every write wait for the slow disk.",
   ],
   fix: [
     "Move the member to a dedicated local SSD, or give the volume more IOPS.",
-    "As a quick fix: etcdctl move-leader to a member with a fast disk.",
+    "As a quick fix on etcd: etcdctl move-leader to a member with a fast disk. A slow leader of Cairn does that by itself.",
     "In the lab: cairn lab repair disk",
   ],
   verify: "cairn doctor   # p99 fsync latency below 10 ms",
   takeaway:
-    "etcd acknowledges a write only after a majority has fsynced it. Choose disks for latency, not throughput.",
+    "A write is acknowledged only after a majority has fsynced it, so one slow disk uses up the margin of three members. Choose disks for latency, not throughput.",
   expected: ["disk.fsync-slow"],
   impossible: whyNoSlowDisk,
   inject: (lab) => writeToSlowDisk(lab, "a", { millis: 150, every: 1 }),

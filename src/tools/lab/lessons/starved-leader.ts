@@ -5,14 +5,15 @@ import type { Lesson } from "../lesson.ts";
 export const starvedLeader: Lesson = {
   name: "starved-leader",
   title: "A member gets too little CPU time",
-  see: "This member's responses, fsyncs and heartbeats are sometimes late. Disk and network are healthy.",
+  see: "This member's responses, fsyncs and heartbeats are sometimes late. Disk and network are healthy. On Cairn, it hands over its leadership.",
   diagnose: [
     "cairn doctor",
-    "The log says `leader failed to send out heartbeat on time`; cpu.stat of its cgroup counts nr_throttled.",
+    "The log says `leader failed to send out heartbeat on time`, and wrongly suspects the disk. Under a real CPU limit, cpu.stat of its cgroup counts nr_throttled.",
+    'On Cairn, cairn_member_sick{resource="cpu"} is 1 on that member.',
   ],
   fix: [
     "Remove the CPU limit, or move other workloads off that host.",
-    "In the lab, the process is paused periodically; a restart on a fixes that: cairn member restart --apply",
+    "Only in the lab, which pauses the process periodically, a restart on a ends that: cairn member restart --apply",
   ],
   verify: "cairn doctor   # no late heartbeats",
   takeaway:

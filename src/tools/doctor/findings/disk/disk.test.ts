@@ -41,6 +41,11 @@ const CASES: readonly (readonly [Finding, Observation, severities: string])[] = 
     "a critical",
   ],
   [findingOf("disk.fsync-stall"), withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
+  [
+    findingOf("member.sick"),
+    withMetrics(healthy("cairn"), "b", { 'cairn_member_sick{resource="disk"}': 1 }),
+    "b warning",
+  ],
   [findingOf("disk.commit-slow"), withTimes(healthy(), "c", COMMIT, 0.12), "c warning"],
   [findingOf("disk.commit-slow"), withTimes(healthy("cairn"), "c", COMMIT, 1), "c critical"],
   [findingOf("disk.cold-reads"), waitingForValues(3), "b info"],

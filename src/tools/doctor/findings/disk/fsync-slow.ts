@@ -2,6 +2,7 @@
 
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
+import { gauge } from "../../facts/metrics-view.ts";
 import { type Slow, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import type { Finding } from "../../finding.ts";
 import { eachMember } from "../../judge.ts";
@@ -10,12 +11,17 @@ import type { MemberView, Observation } from "../../observation.ts";
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 export const FSYNC_LIMITS = { info: 10, warning: 50, critical: 100 };
 
+const LONGER_TIMEOUTS = {
+  text: "until then, longer timeouts keep the leader: --heartbeat-interval=500 --election-timeout=5000, or more, the same on all members.",
+};
+
 export const diskFsyncSlow: Finding = {
   id: "disk.fsync-slow",
   title: "The disk is slow",
-  symptom: "Writes are slow, kubectl hangs now and then, and the leader changes without a reason.",
+  symptom: "On etcd, writes are slow, kubectl hangs now and then, and the leader changes without a reason.",
   cause: "The disk under etcd is slow, throttled, or shared with something busy.",
-  effect: "Every write waits for the disk. From about a second on, leaders are voted out.",
+  effect:
+    "On etcd, writes wait for this disk, and from about a second on, leaders are voted out. Cairn hides one slow disk, until another member fails.",
   layer: "resource",
   explains: ["fsync"],
   check: (observation) =>
@@ -42,9 +48,8 @@ export const diskFsyncSlow: Finding = {
           {
             text: "give etcd a disk of its own: a local SSD, or a cloud volume with more IOPS.",
           },
-          {
-            text: "until then, longer timeouts keep the leader: --heartbeat-interval=500 --election-timeout=5000, or more, the same on all members.",
-          },
+          // A slow disk never costs Cairn its leader.
+          ...(gauge(member.metrics, "cairn_member_sick") === undefined ? [LONGER_TIMEOUTS] : []),
         ],
         verify: "cairn doctor",
       };

@@ -21,6 +21,7 @@ import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
+const SICK = "cairn_member_sick";
 const DMESG = "dmesg -T | tail -50";
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
@@ -200,10 +201,23 @@ export const machineFindings: readonly Finding[] = [
     symptom: "Requests hang for seconds, and then complete. The log says `slow fdatasync`.",
     cause:
       "The disk or its host hangs now and then: a full write cache, a snapshot of the virtual machine, a failing device.",
-    effect: "Writes hang. If it is the leader's disk, the cluster has no leader for some seconds.",
+    effect:
+      "On etcd, writes hang, and a stalled leader is voted out. A cluster of Cairn goes on while most of its disks work.",
     layer: "resource",
     explains: ["fsync"],
     check: (observation) => eachMember(observation, (member) => fsyncStall(observation, member)),
+  },
+  {
+    id: "member.sick",
+    title: "The cluster is hiding a sick member",
+    symptom:
+      "Clients of the other members notice nothing. One member logs `the cluster is hiding a sick member`, or refuses requests with `cannot keep up`.",
+    cause:
+      "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time.",
+    effect: "The cluster has lost its margin: if another member stops, every write waits for the sick one.",
+    layer: "member",
+    explains: ["fsync", "cpu"],
+    check: (observation) => eachMember(observation, (member) => sickness(observation, member)),
   },
 ];
 
@@ -218,6 +232,27 @@ function onNode(judge: (observation: Observation, node: NodeView) => Judgement):
     verdictOf([
       observation.node ? judge(observation, observation.node) : "no member's machine: run the doctor on one",
     ]);
+}
+
+function sickness(observation: Observation, member: MemberView): Judgement {
+  if (member.metrics === undefined) return `no metrics of ${nameOf(member)}`;
+  const resources = ["disk", "cpu"].filter((resource) => gauge(member.metrics, SICK, { resource }) === 1);
+  if (resources.length === 0) return undefined;
+  const name = nameOf(member);
+  const what = resources.map((resource) =>
+    resource === "disk" ? "a much slower disk" : "much less CPU time",
+  );
+  return {
+    severity: "warning",
+    subject: name,
+    summary: `${name} has ${what.join(" and ")} than the others, which work without it`,
+    evidence: resources.map((resource) => evidence(`${SICK}{resource="${resource}"}`, "1", "0")),
+    fix: [
+      { text: `restart no other member until ${name} is well: writes would then wait for it.` },
+      { text: "find what slows it down.", command: "cairn doctor", on: name },
+    ],
+    verify: showMetric(observation, member, SICK),
+  };
 }
 
 function fsyncStall(observation: Observation, member: MemberView): Judgement {
