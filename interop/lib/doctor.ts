@@ -6,10 +6,10 @@ import { ownProgram } from "./process/own-programs.ts";
 export interface Finding {
   readonly id: string;
   readonly severity: string;
+  readonly stage: string;
   readonly summary: string;
   readonly evidence: readonly unknown[];
   readonly fix: readonly { readonly command?: string; readonly on?: string }[];
-  readonly follows: readonly Finding[];
 }
 
 /** Clears environment variables that could point to another cluster. */

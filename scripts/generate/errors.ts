@@ -3,9 +3,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packageRoot } from "../../src/node/process/package-root.ts";
+import { HOP_LABELS, HOPS } from "../../src/tools/doctor/errors/row.ts";
 import { type KnownError, lookUpError } from "../../src/tools/doctor/errors/table.ts";
-import { HOPS } from "../../src/tools/doctor/finding.ts";
-import { HOP_LABELS } from "../../src/tools/doctor/report/path.ts";
 import { sentence } from "../../src/tools/doctor/report/text.ts";
 import { ERROR_SAMPLES } from "../../src/tools/doctor/testing/error-samples.ts";
 

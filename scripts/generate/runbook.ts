@@ -24,10 +24,10 @@ const AREAS: readonly (readonly [title: string, areas: readonly string[]])[] = [
   ["Database size", ["db", "req"]],
   ["Network between members", ["net", "snapshot"]],
   ["Load", ["load", "cpu", "mem", "read", "watch", "lease", "fd", "client", "events", "probe", "writes"]],
-  ["Data and versions", ["data", "ver"]],
+  ["Settings, data and versions", ["config", "data", "ver"]],
   ["Certificates and access", ["tls", "auth"]],
   ["Backups", ["backup"]],
-  ["Kubernetes API server", ["api", "apiserver", "ctrl", "node", "quota"]],
+  ["Kubernetes API server", ["api", "apiserver", "process"]],
   ["Amazon EKS", ["eks"]],
 ];
 
@@ -96,13 +96,13 @@ function runbook(findings: readonly Finding[]): string {
   return `${[HEAD, table, ...sections].join("\n\n").replace(/\n{3,}/g, "\n\n")}\n`;
 }
 
-function section({ id, title, symptom, cause, effect }: Finding): string {
+function section({ id, title, symptom, cause }: Finding): string {
   const example = examples.get(id);
   const lines = [
     `<a id="${anchor(id)}"></a>\n### ${title}`,
     `**You see**: ${symptom}`,
     `**The doctor says** (\`${id}\`): ${example === undefined ? title : sentence(example.summary, [example.subject ?? "", "b", "c"])}`,
-    `**Cause**: ${cause} **If nothing is done**: ${effect}`,
+    `**Cause**: ${cause}`,
   ];
   if (example === undefined) return [...lines, "**Fix**: `cairn doctor` prints the commands."].join("\n\n");
   const steps = example.fix.map((step, at) => {

@@ -76,6 +76,8 @@ const VOTE_FILE =
   'cairn-vote 1 62b4fe2a {"memberId":"2","clusterId":"1",' +
   '"members":[{"id":"3","peerUrls":["http://b:2380"],"isLearner":false,"name":"b","clientUrls":[]}]' +
   ',"membersIndex":7,"term":4,"vote":"3","lost":{"term":4,"index":9,"slot":1}}\n';
+/** The fields of the doctor's report that described its ranking. Programs write reports, but never read them. */
+const REMOVED_IN_REPORT_2 = /^\.?(path|effect|hop|follows)\b/;
 const NAMES = Object.keys(RELEASES);
 const NEWEST = NAMES.at(-1)!;
 const NEW_FIXTURES = "raise Cairn's version, and run: node dist/scripts/generate/format-fixtures.js VERSION";
@@ -253,14 +255,12 @@ test("each format that this version writes has a fixture", async () => {
     backup: Number.parseInt(readFileSync(`${backup}/plain/bases/000001`).toString("latin1", 10), 10),
     copy: Number(readFileSync(`${copies}/copy`).toString("latin1", MAGIC.length - 5, MAGIC.length)),
     journal: Number(jsonIn(journal, "meta.json")[0].format),
-    report: jsonIn(doctor, "report.json").format,
     observation: JSON.parse(gunzipSync(readFileSync(`${doctor}/seen.json.gz`)).toString()).format,
   };
   const others = {
     backup: BACKUP_FORMAT,
     copy: COPY_FORMAT,
     journal: JOURNAL_FORMAT,
-    report: REPORT_FORMAT,
     observation: OBSERVATION_FORMAT,
   };
   assert.deepEqual(found, { ...DIRECTORY_FORMATS, ...others }, NEW_FIXTURES);
@@ -321,7 +321,7 @@ for (const release of NAMES) {
     const { stdout, stderr } = await cairn("doctor", "--from", `${fixture}/seen.json.gz`, "--output", "json");
     assert.equal(stderr, "");
     const [then, now] = [jsonIn(fixture, "report.json"), JSON.parse(stdout)];
-    assert.deepEqual([now.format, now.takenAt, now.target], [then.format, then.takenAt, then.target]);
+    assert.deepEqual([now.format, now.takenAt, now.target], [REPORT_FORMAT, then.takenAt, then.target]);
     // The doctor's other findings for the same facts may change between releases.
     const [before, after] = [then, now].map((report) => {
       const finding = report.findings.find(({ id }: { id: string }) => id === "member.unstarted");
@@ -329,7 +329,7 @@ for (const release of NAMES) {
       return [...Object.keys(report), ...shapeOf(finding)];
     });
     assert.deepEqual(
-      before!.filter((field) => !after!.includes(field)),
+      before!.filter((field) => !after!.includes(field) && !REMOVED_IN_REPORT_2.test(field)),
       [],
     );
   });

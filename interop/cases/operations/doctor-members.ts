@@ -44,12 +44,9 @@ function isSlowHost(finding: Finding): boolean {
 }
 
 function aboveNotes(findings: readonly Finding[]): Finding[] {
-  return findings
-    .filter((one) => !isSlowHost(one))
-    .flatMap((one) => [
-      ...(one.severity === "info" || OF_THE_TEST.has(one.id) ? [] : [one]),
-      ...aboveNotes(one.follows),
-    ]);
+  const faults = findings.filter(({ id, severity }) => severity !== "info" && !OF_THE_TEST.has(id));
+  // On such a host, the signs of slowness are true as well.
+  return faults.some(isSlowHost) ? faults.filter(({ stage }) => stage !== "slowness") : faults;
 }
 
 async function nothingWrong(cluster: Cluster, when: string): Promise<void> {

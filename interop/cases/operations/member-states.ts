@@ -34,10 +34,6 @@ type Scene = {
   readonly waits?: boolean;
 };
 
-function flattened(findings: readonly Finding[]): Finding[] {
-  return findings.flatMap((one) => [one, ...flattened(one.follows)]);
-}
-
 async function agree(cluster: Cluster, commands: MemberCommands, what: string, scene: Scene): Promise<void> {
   const { states, says, on = cluster.members[0]!, flags = [], waits = false } = scene;
   const own = [...on.server.clientFlags, `--data-dir=${on.server.options.dataDir}`];
@@ -47,7 +43,7 @@ async function agree(cluster: Cluster, commands: MemberCommands, what: string, s
   ]);
   check(stdout !== "", `${what}: the doctor has printed no report: ${stderr}`);
   const report = JSON.parse(stdout) as Report;
-  const findings = flattened(report.findings);
+  const { findings } = report;
   const context = `${what}\n${list.text}${findings.map(({ id, summary }) => `${id}: ${summary}`).join("\n")}`;
   const wanted = states.split(" ").map((state, at) => `m${at + 1} ${state}`);
   const rows = [...list.text.matchAll(/^ {2}(m\d) +http\S+ +(\w+)/gm)].map(

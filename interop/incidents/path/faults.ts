@@ -1,6 +1,6 @@
 // A fault for each hop of a request, as scripts for a real node. This table is the judge's answer key: it follows from
 // what is injected, and must never be adapted to what the doctor reports.
-import type { Hop } from "../../../src/tools/doctor/finding.ts";
+import type { Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { API_NAME, BALANCER_PORT, VIRTUAL_ADDRESS } from "../../lib/nodes/balancer.ts";
 import { INSTALLATIONS, type Installation } from "../../lib/nodes/installations.ts";
 import { K3S_DATA, K3S_KUBECONFIG, K3S_SETTINGS } from "../../lib/nodes/k3s.ts";
@@ -8,8 +8,6 @@ import { K3S_DATA, K3S_KUBECONFIG, K3S_SETTINGS } from "../../lib/nodes/k3s.ts";
 export type PathFault = {
   readonly name: string;
   readonly on: readonly Installation[];
-  /** Further hops that are as right as the one under which the fault is listed. */
-  readonly orAt?: readonly Hop[];
   /** Prints what it has chosen. It can call the functions of `prelude`. */
   readonly inject: string;
   /** Runs after the files that `keep` has saved are put back. */
@@ -306,8 +304,6 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     {
       name: "a file of k3s is truncated",
       on: K3S,
-      // k3s compares these with the copies in its datastore.
-      orAt: ["storage"],
       inject: `file=$(ls ${K3S_DATA}/tls/{server-ca,client-ca,request-header-ca}.{crt,key} ${K3S_DATA}/tls/service.key | draw)
         keep $file; truncate -s 90 $file; ${RESTART_K3S}; echo $file`,
       cure: RESTART_K3S,
@@ -408,7 +404,6 @@ export const PATH_FAULTS: Readonly<Partial<Record<Hop, readonly PathFault[]>>> =
     {
       name: "the datastore's address is wrong",
       on: ["k3s-cairn"],
-      orAt: ["etcd"],
       inject: `keep ${K3S_SETTINGS}; sed -i s/:2379/:2479/ ${K3S_SETTINGS}; ${RESTART_K3S}`,
       cure: RESTART_K3S,
       names: /2479/,

@@ -5,7 +5,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { SeededRandom } from "../../../src/sim/random.ts";
-import { HOPS, type Hop } from "../../../src/tools/doctor/finding.ts";
+import { HOPS, type Hop } from "../../../src/tools/doctor/errors/row.ts";
 import { brokenRules } from "../../../src/tools/doctor/testing/report-rules.ts";
 import { readCommandLine } from "../../lib/command-line.ts";
 import { INSTALLATIONS, type Installation, install } from "../../lib/nodes/installations.ts";
@@ -44,7 +44,7 @@ const { values, positionals } = readCommandLine(USAGE, {
 });
 
 const CRITERIA = {
-  hop: "right hop first",
+  cause: "the first finding is linked to the error",
   quote: "its own error quoted, or the fault named",
   rules: "the report does not contradict itself",
   cured: "exit 0 within a minute of the cure",
@@ -95,19 +95,16 @@ function title({ seed, hop, fault, installation }: Incident): string {
 }
 
 type Report = {
-  readonly path: readonly { readonly hop: Hop; readonly state: string }[];
   readonly findings: readonly {
     id: string;
+    isCause: boolean;
     summary: string;
     evidence: readonly { what: string; value: string }[];
   }[];
 };
 
-function judge({ hop, fault }: Incident, json: string, error: string): { met: Met; first: string } {
-  const { path, findings } = JSON.parse(json) as Report;
-  const marked = ["fails", "slow", "degraded"].flatMap((each) =>
-    path.filter(({ state }) => state === each),
-  )[0]?.hop;
+function judge({ fault }: Incident, json: string, error: string): { met: Met; first: string } {
+  const { findings } = JSON.parse(json) as Report;
   const broken = brokenRules(JSON.parse(json));
   const [first] = findings;
   const said =
@@ -119,11 +116,11 @@ function judge({ hop, fault }: Incident, json: string, error: string): { met: Me
     plain(said).includes(plain(error).slice(-QUOTE_CHARACTERS)) && (fault.names?.test(said) ?? true);
   return {
     met: {
-      hop: marked !== undefined && [hop, ...(fault.orAt ?? [])].includes(marked),
+      cause: first !== undefined && (first.isCause || first.id.startsWith("request.")),
       quote: isQuoted,
       rules: broken.length === 0,
     },
-    first: [`${marked ?? "no hop"}, ${first?.id ?? "no finding"}`, ...broken].join("; breaks: "),
+    first: [first?.id ?? "no finding", ...broken].join("; breaks: "),
   };
 }
 

@@ -109,12 +109,12 @@ export class Operator {
 
   /** Runs the doctor. Returns the ids of its findings, and the `cairn member` and `cairn restore` commands that it advises. */
   async doctor(on: NodeName): Promise<{ verdict: string; ids: string[]; advice: Typed[] }> {
-    type Finding = { id: string; fix: Partial<Typed>[]; follows: Finding[] };
+    type Finding = { id: string; fix: Partial<Typed>[] };
     const command = "cairn doctor --output=json";
-    const flat = (findings: Finding[]): Finding[] =>
-      findings.flatMap((one) => [one, ...flat(one.follows ?? [])]);
-    const { verdict, findings: roots } = JSON.parse((await this.#nodes.try(on, command)).stdout);
-    const findings = flat(roots);
+    const { verdict, findings } = JSON.parse((await this.#nodes.try(on, command)).stdout) as {
+      verdict: string;
+      findings: Finding[];
+    };
     this.#log(
       `${on}# ${command}\n${verdict}\n${findings.map(({ id, fix }) => `${id} ${JSON.stringify(fix)}\n`).join("")}`,
     );

@@ -14,10 +14,12 @@ export type Attempt = {
   readonly outcome: "works" | "fails" | "timeout" | "not run";
   /** A write was tried only as a server-side dry run, which does not reach etcd's log. */
   readonly isDryRun?: boolean;
-  /** The real command would also wait until the object is gone. */
-  readonly isDeletion?: boolean;
-  /** The part of its duration that the doctor's own delay cannot explain. */
+  /** What the deletion waits for, and since when the object has been waiting (ISO 8601) if it was deleted before. */
+  readonly deletion?: { readonly finalizers: readonly string[]; readonly since?: string };
+  /** A lower bound of its duration: the part that the doctor's own delay cannot explain. Absent if that is none. */
   readonly millis?: number;
   /** What the command printed as its error, or why it was not run. */
   readonly error?: string;
+  /** In a file, where `error` has only known words: its row of the table of errors, and that row's named fields. */
+  readonly row?: { readonly meaning: string; readonly fields: Readonly<Record<string, string | undefined>> };
 };

@@ -1,6 +1,7 @@
 // The commands of `cairn doctor`: collect or read an observation, diagnose it, print the report. They only
 // read, except that `collect` writes its file.
 
+import { fstatSync } from "node:fs";
 import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
@@ -9,14 +10,18 @@ import { writeArchive } from "./archive.ts";
 import { type Request, readRequest } from "./attempt/request.ts";
 import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
 import { readBackupStore } from "./collect/backup-store.ts";
+import { takeLooks } from "./collect/looks.ts";
 import { ownClock } from "./collect/own-delay.ts";
 import { type Diagnosis, diagnose } from "./diagnose.ts";
+import { knownErrorOf } from "./errors/table.ts";
 import { DoctorExit } from "./exit.ts";
 import { explainText, listText } from "./explain.ts";
+import { nodesOf } from "./facts/node-facts.ts";
 import { allFindings } from "./findings/all.ts";
+import { withKnownError, withKnownText } from "./known-text.ts";
 import { eksTarget } from "./kubernetes-target.ts";
 import { type LookOptions, look, withAttempt } from "./look.ts";
-import type { Observation } from "./observation.ts";
+import type { Look, Observation } from "./observation.ts";
 import { machinesOf } from "./planner/situation.ts";
 import { FORMATS } from "./report/formats.ts";
 import { jsonReport } from "./report/json.ts";
@@ -36,6 +41,8 @@ const LOGS_MILLIS = 60_000;
 const SLOW_MILLIS = 45_000;
 const LOGS_PRICE =
   "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
+const REDUCED =
+  'In a file, words that the doctor does not know become "…". --keep-text keeps them, and any secret among them.\n';
 const COLUMNS = { usual: 100, most: 120 } as const;
 
 export async function runDoctor({ flags, output }: Invocation): Promise<void> {
@@ -67,10 +74,42 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   const known = machinesOf(observation).map(({ name }) => name);
   for (const name of [...decided.gone, decided.keep ?? []].flat().filter((each) => !known.includes(each)))
     output.err(`Warning: no member is named ${name}. The members are: ${known.join(", ") || "unknown"}.\n`);
-  const diagnosis = diagnose({ ...observation, decided }, findings, { isStrict: flags.bool("strict") });
-  show(diagnosis, observation);
+  const judge = (seen: Observation): Diagnosis =>
+    diagnose({ ...seen, decided }, findings, { isStrict: flags.bool("strict") });
+  const isLive = from.length === 0 && flags.string("root") === "" && !isReduced(flags);
+  const shown = forReport(
+    isLive
+      ? { ...observation, seen: await takeLooks(looksOf(judge(observation), observation)) }
+      : observation,
+    flags,
+  );
+  if (isReduced(flags)) output.err(REDUCED);
+  const diagnosis = judge(shown);
+  show(diagnosis, shown);
   const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
+}
+
+/** The looks that the faults ask for on this machine. */
+function looksOf({ problems }: Diagnosis, observation: Observation): Look[] {
+  const here = nodesOf(observation).map(({ memberName }) => memberName);
+  return problems
+    .flatMap(({ occurrence }) => (occurrence.severity === "info" ? [] : occurrence.fix))
+    .flatMap(({ look, on }) => (look && (on === undefined || here.includes(on)) ? look : []));
+}
+
+function isReduced(flags: Flags): boolean {
+  return !flags.bool("keep-text") && fstatSync(process.stdout.fd).isFile();
+}
+
+/** JSON and Markdown are made to be stored, and a program that cannot parse the user's input quotes it. */
+function forReport(observation: Observation, flags: Flags): Observation {
+  if (isReduced(flags)) return withKnownText(observation);
+  const { attempt } = observation;
+  if (attempt === undefined || flags.bool("keep-text") || formatOf(flags) === "text") return observation;
+  const { row } = knownErrorOf(attempt) ?? {};
+  const mayQuoteInput = row === undefined || row.hop === "command" || row.meaning.includes("parsed");
+  return mayQuoteInput ? { ...observation, attempt: withKnownError(attempt) } : observation;
 }
 
 export async function runList({ output }: Invocation): Promise<void> {
@@ -80,12 +119,13 @@ export async function runList({ output }: Invocation): Promise<void> {
 export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
   const path = args[0]!;
   const observation = await collectObservation(flags, await readRequest(flags));
-  const bytes = writeArchive(path, observation);
+  const bytes = writeArchive(path, flags.bool("keep-text") ? observation : withKnownText(observation));
   const reached = observation.members.filter(({ reachable }) => reachable).length;
   const server = observation.kubernetes === undefined ? "" : `, ${observation.kubernetes.server}`;
   const members = `${reached} of ${observation.members.length} members${server}`;
   output.out(`${path}: ${members}, ${Math.ceil(bytes / 1024)} KiB\n`);
   for (const { what, why } of observation.gaps) output.out(`  not in it: ${what}: ${why}\n`);
+  if (!flags.bool("keep-text")) output.out(REDUCED);
   output.out(`Diagnose it anywhere: cairn doctor --from ${path}\n`);
 }
 
@@ -100,7 +140,7 @@ async function watch(
   const findings = allFindings();
   let before: Diagnosis | undefined;
   for (;;) {
-    const observation = await withOwnDelay(lookAgain);
+    const observation = forReport(await withOwnDelay(lookAgain), flags);
     const diagnosis = diagnose(observation, findings, { isStrict: flags.bool("strict") });
     if (before === undefined) show(diagnosis, observation);
     else print(changesText(before, diagnosis, observation.takenAt));
@@ -239,7 +279,7 @@ function reportText(diagnosis: Diagnosis, observation: Observation, format: Form
   // A saved observation may be read on another machine, and among several members the name tells them apart.
   const { node, otherNodes = [] } = observation;
   const here = node?.hostname === hostname() && otherNodes.length === 0 ? node.memberName : undefined;
-  return terminalReport(diagnosis, { width: width(), colours, all, here });
+  return terminalReport(diagnosis, { width: width(), colours, all, here, target: observation.target });
 }
 
 function width(): number {

@@ -103,16 +103,20 @@ test("a restart, a loss of data and a bypass get different warnings, before thei
     );
 });
 
-test("the dry run of a deletion does not prove that it ends", () => {
+test("a dry run that passes does not prove that the write works", () => {
   const attempt = {
     source: "given",
     command: "kubectl delete ns a",
     outcome: "works",
     isDryRun: true,
   } as const;
-  const { status, verdict } = judged({ ...WELL, attempt: { ...attempt, isDeletion: true } });
+  const { status, verdict } = judged({
+    ...WELL,
+    attempt: { ...attempt, deletion: { finalizers: ["a.io/b"] } },
+  });
   assert.equal(status, "unknown");
-  assert.match(verdict, /finalizers/);
+  assert.match(verdict, /the write itself was not tried.*finalizers: a\.io\/b.*--error/);
+  assert.doesNotMatch(verdict, /No problem/);
 });
 
 test("no CRD is advised for a version of a built-in API", () => {

@@ -1,178 +1,78 @@
-// The one decision behind a report: which problem leads. The verdict, the status behind the exit code and the marks of the
-// path all follow from it, so they cannot disagree. A cluster with a symptom must never count as healthy, nor one whose
-// members were not seen, nor one on which the user's request fails or was not tried.
+// The first sentences of a report, and the status behind the exit code. A cluster with a symptom must never count as
+// healthy, nor one whose members were not seen, nor one on which the user's request fails or was not tried.
 import type { Attempt } from "./attempt.ts";
-import {
-  type Complaint,
-  canExplain,
-  complaintOf,
-  isChosen,
-  requestText,
-  withEffects,
-} from "./blame/complaint.ts";
-import { type HopState, pathOf } from "./blame/path.ts";
+import { isChosen, requestText } from "./complaint.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
 import { nodesOf } from "./facts/node-facts.ts";
 import { sqlDatastore } from "./facts/route-facts.ts";
 import type { Observation } from "./observation.ts";
-import { type Found, type Problem, rank } from "./ranking.ts";
+import type { Problem } from "./order.ts";
 import { portionLabel } from "./report/bars.ts";
 import { sentence } from "./report/text.ts";
-import { SYMPTOM_KINDS, type Symptom } from "./symptoms/symptom.ts";
-import { symptomsOf } from "./symptoms/symptoms.ts";
+import type { Scene } from "./symptoms/effects.ts";
+import type { Symptom } from "./symptoms/symptom.ts";
 
 /** "unknown": no fault was found, but too little was seen to rule one out. */
 export type Status = "healthy" | "warning" | "critical" | "unknown";
-type Conclusion = { readonly status: Status; readonly verdict: string };
+export type Conclusion = { readonly status: Status; readonly verdict: string };
 
-export type Decision = Conclusion & {
-  /** The gravest comes first. */
-  readonly symptoms: readonly Symptom[];
-  /** The hops of a request. Empty if no API server was examined and no request was tried. */
-  readonly path: readonly HopState[];
-  /** The most likely cause comes first. */
-  readonly problems: readonly Problem[];
-  /** Words that reports must not capitalize. */
-  readonly names: readonly string[];
-};
-
-/** `advisories` are those that count for the verdict and the status, after all faults. */
-export function decide(
-  observation: Observation,
-  found: readonly Found[],
-  advisories: readonly Problem[],
-): Decision {
-  const names = namesIn(observation);
-  const measured = symptomsOf(observation);
-  const own = found.find(isRequest);
-  const ranked = rank(
-    found.filter((one) => one !== own),
-    measured,
-    names,
-  );
-  const complaint = own && complaintOf(observation);
-  const { problems, answered } =
-    own && complaint
-      ? answer(complaint, own, { problems: ranked, symptoms: measured })
-      : { problems: ranked, answered: undefined };
-  const symptoms = SYMPTOM_KINDS.flatMap((each) =>
-    [measured, complaint?.symptom ?? []].flat().filter(({ kind }) => kind === each),
-  );
-  const faults = [...problems, ...advisories].filter(({ occurrence }) => occurrence.severity !== "info");
+/** `problems` are in the order of the report, followed by the advisories that count. */
+export function decide(problems: readonly Problem[], scene: Scene): Conclusion {
+  const { observation, symptoms, complaint } = scene;
+  const faults = problems.filter(({ occurrence }) => occurrence.severity !== "info");
   const conclusion =
     faults.length === 0 && (symptoms.length === 0 || isOnlySilence(symptoms, observation))
       ? withoutFault(observation)
-      : withFault({ problems: faults, symptoms: measured }, answered, names);
-  const path = pathOf(observation, {
-    lead: faults[0],
-    measured,
-    complaint,
-    isAnswer: answered !== undefined,
-  });
-  return { ...withAttempt(conclusion, observation.attempt, complaint), symptoms, path, problems, names };
+      : withFault(faults, scene);
+  const { attempt } = observation;
+  return attempt === undefined || complaint !== undefined ? conclusion : withAttempt(conclusion, attempt);
 }
 
-type Ranked = Pick<Decision, "problems" | "symptoms">;
-
-function isRequest({ finding }: Found): boolean {
-  return finding.id.startsWith("request.");
-}
-
-/**
- * Puts the problem that explains the user's request first. `own` is the finding that only describes that request.
- * `answered` is the complaint, unless another problem leads.
- */
-function answer(
-  complaint: Complaint,
-  own: Found,
-  { problems, symptoms }: Ranked,
-): { problems: readonly Problem[]; answered: Complaint | undefined } {
-  const { attempt, symptom, cause } = complaint;
-  // The error of a connection shows only the client's side, so a measurement says more.
-  const isConnection =
-    ["lookup", "address", "process"].includes(complaint.hop ?? "") || /^[^"]*x509/.test(attempt.error ?? "");
-  const measured =
-    cause !== undefined && isChosen(attempt) && !isConnection
-      ? undefined
-      : problems.find((one) => canExplain(one, complaint, symptoms));
-  const chosen: Problem = measured ?? { ...own, follows: [] };
-  const lead = {
-    ...chosen,
-    explained: chosen.explained ?? { symptom, share: 1 },
-    occurrence: { ...chosen.occurrence, verify: attempt.command ?? chosen.occurrence.verify },
-  };
-  const rest = problems.filter((one) => one !== measured);
-  // Nobody asked about the default request. If it is only slow, a measured fault matters more.
-  const isMinor = !isChosen(attempt) && symptom.kind === "slow";
-  const [first] = problems;
-  if (
-    isMinor &&
-    first !== undefined &&
-    first !== measured &&
-    (first.explained || first.occurrence.severity === "critical")
-  )
-    return { problems: rest.toSpliced(1, 0, lead), answered: undefined };
-  return { problems: [lead, ...rest], answered: complaint };
-}
-
-function withFault(
-  { problems, symptoms }: Ranked,
-  answered: Complaint | undefined,
-  names: readonly string[],
-): Conclusion {
-  const say = (text: string): string => sentence(text, names);
-  const [[first], [symptom]] = [problems, symptoms];
-  const isExplained =
-    symptom === undefined ||
-    problems.some((one) => !isRequest(one) && one.explained?.symptom.kind === symptom.kind);
+function withFault(faults: readonly Problem[], { observation, symptoms, complaint }: Scene): Conclusion {
+  const say = (text: string): string => sentence(text, namesIn(observation));
+  const [[first], [symptom]] = [faults, symptoms];
+  const isUnexplained = symptom !== undefined && faults.every(({ stage }) => stage === "risk");
   const isCritical =
-    problems.flatMap(withEffects).some(({ occurrence }) => occurrence.severity === "critical") ||
-    (!isExplained && symptom.kind !== "slow");
+    faults.some(({ occurrence }) => occurrence.severity === "critical") ||
+    (isUnexplained && symptom.kind !== "slow");
   const status = isCritical ? "critical" : "warning";
-  if (!isExplained && answered === undefined)
-    return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
-  const {
-    occurrence: {
-      summary,
-      fix: [step],
-    },
-    explained,
-  } = first!;
+  if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
+  const { finding, occurrence, isCause, delay } = first!;
+  const [{ summary }, [step]] = [occurrence, occurrence.fix];
   const next = step === undefined || step.caution ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
-  const slow = explained?.symptom.kind === "slow" ? explained.symptom : undefined;
-  const felt = (answered && isChosen(answered.attempt) ? answered.symptom : slow)?.summary ?? "";
-  const cause = summary.startsWith(felt) ? say(summary) : `${say(felt)} The cause: ${summary}.`;
-  return { status, verdict: cause + next };
+  const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
+  const felt = finding.id.startsWith("request.")
+    ? undefined
+    : (asked ?? (isCause ? delay?.symptom : undefined));
+  if (felt === undefined || summary.startsWith(felt.summary)) return { status, verdict: say(summary) + next };
+  const claim = isCause ? "The cause" : "Repair this first";
+  return { status, verdict: `${say(felt.summary)} ${claim}: ${summary}.${next}` };
 }
 
-/** Says which request was tried, if there is no complaint that does. */
-function withAttempt(
-  { status, verdict }: Conclusion,
-  attempt: Attempt | undefined,
-  complaint: Complaint | undefined,
-): Conclusion {
-  if (attempt === undefined || complaint !== undefined) return { status, verdict };
+/** Says what the request has shown, if it neither fails nor is slow. */
+function withAttempt({ status, verdict }: Conclusion, attempt: Attempt): Conclusion {
   const request = requestText(attempt);
+  const isWell = status === "healthy";
   if (attempt.outcome === "not run") {
     const refusal = sentence(`${request} was not run: ${attempt.error}`);
-    if (status !== "healthy") return { status, verdict: `${verdict} ${refusal}` };
+    if (!isWell) return { status, verdict: `${verdict} ${refusal}` };
     // The doctor's requests can stand in for the default, but not for a command that the user has asked about.
     return {
       status: isChosen(attempt) ? "unknown" : status,
       verdict: `${refusal} The doctor's own requests work.`,
     };
   }
-  if (status !== "healthy" && !isChosen(attempt)) return { status, verdict };
-  if (status === "healthy" && attempt.isDeletion) {
-    const limit = `${request} is accepted as a dry run, which cannot show whether the deletion ends`;
-    const next =
-      "If it hangs, read the object's finalizers and conditions with `kubectl get -o yaml`, and bring back the controller or node that has to release it.";
-    return { status: "unknown", verdict: `${sentence(limit)} ${next}` };
+  if (attempt.deletion?.since !== undefined || (!isWell && !isChosen(attempt))) return { status, verdict };
+  if (attempt.isDryRun) {
+    const finalizers = attempt.deletion?.finalizers.join(", ");
+    const waits = finalizers ? ` The deletion will wait for these finalizers: ${finalizers}.` : "";
+    const limit = `${sentence(`${request} passes as a dry run, which does not reach etcd, so the write itself was not tried`)}${waits} If it fails, give its error with --error.`;
+    return isWell
+      ? { status: "unknown", verdict: `${limit} The doctor's own requests work.` }
+      : { status, verdict: `${verdict} ${limit}` };
   }
   const result =
-    attempt.outcome === "works"
-      ? `works${attempt.isDryRun ? " as a dry run, which writes nothing to etcd" : ""}`
-      : "reaches the API server, but this user may not list nodes";
+    attempt.outcome === "works" ? "works" : "reaches the API server, but this user may not list nodes";
   return { status, verdict: `${verdict} ${sentence(`${request} ${result}`)}` };
 }
 
@@ -225,7 +125,7 @@ function isControlPlaneObserved({ kubernetes, eks }: Observation): boolean {
 }
 
 /** The names of members and clusters, which keep their spelling at the start of a sentence. */
-function namesIn(observation: Observation): string[] {
+export function namesIn(observation: Observation): string[] {
   const listed = observation.members.flatMap((member) => [member, ...(member.memberList ?? [])]);
   const local = nodesOf(observation).map(({ memberName }) => memberName);
   const names = [...listed.map(({ name }) => name), ...local, observation.eks?.name ?? ""];

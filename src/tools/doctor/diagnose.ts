@@ -1,4 +1,4 @@
-// Turns an observation into a diagnosis: finds the symptoms, ranks the findings by how much of them they explain,
+// Turns an observation into a diagnosis: runs the findings, puts them in order (order.ts),
 // and says what to do. Pure: the same observation gives the same diagnosis, also from an archive.
 
 import { errorText } from "../../base/error-text.ts";
@@ -6,15 +6,27 @@ import { failureOf } from "../host/cluster/failure.ts";
 import { sharesUrl } from "../host/cluster/peer.ts";
 import { forThisMachine } from "./advice/control-plane-steps.ts";
 import { withoutControlPlane } from "./advice/eks-advice.ts";
-import { type Decision, decide } from "./decision.ts";
+import { complaintOf } from "./complaint.ts";
+import { type Conclusion, decide, namesIn } from "./decision.ts";
+import { evidence, secondsText } from "./evidence.ts";
 import { appliesTo } from "./facts/journal-facts.ts";
 import { nodesOf } from "./facts/node-facts.ts";
-import { type Finding, type Occurrence, type Verdict, worstFirst } from "./finding.ts";
+import { type Finding, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
 import { checkWithLogs } from "./logs/log-verdict.ts";
 import type { Gap, Observation } from "./observation.ts";
-import { bySeverity, type Found, type Problem } from "./ranking.ts";
+import { type Found, inOrder, type Problem } from "./order.ts";
+import type { Symptom } from "./symptoms/symptom.ts";
+import { symptomsOf } from "./symptoms/symptoms.ts";
 
-export type Diagnosis = Decision & {
+export type Diagnosis = Conclusion & {
+  /** Those of the doctor's own requests, the gravest first. */
+  readonly symptoms: readonly Symptom[];
+  /** What has to be repaired first comes first, and notes come last. */
+  readonly problems: readonly Problem[];
+  /** Words that reports must not capitalize. */
+  readonly names: readonly string[];
+  /** The newest changes on the members' machines, as clauses. */
+  readonly changes: readonly string[];
   /** Risks that are no fault of the running cluster; one entry for each finding. */
   readonly advisories: readonly Problem[];
   readonly gaps: readonly Gap[];
@@ -32,7 +44,7 @@ export function diagnose(
   findings: readonly Finding[],
   { isStrict = false } = {},
 ): Diagnosis {
-  const advisories: Problem[] = [];
+  const risks: Found[] = [];
   const found: Found[] = [];
   const undecided: { id: string; missing: readonly string[] }[] = [];
   let healthy = 0;
@@ -42,24 +54,51 @@ export function diagnose(
     if (!appliesTo(finding.id, observation)) continue;
     const { occurrences, missing = [] } = judge(finding, observation);
     if (finding.isAdvisory === true && occurrences.length > 0)
-      advisories.push({ finding, occurrence: merged(occurrences), follows: [] });
-    else
-      for (const { place, ...occurrence } of occurrences)
-        found.push({ finding: { ...finding, ...place }, occurrence });
+      risks.push({ finding, occurrence: merged(occurrences) });
+    else found.push(...occurrences.map((occurrence) => ({ finding, occurrence })));
     if (occurrences.length > 0) continue;
     if (missing.length > 0) undecided.push({ id: finding.id, missing });
     else healthy++;
   }
-  advisories.sort(bySeverity);
-  const decision = decide(observation, found, isStrict ? advisories : []);
+  const scene = { observation, symptoms: symptomsOf(observation), complaint: complaintOf(observation) };
+  const [problems, advisories] = [inOrder(found, scene), inOrder(risks, scene)];
+  const decision = decide([...problems, ...(isStrict ? advisories : [])], scene);
   if (decision.status === "unknown") healthy = 0;
   return {
     ...decision,
+    symptoms: scene.symptoms,
+    problems,
+    names: namesIn(observation),
+    changes: changesIn(observation),
     advisories,
     gaps: unexplainedGaps(observation),
     ...waitedFor(observation),
     undecided,
     healthy,
+  };
+}
+
+function changesIn(observation: Observation): string[] {
+  return nodesOf(observation).flatMap(({ hostname, changes = [] }) => {
+    const ago = (at: string): string =>
+      secondsText(Math.max(1, (Date.parse(observation.takenAt) - Date.parse(at)) / 1000));
+    const texts = changes.map(({ what, at }) => `${what} ${ago(at)} ago`);
+    return texts.length === 0 ? [] : [`the last changes on ${hostname}: ${texts.join(", ")}`];
+  });
+}
+
+/** Replaces each step that the doctor has taken itself with what it has seen. */
+function withLooks({ seen = [], node }: Observation, occurrence: Occurrence): Occurrence {
+  const seenBy = ({ look, on = node?.memberName }: Step) =>
+    seen.find(({ at, of }) => on === node?.memberName && at === look?.at && of === (look.of ?? ""));
+  const results = [...new Set(occurrence.fix.flatMap((step) => seenBy(step) ?? []))];
+  return {
+    ...occurrence,
+    evidence: [
+      ...occurrence.evidence,
+      ...results.map(({ at, lines }) => evidence(at, lines.join("; ") || "none")),
+    ],
+    fix: occurrence.fix.filter((step) => seenBy(step) === undefined),
   };
 }
 
@@ -125,7 +164,7 @@ function checked(finding: Finding, observation: Observation): Verdict {
   try {
     const verdict = checkWithLogs(finding, observation);
     const occurrences = verdict.occurrences.map((one) =>
-      withoutControlPlane(observation, forThisMachine(observation, one)),
+      withLooks(observation, withoutControlPlane(observation, forThisMachine(observation, one))),
     );
     return { ...verdict, occurrences };
   } catch (error) {

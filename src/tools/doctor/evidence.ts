@@ -25,6 +25,7 @@ export function percentText(share: number): string {
 }
 
 export function secondsText(seconds: number): string {
+  if (seconds < 0.0005) return "under 1 ms";
   if (seconds < 1) return `${Math.round(seconds * 1000)} ms`;
   if (seconds < 120) return `${seconds.toFixed(seconds < 10 ? 1 : 0)} s`;
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;

@@ -31,12 +31,10 @@ test("no report of an incident contradicts itself, however the user's request en
 });
 
 test("every finding fires in a test", () => {
-  // Only its log signature reports this one, which logs/signatures.test.ts shows.
-  const reported = [...fired, "client.throttled"];
   assert.deepEqual(
     allFindings()
       .map(({ id }) => id)
-      .filter((id) => !reported.includes(id)),
+      .filter((id) => !fired.includes(id)),
     [],
   );
 });

@@ -22,7 +22,6 @@ export function explainText(id: string, findings: readonly Finding[], width: num
   const rows = [
     ["What you see", finding.symptom],
     ["Cause", finding.cause],
-    ["If nothing is done", finding.effect],
   ];
   const paragraphs = rows.map(([head, text]) => `${head}\n${wrapText(text!, width, "  ")}\n`);
   return `${finding.title}  (${id})\n\n${paragraphs.join("\n")}\nThe commands that fix it depend on the cluster: cairn doctor prints them.\n`;

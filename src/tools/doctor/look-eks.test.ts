@@ -20,12 +20,10 @@ import { healthyAnswers, series } from "./testing/observe-eks.ts";
 const test = testWith(posixOnly("/bin/sh"));
 
 const LIMIT_MILLIS = 300_000;
-const QUEUES = "/apis/metrics.eks.amazonaws.com/v1/kcm/container/metrics";
 const PAGES: Readonly<Record<string, string>> = {
   "/livez": "ok",
   "/readyz": "[+]etcd ok\nok",
   "/metrics": "process_start_time_seconds 1.7e+09\n",
-  [QUEUES]: 'workqueue_depth{name="job"} 5000\nworkqueue_depth{name="endpoint"} 0\n',
 };
 
 let api: ApiServer;
@@ -99,11 +97,7 @@ test("AWS and the API server are asked, and commands name the cluster's context"
   );
   assert.ok(aws.calls.includes("DescribeCluster") && !aws.calls.includes("readyz"));
   assert.doesNotMatch(JSON.stringify(observation), /planted/);
-  const { problems } = diagnose(observation, allFindings());
-  // On a busy machine the API server is also found to be slow.
-  const occurrence = problems.find(({ finding }) => finding.id === "ctrl.backlog")?.occurrence;
-  assert.equal(occurrence?.subject, "job");
-  assert.match(occurrence.verify, /^kubectl --kubeconfig=\S+ --context=arn:aws:eks:\S+shop get --raw/);
+  assert.match(observation.kubernetes!.kubectl!, /^kubectl --kubeconfig=\S+ --context=arn:aws:eks:\S+shop$/);
 });
 
 test("with an expired login, AWS's answers and the health pages remain", async () => {

@@ -31,8 +31,10 @@ machine where a member runs, it also checks the disk, the log, the certificates 
 limits; run it as root for that.
 
 It checks the Kubernetes API server if --kubeconfig or --context is given, and on a control-plane
-node of kubeadm or k3s. There it follows a request from your own kubeconfig to the disk, names the
-first hop that fails or is slow, and quotes the error of the program behind that hop.
+node of kubeadm or k3s. There it also checks your own kubeconfig, and the programs on the way to etcd.
+
+The report begins with what is certainly broken, from the host up to the client. Repair the first
+entry first. Your command's error comes next, and slowness last.
 
 If it finds no etcd, it checks the API server of the kubeconfig's current context. For a
 cluster of Amazon EKS it also queries AWS, with the credentials of the aws command. docs/eks.md
@@ -87,6 +89,7 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
     "prometheus",
     "URL of a Prometheus that scrapes the members, to diagnose hours of metrics instead of seconds",
   ),
+  bool("keep-text", "write unknown words of errors and logs to files too, although they may be secrets"),
   bool("keys", "count keys, writes and bytes by prefix, also when the database is healthy"),
   {
     name: "timeout",
@@ -109,7 +112,7 @@ const DOCTOR: CommandSpec = {
   flags: [
     choice("output", "format of the report: text, json or markdown", FORMATS, "text"),
     bool("strict", "let advisories decide the verdict and the exit code too"),
-    bool("all", "also show related findings, notes and undecided checks"),
+    bool("all", "show the steps of every finding, the notes and the undecided checks"),
     strings(
       "from",
       "diagnose logs, metrics pages, files of cairn doctor collect, or folders of them; - is standard input",
@@ -140,8 +143,9 @@ const DOCTOR: CommandSpec = {
       short: "Writes the doctor's observations to a file, for --from",
       long: `
 Writes the doctor's observations to one file, for "cairn doctor --from FILE" elsewhere. The
-file holds names, addresses, sizes and metrics, but no values, passwords or private keys. Names
-of keys are in it only where keys were counted, or if your command names one.`,
+file holds names, addresses, sizes and metrics. Of errors, logs and your command it keeps only the
+words that the doctor knows, unless you give --keep-text. Names of keys are in it only where keys
+were counted.`,
       args: (given, collect) => {
         const own = collect.flags.argsLengthAtDash;
         return args.exactly(1)(own < 0 ? given : given.slice(0, own), collect);

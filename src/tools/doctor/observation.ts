@@ -14,7 +14,33 @@ export type { PathFailure };
 /** Incremented when a field is removed or changes its meaning, but not for new fields. */
 export const OBSERVATION_FORMAT = 1;
 
+/** Flags that should be equal on all members, and whose values are no secrets. */
+export const SHARED_FLAGS: readonly string[] = [
+  "heartbeat-interval",
+  "election-timeout",
+  "max-request-bytes",
+  "max-txn-ops",
+  "auto-compaction-mode",
+  "auto-compaction-retention",
+  "client-cert-auth",
+  "peer-client-cert-auth",
+  "feature-gates",
+];
+
+/** Something that the doctor can find out on its own machine. `of` is a directory, or ports separated by "|". */
+export type Look = {
+  // biome-ignore format: a list
+  readonly at:
+    | "firewall rules that drop packets" | "processes that use the disks most" | "processes that use the CPUs most"
+    | "largest directories" | "directories with the most files" | "processes that have these files open"
+    | "processes at its ports" | "errors of the kernel in the last hour";
+  readonly of?: string;
+};
+export type Seen = Required<Look> & { readonly lines: readonly string[] };
+
 export type Observation = {
+  /** The results of the looks that a first diagnosis has asked for. Archives do not have them. */
+  readonly seen?: readonly Seen[];
   readonly attempt?: Attempt;
   readonly format: typeof OBSERVATION_FORMAT;
   /** The end of the collection; ISO 8601, UTC. */
@@ -112,6 +138,8 @@ export type MemberView = {
   /** Absent for a member on the doctor's machine. */
   readonly network?: NetworkView;
   readonly status?: StatusView;
+  /** Those of `SHARED_FLAGS` that it was started with. Absent unless its command line has its settings. */
+  readonly flags?: Readonly<Record<string, string>>;
   /** The member list that this member returned. */
   readonly memberList?: readonly Listed[];
   readonly alarms?: readonly { readonly memberId: string; readonly alarm: "NOSPACE" | "CORRUPT" }[];
@@ -135,8 +163,6 @@ export type MemberView = {
     readonly linearizable: Timed;
     /** A serializable read whose request and response need several packets. */
     readonly large: Timed;
-    /** Only in older archives, whose times include the doctor's own delay: its mean. */
-    readonly ownDelayMillis?: number;
   };
   /** The fastest of some linearizable reads of a key that does not exist. */
   readonly readMillis?: number;
@@ -320,6 +346,8 @@ export type NodeView = Usage & {
   readonly flags: Readonly<Record<string, string>>;
   /** For a running member, the flags that its manifest or unit has now. */
   readonly nextFlags?: Readonly<Record<string, string>>;
+  /** The settings, certificates and programs that were written last, the newest first; ISO 8601, UTC. */
+  readonly changes?: readonly { readonly what: string; readonly at: string }[];
   readonly distribution?: Distribution;
   /** The file in which the member's flags are changed. "arguments" has one flag in each line. */
   readonly settings?: {
@@ -493,8 +521,6 @@ export type FilesystemView = {
   readonly inodes: number;
   readonly inodesFree: number;
   readonly readOnly: boolean;
-  /** Other busy directories on the same device: /var/lib/containerd, /var/log. */
-  readonly sharedWith: readonly string[];
 };
 
 /**
@@ -515,12 +541,6 @@ export type KubernetesView = {
   /** The clients that were seen most often, first. */
   readonly clients?: readonly ApiClient[];
   readonly version?: string;
-  /** The API server's clock when the following data were read, ISO 8601. */
-  readonly readAt?: string;
-  /** renewTime of the Leases of kube-controller-manager and kube-scheduler, ISO 8601. */
-  readonly leases?: Readonly<Record<string, string>>;
-  /** Node Leases: how many there are, and how many were renewed more than 40 s ago. */
-  readonly nodeLeases?: { readonly total: number; readonly late: number };
   readonly apiServices?: readonly {
     readonly name: string;
     readonly available: boolean;
@@ -555,8 +575,6 @@ export type KubernetesView = {
   readonly controlPlane?: Readonly<Record<string, string>>;
   /** The client URLs of the etcd pods that kubeadm has created. */
   readonly etcdUrls?: readonly string[];
-  /** Objects that wait in kube-controller-manager's queues, by queue. Only EKS lets clients read them. */
-  readonly controllerQueues?: Readonly<Record<string, number>>;
   /** Number of objects by resource, if the API server reports it. */
   readonly objects?: Readonly<Record<string, number>>;
 };

@@ -13,7 +13,6 @@ export type Measured = {
   readonly limits?: Limits;
   readonly what?: string;
   readonly span?: string;
-  readonly against?: readonly string[];
   /** The value in the evidence, if the unit alone says too little: "12 of 300". */
   readonly detail?: string;
   /** Further evidence. */
@@ -32,15 +31,14 @@ export type Threshold<M extends Measured> = Omit<Finding, "check"> & {
   readonly unit?: (value: number) => string;
   /** `shown` is the formatted value. */
   readonly summary: (measured: M, shown: string) => string;
-  readonly against?: readonly string[];
   readonly fix: (measured: M, observation: Observation) => readonly Step[];
   readonly verify: (measured: M, observation: Observation) => string;
 };
 
 export function threshold<M extends Measured>(row: Threshold<M>): Finding {
-  const { what, measure, limits, unit = wholeNumber, summary, against, fix, verify, ...texts } = row;
+  const { what, measure, limits, unit = wholeNumber, summary, fix, verify, ...texts } = row;
   const judge = (measured: M, observation: Observation): Occurrence | undefined => {
-    const { value, subject, limits: own = limits, against: doubts = against } = measured;
+    const { value, subject, limits: own = limits } = measured;
     const severity = grade(value, own);
     if (severity === undefined) return undefined;
     const expected = `${isFalling(own) ? "above" : "below"} ${unit(own.info || (own.warning ?? own.critical!))}`;
@@ -52,7 +50,6 @@ export function threshold<M extends Measured>(row: Threshold<M>): Finding {
         evidence(measured.what ?? what, measured.detail ?? unit(value), expected, measured.span),
         ...(measured.evidence ?? []),
       ],
-      ...(doubts === undefined ? {} : { against: doubts }),
       fix: fix(measured, observation),
       verify: verify(measured, observation),
     };

@@ -1,20 +1,20 @@
 // `--watch`: diagnoses repeatedly, and prints a line only if something has changed. Runs until a signal ends
 // the process.
 import type { Diagnosis } from "./diagnose.ts";
-import type { Problem } from "./ranking.ts";
+import type { Problem } from "./order.ts";
 import { headingOf, sentence } from "./report/text.ts";
 
 type Known = ReadonlyMap<string, Problem>;
 
 /** Problems by id, member and severity, which identify them in the next diagnosis. */
-function keyed(problems: readonly Problem[], into = new Map<string, Problem>()): Known {
-  for (const problem of problems) {
-    const { finding, occurrence, follows } = problem;
-    if (occurrence.severity !== "info")
-      into.set(`${finding.id} ${occurrence.subject ?? ""} ${occurrence.severity}`, problem);
-    keyed(follows, into);
-  }
-  return into;
+function keyed(problems: readonly Problem[]): Known {
+  const faults = problems.filter(({ occurrence }) => occurrence.severity !== "info");
+  return new Map(
+    faults.map((one) => [
+      `${one.finding.id} ${one.occurrence.subject ?? ""} ${one.occurrence.severity}`,
+      one,
+    ]),
+  );
 }
 
 /** Describes new and resolved problems; "" if there are none. */

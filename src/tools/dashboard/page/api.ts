@@ -77,7 +77,7 @@ export type Verdict = {
     severity: string;
     title: string;
     summary: string;
-    effect: string;
+    cause: string;
     fix: readonly {
       text: string;
       command?: string;

@@ -160,7 +160,7 @@ function TimeChart({ summary, bars }: Verdict["charts"][number]) {
   );
 }
 
-function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][number]) {
+function Finding({ severity, title, summary, cause, fix }: Verdict["problems"][number]) {
   return (
     <details>
       <summary class="row">
@@ -170,7 +170,7 @@ function Finding({ severity, title, summary, effect, fix }: Verdict["problems"][
       </summary>
       <div class="advice">
         <p>
-          {summary}. {effect}
+          {summary}. {cause}
         </p>
         <ol>
           {fix.map(({ text, command, on, destructive, losesData, caution }) => (

@@ -9,7 +9,7 @@ import {
   type Observation,
   type Target,
 } from "../../doctor/observation.ts";
-import type { Problem } from "../../doctor/ranking.ts";
+import type { Problem } from "../../doctor/order.ts";
 import { charts } from "../../doctor/report/bars.ts";
 import type { Verdict } from "../page/api.ts";
 
@@ -55,8 +55,8 @@ export async function verdictOf(target: Target, members: readonly MemberView[]):
 }
 
 function row({
-  finding: { title, effect },
+  finding: { title, cause },
   occurrence: { severity, summary, fix },
 }: Problem): Verdict["problems"][number] {
-  return { severity, title, summary, effect, fix };
+  return { severity, title, summary, cause, fix };
 }

@@ -22,6 +22,12 @@ export function reachStep(observation: Observation, from: MemberView, to: Member
   };
 }
 
+export const FIREWALL_STEP: Step = {
+  text: "see the firewall rules of this machine, with nft or iptables-save.",
+  command: "nft list ruleset; iptables-save",
+  look: { at: "firewall rules that drop packets" },
+};
+
 /** Prints a dot for each connection, and an X for one that has lost a packet, which the kernel resends after 1 s. */
 export function lossCommand(url: string): string {
   return `for i in $(seq 40); do ${connectCommand(url, 0.9)} && printf . || printf X; done; echo`;

@@ -19,6 +19,7 @@ import { errorIn } from "./error-output.ts";
 
 /** How much longer than its time limit a command may take if it is short of CPU. */
 const STARVED_MILLIS = 30_000;
+const FINALIZERS_MAX = 10;
 /**
  * A kuberc file could add flags that were not checked. With `true` as its diff program, kubectl diff exits with 0 even
  * if objects differ.
@@ -61,10 +62,40 @@ export async function tryCommand(
     command: line.shown,
     outcome: isLate ? "timeout" : code === 0 ? "works" : "fails",
     isDryRun: line.isDryRun || undefined,
-    isDeletion: (line.isDryRun && line.argv[1] === "delete") || undefined,
-    millis: waitedMillis,
+    deletion: code === 0 && argv[1] === "delete" ? await deletionOf(argv, user, waitMillis) : undefined,
+    millis: waitedMillis || undefined,
     error: error || (code ? silent : undefined),
   });
+}
+
+/** Reads the objects that a `kubectl delete` names. */
+async function deletionOf(
+  [kubectl, , ...words]: readonly string[],
+  user: ReturnType<typeof kubectlUser>,
+  waitMillis: number,
+): Promise<Attempt["deletion"]> {
+  const selecting = words.filter(
+    (word) => !/^--(dry-run|force|now|wait|cascade|grace-period|timeout|all)(=|$)/.test(word),
+  );
+  const argv = [
+    kubectl!,
+    "get",
+    ...selecting,
+    "--output=jsonpath={..metadata.deletionTimestamp}|{..finalizers[*]}",
+  ];
+  const ended = await runChild(argv, {
+    ...user,
+    waitMillis,
+    totalMillis: waitMillis,
+    keepsStdout: true,
+  }).catch(() => undefined);
+  if (ended?.code !== 0) return undefined;
+  const [times = "", names = ""] = ended.out.split("|");
+  const since = /^\d{4}-[\dT:-]{14}Z/.exec(times)?.[0];
+  return {
+    finalizers: [...new Set(names.match(/[\w./-]{1,253}/g))].slice(0, FINALIZERS_MAX),
+    ...(since && { since }),
+  };
 }
 
 /** Under sudo, the caller's kubeconfig is used as the caller, so that its credential plugin never runs as root. */

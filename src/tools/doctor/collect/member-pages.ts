@@ -1,10 +1,11 @@
-// Reads one member's state over HTTP: health pages, two readings of /metrics, and its clock.
+// Reads one member's state over HTTP: health pages, flags, two readings of /metrics, and its clock.
 
 import { setTimeout as pause } from "node:timers/promises";
 import { type HttpAnswer, httpGet } from "../../../client/transport/http-get.ts";
 import { failureOf } from "../../host/cluster/failure.ts";
+import { flagsIn } from "../../host/settings/flags.ts";
 import { keptSeries } from "../facts/metrics-view.ts";
-import type { Gap, MemberView, MetricsView } from "../observation.ts";
+import { type Gap, type MemberView, type MetricsView, SHARED_FLAGS } from "../observation.ts";
 import { ClockBounds } from "./clock-bounds.ts";
 import type { Connection } from "./connection.ts";
 import type { Deadline } from "./deadline.ts";
@@ -21,7 +22,7 @@ const RESERVE_MILLIS = 1500;
 const HEALTH_PATHS = ["/health", "/livez", "/readyz?verbose"] as const;
 const METRICS_ADVICE = "give --cert and --key, or the member's --listen-metrics-urls as --metrics-urls";
 
-export type Pages = Pick<MemberView, "http" | "metrics" | "clock">;
+export type Pages = Pick<MemberView, "http" | "metrics" | "clock" | "flags">;
 
 export class MemberPages {
   readonly #endpoint: string;
@@ -46,7 +47,7 @@ export class MemberPages {
     const found = await this.#firstMetrics(id);
     // The member's counters grow in real time, but the timed requests need seconds in which the doctor is not stalled.
     const [readAt, began] = [performance.now(), ownClock.now()];
-    const http = await this.#health(found.base);
+    const [http, flags] = await Promise.all([this.#health(found.base), this.#flags(found.base)]);
     if (found.body === undefined) {
       const failure = failureOf(found.why);
       const advice = failure.kind === "silent" ? adviceFor(failure) : METRICS_ADVICE;
@@ -70,7 +71,7 @@ export class MemberPages {
       why === undefined && again.ok
         ? { first, last: keptSeries(again.body), seconds }
         : { first, last: first, seconds: 0 };
-    return { http, metrics, ...this.#clock.view() };
+    return { http, metrics, ...(flags && { flags }), ...this.#clock.view() };
   }
 
   async #get(url: string): Promise<HttpAnswer> {
@@ -116,6 +117,15 @@ export class MemberPages {
         return [[HEALTH_PATHS[at]!, { code, body: body.slice(0, 4096), millis }]];
       }),
     );
+  }
+
+  /** Variables and a configuration file do not show in the command line, so one without the usual flags says nothing. */
+  async #flags(base: string): Promise<MemberView["flags"]> {
+    const answer = await this.#get(`${base}/debug/vars`);
+    const line = answer.ok ? /^"cmdline": (.*)/m.exec(answer.body)?.[1] : undefined;
+    const flags = flagsIn([...(line ?? "").matchAll(/"([^"\\]*)"/g)].map(([, word]) => word!));
+    if (flags["listen-client-urls"] === undefined || flags["config-file"]) return undefined;
+    return Object.fromEntries(Object.entries(flags).filter(([name]) => SHARED_FLAGS.includes(name)));
   }
 
   /** Narrows the bounds of the member's clock in the time between the readings. */

@@ -2,11 +2,11 @@
 // log, certificates and limits. `begin` and `end` mark the interval over which shares of time are measured.
 
 import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from "node:fs";
-import { hostname } from "node:os";
+import { hostname, uptime } from "node:os";
 import { isAbsolute, join } from "node:path";
 import { stuckConnections } from "../../../node/host/connections.ts";
 import { type CpuTime, cpuTime, pressure } from "../../../node/host/load.ts";
-import { deviceOf, mountOf } from "../../../node/host/mounts.ts";
+import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
@@ -48,8 +48,14 @@ type Candidate = LocalMember & Stored & { readonly meter: UsageMeter | undefined
 /** Reading more would take memory and disk time from a member that may only be overloaded. */
 const RUNNING_BYTES_MAX = 1 << 30;
 const LOG_MILLIS = 3000;
-/** Directories of other programs that often write much. */
-const BUSY_DIRECTORIES = ["/var/lib/containerd", "/var/lib/docker", "/var/lib/kubelet", "/var/log"];
+/** The settings and certificates of the control plane's other programs. */
+const SETTINGS_DIRECTORIES = [
+  "/etc/kubernetes",
+  "/etc/kubernetes/manifests",
+  "/etc/kubernetes/pki",
+  "/etc/rancher/k3s",
+];
+const CHANGES_MAX = 2;
 const CERTIFICATE_FLAGS = [
   "cert-file",
   "peer-cert-file",
@@ -197,6 +203,7 @@ export class Nodes {
       dataDirectory: shown.dataDirectory,
       flags,
       nextFlags: member.nextFlags,
+      changes: lastChanges(member, inside, root),
       distribution: member.distribution,
       settings: file && { ...file, ...(user === undefined ? {} : { user }) },
       supervisor,
@@ -207,7 +214,7 @@ export class Nodes {
       ),
       isRunning: pid !== undefined,
       hasData: hasData(directory),
-      filesystem: attempt("file system", () => filesystemView(directory, root)),
+      filesystem: attempt("file system", () => filesystemView(directory)),
       files: attempt("data directory", () => filesView(directory, place.walDirectory)),
       ...member.meter?.read(),
       cpuSteal: this.#stolenShare(),
@@ -234,6 +241,38 @@ export class Nodes {
 
 const NODE_ADVICE = "run the doctor as root, or as the member's user";
 
+function lastChanges(
+  { flags, file, pid }: LocalMember,
+  inside: (path: string) => string,
+  root: string,
+): NodeView["changes"] {
+  const others = SETTINGS_DIRECTORIES.flatMap((path) =>
+    (unlessDenied(() => readdirSync(root + path)) ?? []).map((name) => join(path, name)),
+  );
+  const files = new Map([
+    ...[file?.path ?? [], others].flat().map((path) => [path, root + path] as const),
+    ...CERTIFICATE_FLAGS.flatMap((name) => flags[name] || []).map((path) => [path, inside(path)] as const),
+    ...(pid === undefined ? [] : [["the member's program", `/proc/${pid}/exe`] as const]),
+  ]);
+  const written = [...files].flatMap(([what, path]) => {
+    const stat = unlessDenied(() => statSync(path));
+    // The kernel sets ctime also for a file that is moved or copied into place with its old mtime.
+    return stat?.isFile() ? [{ what, millis: stat.ctimeMs }] : [];
+  });
+  return [...written, { what: "a reboot", millis: Date.now() - 1000 * uptime() }]
+    .sort((a, b) => b.millis - a.millis)
+    .slice(0, CHANGES_MAX)
+    .map(({ what, millis }) => ({ what, at: new Date(millis).toISOString() }));
+}
+
+function unlessDenied<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined; // It does not exist, or only root may read it.
+  }
+}
+
 function isLarge(directory: string): boolean {
   try {
     const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
@@ -259,10 +298,9 @@ function hasData(directory: string): boolean | undefined {
   }
 }
 
-export function filesystemView(directory: string, root: string): FilesystemView {
+export function filesystemView(directory: string): FilesystemView {
   const { bsize, blocks, bavail, files, ffree } = statfsSync(directory);
   const mount = mountOf(directory);
-  const device = deviceOf(directory);
   return {
     mountPoint: mount?.mountPoint ?? directory,
     type: mount?.type ?? "unknown",
@@ -271,7 +309,6 @@ export function filesystemView(directory: string, root: string): FilesystemView 
     inodes: files,
     inodesFree: ffree,
     readOnly: mount?.readOnly ?? false,
-    sharedWith: BUSY_DIRECTORIES.filter((path) => device !== undefined && deviceOf(root + path) === device),
   };
 }
 

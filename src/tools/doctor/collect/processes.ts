@@ -88,7 +88,7 @@ export class Processes {
             : store.path),
       filesystem:
         store?.kind === "SQLite"
-          ? files.attempt(store.path, () => filesystemView(dirname(this.#root + store.path), this.#root))
+          ? files.attempt(store.path, () => filesystemView(dirname(this.#root + store.path)))
           : undefined,
     });
   }

@@ -1,7 +1,39 @@
 // One error of kubectl, client-go, Go's networking, the API server or etcd, with the hop at which it arises. A row must
 // never name a cause that its text does not prove: that is left to its measurement.
-import type { Hop, Step } from "../finding.ts";
+import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
+
+/**
+ * The hops of a request from kubectl to the disk. "process" is the API server itself, and "request" is its validation and
+ * built-in admission. Only some requests make it call an aggregated API server or a kubelet.
+ */
+export const HOPS = [
+  "command",
+  "kubeconfig",
+  "lookup",
+  "address",
+  "process",
+  "authentication",
+  "queue",
+  "authorization",
+  "aggregation",
+  "request",
+  "webhooks",
+  "kubelet",
+  "storage",
+  "etcd",
+  "disk",
+] as const;
+export type Hop = (typeof HOPS)[number];
+
+export const HOP_LABELS: Readonly<Record<Hop, string>> = {
+  ...(Object.fromEntries(HOPS.map((hop) => [hop, hop])) as Record<Hop, string>),
+  lookup: "name lookup",
+  process: "API server",
+  aggregation: "aggregated API",
+  request: "validation",
+  storage: "storage layer",
+};
 
 /** The named groups of a row's pattern. They come from untrusted text, and must be quoted in commands. */
 export type Captures = Readonly<Record<string, string | undefined>>;

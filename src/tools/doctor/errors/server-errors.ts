@@ -2,10 +2,10 @@
 // The first matching row wins, so an error that can quote another comes before it.
 import { shellQuote } from "../../../base/shell-quote.ts";
 import { EXAMINE_NODE, onControlPlane } from "../advice/control-plane-steps.ts";
-import type { Hop, Step } from "../finding.ts";
+import type { Step } from "../finding.ts";
 import { missingPermission } from "./denials.ts";
 import { aggregationCause, conversionCause, kubeletCause, webhookCause } from "./failed-calls.ts";
-import type { Captures, ErrorRow } from "./row.ts";
+import type { Captures, ErrorRow, Hop } from "./row.ts";
 
 /** In a measurement, $name stands for a named group. A repair is given only if the meaning is itself the cause. */
 type Entry = readonly [

@@ -1,6 +1,7 @@
 // Finds the row of an error in all that a client has printed. It must never take a warning for the error, nor a network
 // error that the API server quotes for one of the client.
 import { stripVTControlCharacters } from "node:util";
+import type { Attempt } from "../attempt.ts";
 import { etcdctl } from "../facts/cluster-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
@@ -39,6 +40,12 @@ export type KnownError = {
   /** The line that has selected the row, without the fields of its logger. */
   readonly line: string;
 };
+
+/** The row of an attempt's error, also if only the row was stored. */
+export function knownErrorOf({ error = "", row: stored }: Attempt): KnownError | undefined {
+  const row = stored && ERROR_ROWS.find(({ meaning }) => meaning === stored.meaning);
+  return row ? { row, captures: stored.fields, line: error } : lookUpError(error);
+}
 
 export function lookUpError(output: string): KnownError | undefined {
   const lines = stripVTControlCharacters(output.slice(-CHARACTERS_MAX))

@@ -41,7 +41,6 @@ export const KEPT = {
   apiserver_storage_objects: ["resource"],
   // Of all objects of the resource together, without their old revisions.
   apiserver_resource_size_estimate_bytes: ["resource"],
-  workqueue_depth: ["name"],
 } as const;
 
 export type ApiMetric = keyof typeof KEPT;

@@ -20,12 +20,6 @@ type LabelsOf<Name> = { readonly [Label in LabelOf<Name>]?: string | RegExp };
 const NOT_SEEN = "no Kubernetes API server was examined: pass its --kubeconfig";
 const NO_METRICS = "no metrics of the Kubernetes API server";
 
-/** For a finding that any fault of the API server can cause, and that is listed under that fault. */
-export const CONSEQUENCE = {
-  layer: "clients",
-  explains: ["api-outage", "queue", "admission", "apiserver", "etcd"],
-} as const;
-
 /** What a check has found or measured. A text names the missing data, and undefined means that all is well. */
 export type Results<T> = T | string | undefined | readonly (T | string | undefined)[];
 

@@ -45,41 +45,13 @@ export type EksUpdate = {
   }[];
 };
 
-export type EksInsight = {
-  readonly id?: string;
-  readonly name?: string;
-  readonly category?: string;
-  readonly lastRefreshTime?: string;
-  readonly insightStatus?: { readonly status?: string; readonly reason?: string };
-  readonly recommendation?: string;
-  readonly categorySpecificSummary?: {
-    readonly deprecationDetails?: readonly {
-      readonly usage?: string;
-      readonly clientStats?: readonly { readonly userAgent?: string }[];
-    }[];
-  };
-};
-
 export type EksVersion = {
   readonly clusterVersion?: string;
-  readonly defaultPlatformVersion?: string;
-  readonly endOfStandardSupportDate?: string;
-  readonly endOfExtendedSupportDate?: string;
-  readonly versionStatus?: string;
   readonly controlPlaneScalingTiers?: readonly {
     readonly tierName?: string;
     readonly apiRequestConcurrency?: number;
     readonly clusterDatabaseSizeGb?: number;
   }[];
-};
-
-export type EksAuthority = {
-  readonly id?: string;
-  readonly createdAt?: string;
-  readonly signingStatus?: string;
-  readonly distributionStatus?: string;
-  readonly validity?: { readonly notAfter?: string };
-  readonly scheduledEvents?: { readonly firstAutoActivation?: string };
 };
 
 export type AwsEvent = {
@@ -116,10 +88,7 @@ export type EksAnswers = {
   readonly DescribeCluster?: EksCluster;
   /** Newest first. */
   readonly DescribeUpdate?: readonly EksUpdate[];
-  readonly ListInsights?: readonly EksInsight[];
-  readonly DescribeInsight?: readonly EksInsight[];
   readonly DescribeClusterVersions?: readonly EksVersion[];
-  readonly DescribeCertificateAuthority?: readonly EksAuthority[];
   readonly GetMetricData?: EksMetrics;
   /** Only with --logs. */
   readonly GetQueryResults?: EksLogs;

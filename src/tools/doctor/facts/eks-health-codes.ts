@@ -128,23 +128,3 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
     remedy: "aws",
   },
 };
-
-/** The fix for each error of an update, to apply before the update is repeated. */
-export const UPDATE_FIXES: Readonly<Record<string, string>> = {
-  SubnetNotFound: "give the cluster subnets that exist",
-  SecurityGroupNotFound: "give the cluster security groups that exist",
-  EniLimitReached: "delete network interfaces that nothing uses, or ask for a higher quota",
-  IpNotAvailable: "free addresses in the cluster's subnets: 6 are needed in each",
-  InsufficientFreeAddresses: "free addresses in the cluster's subnets: 6 are needed in each",
-  AccessDenied: "repair the policies of the cluster's role",
-  OperationNotPermitted: "repair the policies of the cluster's role",
-  VpcIdNotFound: "the VPC is gone: the cluster has to be created again",
-  NodeCreationFailure: "see why new nodes do not join: their role, subnets and security groups",
-  PodEvictionFailure: "relax the PodDisruptionBudget that keeps pods on old nodes",
-  ClusterUnreachable: "look for webhooks that block requests, and for an overloaded API server",
-  InsufficientNumberOfReplicas: "let the add-on run enough replicas",
-  ConfigurationConflict: "resolve the conflict that the message names, or let EKS overwrite it",
-  AdmissionRequestDenied: "change the webhook or policy that denies the add-on's objects",
-  UnsupportedAddonModification: "undo the change to the add-on that the message names",
-  K8sResourceNotFound: "recreate the object that the message names",
-};

@@ -18,6 +18,7 @@ export type NetworkTime = {
 const RETRANSMIT_SECONDS = 0.2;
 /** The timeout doubles with each loss, so the expected wait has no limit from a loss of one half on. */
 const LOSS_MAX = 0.45;
+const DEFAULT_TIMERS = { heartbeat: 100, election: 1000 };
 
 export function networkTime(observation: Observation, member: MemberView): NetworkTime {
   const { leader, up, quorum } = cluster(observation);
@@ -49,6 +50,23 @@ export function networkTime(observation: Observation, member: MemberView): Netwo
     ? ownName(observation)
     : (involved.find((name) => slow.includes(name)) ?? involved[toMajority > most / 2 ? 1 : 0]!);
   return { toMemberSeconds, toQuorumSeconds, subject };
+}
+
+/** The heartbeat interval and the election timeout in milliseconds, of this machine's member or else of any. */
+export function timersOf({ node, members }: Observation): { heartbeat: number; election: number } {
+  const flags = node?.flags ?? members.find((one) => one.flags)?.flags ?? {};
+  return {
+    heartbeat: Number(flags["heartbeat-interval"] ?? DEFAULT_TIMERS.heartbeat),
+    election: Number(flags["election-timeout"] ?? DEFAULT_TIMERS.election),
+  };
+}
+
+/** True if the timers were raised, and allow for this round trip. Such a distance is intended. */
+export function isTunedFor(observation: Observation, roundTripSeconds: number): boolean {
+  const { heartbeat, election } = timersOf(observation);
+  // etcd's guide asks for a heartbeat interval of 0.5 to 1.5 round trips, and an election timeout of ten.
+  const millis = 1000 * roundTripSeconds;
+  return election > DEFAULT_TIMERS.election && heartbeat >= millis / 2 && election >= 10 * millis;
 }
 
 function withLoss(roundTripSeconds: number, loss: number): number {

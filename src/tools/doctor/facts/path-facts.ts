@@ -74,7 +74,7 @@ function describe({ kind, from, to, url, certificate, failure }: PathView): [rea
     const flag = { client: "--cacert", peer: "--peer-trusted-ca-file", apiserver: "--etcd-cafile" }[kind];
     return [
       `it does not trust the certificate there (${failure.error})`,
-      `give ${to} a valid certificate for ${host}, by a CA in ${flag} of ${from}`,
+      `check that ${flag} of ${from} names the CA of ${to}; if it does, give ${to} a valid certificate for ${host}`,
     ];
   }
   if (failure?.refusedBy === "member")

@@ -2,13 +2,13 @@
 
 import type { Finding } from "../finding.ts";
 import { apiAvailabilityFindings } from "./api/availability.ts";
-import { controllerFindings } from "./api/controllers.ts";
 import { apiLatencyFindings } from "./api/latency.ts";
 import { apiLoadFindings } from "./api/load.ts";
 import { routeFindings } from "./api/route.ts";
 import { apiStorageFindings } from "./api/storage.ts";
 import { backupFindings } from "./backup/backup.ts";
 import { bottleneckFindings } from "./bottlenecks.ts";
+import { configDiffers } from "./config/differs.ts";
 import { damageFindings } from "./data/damage.ts";
 import { dataFindings } from "./data/data.ts";
 import { quotaFindings } from "./db/quota.ts";
@@ -18,7 +18,6 @@ import { volumeFindings } from "./disk/volume.ts";
 import { eksClusterFindings } from "./eks/cluster.ts";
 import { eksDatabaseFindings } from "./eks/database.ts";
 import { eksRequestFindings } from "./eks/requests.ts";
-import { eksUpkeepFindings } from "./eks/upkeep.ts";
 import { journalFindings } from "./journal/journal.ts";
 import { leaderFlapping } from "./leader/flapping.ts";
 import { clientFindings } from "./load/clients.ts";
@@ -42,13 +41,13 @@ import { versionFindings } from "./ver/ver.ts";
 export function allFindings(): readonly Finding[] {
   return [
     apiAvailabilityFindings,
-    controllerFindings,
     apiLatencyFindings,
     apiLoadFindings,
     routeFindings,
     apiStorageFindings,
     backupFindings,
     bottleneckFindings,
+    configDiffers,
     damageFindings,
     dataFindings,
     quotaFindings,
@@ -58,7 +57,6 @@ export function allFindings(): readonly Finding[] {
     eksClusterFindings,
     eksDatabaseFindings,
     eksRequestFindings,
-    eksUpkeepFindings,
     journalFindings,
     leaderFlapping,
     clientFindings,

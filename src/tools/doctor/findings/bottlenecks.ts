@@ -6,7 +6,14 @@ import { nameOf } from "../facts/cluster-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { increase, rate } from "../facts/metrics-view.ts";
 import { slowSeverity, slowTimes } from "../facts/slow-times.ts";
-import { type Evidence, type Finding, type Occurrence, type Severity, worstFirst } from "../finding.ts";
+import {
+  type Evidence,
+  type Finding,
+  type Occurrence,
+  type Severity,
+  type Step,
+  worstFirst,
+} from "../finding.ts";
 import { eachMember, grade } from "../judge.ts";
 import type { LoadShare, MemberView, NodeView, Observation } from "../observation.ts";
 import { clientWrites, cpuWaitSeconds } from "../symptoms/member-time.ts";
@@ -30,9 +37,6 @@ const cpuStarved: Finding = {
   title: "The member gets too little CPU time",
   symptom: "Everything is slow, and even the disk seems to be.",
   cause: "A CPU limit, busy neighbours on the machine, or a host that gives the virtual machine too little.",
-  effect: "Heartbeats are late, and the cluster elects leaders repeatedly.",
-  layer: "resource",
-  explains: ["cpu"],
   check: (observation) => {
     const { node, members } = observation;
     const measured = members.filter(({ requests, network }) => (requests ?? network) !== undefined);
@@ -44,11 +48,18 @@ const cpuStarved: Finding = {
       const local = node?.memberName === name ? localShortages(node, isMissingHeartbeats(member)) : [];
       const late =
         member !== undefined && measured.includes(member) ? lateResponses(observation, member) : [];
-      return starved(name, [...local, ...late]);
+      return starved(name, [...local, ...late], node?.memberName === name);
     });
     const isKnown = measured.length > 0 || (node?.cgroup ?? node?.pressure ?? node?.cpuSteal) !== undefined;
     return isKnown ? { occurrences } : { occurrences, missing: ["no timed requests, and no CPU statistics"] };
   },
+};
+
+const MOVE_AWAY = "move other programs away, or give the member a higher CPU weight.";
+const TOP: Step = {
+  text: "see what else runs there.",
+  command: "top -b -n 1 | head -15",
+  look: { at: "processes that use the CPUs most" },
 };
 
 type Shortage = {
@@ -58,7 +69,7 @@ type Shortage = {
   readonly fix: string;
 };
 
-function starved(name: string, all: readonly Shortage[]): Occurrence[] {
+function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occurrence[] {
   const shortages = worstFirst(all);
   const [worst] = shortages;
   if (worst === undefined) return [];
@@ -68,7 +79,18 @@ function starved(name: string, all: readonly Shortage[]): Occurrence[] {
       subject: name,
       summary: `${name} waits for a CPU: ${worst.text}`,
       evidence: shortages.map((one) => one.evidence),
-      fix: shortages.map(({ fix }) => ({ text: fix, on: name })),
+      fix: [
+        ...(shortages.some(({ fix }) => fix.includes("other programs")) ? [{ ...TOP, on: name }] : []),
+        ...shortages
+          .filter(({ fix }) => fix !== RUN_THERE || !isLocal)
+          .map(({ fix }) => ({ text: fix, on: name })),
+        ...(isLocal && shortages.every(({ fix }) => fix === RUN_THERE)
+          ? [
+              { ...TOP, on: name },
+              { text: MOVE_AWAY, on: name },
+            ]
+          : []),
+      ],
       verify: "cairn doctor",
     },
   ];
@@ -100,10 +122,10 @@ function localShortages(
       severity: cpu.waiting < 0.5 ? undefined : grade(cpu.waiting / cpu.running, { info: 4, warning: 30 }),
       text: `its threads wait ${Math.round(cpu.waiting / Math.max(cpu.running, 0.001))} times as long as they run`,
       evidence: evidence("threads in the run queue", cpu.waiting.toFixed(1), "below 0.5"),
-      fix: "see what else runs there (`top`), and move it away or give the member a higher CPU weight.",
+      fix: MOVE_AWAY,
     },
     {
-      // Members have responded promptly at 46 %, so no share is a fault by itself. If requests are slow, the ranking
+      // Members have responded promptly at 46 %, so no share is a fault by itself. If requests are slow, the order
       // makes the note a fault.
       severity: grade(cpuSteal, isHarmed ? { info: 0.05, warning: 0.1, critical: 0.3 } : { info: 0.05 }),
       text: `the host takes ${percentText(cpuSteal)} of this machine's time`,
@@ -115,7 +137,7 @@ function localShortages(
       severity: grade(waiting, { info: 0.4 }),
       text: `programs on its machine wait ${percentText(waiting)} of the time`,
       evidence: evidence("CPU pressure", percentText(waiting), "below 40 %", "last 10 s"),
-      fix: "see what else runs there (`top`), and move it away or raise the member's priority (`renice -n -10`).",
+      fix: "move other programs away, or raise the member's priority (`renice -n -10`).",
     },
   ];
 }
@@ -178,9 +200,6 @@ const writesFlood: Finding = {
   symptom:
     "Writes are slow and the disks seem slow, although they store thousands of writes or many MB per second.",
   cause: "A client writes in a tight loop, or writes large values such as reports, logs or files.",
-  effect: "Every member stores all of it, so the other clients' writes wait.",
-  layer: "origin",
-  explains: ["waiting", "fsync", "apply", "cpu", "space"],
   check: (observation) => {
     const verdict = eachMember(observation, (member) => flood(observation, member));
     // All members store the same writes.
@@ -221,7 +240,6 @@ function flood(observation: Observation, member: MemberView): Occurrence | strin
         ? []
         : [evidence(`time of a write to ${nameOf(member)}`, secondsText(seconds), undefined, span)]),
     ],
-    against: severity === "info" ? ["the cluster keeps up with it"] : [],
     fix: [
       writers === undefined
         ? {
@@ -252,9 +270,6 @@ const readBig: Finding = {
   symptom: "Memory use has peaks, and other requests wait meanwhile.",
   cause:
     'A client lists everything without pages, such as `etcdctl get "" --prefix` or a controller without a cache.',
-  effect: "Each such read takes several times its size in memory, and the member can be killed for it.",
-  layer: "origin",
-  explains: ["waiting", "apply", "cpu"],
   check: (observation) => eachMember(observation, (member) => largeReads(observation, member)),
 };
 
@@ -287,7 +302,6 @@ function largeReads(observation: Observation, member: MemberView): Occurrence | 
       evidence("sent for each read or event", bytesText(mean), "below 2 MB", overReadings(member)),
       ...(slowest === undefined ? [] : [evidence("the slowest read in the log", slowest)]),
     ],
-    against: mean >= logged ? ["a watcher that gets very many events looks the same"] : [],
     fix: [
       logStep(observation, name, "find the client: the log names the range of slow reads."),
       {

@@ -18,9 +18,6 @@ export const logFindings: readonly Finding[] = [
     title: "The log has an error that the doctor does not know",
     symptom: "The log repeats an error or a warning that matches no log signature.",
     cause: "Unknown. The finding quotes the message.",
-    effect: "Unknown. On a cluster that works, this is only a note.",
-    layer: "clients",
-    explains: [],
     check: (observation) => {
       const { node } = observation;
       if (node?.log === undefined) return { occurrences: [], missing: [NO_LOG] };
@@ -43,9 +40,6 @@ export const logFindings: readonly Finding[] = [
     title: "A member keeps rejecting a client",
     symptom: "One program cannot connect while others can; the log repeats `rejected connection`.",
     cause: "The client's certificate, protocol or token does not match the member's settings.",
-    effect: "That client is not served.",
-    layer: "service",
-    explains: ["outage"],
     check: (observation) => {
       if (observation.node?.log === undefined) return { occurrences: [], missing: [NO_LOG] };
       const { memberName, log, isLogOnly } = observation.node;
@@ -53,7 +47,6 @@ export const logFindings: readonly Finding[] = [
       return quoting(observation, log.rejection, {
         severity: isLogOnly || ageOf(observation, log.rejection) < REJECTING_MILLIS ? "warning" : "info",
         summary: `${memberName} keeps rejecting ${log.rejection.caller || "a client"}: ${log.rejection.text}`,
-        against: ["a scanner or a forgotten program causes such lines too"],
         fix: [
           {
             text: "find the client, and correct its certificate, scheme or login. From the member's own address it may be etcd's JSON gateway, which uses --cert-file as a client certificate.",
@@ -62,18 +55,6 @@ export const logFindings: readonly Finding[] = [
         ],
       });
     },
-  },
-  {
-    id: "client.throttled",
-    title: "A Kubernetes client throttles itself",
-    symptom: "kubectl or a controller is slow, and logs `Waited for … due to client-side throttling`.",
-    cause:
-      "The client sends more requests than its own QPS limit allows, often for the discovery of many CRDs.",
-    effect: "Only that client is slow. The API server and etcd are not the cause.",
-    layer: "clients",
-    explains: [],
-    // Its log signature reports it.
-    check: () => ({ occurrences: [] }),
   },
 ];
 

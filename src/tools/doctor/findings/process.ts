@@ -29,22 +29,24 @@ export const processFindings: readonly Finding[] = [
     symptom: "kubectl says `connection refused` or hangs, or a static pod is not started again.",
     cause:
       "The API server, k3s, the kubelet, the container runtime or a load balancer exits, was killed or was stopped. The finding quotes its error.",
-    effect: "This machine serves no requests, or will stop at the next restart of one of its programs.",
-    hop: "process",
-    layer: "origin",
-    explains: ["api-outage"],
-    isCauseOnlyIfCritical: true,
-    check: eachProcess(down),
+    check: eachProcess((observation, one) =>
+      isOwnFault(observation, one) ? down(observation, one) : undefined,
+    ),
+  },
+  {
+    id: "process.waits",
+    title: "A program of the control plane waits for another",
+    symptom: "The API server or k3s exits or hangs, and its log names etcd or a timeout.",
+    cause: "Its datastore, the kubelet or the container runtime does not serve it.",
+    check: eachProcess((observation, one) =>
+      isOwnFault(observation, one) ? undefined : down(observation, one),
+    ),
   },
   {
     id: "process.limit",
     title: "A program of the control plane has reached a limit",
     symptom: "kubectl is slow or times out, while etcd is fast.",
     cause: "Its CPU, memory or open files are limited, or the disk with its SQLite database is full.",
-    effect: "Requests wait or fail, and the kernel may kill it.",
-    hop: "process",
-    layer: "resource",
-    explains: ["api-outage", "apiserver", "queue"],
     check: eachProcess(atLimit),
   },
 ];
@@ -81,8 +83,6 @@ function down(observation: Observation, process: ProcessView): Occurrence | unde
     severity: role === "apiserver" || (isSupervisor && isPodDown) ? "critical" : "warning",
     subject: name,
     summary: faultText(process, fault, result),
-    place: placeOf(observation, process, fault),
-    ...(fault.blames === "datastore" && ABOUT_TIMEOUT.test(fault.quote ?? "") && { isLoggedTimeout: true }),
     evidence: processEvidence(observation, process, fault),
     fix: repairSteps(process, fault),
     verify: "cairn doctor",
@@ -93,37 +93,24 @@ export function faultText({ name }: ProcessView, { says, quote }: ProcessFault, 
   return `${name} ${says}${result}${quote === undefined ? "" : `: ${quote}`}`;
 }
 
-/** A fault that may be an effect is put into a later layer, so that it is listed under its cause if there is one. */
-function placeOf(
-  observation: Observation,
-  process: ProcessView,
-  { blames, kind }: ProcessFault,
-): NonNullable<Occurrence["place"]> {
+/** False if the program only suffers from a fault of etcd, of its supervisor, or of something unknown. */
+function isOwnFault(observation: Observation, process: ProcessView): boolean {
   const { members, paths = [], node } = observation;
-  const hasMember = process.name === "k3s" ? node?.distribution === "k3s" : process.role !== "apiserver";
-  const explains = ["api-outage", ...(hasMember ? (["outage"] as const) : [])] as const;
-  if (blames === "disk") return { hop: "disk", layer: "resource", explains };
-  if (blames === "membership") return { hop: "etcd", layer: "origin", explains };
-  if (blames === "datastore") {
-    const { up, quorum } = cluster(observation);
-    const isWell =
-      up.length >= quorum &&
-      members.some(({ readMillis }) => readMillis !== undefined) &&
-      members.every(({ reachable, name }) => reachable || name !== node?.memberName) &&
-      !paths.some(({ kind, failure }) => kind === "apiserver" && failure !== undefined);
-    return {
-      hop: "storage",
-      layer: isWell || sqlDatastore(observation) !== undefined ? "origin" : "storage",
-      explains: ["api-outage", "etcd"],
-    };
-  }
-  const supervisor = process.manifest === undefined ? undefined : failedSupervisor(observation);
-  if (blames === "unclear" || (supervisor !== undefined && kind !== "settings"))
-    return {
-      layer: process.role === "apiserver" ? "member" : "resource",
-      explains: [...explains, "apiserver"],
-    };
-  return { explains };
+  const { blames, kind, quote = "" } = faultOf(observation, process) ?? {};
+  if (blames === "disk" || blames === "membership" || kind === undefined) return true;
+  if (blames !== "datastore")
+    return (
+      blames !== "unclear" && (kind === "settings" || !process.manifest || !failedSupervisor(observation))
+    );
+  // Any shortage produces a timeout.
+  if (ABOUT_TIMEOUT.test(quote)) return false;
+  const { up, quorum } = cluster(observation);
+  const isWell =
+    up.length >= quorum &&
+    members.some(({ readMillis }) => readMillis !== undefined) &&
+    members.every(({ reachable, name }) => reachable || name !== node?.memberName) &&
+    !paths.some(({ kind, failure }) => kind === "apiserver" && failure !== undefined);
+  return isWell || sqlDatastore(observation) !== undefined;
 }
 
 export function processEvidence(
@@ -295,7 +282,6 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
         `free space on ${filesystem.mountPoint}, but delete nothing in the database's directory.`,
       ),
       severity: "critical",
-      place: { hop: "disk", layer: "origin", explains: ["api-outage", "etcd", "space"] },
     };
   if (descriptors !== undefined && descriptors.used >= LIMITS.descriptors * descriptors.limit)
     return found(

@@ -1,4 +1,4 @@
-// Goal: the user's request decides what leads a report. Method: combine its outcomes with faults that can and cannot
+// Goal: the user's error follows what is broken, and is linked only to what can produce it. Method: combine its outcomes with faults that can and cannot
 // explain them.
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -25,19 +25,33 @@ testFindings([
     observation: { ...WELL, attempt: ATTEMPTS.slow },
     says: "warning",
   },
+  {
+    finding: "request.finalizers",
+    when: "if the object is Terminating",
+    observation: {
+      ...WELL,
+      attempt: {
+        ...ATTEMPTS.dryRun,
+        command: "kubectl delete pvc data",
+        deletion: { finalizers: ["example.com/keep"], since: "2026-12-20T10:00:00Z" },
+      },
+    },
+    says: "critical",
+    text: "example.com/keep",
+  },
 ]);
 
 test("a member that is down does not explain a request while the API server works", () => {
   for (const name of ["slow", "timeout", "unknown", "refused", "forbidden"] as const) {
     const [first, second] = judged(ATTEMPTS[name], withDown(WELL, "c")).problems;
-    assert.match(`${first?.finding.id} ${second?.finding.id}`, /^request\.\w+ member\.down$/, name);
+    assert.match(`${first?.finding.id} ${second?.finding.id}`, /^member\.down request\.\w+$/, name);
+    assert.equal(first?.isCause, false, name);
   }
 });
 
-test("an unknown error is quoted, and no hop is blamed or ticked", () => {
-  const { verdict, path } = judged(ATTEMPTS.unknown);
+test("an unknown error is quoted", () => {
+  const { verdict } = judged(ATTEMPTS.unknown);
   assert.match(verdict, /does not know: the moon is in the way/);
-  assert.deepEqual([...new Set(path.map(({ state }) => state))], ["unknown"]);
 });
 
 test("a tenant who may not list nodes is no fault, but an administrator is", () => {
@@ -46,11 +60,8 @@ test("a tenant who may not list nodes is no fault, but an administrator is", () 
   assert.equal(judged({ ...ATTEMPTS.tenant, error }).status, "critical");
 });
 
-test("a lost quorum explains etcdctl's error, on a path without an API server", () => {
-  const { problems, path } = judged(ATTEMPTS.etcdctl, withDown(withDown(healthy(), "b"), "c"));
+test("a lost quorum explains etcdctl's error", () => {
+  const { problems, verdict } = judged(ATTEMPTS.etcdctl, withDown(withDown(healthy(), "b"), "c"));
   assert.equal(problems[0]?.finding.id, "quorum.lost");
-  assert.deepEqual(
-    path.map(({ hop, state }) => `${hop} ${state}`),
-    ["address unknown", "authentication unknown", "etcd fails", "disk unknown"],
-  );
+  assert.match(verdict, /fails\. The cause: /);
 });

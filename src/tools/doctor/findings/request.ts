@@ -1,13 +1,12 @@
-// Findings about the user's own request. They say only what its error proves, and must never guess a cause. The decision
-// leaves them out if a measured fault explains the request.
-import { type Complaint, complaintOf } from "../blame/complaint.ts";
+// Findings about the user's own request. They say only what its error proves, and must never guess a cause. The order
+// leaves them out if a measured fault produces that error.
+import { type Complaint, complaintOf, requestText } from "../complaint.ts";
+import { HOP_LABELS } from "../errors/row.ts";
 import { adviceFor } from "../errors/table.ts";
 import { evidence } from "../evidence.ts";
 import type { Finding, Occurrence, Step } from "../finding.ts";
 import { judged } from "../judge.ts";
 import type { Observation } from "../observation.ts";
-import { HOP_LABELS } from "../report/path.ts";
-import type { Symptom } from "../symptoms/symptom.ts";
 
 export const requestFindings: readonly Finding[] = [
   {
@@ -15,7 +14,6 @@ export const requestFindings: readonly Finding[] = [
     title: "Your request fails",
     symptom: "One command fails or hangs, although others may work.",
     cause: "Its error shows at which hop it stops, and sometimes why.",
-    effect: "Other clients that send the same request in the same way fail too.",
     check: checkOf("failed"),
   },
   {
@@ -23,39 +21,61 @@ export const requestFindings: readonly Finding[] = [
     title: "Your request is slow",
     symptom: "One command takes seconds, although others may be fast.",
     cause: "It waits for something that the doctor's requests do not need, or its response is large.",
-    effect: "Clients with a short timeout can fail.",
     check: checkOf("slow"),
+  },
+  {
+    id: "request.finalizers",
+    title: "A deletion waits for finalizers",
+    symptom: "`kubectl delete` hangs, and the object stays `Terminating`.",
+    cause: "The controller that has to release the object is gone or fails.",
+    check: judged(({ attempt }) => {
+      const { since, finalizers = [] } = attempt?.deletion ?? {};
+      if (since === undefined) return undefined;
+      const names = finalizers.join(", ");
+      return {
+        severity: "critical",
+        summary: `${requestText(attempt!)} does not end: the object has been waiting since ${since} for ${names ? `its finalizers (${names})` : "its node"}`,
+        evidence: [evidence("finalizers", names || "none")],
+        fix: [
+          {
+            text: "bring back the controller or node that has to release it. For a namespace, `kubectl describe` names the objects and APIs that it waits for.",
+          },
+        ],
+        verify: attempt!.command!,
+      };
+    }),
   },
 ];
 
-function checkOf(kind: Symptom["kind"]): Finding["check"] {
+function checkOf(kind: "failed" | "slow"): Finding["check"] {
   return judged((observation) => {
     const complaint = complaintOf(observation);
-    return complaint?.symptom.kind === kind ? occurrenceOf(complaint, observation) : undefined;
+    const isSlow = complaint?.attempt.outcome === "works";
+    return complaint && isSlow === (kind === "slow") ? occurrenceOf(complaint, observation) : undefined;
   });
 }
 
-function occurrenceOf(
-  { attempt, symptom, known, hop, cause }: Complaint,
-  observation: Observation,
-): Occurrence {
+function occurrenceOf({ attempt, summary, known }: Complaint, observation: Observation): Occurrence {
+  const { hop } = known?.row ?? {};
+  const { cause, measurement } = known
+    ? adviceFor(known, observation)
+    : { cause: undefined, measurement: undefined };
   const { program, command } = attempt;
   const error = (known?.line ?? attempt.error)?.replace(/\s+/g, " ");
   const where = hop === undefined ? "" : ` at the hop "${HOP_LABELS[hop]}"`;
   const meaning = cause?.summary ?? known?.row.meaning;
   const unknown = error
-    ? ` with an error that the doctor does not know: ${error}`
+    ? ` with an error that the doctor does not know${error === "…" ? " (--keep-text keeps it)" : `: ${error}`}`
     : ", and no check explains it";
   const flag = program === undefined ? "verbose logging" : { kubectl: "-v=6", etcdctl: "--debug" }[program];
   const trace: Step = { text: `run it again with ${flag}, to see which of its calls fails or waits.` };
   return {
-    severity: symptom.kind === "slow" ? "warning" : "critical",
-    ...(hop && { place: { hop } }),
-    summary: symptom.summary + (meaning === undefined ? unknown : `${where}: ${meaning}`),
+    severity: attempt.outcome === "works" ? "warning" : "critical",
+    summary: summary + (meaning === undefined ? unknown : `${where}: ${meaning}`),
     evidence: [
       evidence("its error", error || "none", undefined, attempt.source === "pasted" ? "pasted" : "now"),
     ],
-    fix: cause?.fix ?? [known ? adviceFor(known, observation).measurement : trace],
+    fix: cause?.fix ?? [measurement ?? trace],
     verify: command ?? "# repeat the request that failed",
   };
 }

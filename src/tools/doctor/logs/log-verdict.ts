@@ -8,7 +8,7 @@ import type { LogView, Observation } from "../observation.ts";
 import { apiSymptoms } from "../symptoms/api-symptoms.ts";
 import type { Symptom } from "../symptoms/symptom.ts";
 import { signatureOf } from "./exit-reasons.ts";
-import { ABOUT_TIMEOUT, logEvidence } from "./lines.ts";
+import { logEvidence } from "./lines.ts";
 import { PRESENT_MILLIS } from "./log-view.ts";
 import { type Report, SIGNATURES } from "./signatures.ts";
 
@@ -66,9 +66,7 @@ export function reportsOf({ counts, lastSeen = {} }: LogView): (Report & { reado
     reports.filter(({ id, unless = [] }) => !unless.some((by) => isExplained(id, by, reports)));
   const reports = unexplained(frequent);
   // An effect that repeats must not hide a cause that was pasted only once.
-  const hasCause = reports.some(
-    ({ finding }) => !/^(api\.(errors|storage-slow|etcd-unready)|ctrl\.)/.test(finding),
-  );
+  const hasCause = reports.some(({ finding }) => !/^(api\.(errors|storage-slow|etcd-unready))/.test(finding));
   return hasCause ? reports : unexplained(relevant);
 }
 
@@ -81,12 +79,8 @@ function fromSignatures(finding: string, observation: Observation): Occurrence[]
     const detail = log.details?.[report.id];
     const summary = `the log of ${name} shows ${report.shows}${detail ? ` (${detail})` : ""}`;
     const found = occurrence(report, summary, logEvidence(log, report.id, name));
-    const isLoggedTimeout =
-      ABOUT_TIMEOUT.test(log.samples[report.id] ?? "") || finding === "api.storage-slow";
     occurrences.push(
-      isSaved
-        ? { ...found, subject: name }
-        : { ...found, severity: "warning", against: [], fix: found.fix.slice(0, 1), isLoggedTimeout },
+      isSaved ? { ...found, subject: name } : { ...found, severity: "warning", fix: found.fix.slice(0, 1) },
     );
   };
   if (node?.isLogOnly && node.log) add(node.log, node.memberName, true);
@@ -126,7 +120,6 @@ function occurrence({ severity, next }: Report, summary: string, proof: Evidence
     severity,
     summary,
     evidence: [proof],
-    against: ["a saved file does not show whether this still holds"],
     fix: [{ text: next }, { text: "get the exact commands on the member's node.", command: "cairn doctor" }],
     verify: "cairn doctor",
   };

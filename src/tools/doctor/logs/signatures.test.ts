@@ -129,11 +129,6 @@ const PASTED: readonly (readonly [id: string, text: string, lines: readonly stri
     ],
   ],
   [
-    "net.buffer-full",
-    "cannot reach",
-    [zap("dropped internal Raft message since sending buffer is full", { "remote-peer-active": false })],
-  ],
-  [
     "load.heartbeat-late",
     "heartbeats",
     [old("failed to send out heartbeat on time (exceeded the 100ms timeout for 50ms)")],
@@ -213,16 +208,6 @@ const PASTED: readonly (readonly [id: string, text: string, lines: readonly stri
     ["Error from server (TooManyRequests): Too many requests, please try again later."],
   ],
   [
-    "api.aggregated",
-    "metrics.k8s.io/v1beta1",
-    [
-      klog(
-        "couldn't get resource list for metrics.k8s.io/v1beta1: the server is currently unable to handle the request",
-        "E",
-      ),
-    ],
-  ],
-  [
     "api.etcd-unready",
     "connection refused",
     times(
@@ -232,15 +217,6 @@ const PASTED: readonly (readonly [id: string, text: string, lines: readonly stri
         "W",
       ),
     ),
-  ],
-  [
-    "client.throttled",
-    "throttling",
-    [
-      klog(
-        "Waited for 3s due to client-side throttling, not priority and fairness, request: GET:https://a/apis",
-      ),
-    ],
   ],
   [
     "tls.expired",

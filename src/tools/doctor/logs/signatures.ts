@@ -499,7 +499,6 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
       "correct that client's login, or its role.",
     ),
   },
-  "auth-revision-old": { texts: /request auth revision is less than current node auth revision/ },
 
   // The API server and its clients
   "slow-webhook": {
@@ -591,28 +590,6 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
       "find the client that fills the priority level, and limit it with a FlowSchema.",
     ),
   },
-  "api-aggregated": {
-    texts:
-      /(couldn't get resource list for|complete list of server APIs:|OpenAPI spec for|stale GroupVersion discovery:) |\.io failed with: /,
-    detail: /([a-z\d.-]{1,100}\.(?:io|com|sh|dev)(?:\/v\w{1,10})?)(?:: |\\?" failed| failed)/,
-    isKubernetes: true,
-    report: warning(
-      "api.aggregated",
-      "that an aggregated API does not respond, which delays discovery",
-      "repair the service behind that APIService, or delete the APIService.",
-      { unless: [...BAD_ETCD, "slow-storage", "api-refused"] },
-    ),
-  },
-  "client-throttled": {
-    texts: /due to client-side throttling|Throttling request took/,
-    isKubernetes: true,
-    report: warning(
-      "client.throttled",
-      "that the client delays its own requests (client-side throttling)",
-      "raise the client's QPS and burst, or upgrade kubectl if there are many CRDs.",
-      { unless: [...BAD_ETCD, "slow-storage", "api-timeout", "lease-lost"] },
-    ),
-  },
   "api-descriptors": {
     texts: /^[IWEF]\d{4} .{0,1000}too many open files/,
     isKubernetes: true,
@@ -638,21 +615,12 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     isKubernetes: true,
     report: warning("api.errors", "that requests to the API server time out", ETCD_LOG),
   },
-  "watchers-cut": {
-    texts: /Forcing \S{0,200} ?watcher close due to unresponsiveness/,
-    isKubernetes: true,
-    report: warning(
-      "api.watchers-cut",
-      "that the API server closes watchers that do not keep up",
-      "find what changes that resource so often.",
-    ),
-  },
   "lease-lost": {
     texts:
       /leader ?election lost|[Ff]ailed to renew lease|error retrieving resource lock.{0,1000}(deadline|imeout)|Failed to update lock/,
     isKubernetes: true,
     report: warning(
-      "ctrl.no-leader",
+      "api.errors",
       "that a controller cannot renew its lease, because the API server or etcd is slow",
       ETCD_LOG,
     ),

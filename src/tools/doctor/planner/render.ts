@@ -1,6 +1,6 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
 import { shellQuote } from "../../../base/shell-quote.ts";
-import { publicUrl } from "../../host/cluster/peer.ts";
+import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
 import { cairnCommand, goneFlag, isBareNode, startStep, stopStep } from "../advice/member-commands.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
@@ -17,7 +17,20 @@ export const FIND_BACKUP =
   "Fetch a snapshot and run the doctor with `--backup-dir`, or use `cairn restore --store` with a store of `cairn backup`. If there is none, `kubeadm upgrade` may have left a copy in /etc/kubernetes/tmp/kubeadm-backup-etcd-*: give its etcd/member/snap/db to `cairn restore --skip-hash-check`.";
 
 export function render(actions: readonly Action[], scene: Scene): Step[] {
-  return actions.flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
+  const machine = (name: string) => scene.machines.find((one) => one.name === name);
+  const taken = actions.flatMap((action) =>
+    action.do === "stop"
+      ? (machine(action.on)?.node?.flags["initial-advertise-peer-urls"]?.split(",") ?? [])
+      : [],
+  );
+  // A stranger may run in a member's place, as after a restore on one node. A start there would only start it again.
+  const isPossible = (action: Action): boolean =>
+    action.do !== "start" ||
+    machine(action.on)?.node !== undefined ||
+    !sharesUrl(taken, machine(action.on)?.peerUrls ?? []);
+  return actions
+    .filter(isPossible)
+    .flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
 }
 
 function stepOf(action: Extract<Action, { on: string }>, { observation, machines, situation }: Scene): Step {

@@ -1,11 +1,10 @@
 // The parts of a slow request as rows of a bar chart, for the terminal, Markdown and the dashboard.
 
 import { secondsText } from "../evidence.ts";
-import type { Part } from "../finding.ts";
-import type { Problem } from "../ranking.ts";
-import { type Portion, type Symptom, totalSeconds } from "../symptoms/symptom.ts";
+import type { Problem } from "../order.ts";
+import { type Part, type Portion, type Symptom, totalSeconds } from "../symptoms/symptom.ts";
 
-type Ranked = { readonly symptoms: readonly Symptom[]; readonly problems: readonly Problem[] };
+type Judged = { readonly symptoms: readonly Symptom[]; readonly problems: readonly Problem[] };
 export type Bar = { readonly label: string; readonly time: string; readonly share: number };
 
 const LABELS: Readonly<Record<Part, readonly [alone: string, beforeSubject: string]>> = {
@@ -33,8 +32,8 @@ export function portionLabel({ part, subject }: Portion): string {
 }
 
 /** Each symptom with its bars, the longest first. Each member has one chart: that of the verdict, or its slowest. */
-export function charts({ symptoms, problems }: Ranked): { summary: string; bars: Bar[] }[] {
-  const named = problems[0]?.explained?.symptom;
+export function charts({ symptoms, problems }: Judged): { summary: string; bars: Bar[] }[] {
+  const named = problems[0]?.delay?.symptom;
   const timed = [...new Set([named ?? [], symptoms].flat())].filter(({ portions }) => portions.length > 0);
   const drawn = timed
     .filter((one) => timed.find(({ subject }) => subject === one.subject) === one)

@@ -2,18 +2,21 @@
 
 import type { Diagnosis } from "../diagnose.ts";
 import type { Observation } from "../observation.ts";
-import type { Problem } from "../ranking.ts";
+import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { pathLines } from "./path.ts";
 import { headingOf, sentence, warningOf } from "./text.ts";
 
 export function markdownReport(
-  { verdict, path, symptoms, problems, advisories, names, gaps, waited }: Diagnosis,
+  { verdict, changes, symptoms, problems, advisories, names, gaps, waited }: Diagnosis,
   { takenAt }: Observation,
 ): string {
-  const parts = [`**${verdict}**`, `Observed at ${takenAt}.`, ...(waited ? [waited] : [])];
-  if (path.length > 0) parts.push(["```", ...pathLines(path).map(({ text }) => text), "```"].join("\n"));
+  const parts = [
+    `**${verdict}**`,
+    `Observed at ${takenAt}.`,
+    ...changes.map((text) => sentence(text)),
+    ...(waited ? [waited] : []),
+  ];
   for (const { summary, bars } of charts({ symptoms, problems })) {
     const lines = barLines(bars, Math.max(...bars.map(({ label }) => label.length)));
     parts.push(`Symptom: ${summary}.`, ...(bars.length === 0 ? [] : [["```", ...lines, "```"].join("\n")]));
@@ -27,7 +30,7 @@ export function markdownReport(
   return `${parts.join("\n\n")}\n`;
 }
 
-function section({ finding, occurrence, follows }: Problem, names: readonly string[]): string {
+function section({ finding, occurrence }: Problem, names: readonly string[]): string {
   const { severity, summary, evidence, against = [], fix, verify } = occurrence;
   const rows = evidence.map(
     ({ what, value, threshold = "", span }) => `| ${what} | ${value} | ${threshold} | ${span} |`,
@@ -44,13 +47,7 @@ function section({ finding, occurrence, follows }: Problem, names: readonly stri
     sentence(summary, names),
     ["| Evidence | Value | Expected | When |", "|---|---|---|---|", ...rows].join("\n"),
     ...(against.length > 0 ? [`Against it: ${against.join("; ")}.`] : []),
-    `Effect: ${finding.effect}`,
     steps.join("\n"),
     `Then check: \`${verify}\``,
-    ...(follows.length > 0
-      ? [
-          `Follows from it:\n${follows.map((one) => `- ${one.finding.title}: ${one.occurrence.summary}`).join("\n")}`,
-        ]
-      : []),
   ].join("\n\n");
 }

@@ -1,21 +1,22 @@
-// The diagnosis for a terminal: the verdict first, then each problem with its evidence and the commands that
-// fix it, wrapped to the terminal's width. Only uses colours if the caller enables them.
+// The diagnosis for a terminal, on one screen: the verdict, the faults in the order of repair, and the evidence and the
+// commands of the first. Only uses colours if the caller enables them.
 import type { Diagnosis } from "../diagnose.ts";
-import { percentText } from "../evidence.ts";
 import type { Severity } from "../finding.ts";
-import type { Problem } from "../ranking.ts";
+import type { Target } from "../observation.ts";
+import type { Problem } from "../order.ts";
 import { barLines, charts } from "./bars.ts";
 import { onePerReason } from "./gaps.ts";
-import { pathLines } from "./path.ts";
 import { headingOf, sentence, warningOf, wrapText } from "./text.ts";
 
 export type Look = {
   readonly width: number;
   readonly colours: boolean;
-  /** Also shows notes, related and undecided findings, and the evidence against each. */
+  /** Also shows the steps of every finding, the notes, and the undecided checks. */
   readonly all: boolean;
   /** The member of the reader's machine. */
   readonly here?: string | undefined;
+  /** Its flags for etcdctl are printed only once. */
+  readonly target?: Target;
 };
 
 const STYLES = {
@@ -30,86 +31,120 @@ const STYLES = {
   command: "32",
 } as const;
 type Paint = (style: keyof typeof STYLES, text: string) => string;
-const HOP_STYLES = {
-  ok: "command",
-  fails: "critical",
-  slow: "warning",
-  degraded: "warning",
-  unknown: "dim",
-} as const;
 const PAST_MAX = 3;
 const MARKS: Readonly<Record<Severity, string>> = { critical: "✖", warning: "▲", info: "•" };
 
+/** Longer errors are shown in full when their finding is the first, and with --all. */
+const LATER_CHARACTERS_MAX = 280;
+/** It would push the message before it off the screen. The JSON has it. */
+const STACK_TRACE = /,"stacktrace":"[^"]*"?/g;
+
 export function terminalReport(diagnosis: Diagnosis, look: Look): string {
-  const { verdict, status, symptoms, problems, advisories, gaps, undecided, healthy } = diagnosis;
+  const { verdict, status, problems, advisories, gaps, undecided, healthy, names } = diagnosis;
   const paint: Paint = (style, text) => (look.colours ? `\u001b[${STYLES[style]}m${text}\u001b[0m` : text);
-  const lines = [paint(status, wrapText(verdict, look.width)), ""];
-  const hops = pathLines(diagnosis.path).map(({ text, state }) => `  ${paint(HOP_STYLES[state], text)}`);
-  if (hops.length > 0) lines.push(paint("bold", "The path of a request"), ...hops, "");
-  const isShown = ({ occurrence }: Problem): boolean => look.all || occurrence.severity !== "info";
-  const shown = problems.filter(isShown);
-  // If the first finding says the same, a list of failures would only delay it.
-  const isListed =
-    look.all || shown[0]?.explained === undefined || symptoms.some(({ kind }) => kind === "slow");
-  if (isListed && symptoms.length > 0)
-    lines.push(paint("bold", "Symptoms"), ...symptomLines(diagnosis, look.width), "");
-  const isNote = ({ explained }: Problem): boolean =>
-    !look.all && symptoms.length > 0 && explained === undefined;
-  for (const problem of shown.filter((one) => !isNote(one)))
-    lines.push(...problemLines(problem, look, paint, diagnosis), "");
-  if (shown.some(isNote)) {
-    lines.push(paint("bold", "Also found, but not the cause (--all shows the steps)"));
-    for (const { finding, occurrence } of shown.filter(isNote))
-      lines.push(
-        wrapText(`${MARKS[occurrence.severity]} ${finding.id}: ${occurrence.summary}.`, look.width, "  "),
-      );
-    lines.push("");
-  }
-  const past = problems.filter((one) => one.occurrence.isPast && !isShown(one)).slice(0, PAST_MAX);
-  if (shown.length === 0 && past.length > 0)
-    lines.push(
-      paint("bold", "Over now"),
-      ...past.map(({ occurrence }) =>
-        wrapText(sentence(occurrence.summary, diagnosis.names), look.width, "  "),
-      ),
-      "",
-    );
-  if (diagnosis.waited !== undefined) lines.push(wrapText(diagnosis.waited, look.width), "");
-  if (gaps.length > 0) {
-    lines.push(paint("bold", "Could not look at"));
-    for (const { what, why, advice } of look.all ? gaps : onePerReason(gaps))
-      lines.push(wrapText(`${what}: ${why}. ${sentence(advice)}`, look.width, "  "));
-    lines.push("");
-  }
-  const advised = advisories.filter(isShown);
-  if (advised.length > 0) {
-    lines.push(paint("bold", look.all ? "Advisories" : "Advisories (--all shows the steps)"));
-    for (const one of advised)
-      if (look.all) lines.push(...problemLines(one, look, paint, diagnosis));
-      else lines.push(wrapText(`${one.finding.id}: ${one.occurrence.summary}.`, look.width, "  "));
-    lines.push("");
-  }
-  if (look.all) {
-    lines.push(paint("dim", `${healthy} checks are fine, and ${undecided.length} could not be decided`));
-    for (const { id, missing } of undecided) lines.push(paint("dim", `  ${id}: ${missing.join("; ")}`));
-  } else lines.push(paint("dim", "--all shows related findings, notes, and the checks that lacked data."));
-  return `${lines.join("\n")}\n`;
+  const wrap = (text: string): string => wrapText(text, look.width, "  ");
+  const section = (title: string, lines: readonly string[]): string[] =>
+    lines.length === 0 ? [] : [[paint("bold", title), ...lines].join("\n")];
+  const isFault = ({ occurrence }: Problem): boolean => occurrence.severity !== "info";
+  const faults = problems.filter(isFault);
+  const notes = look.all ? [] : problems.filter((one) => !isFault(one));
+  const detailed = look.all ? [...problems, ...advisories] : faults.slice(0, 1);
+  const summaryOf = ({ occurrence }: Problem): string => wrap(sentence(occurrence.summary, names));
+  const differences = notes.filter(({ finding }) => finding.id === "config.differs").map(summaryOf);
+  const ended =
+    faults.length > 0 ? [] : notes.filter(({ occurrence }) => occurrence.isPast).slice(0, PAST_MAX);
+  const unseen = (look.all ? gaps : onePerReason(gaps)).map(({ what, why, advice }) =>
+    wrap(`${what}: ${why}. ${sentence(advice)}`),
+  );
+  const advised = look.all ? [] : advisories.filter(isFault);
+  const parts = [
+    paint(status, wrapText(verdict, look.width)),
+    ...section(
+      "Then, in this order, if the doctor still finds them",
+      look.all ? [] : laterLines(faults, look, names),
+    ),
+    ...section("Symptoms", symptomLines(diagnosis, look)),
+    ...detailed.map((one) => problemLines(one, look, paint, diagnosis).join("\n")),
+    ...section(
+      "What differs or has changed",
+      status === "healthy" ? [] : [...differences, ...diagnosis.changes.map((text) => wrap(sentence(text)))],
+    ),
+    ...section("Over now", ended.map(summaryOf)),
+    ...(diagnosis.waited === undefined ? [] : [wrapText(diagnosis.waited, look.width)]),
+    ...section("Could not look at", unseen),
+    // During an incident they would only push it off the screen.
+    ...section(
+      "Advisories",
+      faults.length > 0
+        ? []
+        : advised.map(({ finding, occurrence }) => wrap(`${finding.id}: ${occurrence.summary}.`)),
+    ),
+    paint(
+      "dim",
+      look.all
+        ? [
+            `${healthy} checks are fine, and ${undecided.length} could not be decided`,
+            ...undecided.map(({ id, missing }) => `  ${id}: ${missing.join("; ")}`),
+          ].join("\n")
+        : "--all shows the steps of every finding, the notes, the advisories and the checks that lacked data.",
+    ),
+  ];
+  return `${parts.join("\n\n")}\n`;
 }
 
-function symptomLines({ symptoms, problems, names }: Diagnosis, width: number): string[] {
-  const all = charts({ symptoms, problems });
-  const labelColumns = Math.max(...all.flatMap(({ bars }) => bars.map(({ label }) => label.length)));
-  return all.flatMap(({ summary, bars }) => [
+/** Their commands depend on the state after the first repair, so only --all shows them now. */
+function laterLines(
+  [first, ...later]: readonly Problem[],
+  { width }: Look,
+  names: readonly string[],
+): string[] {
+  const short = (text: string): string =>
+    text.length > LATER_CHARACTERS_MAX
+      ? `${text.slice(0, text.lastIndexOf(" ", LATER_CHARACTERS_MAX))} …`
+      : text;
+  const isBrief = (one: Problem, at: number): boolean =>
+    one.isSign ||
+    (one.stage === "risk" && first?.stage !== "risk") ||
+    [first, ...later.slice(0, at)].some((other) =>
+      // member.down adds nothing to a finding that says why this member is down.
+      other?.finding === one.finding
+        ? one.finding.id !== "config.differs"
+        : one.finding.id === "member.down" && other?.occurrence.subject === one.occurrence.subject,
+    );
+  const lines = later
+    .filter((one, at) => !isBrief(one, at))
+    .map(({ finding, occurrence, isCause }) => {
+      const [step] = occurrence.fix;
+      const repair = step === undefined ? "" : ` ${[warningOf(step), sentence(step.text, names)].join(" ")}`;
+      const link =
+        isCause && !first?.isCause && !finding.id.startsWith("request.")
+          ? " It is linked to the request that fails or is slow."
+          : "";
+      const text = `${MARKS[occurrence.severity]} ${sentence(short(occurrence.summary), names)}${link}${repair} (${finding.id})`;
+      return wrapText(text, width, "    ").slice(2);
+    });
+  const brief = new Set(later.filter(isBrief).map((one) => headingOf(one, names)));
+  return brief.size === 0 ? lines : [...lines, wrapText(`Also seen: ${[...brief].join(". ")}.`, width, "  ")];
+}
+
+/** A failure is listed only if no fault was found, because the findings say the same and more. */
+function symptomLines({ symptoms, problems, names, verdict }: Diagnosis, { width, all }: Look): string[] {
+  const drawn = charts({ symptoms, problems });
+  const felt = drawn.find((_, at) => symptoms[at] === problems[0]?.delay?.symptom);
+  const charted = felt ? [felt] : drawn.filter(({ bars }) => bars.length > 0).slice(0, 1);
+  const shown = all || verdict.includes("No check explains it") ? drawn : charted;
+  const labelColumns = Math.max(...shown.flatMap(({ bars }) => bars.map(({ label }) => label.length)));
+  return shown.flatMap(({ summary, bars }) => [
     wrapText(sentence(summary, names), width, "  "),
     ...barLines(bars, labelColumns).map((line) => `    ${line}`),
   ]);
 }
 
 function problemLines(
-  { finding, occurrence, explained, follows }: Problem,
-  { width, all, here }: Look,
+  { finding, occurrence }: Problem,
+  { width, here, target }: Look,
   paint: Paint,
-  { names, problems, verdict }: Diagnosis,
+  { names, verdict }: Diagnosis,
 ): string[] {
   const { severity, summary, evidence, against = [], fix, verify } = occurrence;
   const lines = [
@@ -118,23 +153,19 @@ function problemLines(
   // The verdict has said it already.
   if (!verdict.toLowerCase().includes(summary.toLowerCase()))
     lines.push(wrapText(sentence(summary, names), width, "  "));
-  // Several findings can explain the same part of a delay, so their shares would add up to more than all of it.
-  if (
-    explained?.symptom.kind === "slow" &&
-    explained.symptom.portions.length > 0 &&
-    occurrence === problems[0]?.occurrence
-  )
-    lines.push(
-      `  It explains ${percentText(explained.share)} of the delay, including the waiting that it causes.`,
-    );
   for (const { what, value, threshold, span } of evidence) {
     const limit = threshold === undefined ? "" : `, expected ${threshold}`;
-    lines.push(wrapText(`${what}: ${value}${limit} (${span})`, width, "    "));
+    lines.push(wrapText(`${what}: ${value.replace(STACK_TRACE, "")}${limit} (${span})`, width, "    "));
   }
   // Doubts matter before a step that cannot be undone.
-  if (against.length > 0 && (all || fix.some(({ destructive }) => destructive)))
+  if (against.length > 0 && fix.some(({ destructive }) => destructive))
     lines.push(wrapText(`Against it: ${against.join("; ")}.`, width, "  "));
-  lines.push(wrapText(`Effect: ${finding.effect}`, width, "  "));
+  const { definition, shorten } = etcdctlFunction(target, [
+    ...fix.flatMap(({ command }) => command ?? []),
+    verify,
+  ]);
+  if (definition !== undefined)
+    lines.push("  Define this in the shell first:", paint("command", `       ${definition}`));
   fix.forEach((step, at) => {
     const { text, command, on = step.onControlPlane ? "a control-plane node" : undefined } = step;
     const place =
@@ -142,14 +173,26 @@ function problemLines(
     const caution = warningOf(step) ? `${warningOf(step)} ` : "";
     lines.push(wrapText(`${at + 1}. ${caution}${sentence(text, names)}${place}`, width, "  "));
     // Commands are never wrapped, so that they can be pasted.
-    if (command !== undefined) lines.push(paint(caution ? "destructive" : "command", `       ${command}`));
+    if (command !== undefined)
+      lines.push(paint(caution ? "destructive" : "command", `       ${shorten(command)}`));
   });
-  lines.push(`  Then check: ${paint("command", verify)}`);
-  for (const follow of all ? follows : []) lines.push(...followLines(follow, width, "  "));
-  return lines;
+  return [...lines, `  Then check: ${paint("command", shorten(verify))}`];
 }
 
-function followLines({ finding, occurrence, follows }: Problem, width: number, indent: string): string[] {
-  const text = `↳ related: ${occurrence.summary} (${finding.id})`;
-  return [wrapText(text, width, indent), ...follows.flatMap((one) => followLines(one, width, `${indent}  `))];
+/**
+ * A shell function that holds the flags, if several commands have them. Variables would not do: etcdctl refuses a flag
+ * together with its variable, so they would break the reader's later commands.
+ */
+function etcdctlFunction(target: Target | undefined, commands: readonly string[]) {
+  const { endpoints = [], etcdctlFlags = [] } = target ?? {};
+  const [all, flags] = [endpoints.join(","), etcdctlFlags.map((flag) => ` ${flag}`).join("")];
+  const shorten = (command: string): string =>
+    [all, ...endpoints].reduce(
+      (rest, at) =>
+        rest.replaceAll(`etcdctl --endpoints=${at}${flags} `, at === all ? "ctl " : `AT=${at} ctl `),
+      command,
+    );
+  if (commands.filter((command) => shorten(command) !== command).length < 2)
+    return { shorten: (command: string) => command };
+  return { definition: `ctl() { etcdctl --endpoints="\${AT:-${all}}"${flags} "$@"; }`, shorten };
 }

@@ -1,7 +1,7 @@
 // Formats sentences and paragraphs of reports.
 
 import type { Step } from "../finding.ts";
-import type { Found } from "../ranking.ts";
+import type { Found } from "../order.ts";
 
 /** Every line begins with `indent`. A word that is longer than the width gets its own line. */
 export function wrapText(text: string, width: number, indent = ""): string {

@@ -53,7 +53,7 @@ function ownerOf({ aspects, portions }: Trouble, observation: Observation): stri
   const [flood] = [...listFloods(metrics, observation.kubernetes?.clients), ...writeFloods(metrics)];
   const isEks = observation.target.kind === "eks";
   const users = (cause: string): string =>
-    ` (the cause is ${isEks ? "yours, not AWS's" : "not the control plane"}: ${cause})`;
+    ` (the cause is ${isEks ? "yours, not AWS's" : "a user of the cluster"}: ${cause})`;
   if (["kubeconfig", "lookup", "address", "authentication", "objects"].includes(where ?? "")) return "";
   if (where === "admission") return users("an admission webhook");
   if (where === "space") return users("the stored objects fill the database");

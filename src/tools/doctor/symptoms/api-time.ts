@@ -12,9 +12,8 @@ import {
   sum,
   worstQuantile,
 } from "../facts/api-view.ts";
-import type { Aspect } from "../finding.ts";
 import type { ApiRequest, KubernetesView, Observation } from "../observation.ts";
-import { type Portion, type Symptom, totalSeconds } from "./symptom.ts";
+import { type Aspect, type Portion, type Symptom, totalSeconds } from "./symptom.ts";
 
 export const REQUEST_TIME = "apiserver_request_duration_seconds";
 export const STORAGE_TIME = "etcd_request_duration_seconds";
@@ -62,15 +61,6 @@ export function apiTroubles(observation: Observation): Trouble[] {
 export function failedEtcdChecks({ replicas }: KubernetesView): string[] {
   return replicas.flatMap(
     ({ http }) => /^\[-\]etcd(?:-readiness)?\b.*$/m.exec(http["/readyz?verbose"]?.body ?? "")?.[0] ?? [],
-  );
-}
-
-/** The API server cannot read or write etcd, so the Leases in its cache are old whatever their holders do. */
-export function isCutOffFromEtcd(observation: Observation): boolean {
-  const { kubernetes } = observation;
-  if (kubernetes !== undefined && failedEtcdChecks(kubernetes).length > 0) return true;
-  return apiTroubles(observation).some(
-    ({ aspects }) => aspects.includes("etcd") || aspects.includes("space"),
   );
 }
 

@@ -4,10 +4,9 @@ import { secondsText } from "../evidence.ts";
 import { cluster, failureAt, nameOf } from "../facts/cluster-facts.ts";
 import { gauge, gaugeBefore, increase } from "../facts/metrics-view.ts";
 import { networkTime } from "../facts/network-time.ts";
-import { type Aspect, ETCD_PARTS } from "../finding.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { clientWrites, fsyncSeconds, localPortions, quorumPortions, typicalSeconds } from "./member-time.ts";
-import type { Symptom } from "./symptom.ts";
+import { type Aspect, ETCD_PARTS, type Symptom } from "./symptom.ts";
 
 /** From 100 ms on, etcd itself logs that a request took too long. */
 const READS = [
@@ -103,7 +102,7 @@ function slowRead(observation: Observation, member: MemberView): Symptom | undef
       .map((one) => networkTime(observation, one).toMemberSeconds),
   );
   for (const { field, name, slowSeconds, portions } of READS) {
-    const seconds = typicalSeconds(requests[field]) - distance - (requests.ownDelayMillis ?? 0) / 1000;
+    const seconds = typicalSeconds(requests[field]) - distance;
     if (seconds < slowSeconds || requests[field].failed === requests[field].millis.length) continue;
     const subject = nameOf(member);
     const summary = `${name} from ${subject} take ${secondsText(seconds)}`;

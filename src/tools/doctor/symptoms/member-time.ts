@@ -30,7 +30,7 @@ export function cpuWaitSeconds(observation: Observation, member: MemberView): nu
   const { requests } = member;
   // Retransmissions take such different times that they cannot be subtracted.
   if (requests === undefined || lossTo(observation, member) > 0) return 0;
-  const elsewhere = networkTime(observation, member).toMemberSeconds + (requests.ownDelayMillis ?? 0) / 1000;
+  const elsewhere = networkTime(observation, member).toMemberSeconds;
   return Math.max(0, typicalSeconds(requests.ping) - elsewhere);
 }
 

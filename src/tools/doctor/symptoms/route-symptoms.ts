@@ -12,9 +12,9 @@ import {
   slowConnectionMillis,
   slowOwnKubeconfig,
 } from "../facts/route-facts.ts";
-import type { Aspect, Part } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import type { Trouble } from "./api-time.ts";
+import type { Aspect, Part } from "./symptom.ts";
 
 export function routeTroubles(observation: Observation): Trouble[] {
   const { lookup } = observation.route ?? {};

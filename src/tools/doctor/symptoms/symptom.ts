@@ -1,6 +1,29 @@
-// A symptom is what a client would notice: a request that fails or is slow, or members that disagree. Symptoms decide
-// the verdict, and findings only explain them.
-import type { Aspect, Part } from "../finding.ts";
+// A symptom is what a client would notice: a request that fails or is slow, or members that disagree. A cluster with
+// a symptom never counts as healthy, even if no finding explains it.
+
+/** Where a slow request spends its time. The last five are the parts of "etcd". */
+export type Part =
+  | "kubeconfig"
+  | "lookup"
+  | "address"
+  | "authentication"
+  | "queue"
+  | "admission"
+  | "apiserver"
+  | "etcd"
+  | "waiting"
+  | "network"
+  | "fsync"
+  | "apply"
+  | "cpu";
+
+export const ETCD_PARTS: readonly Part[] = ["waiting", "network", "fsync", "apply", "cpu"];
+
+/**
+ * What a failed request points to: a part in which it may have timed out, an outage of etcd or of the API server,
+ * members that disagree, a full database, or a resource whose objects cannot be listed.
+ */
+export type Aspect = Part | "outage" | "api-outage" | "split" | "space" | "objects";
 
 /** The gravest first. */
 export const SYMPTOM_KINDS = ["split", "failed", "slow"] as const;
@@ -11,7 +34,7 @@ export type Symptom = {
   readonly subject?: string;
   /** With the measured value: "linearizable reads from b take 1.2 s". */
   readonly summary: string;
-  /** What a finding must explain to be a cause of this failure or disagreement. Empty for a slow request. */
+  /** Empty for a slow request. */
   readonly aspects: readonly Aspect[];
   /** Where the request has spent its time. The portions add up to its duration. Empty if it was not slow. */
   readonly portions: readonly Portion[];

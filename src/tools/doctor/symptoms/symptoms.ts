@@ -1,5 +1,8 @@
 // All symptoms of an observation, the gravest first.
 import { nameOf } from "../facts/cluster-facts.ts";
+import { lossSuspects } from "../facts/network-facts.ts";
+import { isTunedFor } from "../facts/network-time.ts";
+import { links, roundTrip } from "../facts/peer-links.ts";
 import { memberHere } from "../judge.ts";
 import type { Observation } from "../observation.ts";
 import { apiSymptoms } from "./api-symptoms.ts";
@@ -13,9 +16,18 @@ export function symptomsOf(observation: Observation): Symptom[] {
     portions: symptom.portions.flatMap((one) => (one.part === "etcd" ? insideEtcd(observation, one) : one)),
   }));
   const order = ({ kind }: Symptom): number => SYMPTOM_KINDS.indexOf(kind);
-  return [...memberSymptoms(observation), ...api].sort(
-    (a, b) => order(a) - order(b) || totalSeconds(b.portions) - totalSeconds(a.portions),
-  );
+  return [...memberSymptoms(observation), ...api]
+    .filter((one) => !isIntended(observation, one))
+    .sort((a, b) => order(a) - order(b) || totalSeconds(b.portions) - totalSeconds(a.portions));
+}
+
+/** A request between regions takes a few round trips: to the leader, from there to a quorum, and perhaps a read before. */
+function isIntended(observation: Observation, { kind, portions }: Symptom): boolean {
+  const network = totalSeconds(portions, "network");
+  if (kind !== "slow" || network < totalSeconds(portions) / 2 || lossSuspects(observation).length > 0)
+    return false;
+  const trips = links(observation).flatMap((link) => roundTrip(observation, link)?.meanSeconds ?? []);
+  return trips.length > 0 && isTunedFor(observation, Math.max(...trips));
 }
 
 /**

@@ -30,7 +30,6 @@ export function healthyNode(): NodeView {
       inodes: 6_000_000,
       inodesFree: 5_900_000,
       readOnly: false,
-      sharedWith: [],
     },
     files: { walFiles: 6, walBytes: 6 * 64 * 1024 ** 2, snapBytes: 130_000_000 },
     cgroup: { memoryBytes: GIGABYTE / 4, memoryMax: 0, oomKills: 0, cpuThrottled: 0 },
@@ -78,11 +77,6 @@ export function healthyKubernetes(): KubernetesView {
     server: "https://10.0.0.10:6443",
     replicas: [replica, replica, replica],
     version: "v1.36.2",
-    leases: {
-      "kube-controller-manager": "2026-12-20T11:59:59.000Z",
-      "kube-scheduler": "2026-12-20T11:59:59.000Z",
-    },
-    nodeLeases: { total: 5, late: 0 },
     apiServices: [],
     webhooks: [],
   };

@@ -83,35 +83,12 @@ export function healthyAnswers(now: number): EksAnswers {
       { id: "u2", status: "Successful", type: "VersionUpdate", createdAt: at(-30), params: [], errors: [] },
       { id: "u1", status: "Failed", type: "LoggingUpdate", createdAt: at(-90), params: [], errors: [] },
     ],
-    ListInsights: [
-      {
-        id: "i1",
-        name: "Kubelet version skew",
-        category: "UPGRADE_READINESS",
-        lastRefreshTime: at(-0.5),
-        insightStatus: { status: "PASSING", reason: "" },
-      },
-    ],
-    DescribeInsight: [],
     DescribeClusterVersions: [
       {
         clusterVersion: "1.36",
-        defaultPlatformVersion: "eks.8",
-        endOfStandardSupportDate: at(300),
-        endOfExtendedSupportDate: at(665),
-        versionStatus: "STANDARD_SUPPORT",
         controlPlaneScalingTiers: [
           { tierName: "tier-xl", apiRequestConcurrency: 2000, clusterDatabaseSizeGb: 16 },
         ],
-      },
-    ],
-    DescribeCertificateAuthority: [
-      {
-        id: "ca1",
-        createdAt: at(-400),
-        signingStatus: "IN_USE",
-        distributionStatus: "COMPLETE",
-        validity: { notAfter: at(3000) },
       },
     ],
     GetMetricData: {

@@ -5,28 +5,25 @@ import { brokenRules, type Report, type RULES } from "./report-rules.ts";
 
 const command = "kubectl get pods";
 const attempt = { source: "given", outcome: "works", command };
-const finding = { severity: "critical", summary: "it is full", hop: "queue", verify: command, fix: [] };
-const WELL: Report = { status: "healthy", verdict: `${command} works.`, attempt, path: [], findings: [] };
+const finding = { severity: "critical", summary: "it is full", isCause: false, verify: command, fix: [] };
+const WELL: Report = { status: "healthy", verdict: `${command} works.`, attempt, findings: [] };
 const FAULTY: Report = { ...WELL, status: "critical", verdict: "It is full.", findings: [finding] };
 const FAILING: Report = { ...FAULTY, attempt: { ...attempt, outcome: "fails" } };
-const at = (hop: string, state: string, detail = "") => ({ hop, state, detail });
 
 const BROKEN: Record<keyof typeof RULES, Report> = {
   "a failing request is a fault": { ...FAILING, verdict: "No problem was found. It is full." },
   "a request that was not run proves no health": { ...WELL, attempt: { ...attempt, outcome: "not run" } },
   "a slow command is a symptom": { ...WELL, attempt: { ...attempt, millis: 9000 } },
-  "a healthy verdict names the request": { ...WELL, attempt: { ...attempt, isDryRun: true } },
-  "a healthy verdict marks no hop": { ...WELL, path: [at("etcd", "slow")] },
+  "a healthy verdict names the request": { ...WELL, verdict: "All is well." },
   "the verdict names the first finding": { ...FAULTY, verdict: "It is empty." },
-  "no tick from where the request fails": { ...FAILING, path: [at("queue", "fails"), at("etcd", "ok")] },
-  "no tick beside a slow time": { ...FAULTY, path: [at("storage", "ok", "a read takes 11 s")] },
-  "no tick on the hop that is blamed": { ...FAULTY, path: [at("queue", "ok")] },
-  "a request that works stops nowhere": { ...FAULTY, path: [at("queue", "fails", "the request stops here")] },
-  "a hop that few requests pass is listed only if it is marked": {
-    ...WELL,
-    path: [at("kubelet", "unknown")],
+  "only a linked finding is called the cause": { ...FAULTY, verdict: "It fails. The cause: it is full." },
+  "nothing is called not the cause": { ...FAULTY, verdict: "It is full, but that is not the cause." },
+  "no time is 0 ms": { ...FAULTY, verdict: "It is full. A read takes 0 ms." },
+  "a dry run proves no health": { ...WELL, attempt: { ...attempt, isDryRun: true } },
+  "the check of the cause is the user's command": {
+    ...FAILING,
+    findings: [{ ...finding, isCause: true, verify: "kubectl version" }],
   },
-  "the check is the user's command": { ...FAILING, findings: [{ ...finding, verify: "kubectl version" }] },
   "a repair comes before a bypass": {
     ...FAULTY,
     findings: [{ ...finding, fix: [{ caution: "Unsafe." }, {}] }],

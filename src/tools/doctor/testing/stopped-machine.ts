@@ -2,7 +2,7 @@
 import { diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
 import { look } from "../look.ts";
-import type { Problem } from "../ranking.ts";
+import type { Problem } from "../order.ts";
 import { findOnMachine } from "../target.ts";
 
 /** Nothing listens here. */

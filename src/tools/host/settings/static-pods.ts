@@ -216,7 +216,24 @@ function volumeDefects(
       `${path}/`.startsWith(`${resolve("/", mountPath)}/`),
     );
     if (/-(dir|file|config)$/.test(flag) && path.startsWith("/") && isMounted === false)
-      defects.push({ reason: "volume", text: `--${flag}=${path} is not in any volume of ${source}` });
+      defects.push({
+        reason: "volume",
+        text: `--${flag}=${path} is not in any volume of ${source}`,
+        ...(flag === "data-dir" &&
+          files.exists(`${path}/member`) &&
+          remount(source, { container, volumes, flags })),
+      });
   }
   return defects;
+}
+
+/** The command that points kubeadm's data volume at --data-dir. Nothing if a path has characters that sed would read. */
+function remount(source: string, { container, volumes, flags }: Mounted): Pick<Defect, "command"> {
+  const mounted = container.volumeMounts?.find(({ name }) => name === "etcd-data")?.mountPath;
+  const host = volumes.find(({ name }) => name === "etcd-data")?.hostPath?.path;
+  const wanted = flags["data-dir"];
+  if (![source, mounted, host, wanted].every((path) => /^\/[\w/.-]+$/.test(path ?? ""))) return {};
+  // If the volume already leads elsewhere, that may be the directory that was meant.
+  if (host !== mounted && host !== wanted) return {};
+  return { command: `sed -i -E 's,(mountPath|path): ${mounted}$,\\1: ${wanted},' ${source}` };
 }

@@ -18,7 +18,7 @@ export const overloadReads: Lesson = {
   ],
   verify: "cairn doctor   # no large reads",
   takeaway: "Listing all keys once costs as much as ten thousand single reads.",
-  expected: ["read.big", "load.apply-slow", "load.grpc-slow"],
+  expected: ["read.big", "load.apply-slow"],
   inject: async (lab) => {
     await lab.with((client) => fill(client, { prefix: "/lab/objects/", values: 3000, valueBytes: 10_000 }));
     await lab.work("reads", { kind: "big-reads", clients: 6, prefix: "/lab/objects/" });

@@ -14,7 +14,7 @@ export const overloadWrites: Lesson = {
   verify: "cairn doctor   # no pending proposals",
   takeaway:
     "Every write costs an fsync on each member, and a cluster of five is no faster than one of three.",
-  expected: ["writes.flood", "load.proposals-pending", "load.apply-lag"],
+  expected: ["writes.flood", "load.apply-lag"],
   inject: (lab) =>
     lab.work("writes", { kind: "writes", clients: 500, valueBytes: 40_000, keys: 20, prefix: "/lab/loop/" }),
   byHand: stopClient("writes", "the client that writes too much is stopped"),

@@ -43,8 +43,7 @@ async function look(
 
 async function found(observation: Observation): Promise<string[]> {
   const { problems } = diagnose(observation, allFindings());
-  const flat = (all: typeof problems): typeof problems => all.flatMap((one) => [one, ...flat(one.follows)]);
-  return flat(problems)
+  return problems
     .filter(({ occurrence }) => occurrence.severity !== "info")
     .map(({ finding, occurrence }) => `${finding.id} ${occurrence.subject ?? ""}`.trim());
 }
@@ -74,32 +73,18 @@ test("every health code, an unknown one, and none at all", async () => {
   assert.deepEqual(await found(other), []);
 });
 
-test("updates, insights and a gap in CloudWatch", async () => {
+test("a gap in CloudWatch is reported", async () => {
   const now = Date.now();
-  const createdAt = new Date(Math.floor(now / 1000) * 1000 - 86_400_000).toISOString();
-  const errors = [{ errorCode: "PodEvictionFailure", errorMessage: "a budget", resourceIds: [] }];
-  const insight = { id: "i9", name: "Deprecated APIs", category: "UPGRADE_READINESS" };
   const { observation } = await look({
-    DescribeUpdate: [{ id: "u9", type: "AddonUpdate", status: "Failed", createdAt, errors }],
-    ListInsights: [{ ...insight, insightStatus: { status: "ERROR", reason: "old APIs are used" } }],
-    DescribeInsight: [{ ...insight, recommendation: "use v1" }],
     GetMetricData: { apiserver_request_total: [[Math.floor(now / 60_000) * 60 - 3600, 5]] },
   });
-  assert.deepEqual((await found(observation)).sort(), [
-    "eks.insight Deprecated APIs",
-    "eks.metric-gap",
-    "eks.update-failed AddonUpdate",
-  ]);
+  assert.deepEqual((await found(observation)).sort(), ["eks.metric-gap"]);
 });
 
-test("limits, support dates, authorities, metrics and events lead to their findings", async () => {
+test("limits, metrics and events lead to their findings", async () => {
   const now = Date.now();
-  const { DescribeCluster, DescribeClusterVersions, GetMetricData } = healthyAnswers(now);
-  const soon = new Date(Math.floor(now / 1000) * 1000 + 10 * 86_400_000).toISOString();
+  const { GetMetricData } = healthyAnswers(now);
   const { observation } = await look({
-    DescribeCluster: { ...DescribeCluster, platformVersion: "eks.1" },
-    DescribeClusterVersions: [{ ...DescribeClusterVersions![0], endOfStandardSupportDate: soon }],
-    DescribeCertificateAuthority: [{ id: "ca1", signingStatus: "IN_USE", validity: { notAfter: soon } }],
     DescribeEvents: [{ arn: "a", eventTypeCode: "AWS_EKS_DOWN", eventTypeCategory: "issue" }],
     GetMetricData: {
       ...GetMetricData,
@@ -109,19 +94,14 @@ test("limits, support dates, authorities, metrics and events lead to their findi
       apiserver_request_total_5XX: series(now, 600),
       apiserver_request_duration_seconds_PUT_P99: series(now, 5),
       apiserver_admission_webhook_admission_duration_seconds: series(now, 7),
-      scheduler_schedule_attempts_ERROR: series(now, 3),
     },
   });
   assert.deepEqual((await found(observation)).sort(), [
     "eks.aws-event AWS_EKS_DOWN",
-    "eks.certificate-authority ca1",
     "eks.db-size",
     "eks.errors",
     "eks.latency",
-    "eks.platform-behind",
-    "eks.scheduler",
     "eks.seats",
-    "eks.support-ends",
     "eks.throttled",
     "eks.webhook-slow",
   ]);
@@ -209,7 +189,6 @@ for (const [operation, action] of Object.entries({
   DescribeCluster: "eks:DescribeCluster",
   ListUpdates: "eks:ListUpdates",
   DescribeUpdate: "eks:DescribeUpdate",
-  ListInsights: "eks:ListInsights",
   DescribeClusterVersions: "eks:DescribeClusterVersions",
   ListCertificateAuthorities: "eks:ListCertificateAuthorities",
   ListMetrics: "cloudwatch:ListMetrics",
@@ -217,7 +196,6 @@ for (const [operation, action] of Object.entries({
   DescribeEvents: "health:DescribeEvents",
   DescribeSeverityLevels: "support:DescribeSeverityLevels",
   DescribeServices: "support:DescribeServices",
-  DescribeCertificateAuthority: "eks:DescribeCertificateAuthority",
   StartQuery: "logs:StartQuery",
   GetQueryResults: "logs:GetQueryResults",
 }))
@@ -252,13 +230,13 @@ test("throttling is tried again, and then named, by every service", async () => 
   const { observation, calls } = await look(
     {},
     {
-      ListInsights: { code: 429, type: "TooManyRequestsException" },
+      ListUpdates: { code: 429, type: "ThrottlingException" },
       GetMetricData: { code: 400, type: "Throttling", message: "Rate exceeded" },
       DescribeEvents: { code: 400, type: "ThrottlingException" },
       DescribeSeverityLevels: { code: 400, type: "ThrottlingException" },
     },
   );
-  assert.equal(calls.filter((call) => call === "ListInsights").length, 3);
+  assert.equal(calls.filter((call) => call === "ListUpdates").length, 3);
   assert.equal(observation.gaps.length, 4);
   for (const { advice } of observation.gaps) assert.match(advice, /again in a minute/);
 });
@@ -281,7 +259,7 @@ test("API servers that differ", async () => {
     },
   };
   const { observation } = await look({}, faults);
-  assert.ok((await found(observation)).includes("eks.replicas-differ"), (await found(observation)).join());
+  assert.ok((await found(observation)).includes("api.etcd-unready"), (await found(observation)).join());
 });
 
 test("no cluster of this name, no network, no credentials: one gap each", async () => {

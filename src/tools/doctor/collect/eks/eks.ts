@@ -1,4 +1,4 @@
-// Collects data about an EKS cluster from AWS's APIs: health, updates, insights, limits, metrics and AWS's
+// Collects data about an EKS cluster from AWS's APIs: health, updates, limits, metrics and AWS's
 // own events. Only reads, ends within the deadline, and never throws: a refused call becomes a gap that names
 // the missing permission.
 
@@ -58,9 +58,7 @@ class EksLook {
     if (isOpen)
       await Promise.all([
         this.#updates(),
-        this.#insights(),
         this.#versions(),
-        this.#authorities(),
         this.#metrics(),
         this.#events(),
         this.#support(),
@@ -110,49 +108,16 @@ class EksLook {
       );
   }
 
-  async #insights(): Promise<void> {
-    const clusterName = this.#asked.name;
-    const listed = await this.#pages<NonNullable<EksAnswers["ListInsights"]>[number]>(
-      ["eks", "ListInsights", "insights"],
-      { clusterName },
-      "insights",
-    );
-    if (listed === undefined) return;
-    this.#answers.ListInsights = listed;
-    const bad = listed.filter(({ insightStatus }) => insightStatus?.status === "ERROR");
-    const details = await this.#details<NonNullable<EksAnswers["DescribeInsight"]>[number]>(
-      ["eks", "DescribeInsight", "details of insights"],
-      bad.flatMap(({ id = [] }) => id),
-      (id) => ({ clusterName, id }),
-      "insight",
-    );
-    if (details !== undefined) this.#answers.DescribeInsight = details;
-  }
-
   async #versions(): Promise<void> {
     const { version } = this.#answers.DescribeCluster ?? {};
     const input = version === undefined ? {} : { clusterVersions: [version] };
-    const question: Question = ["eks", "DescribeClusterVersions", "limits and support dates"];
+    const question: Question = ["eks", "DescribeClusterVersions", "limits"];
     const versions = await this.#pages<NonNullable<EksAnswers["DescribeClusterVersions"]>[number]>(
       question,
       input,
       "clusterVersions",
     );
     if (versions !== undefined) this.#answers.DescribeClusterVersions = versions;
-  }
-
-  async #authorities(): Promise<void> {
-    const clusterName = this.#asked.name;
-    const question: Question = ["eks", "ListCertificateAuthorities", "CAs"];
-    const listed = await this.#pages<{ id?: string }>(question, { clusterName }, "certificateAuthorities");
-    if (listed === undefined) return;
-    const details = await this.#details<NonNullable<EksAnswers["DescribeCertificateAuthority"]>[number]>(
-      ["eks", "DescribeCertificateAuthority", "details of CAs"],
-      listed.flatMap(({ id = [] }) => id),
-      (certificateAuthorityId) => ({ clusterName, certificateAuthorityId }),
-      "certificateAuthority",
-    );
-    if (details !== undefined) this.#answers.DescribeCertificateAuthority = details;
   }
 
   async #metrics(): Promise<void> {

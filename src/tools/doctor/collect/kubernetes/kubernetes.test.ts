@@ -16,8 +16,6 @@ import { type ApiServer, serveApi } from "./testing/api-server.ts";
 
 const TOKEN = "planted-secret-token";
 const READINGS_APART_MILLIS = 20;
-const NOW = Date.now();
-const at = (secondsAgo: number): string => new Date(NOW - secondsAgo * 1000).toISOString();
 const items = (...list: readonly unknown[]): unknown => ({ items: list });
 
 const ANSWERS: Readonly<Record<string, unknown>> = {
@@ -31,11 +29,6 @@ exempt,       admin,  get,  /debug/api_priority_and_fairness/dump_requests,
 workload-low, lister, list, /api/v1/secrets, secrets
 `,
   "/version": { gitVersion: "v1.37.2" },
-  "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-scheduler": { spec: { renewTime: at(1) } },
-  "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases": items(
-    { spec: { renewTime: at(5) } },
-    { spec: { renewTime: at(100) } },
-  ),
   "/apis/apiregistration.k8s.io/v1/apiservices": items(
     { metadata: { name: "v1." }, spec: {} },
     {
@@ -142,8 +135,6 @@ test("a healthy API server is seen over new connections, and only read", async (
   );
   assert.deepEqual([view.priorityLevel, view.clients!.map(({ name }) => name)], ["exempt", ["lister"]]);
   assert.equal(view.version, "v1.37.2");
-  assert.deepEqual(view.leases, { "kube-scheduler": at(1) });
-  assert.deepEqual(view.nodeLeases, { total: 2, late: 1 });
   assert.deepEqual(
     view.apiServices!.map(({ name, available }) => [name, available]),
     [["v1beta1.metrics.k8s.io", false]],
@@ -172,10 +163,9 @@ test("each refusal is a gap with its own advice", async () => {
   assert.equal(viewOf(expired).replicas[0]!.failedAt, "auth");
   assert.equal(expired.gaps.length, 1);
   assert.match(expired.gaps[0]!.advice, /log in again/);
-  const forbidden = await look({ code: [/metrics|leases|webhook/, 403] });
+  const forbidden = await look({ code: [/metrics|webhook/, 403] });
   const whats = forbidden.gaps.map(({ what }) => what).join("; ");
-  for (const word of [/metrics of/, /Lease of kube-scheduler/, /Leases of the nodes/, /validatingwebhook/])
-    assert.match(whats, word);
+  for (const word of [/metrics of/, /validatingwebhook/]) assert.match(whats, word);
   assert.match(forbidden.gaps[0]!.advice, /cluster roles/);
   assert.equal(viewOf(forbidden).webhooks, undefined);
 });
@@ -226,7 +216,7 @@ test("the step that fails is named", async () => {
 });
 
 test("an API server that hangs half-way does not hold up the doctor", async () => {
-  const observation = await look({ hangs: /metrics|leases/, millis: 5000 });
+  const observation = await look({ hangs: /metrics|apiservices/, millis: 5000 });
   assert.equal(viewOf(observation).replicas[0]!.reached, true);
   assert.match(
     observation.gaps.map(({ what, why }) => `${what}: ${why}`).join("\n"),

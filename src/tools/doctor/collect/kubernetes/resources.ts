@@ -1,9 +1,8 @@
-// Reads the state of the control plane from the Kubernetes API: version, Leases, APIServices, and webhooks
+// Reads the state of the control plane from the Kubernetes API: version, APIServices, and webhooks
 // with their endpoints. Each failed request becomes a gap. Lists come from the API server's cache, so they
 // put no load on etcd.
 
 import { joinHostPort } from "../../../../base/host-port.ts";
-import { ApiMetrics } from "../../facts/api-metrics.ts";
 import type { Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
 import { ApiConnection, type ApiLogin } from "./api-connection.ts";
@@ -11,28 +10,12 @@ import { asFields, asList, type Fields, fieldsIn, textOf } from "./fields.ts";
 import { messageOf, refusal } from "./refusal.ts";
 import { type Webhook, webhooksIn } from "./webhooks.ts";
 
-type Resources = Pick<
-  KubernetesView,
-  | "version"
-  | "readAt"
-  | "leases"
-  | "nodeLeases"
-  | "apiServices"
-  | "webhooks"
-  | "controllerQueues"
-  | "etcdUrls"
-  | "controlPlane"
->;
+type Resources = Pick<KubernetesView, "version" | "apiServices" | "webhooks" | "etcdUrls" | "controlPlane">;
 
 const CALL_MILLIS = 8000;
 const SOCKETS_MAX = 4;
 const SERVICES_MAX = 40;
-/** A kubelet renews every 10 s, and its node counts as lost after 40 s. */
-const NODE_LEASE_MILLIS = 40_000;
 const FROM_CACHE = "?resourceVersion=0";
-const LEADERS = ["kube-controller-manager", "kube-scheduler"] as const;
-/** EKS serves the metrics of kube-controller-manager, which nobody else can reach there. */
-const CONTROLLER_METRICS = "/apis/metrics.eks.amazonaws.com/v1/kcm/container/metrics";
 const ADMISSION = "/apis/admissionregistration.k8s.io/v1";
 
 export async function readResources(
@@ -42,27 +25,18 @@ export async function readResources(
   isEks: boolean,
 ): Promise<Resources> {
   const reader = new Reader(new ApiConnection(login, deadline, SOCKETS_MAX), gaps);
-  const [version, leases, nodeLeases, apiServices, webhooks, controllerQueues, etcdUrls, nodes] =
-    await Promise.all([
-      reader.get("/version", "the version of Kubernetes"),
-      reader.leaders(),
-      reader.nodeLeases(),
-      reader.apiServices(),
-      reader.webhooks(),
-      isEks ? reader.controllerQueues() : undefined,
-      isEks ? [] : reader.etcdUrls(),
-      isEks ? [] : reader.controlPlane(),
-    ]);
+  const [version, apiServices, webhooks, etcdUrls, nodes] = await Promise.all([
+    reader.get("/version", "the version of Kubernetes"),
+    reader.apiServices(),
+    reader.webhooks(),
+    isEks ? [] : reader.etcdUrls(),
+    isEks ? [] : reader.controlPlane(),
+  ]);
   reader.connection.close();
-  const readAt = reader.clock === undefined ? undefined : new Date(reader.clock).toISOString();
   return {
     ...(version === undefined ? {} : { version: textOf(version, "gitVersion") }),
-    ...(readAt === undefined ? {} : { readAt }),
-    ...(leases === undefined ? {} : { leases }),
-    ...(nodeLeases === undefined ? {} : { nodeLeases }),
     ...(apiServices === undefined ? {} : { apiServices }),
     ...(webhooks === undefined ? {} : { webhooks }),
-    ...(controllerQueues === undefined ? {} : { controllerQueues }),
     ...(etcdUrls.length === 0 ? {} : { etcdUrls }),
     ...(nodes.length === 0 ? {} : { controlPlane: Object.fromEntries(nodes) }),
   };
@@ -70,10 +44,6 @@ export async function readResources(
 
 class Reader {
   readonly connection: ApiConnection;
-  /**
-   * The API server's clock in its last response. Leases are compared with it, not with this machine's clock.
-   */
-  clock: number | undefined;
   readonly #gaps: Gap[];
 
   constructor(connection: ApiConnection, gaps: Gap[]) {
@@ -92,7 +62,6 @@ class Reader {
       });
       return undefined;
     }
-    this.clock = answer.date ?? this.clock;
     if (answer.code === 404) return {};
     if (answer.code !== 200) {
       this.#gaps.push(refusal(what, answer.code, messageOf(answer.body)));
@@ -102,29 +71,6 @@ class Reader {
     const advice = "check the server of the kubeconfig";
     if (fields === undefined) this.#gaps.push({ what, why: "the response is not JSON", advice });
     return fields;
-  }
-
-  async leaders(): Promise<KubernetesView["leases"]> {
-    const found = await Promise.all(
-      LEADERS.map(async (name) => {
-        const path = `/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/${name}`;
-        const lease = await this.get(path + FROM_CACHE, `the Lease of ${name}`);
-        return lease === undefined ? undefined : ([name, renewTime(lease)] as const);
-      }),
-    );
-    if (found.every((one) => one === undefined)) return undefined;
-    return Object.fromEntries(
-      found.filter((one) => one !== undefined && one[1] !== "") as [string, string][],
-    );
-  }
-
-  async nodeLeases(): Promise<KubernetesView["nodeLeases"]> {
-    const path = `/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases${FROM_CACHE}`;
-    const answer = await this.get(path, "the Leases of the nodes");
-    if (answer === undefined) return undefined;
-    const times = asList(answer["items"]).map((lease) => Date.parse(renewTime(asFields(lease))));
-    const now = this.clock ?? Date.now();
-    return { total: times.length, late: times.filter((time) => now - time > NODE_LEASE_MILLIS).length };
   }
 
   async apiServices(): Promise<KubernetesView["apiServices"]> {
@@ -173,16 +119,6 @@ class Reader {
     });
   }
 
-  async controllerQueues(): Promise<KubernetesView["controllerQueues"]> {
-    const what = "the work queues of kube-controller-manager";
-    const metrics = new ApiMetrics();
-    const answer = await this.connection.get(CONTROLLER_METRICS, CALL_MILLIS, metrics.addLine);
-    if (answer.ok && answer.code === 200) return queuesIn(metrics.series);
-    const advice = "allow the user to get kcm/metrics of the API group metrics.eks.amazonaws.com";
-    this.#gaps.push({ what, why: answer.ok ? `HTTP ${answer.code}` : answer.error, advice });
-    return undefined;
-  }
-
   async webhooks(): Promise<KubernetesView["webhooks"]> {
     const kinds = ["validatingwebhookconfiguration", "mutatingwebhookconfiguration"];
     const lists = await Promise.all(
@@ -218,17 +154,4 @@ class Reader {
     }
     return { hasEndpoints: false };
   }
-}
-
-function queuesIn(series: Readonly<Record<string, number>>): Record<string, number> {
-  return Object.fromEntries(
-    Object.entries(series).flatMap(([name, depth]) => {
-      const queue = /^workqueue_depth\{name="([^"]*)"\}$/.exec(name)?.[1];
-      return queue === undefined ? [] : [[queue, depth]];
-    }),
-  );
-}
-
-function renewTime(lease: Fields): string {
-  return textOf(asFields(lease["spec"]), "renewTime");
 }

@@ -6,7 +6,6 @@ import { test } from "node:test";
 import { diagnose } from "../../diagnose.ts";
 import { ApiMetrics } from "../../facts/api-metrics.ts";
 import type { ApiClient, ApiRequest, KubernetesView, MetricsView, Observation } from "../../observation.ts";
-import type { Problem } from "../../ranking.ts";
 import { apiSymptoms } from "../../symptoms/api-symptoms.ts";
 import { type FindingCase, findingOf, testFindings } from "../../testing/finding-cases.ts";
 import { healthy, TAKEN_AT, withDown, withKubernetes } from "../../testing/observe.ts";
@@ -43,7 +42,6 @@ const FAST: Series = {
   ...timed(REQUEST, 3, 'verb="LIST"'),
   ...timed(STORAGE, 0.01),
   ...timed("apiserver_watch_cache_read_wait_seconds", 0.01),
-  'workqueue_depth{name="crd"}': 0,
 };
 
 function metrics(series: Series): MetricsView {
@@ -268,18 +266,8 @@ const CASES: readonly (readonly [string, string, Observation, FindingCase["says"
   ["api.rejecting", "one client", api(rejected("workload-low")), "warning", "flowschema noisy"],
   ["api.rejecting", "nodes", api(rejected("node-high")), "critical"],
   ["api.rejecting", "nobody", api({}), "fine"],
-  ["api.saturated", "at 90 %", api(seats(90)), "warning", "90 %"],
-  ["api.saturated", "for a moment", api(seats([10, 90])), "fine"],
   ["api.list-heavy", "at 100 to 1", api(lists(50)), "warning", "jobs"],
   ["api.list-heavy", "at 1 to 1", api(lists(50_000)), "fine"],
-  [
-    "api.cache-cold",
-    "when reads wait",
-    api(timed("apiserver_watch_cache_read_wait_seconds", 3)),
-    "warning",
-    "wait",
-  ],
-  ["api.cache-cold", "when warm", api({}), "fine"],
   [
     "api.cache-wrong",
     "after a failed check",
@@ -298,8 +286,6 @@ const CASES: readonly (readonly [string, string, Observation, FindingCase["says"
     api({ 'apiserver_storage_consistency_checks_total{status="success"}': 9 }),
     "fine",
   ],
-  ["api.watchers-cut", "at 10/s", api({ apiserver_terminated_watchers_total: [0, 50] }), "warning"],
-  ["api.watchers-cut", "at 0.2/s", api({ apiserver_terminated_watchers_total: [0, 1] }), "fine"],
   [
     "api.decode",
     "when the key is lost",
@@ -329,57 +315,6 @@ const CASES: readonly (readonly [string, string, Observation, FindingCase["says"
     "warning",
   ],
   ["api.errors", "when none", api({}), "fine"],
-  [
-    "api.aggregated",
-    "without its pods",
-    aggregated(false),
-    "warning",
-    "-n kube-system describe service metrics-server",
-  ],
-  ["api.aggregated", "with its pods", aggregated(true), "fine"],
-  ["api.uneven", "at 10 to 1", api({}, { 'apiserver_request_total{code="200"}': [0, 10] }), "info"],
-  ["api.uneven", "with one replica", api({}), "fine"],
-  ["ctrl.no-leader", "after a minute", lease("2026-12-20T11:59:00.000Z"), "critical", "kube-scheduler"],
-  ["ctrl.no-leader", "after 5 s", lease("2026-12-20T11:59:55.000Z"), "fine"],
-  [
-    "ctrl.no-leader",
-    "just after a restart of the API server",
-    withKubernetes(api({ process_start_time_seconds: Date.parse("2026-12-20T11:59:40Z") / 1000 }), {
-      leases: { "kube-scheduler": "2026-12-20T11:59:00.000Z" },
-    }),
-    "info",
-  ],
-  ["ctrl.backlog", "at 5000", api({ 'workqueue_depth{name="crd"}': 5000 }), "warning"],
-  ["ctrl.backlog", "when only the API server's queues are seen", api({}), "missing"],
-  [
-    "ctrl.backlog",
-    "when all queues are empty",
-    withKubernetes(api({}), { controllerQueues: { job: 0 } }),
-    "fine",
-  ],
-  [
-    "ctrl.backlog",
-    "when kube-controller-manager is behind",
-    withKubernetes(api({}), { controllerQueues: { job: 7000 } }),
-    "warning",
-    "kcm/container/metrics",
-  ],
-  [
-    "node.leases",
-    "for 30 of 100",
-    withKubernetes(healthy(), { nodeLeases: { total: 100, late: 30 } }),
-    "critical",
-  ],
-  ["node.leases", "for 1 of 3", withKubernetes(healthy(), { nodeLeases: { total: 3, late: 1 } }), "fine"],
-  ["node.leases", "without nodes", withKubernetes(healthy(), { nodeLeases: { total: 0, late: 0 } }), "fine"],
-  [
-    "quota.objects",
-    "with old jobs",
-    withKubernetes(healthy(), { objects: { "jobs.batch": 9000 } }),
-    "info",
-    "get jobs.batch",
-  ],
-  ["quota.objects", "with few", api({}), "fine"],
 ];
 
 function rejected(level: string): Series {
@@ -388,31 +323,11 @@ function rejected(level: string): Series {
   };
 }
 
-function seats(executing: number | readonly [number, number]): Series {
-  return {
-    'apiserver_flowcontrol_nominal_limit_seats{priority_level="global-default"}': 100,
-    'apiserver_flowcontrol_current_executing_seats{priority_level="global-default"}': executing,
-  };
-}
-
 function lists(returned: number): Series {
   return {
     'apiserver_storage_list_fetched_objects_total{resource="jobs"}': [0, 50_000],
     'apiserver_storage_list_returned_objects_total{resource="jobs"}': [0, returned],
   };
-}
-
-function aggregated(available: boolean): Observation {
-  const service = {
-    name: "v1beta1.metrics.k8s.io",
-    reason: "MissingEndpoints",
-    service: "kube-system/metrics-server",
-  };
-  return withKubernetes(healthy(), { apiServices: [{ ...service, available }] });
-}
-
-function lease(renewed: string): Observation {
-  return withKubernetes(healthy(), { leases: { "kube-scheduler": renewed } });
 }
 
 testFindings(
@@ -440,7 +355,6 @@ test("without metrics, no finding that needs them calls the API server healthy",
     "api.cache-wrong",
     "api.decode",
     "api.conversion",
-    "ctrl.backlog",
   ])
     assert.match(findingOf(finding).check(observation).missing!.join(), /no metrics/, finding);
 });
@@ -449,14 +363,12 @@ test("on EKS nobody is sent to a control-plane node", async () => {
   const observation = withKubernetes(healthyEks(), {
     replicas: [noEtcd, failed("tcp", "connect ECONNREFUSED")],
     server: "https://shop.example",
-    leases: { "kube-scheduler": "2026-12-20T11:00:00.000Z" },
   });
-  const flat = (all: readonly Problem[]): Problem[] => all.flatMap((one) => [one, ...flat(one.follows)]);
-  const found = flat(diagnose(observation, allFindings()).problems);
+  const found = diagnose(observation, allFindings()).problems;
   assert.deepEqual(
     found
       .map(({ finding }) => finding.id)
-      .filter((id) => /^(api|ctrl)/.test(id))
+      .filter((id) => /^api/.test(id))
       .sort(),
     ["api.address", "api.etcd-unready"],
   );
@@ -467,18 +379,13 @@ test("on EKS nobody is sent to a control-plane node", async () => {
   }
 });
 
-test("a dead etcd comes first, and the old Leases in the cache are not held against nodes or controllers", async () => {
-  const late = {
-    leases: { "kube-scheduler": "2026-12-20T11:58:00.000Z" },
-    nodeLeases: { total: 9, late: 9 },
-  };
-  const observation = withKubernetes({ ...healthy(), members: [] }, { replicas: [noEtcd], ...late });
+test("a dead etcd comes first", async () => {
+  const observation = withKubernetes({ ...healthy(), members: [] }, { replicas: [noEtcd] });
   const { problems } = diagnose(observation, allFindings());
   assert.deepEqual(
     problems.map(({ finding }) => finding.id),
     ["api.etcd-unready"],
   );
-  assert.equal(problems[0]!.follows.length, 0);
   const both = withDown(withDown({ ...observation, members: healthy().members }, "a"), "b");
   assert.equal(diagnose(both, allFindings()).problems[0]!.finding.id, "quorum.lost");
 });

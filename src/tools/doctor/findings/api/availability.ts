@@ -7,13 +7,11 @@ import {
   onControlPlane,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
-import { aggregationCause } from "../../errors/failed-calls.ts";
 import { showCertificate } from "../../errors/network-errors.ts";
 import { adviceFor, lookUpError } from "../../errors/table.ts";
 import { evidence, percentText } from "../../evidence.ts";
 import {
   apiSpan,
-  CONSEQUENCE,
   growth,
   judged,
   kubectl,
@@ -22,7 +20,6 @@ import {
   showApiMetric,
   showReadiness,
 } from "../../facts/api-view.ts";
-import { cluster } from "../../facts/cluster-facts.ts";
 import { faultOf } from "../../facts/process-facts.ts";
 import {
   connectionError,
@@ -53,9 +50,6 @@ export const apiAvailabilityFindings: readonly Finding[] = [
     symptom: "kubectl says `connection refused`, `i/o timeout` or `x509: …`.",
     cause:
       "The process is down, the load balancer has no healthy target, or its name or certificate is wrong.",
-    effect: "Nothing can be changed in the cluster. Running pods keep running.",
-    layer: "service",
-    explains: ["api-outage"],
     check: judged(ofApi((api, observation) => [down(api, observation), ...downElsewhere(observation)])),
   },
   {
@@ -63,10 +57,6 @@ export const apiAvailabilityFindings: readonly Finding[] = [
     title: "The API server does not reach its etcd",
     symptom: "kubectl hangs or says `etcdserver: request timed out`; /readyz says `[-]etcd failed`.",
     cause: "etcd is down or cannot commit, or the network from the API server to etcd is cut.",
-    effect: "Nothing can be written, controllers stall, and nodes soon count as lost.",
-    hop: "storage",
-    layer: "storage",
-    explains: ["api-outage", "etcd"],
     check: judged(ofApi(etcdUnready)),
   },
   {
@@ -74,29 +64,13 @@ export const apiAvailabilityFindings: readonly Finding[] = [
     title: "The API server is not ready",
     symptom: "Load balancers remove the API server; kubectl works intermittently.",
     cause: "It is starting or shutting down, or one of its post-start hooks cannot finish.",
-    effect: "The control plane has less capacity, and none if this is its only API server.",
-    layer: "apiserver",
-    explains: ["api-outage", "etcd"],
     check: judged(ofApi(unready)),
-  },
-  {
-    id: "api.aggregated",
-    title: "An aggregated API is not available",
-    symptom: "kubectl prints errors about an API group, and deleted namespaces stay `Terminating`.",
-    cause: "The pods behind an APIService are down, metrics-server for example, or were removed without it.",
-    effect: "No namespace can be deleted, autoscaling may stop, and discovery is slow.",
-    hop: "aggregation",
-    layer: "service",
-    explains: ["api-outage"],
-    check: judged(ofApi(unavailableServices)),
   },
   threshold({
     id: "api.errors",
     title: "The API server fails requests",
     symptom: "kubectl and controllers report HTTP 500, 503 or 504, or their requests time out.",
     cause: "etcd, a webhook or an aggregated API behind it fails, or the API server is overloaded.",
-    effect: "Controllers retry, which adds load.",
-    ...CONSEQUENCE,
     what: "requests that fail or are terminated",
     measure: ofRates<Measured>((replicas) => {
       const shares = replicas.map((one) => {
@@ -120,7 +94,6 @@ export const apiAvailabilityFindings: readonly Finding[] = [
   }),
 ];
 
-/** If process.down or api.address also fires, this finding is listed under it, because those are more specific. */
 function down({ server }: KubernetesView, observation: Observation): Occurrence | undefined {
   const [failed] = failedConnections(observation);
   if (failed === undefined || observation.route?.lookup?.error !== undefined) return undefined;
@@ -134,7 +107,6 @@ function down({ server }: KubernetesView, observation: Observation): Occurrence 
   const found = (summary: string, fix: Step[]): Occurrence => ({
     severity: "critical",
     summary,
-    ...(isExplained ? { place: { layer: "apiserver", explains: ["api-outage"] } } : {}),
     evidence: [evidence(server, error), ...servers.map(directEvidence)],
     fix: [...(isExplained ? [] : serverFlagSteps(observation)), ...fix],
     verify: kubectl(observation, "get --raw /livez"),
@@ -200,8 +172,6 @@ function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
   if (asked === 0) return NO_READY;
   const failed = failedEtcdChecks(api);
   if (failed.length === 0) return undefined;
-  const { up, quorum, leaderless } = cluster(observation);
-  const isQuorate = up.length >= quorum && up.length > 0 && !leaderless;
   const count = `${failed.length} of ${asked}`;
   const { datastore } = localApiServer(observation) ?? {};
   const store = datastore === undefined ? "" : ` (${datastore})`;
@@ -219,9 +189,6 @@ function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
       evidence("connections with this response", count, "0"),
       ...loggedError(observation),
     ],
-    against: isQuorate
-      ? ["etcd has a leader and responds to the doctor: check the network between them"]
-      : [],
     fix: [
       ...(observation.members.length > 0 ? [] : [EXAMINE_NODE]),
       onControlPlane(
@@ -247,30 +214,12 @@ function unready({ replicas }: KubernetesView, observation: Observation): Judgem
   const [reason] = replicas.flatMap(({ reasons = {} }) => Object.entries(reasons));
   return {
     severity: "warning",
-    place: { hop: reason?.[0].startsWith("kms") ? "storage" : "process" },
     summary: `the API server says that it is not ready: ${reason?.join(": ") ?? failed[0]}`,
     evidence: [evidence("failed checks", failed[0]!, "none"), ...loggedError(observation)],
-    against: ["a server that has just started needs up to a minute"],
     fix: [
       { text: "if it has just started, wait a minute and check again.", command: showReadiness(observation) },
       componentLogStep(observation, "kube-apiserver"),
     ],
     verify: kubectl(observation, "get --raw /readyz"),
   };
-}
-
-function unavailableServices(
-  { apiServices }: KubernetesView,
-  observation: Observation,
-): Occurrence[] | string {
-  if (apiServices === undefined) return "no list of the APIServices";
-  return apiServices
-    .filter(({ available }) => !available)
-    .map(({ name, reason }) => ({
-      severity: "warning",
-      subject: name,
-      ...aggregationCause({ group: name }, observation)!,
-      evidence: [evidence("condition Available", `False, ${reason || "no reason"}`, "True")],
-      verify: kubectl(observation, `get apiservice ${name}`),
-    }));
 }

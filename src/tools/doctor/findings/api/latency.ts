@@ -50,8 +50,6 @@ const WEBHOOK_LIMITS = { warning: 0.001, critical: 9.9 };
 const REJECTED = "apiserver_flowcontrol_rejected_requests_total";
 /** If these requests are rejected, nodes and controllers lose their Leases. */
 const VITAL_LEVELS = /^(leader-election|node-high|system)$/;
-const EXECUTING = "apiserver_flowcontrol_current_executing_seats";
-const NOMINAL = "apiserver_flowcontrol_nominal_limit_seats";
 
 export const apiLatencyFindings: readonly Finding[] = [
   {
@@ -59,10 +57,6 @@ export const apiLatencyFindings: readonly Finding[] = [
     title: "Calls of an admission webhook fail",
     symptom: "Creates and updates fail with `failed calling webhook`, or take as long as its timeout.",
     cause: "No pod runs behind its service, the network to it is cut, or its certificate is not valid.",
-    effect: "Matching writes are rejected, or wait and pass unchecked. If it matches pods, no pod can start.",
-    hop: "webhooks",
-    layer: "origin",
-    explains: ["admission"],
     check: judged(
       ofApi(
         ({ webhooks }, observation) =>
@@ -75,9 +69,6 @@ export const apiLatencyFindings: readonly Finding[] = [
     title: "An admission webhook is slow",
     symptom: "Creates and updates are slow, and reads are fast.",
     cause: "The webhook's pods are overloaded, are far away, or wait for another service.",
-    effect: "Every matching write waits for the webhook, at most until its timeout.",
-    layer: "resource",
-    explains: ["admission"],
     check: judged((observation) => {
       const slow = [...webhookDelays(observation)].map(([name, seconds]) =>
         slowWebhook(observation, name, seconds),
@@ -90,10 +81,6 @@ export const apiLatencyFindings: readonly Finding[] = [
     title: "The API server is slow because etcd is slow",
     symptom: "kubectl and controllers are slow.",
     cause: "etcd takes most of the time of a request, because of its disk, its load, or the network to it.",
-    effect: "Requests time out, controllers lose their leadership, and nodes may count as lost.",
-    hop: "storage",
-    layer: "storage",
-    explains: ["etcd"],
     check: slowPart("etcd", "etcd", ({ members }) => [
       members.some(({ reachable }) => reachable)
         ? { text: "fix what the doctor reports about etcd's disk, load and network." }
@@ -105,9 +92,6 @@ export const apiLatencyFindings: readonly Finding[] = [
     title: "The API server is slow, but etcd is not",
     symptom: "kubectl and controllers are slow, while etcd responds quickly.",
     cause: "Too many requests, large lists, too little CPU for the API server, or a slow network to it.",
-    effect: "Requests time out, and deployments take long.",
-    layer: "apiserver",
-    explains: ["apiserver"],
     check: slowPart("apiserver", "its own work or the network to it", (observation) => [
       {
         text: "see which users have the most requests in flight.",
@@ -125,10 +109,6 @@ export const apiLatencyFindings: readonly Finding[] = [
       title: "The API server rejects requests",
       symptom: "Clients get HTTP 429, `Too many requests`.",
       cause: "Usually one client sends too much: a controller in a loop, or one that lists without a cache.",
-      effect: "Other clients of the same priority level are rejected as well.",
-      hop: "queue",
-      layer: "storage",
-      explains: ["queue"],
       what: "rejected requests",
       measure: ofRates((replicas) =>
         [...growthBy(replicas, REJECTED, "priority_level")].map(([level, count]) => {
@@ -161,36 +141,6 @@ export const apiLatencyFindings: readonly Finding[] = [
       verify: (_, observation) => showApiMetric(observation, REJECTED),
     }),
   ),
-  threshold({
-    id: "api.saturated",
-    title: "The API server has hardly any free seats",
-    symptom: "Requests wait in queues before they are served.",
-    cause: "One client sends too much, requests are slow, or the API server is too small.",
-    effect: "Requests get slower, and then they are rejected.",
-    hop: "queue",
-    layer: "apiserver",
-    explains: ["queue"],
-    what: "seats in use",
-    measure: ofRates((replicas) =>
-      [...highestBy(replicas, NOMINAL, "priority_level").keys()].map((level) => ({
-        value: usedShare(replicas, level),
-        subject: `priority level ${level}`,
-        span: "in both readings",
-      })),
-    ),
-    limits: { warning: 0.8 },
-    unit: percentText,
-    summary: ({ subject }, share) => `the ${subject} uses ${share} of its seats`,
-    against: ["a level may borrow seats from others"],
-    fix: (_, observation) => [
-      {
-        text: "fix the client with the most requests in flight.",
-        command: showRequestsInFlight(observation),
-      },
-      { text: "if no client stands out, give the API servers more CPU, or start one more." },
-    ],
-    verify: (_, observation) => showApiMetric(observation, `^${EXECUTING}`),
-  }),
 ];
 
 /** The user's own request may have been rejected before the first reading of the metrics. */
@@ -317,7 +267,9 @@ function slowPart(
         totalSeconds(portions, "etcd") / seconds,
         totalSeconds(portions, "apiserver") / seconds,
       ];
-      return seconds === 0 ? [] : [{ what: summary, seconds, etcd, apiserver }];
+      // An error of the API server says more than the time that it took.
+      const isRefusal = part === "apiserver" && / fails: /.test(summary);
+      return seconds === 0 || isRefusal ? [] : [{ what: summary, seconds, etcd, apiserver }];
     });
     const slow = (felt.length > 0 ? felt : missedObjectives(apiMetrics(observation))).find(
       (one) => one[part] > CAUSE_SHARE,
@@ -364,12 +316,4 @@ function missedObjectives(replicas: Replicas): Slow[] {
         apiserver: 1 - etcd,
       };
     });
-}
-
-/** The lower value of the two readings, so that a short peak does not count. */
-function usedShare(replicas: Replicas, level: string): number {
-  const labels = `{priority_level="${level}"}`;
-  const shareIn = (series: Replicas[0]["last"]): number =>
-    (series[EXECUTING + labels] ?? 0) / (series[NOMINAL + labels] || Number.POSITIVE_INFINITY);
-  return Math.max(...replicas.map(({ first, last }) => Math.min(shareIn(first), shareIn(last))));
 }

@@ -1,12 +1,10 @@
 // Findings about clients that load the API server and etcd. They name the resource and, if a source shows it, the client.
 import { culpritOf } from "../../advice/client-steps.ts";
-import { apiServerSettings, onControlPlane } from "../../advice/control-plane-steps.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
 import { type Load, listFloods, WRITES, writeFloods } from "../../facts/api-load.ts";
 import {
   apiMetrics,
   apiSpan,
-  CONSEQUENCE,
   growth,
   growthBy,
   judged,
@@ -28,9 +26,7 @@ const HARMFUL_IN_FLIGHT = 4;
 const FETCHED = "apiserver_storage_list_fetched_objects_total";
 /** Below this rate the load is negligible, whatever the ratio. */
 const FETCHED_PER_SECOND_MIN = 1000;
-const CUT_WATCHES = "apiserver_terminated_watchers_total";
 const EVENTS = { writesMin: 50, share: 0.5 };
-const UNEVEN_PER_SECOND_MIN = 50;
 const USE_A_WATCH = {
   text: "make the client watch with an informer, or list with a namespace, a selector or a limit.",
 };
@@ -41,9 +37,6 @@ export const apiLoadFindings: readonly Finding[] = [
     title: "A client floods the API server with lists",
     symptom: "All requests are slow, and the API server uses much CPU and memory.",
     cause: "A controller or script lists all objects of a resource in a loop, instead of watching them.",
-    effect: "Other requests wait for the CPU, and the API server may run out of memory.",
-    layer: "origin",
-    explains: ["queue", "apiserver", "etcd", "waiting", "apply", "cpu"],
     check: judged(
       ofRates((replicas, observation) =>
         listFloods(replicas, observation.kubernetes?.clients).map((load) => flood(observation, "list", load)),
@@ -56,9 +49,6 @@ export const apiLoadFindings: readonly Finding[] = [
     symptom: "Writes are slow, and the database grows quickly.",
     cause:
       "A controller updates objects in a loop, two controllers undo each other's changes, or objects are large.",
-    effect: "Other writes wait, and old revisions fill the database until the next compaction.",
-    layer: "origin",
-    explains: ["queue", "apiserver", "etcd", "waiting", "apply", "cpu", "space"],
     check: judged(
       ofRates((replicas, observation) =>
         writeFloods(replicas).map((load) => flood(observation, "write", load)),
@@ -70,9 +60,6 @@ export const apiLoadFindings: readonly Finding[] = [
     title: "Lists read far more objects than they return",
     symptom: "The API server uses much memory and CPU, and etcd serves large reads.",
     cause: "A client polls with selectors that have no index, instead of watching.",
-    effect: "Every such list reads all objects of its resource from etcd.",
-    layer: "origin",
-    explains: ["queue", "apiserver", "etcd"],
     what: "objects read for each one returned",
     measure: ofRates((replicas, observation) =>
       [...growthBy(replicas, FETCHED, "resource")]
@@ -98,54 +85,8 @@ export const apiLoadFindings: readonly Finding[] = [
     title: "Most writes are Events",
     symptom: "Everything is slow while great numbers of pods start and exit.",
     cause: "Pods crash in a loop, or batch jobs run very many short pods.",
-    effect: "Events crowd out the writes that matter, and fill the database.",
-    layer: "origin",
-    explains: ["waiting", "fsync", "apply", "cpu", "space"],
     check: judged((observation) => [eventsFlood(observation)]),
   },
-  threshold({
-    id: "api.watchers-cut",
-    title: "The API server closes slow watches",
-    symptom: "Controllers list everything again and again.",
-    cause: "Clients cannot keep up with the changes, because they lack CPU or there are too many changes.",
-    effect: "Each of these clients lists all objects again, which adds load.",
-    ...CONSEQUENCE,
-    what: "closed watches",
-    measure: ofRates((replicas) => ({
-      value: growth(replicas, CUT_WATCHES) / secondsOf(replicas),
-      span: apiSpan(replicas),
-    })),
-    limits: { warning: 1 },
-    unit: perSecondText,
-    summary: (_, rate) => `watches are closed because their clients are too slow, ${rate}`,
-    fix: (_, observation) => [
-      { text: "see which resources they watch.", command: showApiMetric(observation, CUT_WATCHES) },
-      { text: "give the controllers that watch them more CPU, and find out what changes so often." },
-    ],
-    verify: (_, observation) => showApiMetric(observation, CUT_WATCHES),
-  }),
-  threshold({
-    id: "api.uneven",
-    title: "The load on the API servers is uneven",
-    symptom: "Some requests are slow, and others are not.",
-    cause: "Clients keep one HTTP/2 connection for days, so a server that was restarted gets none of them.",
-    effect: "One API server is at its limit while another one is idle.",
-    what: "ratio of the busiest to the idlest API server",
-    measure: ofRates((replicas) => {
-      const rates = replicas.map((one) => Math.round(growth([one], "apiserver_request_total") / one.seconds));
-      const [most, least] = [Math.max(...rates), Math.min(...rates)];
-      return { value: most < UNEVEN_PER_SECOND_MIN ? 1 : most / Math.max(1, least), most, least };
-    }),
-    limits: { info: 5 },
-    summary: ({ most, least }) => `one API server gets ${most} requests per second, and another one ${least}`,
-    fix: (_, observation) => [
-      onControlPlane(
-        "add --goaway-chance=0.001 to each API server, so that clients reconnect now and then.",
-        `grep goaway-chance ${apiServerSettings(observation)}`,
-      ),
-    ],
-    verify: () => "cairn doctor --all",
-  }),
 ];
 
 /** A large cluster may have such a load all day. It is a fault if requests suffer, or if it occupies the API server. */

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "../../diagnose.ts";
-import type { Hop } from "../../finding.ts";
 import type {
   ApiServerView,
   DirectView,
@@ -81,13 +80,12 @@ const identity = { user: "kubernetes-admin", groups: ["kubeadm:cluster-admins"] 
 const forbidden = { ...identity, failedAt: "auth", error: 'User "kubernetes-admin" cannot list' } as const;
 const unbound = node({ used: { ...admin, ...forbidden }, own: { ...own, ...identity } });
 
-/** When, the observation, the hop, the first finding, and text of its summary. */
-const FAULTS: readonly [string, Observation, Hop, string, string][] = [
-  ["the administrator has no binding", unbound, "authorization", "api.authorization", "no RBAC binding"],
+/** When, the observation, the first finding, and text of its summary. */
+const FAULTS: readonly [string, Observation, string, string][] = [
+  ["the administrator has no binding", unbound, "api.authorization", "no RBAC binding"],
   [
     "only the user's copy is rejected",
     node({ own: { ...own, ...expired } }),
-    "kubeconfig",
     "api.kubeconfig",
     "Unauthorized",
   ],
@@ -96,53 +94,36 @@ const FAULTS: readonly [string, Observation, Hop, string, string][] = [
     node({ lookup: { ...lookup, addresses: [], error: "ENOTFOUND" } }, {}, [
       { ...refused, failedAt: "dns", error: "ENOTFOUND" },
     ]),
-    "lookup",
     "api.name-lookup",
     "ENOTFOUND",
   ],
-  [
-    "a name server is silent",
-    node({ lookup: { ...lookup, millis: 5000 } }),
-    "lookup",
-    "api.name-lookup",
-    "takes 5",
-  ],
+  ["a name server is silent", node({ lookup: { ...lookup, millis: 5000 } }), "api.name-lookup", "takes 5"],
   [
     "a proxy is dead, and the shared address responds without it",
     node({ proxy: "http://proxy:3128", servers: [local, { ...local, url: server, by: "address" }] }, {}, [
       refused,
     ]),
-    "address",
     "api.address",
     "through the proxy",
   ],
-  ["the virtual address is lost", node({}, {}, [refused]), "address", "api.address", "virtual IP"],
+  ["the virtual address is lost", node({}, {}, [refused]), "api.address", "virtual IP"],
   [
     "HAProxy exits",
     node({}, { haproxy: gone("error", "unknown keyword 'modex'") }, [refused]),
-    "address",
     "api.address",
     "modex",
   ],
-  [
-    "one target is dead",
-    node({}, {}, [connected, refused, connected]),
-    "address",
-    "api.address",
-    "1 of 3 connections",
-  ],
-  ["a flag is unknown", exits("unknown flag: --etcd-server"), "process", "process.down", "--etcd-server"],
+  ["one target is dead", node({}, {}, [connected, refused, connected]), "api.address", "1 of 3 connections"],
+  ["a flag is unknown", exits("unknown flag: --etcd-server"), "process.down", "--etcd-server"],
   [
     "the kernel kills the API server",
     withoutApiServer({ "kube-apiserver": gone("memory", "Killed process 7") }),
-    "process",
     "process.down",
     "OOM",
   ],
   [
     "the kubelet is stopped",
     withoutApiServer({ kubelet: stopped, "kube-apiserver": gone("unknown", "shutting down") }),
-    "process",
     "process.down",
     "kubelet was stopped",
   ],
@@ -153,28 +134,24 @@ const FAULTS: readonly [string, Observation, Hop, string, string][] = [
       kubelet: gone("error", "no runtime"),
       "kube-apiserver": gone("unknown", "shutting down"),
     }),
-    "process",
     "process.down",
     "containerd was stopped",
   ],
   [
     "the API server has no files left",
     node(silent, { "kube-apiserver": { descriptors: { used: 1024, limit: 1024 } } }, [refused]),
-    "process",
     "process.limit",
     "too many open files",
   ],
   [
     "admin.conf has expired too",
     node({ used: { ...admin, ...expired }, own: { ...own, ...expired } }),
-    "authentication",
     "api.authentication",
     "has expired",
   ],
   [
     "the API server cannot reach a healthy etcd",
     exits("dial tcp 127.0.0.1:2479: etcd refused"),
-    "storage",
     "process.down",
     ":2479",
   ],
@@ -186,37 +163,28 @@ const FAULTS: readonly [string, Observation, Hop, string, string][] = [
       }),
       members: [],
     },
-    "storage",
     "process.down",
     "malformed",
   ],
   [
     "k3s has a new address",
     exits("this server is a not a member of the etcd cluster"),
-    "etcd",
     "process.down",
     "not a member",
   ],
   [
     "the API server cannot write",
     exits("write audit.log: no space left on device"),
-    "disk",
     "process.down",
     "no space",
   ],
 ];
 
-const markOf = (observation: Observation): string[] =>
-  diagnose(observation, allFindings()).path.flatMap(({ hop, state }) =>
-    state === "fails" || state === "slow" ? hop : [],
-  );
-
-for (const [when, observation, hop, id, text] of FAULTS)
-  test(`the request stops or waits at the hop ${hop} if ${when}`, () => {
+for (const [when, observation, id, text] of FAULTS)
+  test(`${id} is first if ${when}`, () => {
     const [first] = diagnose(observation, allFindings()).problems;
     assert.equal(first?.finding.id, id);
     assert.ok(first.occurrence.summary.includes(text), first.occurrence.summary);
-    assert.deepEqual(markOf(observation), [hop]);
   });
 
 test("the measured cause of a refused connection leads, and is checked with the user's command", () => {
@@ -224,7 +192,7 @@ test("the measured cause of a refused connection leads, and is checked with the 
   for (const source of ["default", "given"] as const)
     for (const [observation, id] of [
       [noQuorum, "quorum.lost"],
-      [withDown(node({}, {}, [refused]), "c"), "api.address"],
+      [node({}, {}, [refused]), "api.address"],
       [exits("unknown flag: --x"), "process.down"],
     ] as const) {
       const [first] = diagnose(
@@ -237,7 +205,7 @@ test("the measured cause of a refused connection leads, and is checked with the 
 
 const throttled = node({}, { "kube-apiserver": { cgroup: { ...cgroup, cpuThrottled: 0.5 } } });
 testFindings([
-  ...FAULTS.map(([when, observation, , finding]) => ({
+  ...FAULTS.map(([when, observation, finding]) => ({
     ...{ finding, when, observation },
     says: when.includes("is silent") ? ("warning" as const) : ("critical" as const),
   })),
@@ -264,7 +232,7 @@ test("a logged timeout is the cause only while no throttle is measured", () => {
     const changes = { "kube-apiserver": { lastError, cgroup: { ...cgroup, cpuThrottled } } };
     return diagnose(node(silent, changes, [late]), allFindings()).problems[0]!.finding.id;
   };
-  assert.deepEqual([first(0), first(0.9)], ["process.down", "process.limit"]);
+  assert.deepEqual([first(0), first(0.9)], ["process.waits", "process.limit"]);
 });
 
 test("a timeout in the API server's log is listed under its throttle, even if its errors blame etcd", () => {
@@ -291,25 +259,20 @@ test("a Forbidden administrator is told to repair the binding, and nothing else"
 test("the error of an earlier run does not outrank a request that has just succeeded", () => {
   const exit = { kind: "error", text: "unknown flag: --x" } as const;
   const lastError = { text: "etcd: connection refused", count: 40 };
-  const { status, path } = diagnose(
+  const { status } = diagnose(
     node({}, { "kube-apiserver": { uptimeSeconds: 20, exit, lastError } }),
     allFindings(),
   );
   assert.equal(status, "healthy");
-  assert.deepEqual(
-    path.filter(({ state }) => state !== "ok" && state !== "unknown"),
-    [],
-  );
 });
 
-test("an API server that has exited for lack of etcd is shown only with --all, as an effect", () => {
+test("an API server that has exited for lack of etcd is only named, unless --all is given", () => {
   const observation = withDown(withDown(exits("context deadline exceeded"), "b"), "c");
   const diagnosis = diagnose(observation, allFindings());
   const report = (all: boolean): string =>
     terminalReport(diagnosis, { width: 1000, colours: false, all, here: "b" });
   assert.equal(diagnosis.problems[0]!.finding.id, "quorum.lost");
-  assert.deepEqual(markOf(observation), ["etcd"]);
   assert.doesNotMatch(report(false), /exits with an error|could not be decided|\(on b\)/);
-  assert.match(report(true), /related: kube-apiserver exits with an error/);
+  assert.match(report(true), /kube-apiserver exits with an error/);
   assert.ok(!diagnosis.names.includes(""));
 });

@@ -9,6 +9,7 @@ import {
   renewalSteps,
   serverFlagSteps,
 } from "../../advice/control-plane-steps.ts";
+import { FIREWALL_STEP } from "../../advice/network-steps.ts";
 import { deniedUser, lostBinding } from "../../errors/denials.ts";
 import { evidence, secondsText } from "../../evidence.ts";
 import { apiMetrics, kubectl } from "../../facts/api-view.ts";
@@ -44,10 +45,6 @@ export const routeFindings: readonly Finding[] = [
     symptom:
       "kubectl says `Unauthorized`, `x509: …` or `localhost:8080 was refused`, although the cluster is healthy.",
     cause: "The file is missing or broken, or is a copy from before the certificates or the address changed.",
-    effect: "kubectl fails with this file. The cluster is not affected.",
-    hop: "kubeconfig",
-    layer: "origin",
-    explains: ["kubeconfig"],
     check: judged((observation) => brokenKubeconfig(observation) ?? otherKubeconfig(observation)),
   },
   {
@@ -55,10 +52,6 @@ export const routeFindings: readonly Finding[] = [
     title: "The DNS lookup of the API server fails or is slow",
     symptom: "kubectl says `no such host`, or every command waits the same few seconds and then works.",
     cause: "The name is not in DNS or /etc/hosts, or a name server does not respond.",
-    effect: "Every new connection from this machine fails or is delayed.",
-    hop: "lookup",
-    layer: "origin",
-    explains: ["lookup"],
     check: judged(nameLookup),
   },
   {
@@ -67,10 +60,6 @@ export const routeFindings: readonly Finding[] = [
     symptom:
       "kubectl fails or hangs, always or now and then, although an API server responds at its own address.",
     cause: "A load balancer, a virtual IP, a proxy or a firewall on the way is down or misconfigured.",
-    effect: "kubectl, the kubelets and all other clients of this address are cut off.",
-    hop: "address",
-    layer: "origin",
-    explains: ["api-outage", "address"],
     check: judged(
       (observation) => deadAddress(observation) ?? ownAddress(observation) ?? unreliableAddress(observation),
     ),
@@ -81,10 +70,6 @@ export const routeFindings: readonly Finding[] = [
     symptom: "kubectl says `You must be logged in to the server (Unauthorized)`, or every request waits.",
     cause:
       "The certificate or token has expired, the API server trusts another CA, or a webhook for authentication, authorization or auditing does not respond.",
-    effect: "Clients with such credentials can do nothing, or wait for each request.",
-    hop: "authentication",
-    layer: "service",
-    explains: ["authentication"],
     check: judged((observation) => rejection(observation) ?? slowFilter(observation)),
   },
   {
@@ -92,10 +77,6 @@ export const routeFindings: readonly Finding[] = [
     title: "RBAC denies a user the role that it must have",
     symptom: "kubectl says `Forbidden` for every request, even with admin.conf.",
     cause: "The ClusterRoleBinding of the user's group was deleted or never created.",
-    effect: "The user can log in, but can do nothing.",
-    hop: "authorization",
-    layer: "service",
-    explains: ["authentication"],
     check: judged((observation) => {
       const used = failingOnlyKubeconfig(observation);
       if (used === undefined || deniedUser(used.error) === undefined) return undefined;
@@ -145,7 +126,6 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
   return (
     slow && {
       severity: "warning",
-      place: { layer: "clients" },
       summary: `a request with ${slow.path} takes ${secondsText(slow.millis! / 1000)}, and with ${used!.path} only ${secondsText(used!.millis! / 1000)}`,
       evidence: addresses(slow, used!),
       fix: [
@@ -158,13 +138,12 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
   );
 }
 
-/** These must not outrank a fault of the cluster, so they explain no symptom. */
+/** These are never critical, because the request that was tried may not use this file. */
 function otherKubeconfig(observation: Observation): Occurrence | undefined {
   const { own, used } = observation.route ?? {};
   if (own === undefined || used === undefined) return undefined;
   const note = (summary: string, fix: Step[], severity: Occurrence["severity"] = "warning"): Occurrence => ({
     severity,
-    place: { layer: "clients", explains: [] },
     summary,
     evidence: [evidence("your kubeconfig", own.path || "none"), ...validity(used, observation)],
     fix,
@@ -260,13 +239,10 @@ function nameLookup(observation: Observation): Occurrence | undefined {
   };
 }
 
-export function directEvidence({ url, name, by, error, unready, millis }: DirectView): Evidence {
+export function directEvidence({ url, name, by, error, unready }: DirectView): Evidence {
   const where =
     by === "address" ? url : `the API server on ${by === "local" ? "this machine" : name} (${url})`;
-  return evidence(
-    where,
-    error ?? (unready === undefined ? `responds in ${millis} ms` : `is not ready: ${unready}`),
-  );
+  return evidence(where, error ?? (unready === undefined ? "responds" : `is not ready: ${unready}`));
 }
 
 /** No connection works, although an API server is ready. */
@@ -308,8 +284,9 @@ function deadAddress(observation: Observation): Occurrence | undefined {
       [
         {
           text: `check that this machine has the address ${hostname}, and that no firewall rule blocks the port.`,
-          command: "ip -br address; nft list ruleset; iptables-save",
+          command: "ip -br address",
         },
+        FIREWALL_STEP,
       ],
     );
   const broken = brokenBalancers(observation);
@@ -364,7 +341,7 @@ function balancerErrors({ processes = [] }: Observation): Evidence[] {
   );
 }
 
-/** Some connections fail or are slow. A server that is down is the cause, and this finding its effect. */
+/** Some connections fail or are slow. */
 function unreliableAddress(observation: Observation): Occurrence | undefined {
   const { kubernetes, route } = observation;
   if (kubernetes === undefined || !isApiReached(observation)) return undefined;
@@ -383,7 +360,6 @@ function unreliableAddress(observation: Observation): Occurrence | undefined {
   const names = dead.map(({ url, name }) => name ?? url).join(" and ");
   return {
     severity: failed.length > 0 ? "critical" : "warning",
-    place: { layer: "service" },
     summary: `${what}: ${names ? `requests are still sent to ${names}` : "a target of its load balancer is down, or packets are lost"}`,
     evidence: addressEvidence(observation),
     // AWS runs the load balancer of EKS.
@@ -412,7 +388,7 @@ function addressEvidence(observation: Observation): Evidence[] {
   const { kubernetes, route } = observation;
   const { lookup, servers = [] } = route ?? {};
   const times = kubernetes!.replicas.map((one) =>
-    connectionError(one) === undefined ? `${(one.tcpMillis ?? 0) + (one.tlsMillis ?? 0)} ms` : "failed",
+    connectionError(one) === undefined ? "connected" : "failed",
   );
   return [
     evidence(`connections to ${kubernetes!.server}`, times.join(", ")),

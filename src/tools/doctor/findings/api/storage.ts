@@ -12,20 +12,14 @@ import { conversionCause } from "../../errors/failed-calls.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { bulkyResources } from "../../facts/api-load.ts";
 import {
-  apiSpan,
   growth,
   highestBy,
   judged,
   kubectl,
-  ofApi,
   ofMetrics,
-  ofRates,
-  perSecondText,
   type Replicas,
-  secondsOf,
   showApiMetric,
   showObjectCounts,
-  worstQuantile,
 } from "../../facts/api-view.ts";
 import { databaseUse } from "../../facts/eks-facts.ts";
 import { gauge, increase, quantile } from "../../facts/metrics-view.ts";
@@ -46,7 +40,6 @@ const QUOTAS = [2 * 1024 ** 3, 8 * 1024 ** 3];
 const NEAR = { from: 0.85, to: 1.05 };
 const ERRORS = { countMin: 5, share: 0.05 };
 const SLOW_SECONDS = 1;
-const CACHE_READS = "apiserver_watch_cache_consistent_read_total";
 const CACHE_CHECKS = "apiserver_storage_consistency_checks_total";
 const DECODE_ERRORS = "apiserver_storage_decode_errors_total";
 
@@ -65,9 +58,6 @@ export const apiStorageFindings: readonly Finding[] = [
     title: "What the API server shows of etcd",
     symptom: "Nothing, or kubectl reports errors that begin with `etcdserver:`.",
     cause: "Objects pile up in the database, or etcd fails requests.",
-    effect: "At its quota, etcd rejects every write.",
-    layer: "storage",
-    explains: ["space", "etcd"],
     check: judged(ofMetrics(hiddenEtcd)),
   },
   {
@@ -75,9 +65,6 @@ export const apiStorageFindings: readonly Finding[] = [
     title: "One resource takes much of the database",
     symptom: "The database grows, and lists of this resource are slow.",
     cause: "A client stores large data in objects, such as Helm releases or reports, or never deletes them.",
-    effect: "The database reaches its quota sooner, and the API server needs more memory.",
-    layer: "clients",
-    explains: ["space"],
     check: judged(
       ofMetrics((replicas, observation) =>
         bulkyResources(replicas).map(({ resource, count, bytes }): Occurrence => {
@@ -94,41 +81,12 @@ export const apiStorageFindings: readonly Finding[] = [
       ),
     ),
   },
-  threshold({
-    id: "quota.objects",
-    title: "Objects pile up",
-    symptom: "The database grows, and lists get slower from month to month.",
-    cause: "Old Jobs, ReplicaSets, releases or reports are never deleted.",
-    effect: "etcd needs more memory and disk, and the API server starts slowly.",
-    layer: "clients",
-    explains: ["space"],
-    what: "objects",
-    measure: ofApi(({ objects }) => {
-      if (objects === undefined) return "no counts of objects";
-      return Object.entries(objects).map(([subject, value]) => {
-        const [most, advice] = PILES[subject] ?? OTHER_PILE;
-        return { subject, value, advice, limits: { info: most } };
-      });
-    }),
-    limits: { info: OTHER_PILE[0] },
-    summary: ({ subject }, count) => `there are ${count} ${subject}`,
-    against: ["a large cluster may need them"],
-    fix: ({ subject, advice }, observation) => [
-      culpritOf(observation, "write", subject).steps[0]!,
-      { text: advice },
-    ],
-    verify: (_, observation) => showObjectCounts(observation),
-  }),
   {
     id: "api.decode",
     title: "Objects in etcd cannot be read",
     symptom: "Lists fail with an error, and a namespace cannot be deleted.",
     cause:
       "The key for encryption at rest is lost or changed, its KMS is down, or a version of a CRD was removed.",
-    effect: "These objects are lost to the cluster until they can be decoded again.",
-    hop: "storage",
-    layer: "origin",
-    explains: ["objects", "api-outage"],
     check: judged(ofMetrics(undecodable)),
   },
   {
@@ -137,10 +95,6 @@ export const apiStorageFindings: readonly Finding[] = [
     symptom: "Lists of one custom resource hang, or fail with `conversion webhook for … failed`.",
     cause:
       "No pod runs behind the webhook's service, the network to it is cut, or its certificate is not valid.",
-    effect: "The resource's controllers stall, and so do garbage collection and the deletion of namespaces.",
-    hop: "webhooks",
-    layer: "origin",
-    explains: ["objects", "api-outage"],
     check: judged(
       ofMetrics((_, observation) =>
         (observation.kubernetes?.testedLists ?? [])
@@ -163,7 +117,6 @@ export const apiStorageFindings: readonly Finding[] = [
     title: "The API server's cache differs from etcd",
     symptom: "kubectl shows objects that were deleted, or does not show new ones.",
     cause: "The API server missed changes, or the members of etcd hold different data.",
-    effect: "Controllers act on a state that is not true.",
     what: "failed consistency checks",
     // An API server rebuilds a cache that has failed the check, so only a new failure is a present fault.
     measure: ofMetrics((replicas) => ({
@@ -187,37 +140,6 @@ export const apiStorageFindings: readonly Finding[] = [
       },
     ],
     verify: (_, observation) => showApiMetric(observation, CACHE_CHECKS),
-  }),
-  threshold({
-    id: "api.cache-cold",
-    title: "The API server's cache is not up to date",
-    symptom: "Lists are slow, mostly after a restart of the API server.",
-    cause: "There are many objects to load, or etcd sends changes late.",
-    effect: "Reads wait for the cache, or put load on etcd.",
-    layer: "apiserver",
-    explains: ["api-outage", "etcd"],
-    what: "p99 of the wait for the cache",
-    // The limit is 1 for both: seconds of waiting, and fallbacks per second.
-    measure: ofRates((replicas) => {
-      const wait = worstQuantile(replicas, "apiserver_watch_cache_read_wait_seconds", 0.99) ?? 0;
-      const fallbacks = growth(replicas, CACHE_READS, { fallback: "true" }) / secondsOf(replicas);
-      const [what, detail] =
-        wait >= fallbacks
-          ? ["reads wait for the API server's cache", `up to ${secondsText(wait)}`]
-          : ["reads fall back from the cache to etcd", perSecondText(fallbacks)];
-      return { value: Math.max(wait, fallbacks), what, detail, span: apiSpan(replicas) };
-    }),
-    limits: { warning: 1 },
-    summary: ({ what, detail }) => `${what}, ${detail}`,
-    against: ["after a restart this is normal for some minutes"],
-    fix: (_, observation) => [
-      { text: "wait some minutes, and do not restart the API server, which would empty the cache." },
-      {
-        text: "if it continues, delete the objects that nobody needs.",
-        command: showObjectCounts(observation),
-      },
-    ],
-    verify: (_, observation) => showApiMetric(observation, `'${CACHE_READS}.*fallback="true"'`),
   }),
 ];
 

@@ -16,7 +16,6 @@ export const backupFindings: readonly Finding[] = [
     title: "A backup cannot be restored",
     symptom: "A restore fails: `snapshot missing hash but --skip-hash-check=false`.",
     cause: "The file was truncated while it was saved or copied, or it is a copy of the database file.",
-    effect: "On the day when it is needed there is an older backup, or none.",
     check: judged((observation) => {
       const snapshots = snapshotsIn(observation);
       if (snapshots === undefined) return NO_SNAPSHOTS;
@@ -31,7 +30,6 @@ export const backupFindings: readonly Finding[] = [
           evidence: broken
             .slice(0, 5)
             .map(({ path, bytes }) => evidence(path, `${bytes} bytes, without a valid hash`, "a valid hash")),
-          against: ["a snapshot that is being saved right now looks the same"],
           fix: [
             saveStep(observation),
             ...(good ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
@@ -46,7 +44,6 @@ export const backupFindings: readonly Finding[] = [
     title: "There is no backup",
     symptom: "Nothing, until the cluster has lost its data.",
     cause: "No snapshots are saved, or they are kept elsewhere.",
-    effect: "Data that is lost or deleted cannot be restored.",
     check: judged((observation) => {
       if (observation.backupStore !== undefined || observation.node?.snapshots?.length) return undefined;
       if (observation.node?.snapshots === undefined) return NO_SNAPSHOTS;
@@ -55,7 +52,6 @@ export const backupFindings: readonly Finding[] = [
         severity: isNamed ? "critical" : "info",
         summary: `no snapshot was found in ${observation.node.snapshotPlaces?.paths.join(", ") || "the usual places on this machine"}`,
         evidence: [evidence("snapshots", "0", "one a day")],
-        against: isNamed ? [] : ["backups may be elsewhere: name their directory with --backup-dir"],
         fix: [
           saveStep(observation),
           { text: "let a timer do this every day, and copy the files to another machine." },
@@ -69,7 +65,6 @@ export const backupFindings: readonly Finding[] = [
     title: "The newest backup is old",
     symptom: "Nothing.",
     cause: "The job that saves snapshots has failed, or was never repeated.",
-    effect: "A restore loses everything that was written since.",
     what: "age of the newest snapshot",
     measure: (observation) => {
       if (observation.backupStore !== undefined) return [];
@@ -86,7 +81,6 @@ export const backupFindings: readonly Finding[] = [
     limits: { warning: HOURS_MAX, critical: 2 * HOURS_MAX },
     unit: ageText,
     summary: ({ path }, shown) => `the newest snapshot is ${shown} old: ${path}`,
-    against: ["newer ones may be elsewhere: name their directory with --backup-dir"],
     fix: (_, observation) => [
       saveStep(observation),
       { text: "read in the log of the job that saves them why it failed." },
@@ -98,7 +92,6 @@ export const backupFindings: readonly Finding[] = [
     title: "Backups are on the same disk as the data",
     symptom: "Nothing.",
     cause: "Snapshots are saved beside the data, and not copied away.",
-    effect: "If the disk fails, the backups are lost with the data. They also fill it.",
     isAdvisory: true,
     check: judged((observation) => {
       const snapshots = snapshotsIn(observation);
@@ -109,7 +102,6 @@ export const backupFindings: readonly Finding[] = [
         severity: isBackupPlace(observation) ? "warning" : "info",
         summary: `all ${snapshots.length} snapshots are on the disk of ${observation.node!.dataDirectory}`,
         evidence: [evidence("newest snapshot", newest.path, "on another machine")],
-        against: ["a job may copy them away; this was not checked"],
         fix: [{ text: `copy them to another machine or an object store: ${newest.path}` }],
         verify: `df ${newest.path} ${observation.node!.dataDirectory}   # two file systems`,
       };
@@ -120,7 +112,6 @@ export const backupFindings: readonly Finding[] = [
     title: "The state of the continuous backup",
     symptom: "Nothing, or `cairn backup status` fails.",
     cause: "The backup has stopped, objects in its store are damaged, or it has seen the cluster lose data.",
-    effect: "A restore loses what was written after the newest point in the store.",
     check: judged((observation) => {
       if (observation.backupStore === undefined) return "no store of cairn backup: name it with --store";
       const { url, flags, newest, alarms } = observation.backupStore;

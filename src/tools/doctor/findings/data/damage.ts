@@ -26,7 +26,6 @@ export const damageFindings: readonly Finding[] = [
     title: "A member has repaired damaged data",
     symptom: "Clients notice nothing. The log of Cairn says `found damaged data`.",
     cause: "The node's disk or memory is failing, or another program has written to the member's files.",
-    effect: "More damage is likely. A member that needs too many repairs in 24 hours stops.",
     check: withMetrics(repaired),
   },
   {
@@ -36,8 +35,6 @@ export const damageFindings: readonly Finding[] = [
       "Some requests wait. The log of Cairn says `found damaged data`, but not `repaired a damaged file`.",
     cause:
       "The repair is still running, or it is held up: by unreachable members, a CORRUPT alarm, or a full disk.",
-    effect:
-      "Some values have one copy fewer. Requests that need them fail after 30 seconds without a sound copy.",
     check: withMetrics(damaged),
   },
   {
@@ -47,9 +44,6 @@ export const damageFindings: readonly Finding[] = [
       "Snapshots, hashes and reads of some keys fail with `etcdserver: corrupt cluster`, but there is no alarm.",
     cause:
       "Values were damaged on the disk of a member of Cairn. It is the only member, or the others are unreachable or have lost them too.",
-    effect: "Every list that includes such a key fails until the key is restored.",
-    layer: "origin",
-    explains: ["outage", "api-outage"],
     check: withMetrics(lost),
   },
   {
@@ -58,10 +52,6 @@ export const damageFindings: readonly Finding[] = [
     symptom: "Writes time out with `files of this member were deleted, moved or replaced`.",
     cause:
       "The directory of a member of Cairn was moved or replaced, or it was deleted and cannot be written again.",
-    effect:
-      "The member acknowledges no writes. Its open files may be the only copy of the data, which a restart loses.",
-    layer: "origin",
-    explains: ["outage", "api-outage"],
     check: (observation) => eachMember(observation, (member) => directoryLost(observation, member)),
   },
 ];
@@ -111,7 +101,6 @@ function damaged(observation: Observation, member: MemberView): Judgement {
     subject: name,
     summary: `${name} has not yet replaced ${countOf(files, "damaged file")}`,
     evidence: [evidence("damaged files", `${files}`, "0", overReadings(member))],
-    against: ["the repair of a large store can take a minute"],
     fix: [
       {
         text: `fix unreachable members, alarms and a full disk. ${name} then finishes the repair by itself.`,
@@ -156,7 +145,6 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
     subject: name,
     summary: `${name} has lost its data directory and acknowledges no writes: do not restart it yet`,
     evidence: [evidence("its status", error, "no error")],
-    against: ["the member writes a deleted directory again by itself, which takes as long as copying it"],
     fix: [
       {
         text: "save the data before any restart.",

@@ -32,10 +32,6 @@ export const dataFindings: readonly Finding[] = [
     symptom: "Requests fail with `etcdserver: corrupt cluster`; `/health` says false.",
     cause:
       "The data of one member differs from the others'. On Cairn its checksums are right, so it cannot repair itself.",
-    effect:
-      "etcd refuses requests until the alarm is disarmed. Clients of the member may have read wrong data.",
-    layer: "origin",
-    explains: ["outage", "split"],
     check: (observation) => verdictOf(corruptMembers(observation)),
   },
   {
@@ -43,9 +39,6 @@ export const dataFindings: readonly Finding[] = [
     title: "Members hold different data",
     symptom: "The same request gets different responses, depending on the member.",
     cause: "A member's database was damaged, edited, or written by a version with a known bug.",
-    effect: "Clients read and act on wrong data, and every further write spreads the difference.",
-    layer: "resource",
-    explains: ["split"],
     check: (observation) => verdictOf(differentHashes(observation)),
   },
   {
@@ -54,9 +47,6 @@ export const dataFindings: readonly Finding[] = [
     symptom:
       "kubectl fails with `Forbidden` for kubernetes-admin, or the workloads are gone. etcd is healthy.",
     cause: "The member started on an empty directory: its volume was not mounted, or its files were deleted.",
-    effect: "Kubernetes runs without its objects, and kubelets stop the pods that it does not know.",
-    layer: "origin",
-    explains: ["split", "api-outage"],
     check: (observation) => verdictOf([emptiedStore(observation)]),
   },
   {
@@ -64,10 +54,6 @@ export const dataFindings: readonly Finding[] = [
     title: "The revision went back after a restore",
     symptom: "Controllers and kubelets ignore changes; watches stay silent; objects are out of date.",
     cause: "A snapshot was restored without --bump-revision, or a majority has lost data.",
-    effect:
-      "Clients wait for revisions that come again with other contents, and act on a state that is gone.",
-    layer: "origin",
-    explains: ["split", "api-outage"],
     check: (observation) => verdictOf([loweredRevision(observation)]),
   },
   {
@@ -75,7 +61,6 @@ export const dataFindings: readonly Finding[] = [
     title: "A member runs with a dangerous flag",
     symptom: "Nothing, until a power failure, a restart or a membership change.",
     cause: "The flag was set for a test or a rescue, and was left there.",
-    effect: "Acknowledged writes, or the cluster itself, can be lost.",
     check: ({ node }) => {
       if (node === undefined) return verdictOf(["no member's flags: run the doctor on a member's machine"]);
       const { flags, nextFlags = flags, memberName: name, settings } = node;
@@ -109,7 +94,6 @@ export const dataFindings: readonly Finding[] = [
     title: "Members do not compare their data",
     symptom: "Nothing.",
     cause: "The checks are off by default in etcd.",
-    effect: "A member whose data went wrong is noticed late, or never.",
     isAdvisory: true,
     check: (observation) =>
       eachMember(observation, (member) => {

@@ -82,19 +82,8 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
   ],
   [findingOf("db.quota-default"), small(0.1), "- info"],
   [findingOf("db.quota-default"), small(0.6), "- warning"],
-  [findingOf("db.quota-differs"), withStatus(etcd, "c", { dbSizeQuota: 2 * GIB }), "- warning"],
-  [findingOf("db.quota-huge"), withStatus(etcd, "all", { dbSizeQuota: 16 * GIB }), "- info"],
-  [findingOf("db.size-differs"), withStatus(etcd, "b", { dbSize: 5e8 }), "- info"],
-  [
-    findingOf("db.long-read"),
-    withMetrics(etcd, "b", { etcd_mvcc_db_open_read_transactions: 9 }),
-    "b warning",
-  ],
-  [
-    findingOf("db.long-read"),
-    withMetrics(healthy("cairn"), "b", { cairn_compaction_held_seconds: 90 }),
-    "b warning",
-  ],
+  [findingOf("config.differs"), withStatus(etcd, "c", { dbSizeQuota: 2 * GIB }), "- warning"],
+  [findingOf("config.differs"), withStatus(etcd, "b", { dbSize: 5e8 }), "- info"],
   [
     findingOf("mem.quota"),
     withMetrics(healthy("cairn"), "b", { cairn_memory_limit_bytes: GIB, cairn_memory_quota_used_ratio: 0.3 }),
@@ -106,7 +95,6 @@ const CASES: readonly (readonly [Finding, Observation, expected: string])[] = [
     withMetrics(healthy("cairn"), "b", { cairn_memory_needed_bytes: GIB }),
     "b critical",
   ],
-  [findingOf("db.retention-zero"), withStatus(etcd, "all", { revision: 30_000_000 }), "- critical"],
   [
     findingOf("req.too-large"),
     withMetrics(etcd, "a", {
@@ -143,7 +131,7 @@ test("what was not seen is not healthy", () => {
 
 test("Cairn has nothing to defragment", () => {
   const observation = withStatus(healthy("cairn"), "c", { dbSize: 1e9, dbSizeInUse: 1e7 });
-  for (const finding of [findingOf("db.fragmented"), findingOf("db.size-differs")])
+  for (const finding of [findingOf("db.fragmented")])
     assert.deepEqual(finding.check(observation).occurrences, []);
 });
 

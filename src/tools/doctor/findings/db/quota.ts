@@ -45,10 +45,6 @@ export const quotaFindings: readonly Finding[] = [
       "Creating and updating fail with `mvcc: database space exceeded`; reading works, and so does deleting, except of pods, namespaces and objects with finalizers. `/health` says false.",
     cause:
       "The database has reached its quota (--quota-backend-bytes), so a member raised the NOSPACE alarm.",
-    effect:
-      "The whole cluster refuses writes: no pod is created. With a member of etcd in it, no Lease is renewed and no status updated either.",
-    layer: "origin",
-    explains: ["outage", "space"],
     check: judged((observation) => {
       const names = nospaceMembers(observation);
       if (names === undefined) return NO_ALARMS;
@@ -83,9 +79,6 @@ export const quotaFindings: readonly Finding[] = [
     title: "Writes are still blocked though the database has space",
     symptom: "`mvcc: database space exceeded`, after somebody has already freed space.",
     cause: "etcd keeps the NOSPACE alarm until somebody disarms it.",
-    effect: "The whole cluster refuses writes although nothing is wrong any more.",
-    layer: "origin",
-    explains: ["outage"],
     check: judged((observation) => {
       const names = nospaceMembers(observation);
       if (names === undefined) return NO_ALARMS;
@@ -101,7 +94,6 @@ export const quotaFindings: readonly Finding[] = [
           evidence("alarm NOSPACE", "raised", "none"),
           evidence("used of the quota, fullest member", percentText(space.share), "< 90 %"),
         ],
-        against: clearsItself ? ["Cairn clears this alarm by itself within seconds"] : [],
         fix: [disarmStep(observation)],
         verify: etcdctl(observation, "alarm list"),
       };
@@ -112,21 +104,15 @@ export const quotaFindings: readonly Finding[] = [
     title: "The database is nearly full",
     symptom: "Nothing yet.",
     cause: "The database grows, or its file was never defragmented after a compaction.",
-    effect: "At 100 % of the quota the cluster refuses every write.",
-    layer: "member",
-    explains: ["space"],
     what: "used of the quota",
     measure: (observation) => {
       const space = fullest(observation);
       if (space === undefined) return [NO_SIZE];
-      const { share, used, inUse } = space;
-      const against =
-        inUse < used / 2 ? [`only ${bytesText(inUse)} of it hold data: defragmenting is enough`] : [];
+      const { share } = space;
       return [
         {
           ...space,
           value: share,
-          against,
           filler: causeText(observation),
           evidence: contentEvidence(observation, 2),
         },
@@ -144,9 +130,6 @@ export const quotaFindings: readonly Finding[] = [
     title: "The database will be full soon",
     symptom: "Nothing yet.",
     cause: "Something writes much more than before.",
-    effect: "When the quota is reached, the cluster refuses every write.",
-    layer: "service",
-    explains: ["space"],
     check: judged((observation) => {
       const space = fullest(observation);
       const growth = space && growthOf(observation, space.member);
@@ -170,7 +153,6 @@ export const quotaFindings: readonly Finding[] = [
           ),
           evidence(`used of the quota on ${nameOf(space.member)}`, percentText(space.share)),
         ],
-        against: isShort ? [`it was measured ${span} only: a short burst looks the same`] : [],
         fix: [reduceStep(observation), ...compactSteps(observation)],
         verify: etcdctl(observation, STATUS),
       };
@@ -181,9 +163,6 @@ export const quotaFindings: readonly Finding[] = [
     title: "The database may only grow to 2 GiB",
     symptom: "Nothing yet.",
     cause: "--quota-backend-bytes is not set, and etcd's default is small for Kubernetes.",
-    effect: "A burst of events or a bad controller fills the database sooner.",
-    layer: "service",
-    explains: ["space"],
     what: "used of the default quota",
     measure: (observation) => {
       const space = fullest(observation);
@@ -204,10 +183,6 @@ export const quotaFindings: readonly Finding[] = [
     symptom: "Nothing yet; later, `mvcc: database space exceeded` although the database is below its quota.",
     cause:
       "Cairn keeps an index of all keys, revisions and leases in memory. If the values are small, it outgrows this member's memory before the database reaches --quota-backend-bytes.",
-    effect:
-      "The member raises NOSPACE early, so that the kernel does not kill it. If the others have more memory, it stops serving instead.",
-    layer: "resource",
-    explains: ["space"],
     check: (observation) => eachMember(observation, (member) => judgeMemory(observation, member)),
   },
   {
@@ -217,70 +192,13 @@ export const quotaFindings: readonly Finding[] = [
       "One member refuses all clients with `this member is out of memory` or `there is no connection available`.",
     cause:
       "The index of all keys, revisions and leases has outgrown this member's memory limit. The others have more.",
-    effect:
-      "The others keep serving, and the member still votes. If another member stays away, it raises NOSPACE; once its log is full, the cluster has one member fewer.",
-    layer: "origin",
-    explains: ["outage", "space"],
     check: (observation) => eachMember(observation, (member) => judgeShortage(observation, member)),
   },
-  {
-    id: "db.quota-differs",
-    title: "Members have different quotas",
-    symptom: "One member alone raises the alarm that the database is full.",
-    cause: "--quota-backend-bytes is not the same on all members.",
-    effect: "The member with the smallest quota stops the writes of the whole cluster.",
-    check: judged(({ members }) => {
-      const quotas = members
-        .map((member) => ({ name: nameOf(member), quota: quotaOf(member) ?? 0 }))
-        .filter(({ quota }) => quota > 0)
-        .sort((a, b) => a.quota - b.quota);
-      if (quotas.length < 2) return members.length > 1 ? "the quotas of at least two members" : undefined;
-      const [smallest, largest] = [quotas[0]!, quotas.at(-1)!.quota];
-      if (smallest.quota === largest) return undefined;
-      return {
-        severity: "warning",
-        summary: `${smallest.name} stops the cluster's writes at ${bytesText(smallest.quota)}, others at up to ${bytesText(largest)}`,
-        evidence: quotas.map(({ name, quota }) =>
-          evidence(`quota of ${name}`, bytesText(quota), "equal on all"),
-        ),
-        fix: [{ text: `set --quota-backend-bytes=${largest} ${RESTART}`, on: smallest.name }],
-        verify: "cairn doctor",
-      };
-    }),
-  },
-  threshold({
-    id: "db.quota-huge",
-    title: "The database may grow beyond 8 GiB",
-    symptom: "Nothing yet; later, slow restarts and slow backups.",
-    cause: "--quota-backend-bytes is larger than etcd recommends.",
-    effect: "A member that restarts, or copies the data of another one, needs minutes.",
-    what: "quota",
-    measure: (observation) => {
-      const space = fullest(observation);
-      if (space === undefined) return [NO_SIZE];
-      const against = space.used < 8 * GIB ? [`the database has only ${bytesText(space.used)} now`] : [];
-      return [{ value: space.quota, against }];
-    },
-    limits: { info: 8 * GIB + 1 },
-    unit: bytesText,
-    summary: (_, shown) => `the quota is ${shown}, and etcd recommends at most 8 GiB`,
-    fix: (_, observation) => [
-      {
-        text: isAllCairn(observation)
-          ? "check memory and disk against docs/sizing.md, and measure how long a restart takes."
-          : "measure how long a restart takes, while the database is small.",
-      },
-    ],
-    verify: () => "cairn doctor --all",
-  }),
   {
     id: "db.who",
     title: "What fills the database",
     symptom: "The database grows.",
     cause: "One kind of object is much larger, or written much more often, than the others.",
-    effect: "None by itself; it shows where to look.",
-    layer: "clients",
-    explains: ["space"],
     check: judged((observation) => {
       const [top] = contentOf(observation);
       if (top === undefined) return observation.keys === undefined ? NO_KEYS : undefined;
@@ -289,7 +207,6 @@ export const quotaFindings: readonly Finding[] = [
         severity: "info",
         summary: top.text,
         evidence: contentEvidence(observation, 5),
-        against: observation.keys?.isComplete === false ? ["there was not enough time to read all keys"] : [],
         fix: [reduceStep(observation)],
         verify: etcdctl(observation, `get ${prefix} --prefix --keys-only --limit=1 -w fields   # Count`),
       };
@@ -300,9 +217,6 @@ export const quotaFindings: readonly Finding[] = [
     title: "One object is written all the time",
     symptom: "The database grows though no objects are added.",
     cause: "A controller writes the same object in a loop, or two controllers undo each other's changes.",
-    effect: "Every write keeps a whole copy of the object until the next compaction.",
-    layer: "clients",
-    explains: ["space"],
     what: "writes of the busiest key",
     measure: ({ keys }) => {
       if (keys === undefined) return [NO_KEYS];
@@ -310,13 +224,9 @@ export const quotaFindings: readonly Finding[] = [
       const others = keys.busiest
         .slice(1, 3)
         .map(({ key, writes }) => evidence(key, `${writes} writes`, undefined, span));
-      const against =
-        keys.sinceRevision === 0
-          ? ["the cluster has never been compacted, so these are all writes of this key"]
-          : [];
       return keys.busiest
         .slice(0, 1)
-        .map(({ key, writes }) => ({ key, value: writes, span, against, evidence: others }));
+        .map(({ key, writes }) => ({ key, value: writes, span, evidence: others }));
     },
     limits: { warning: 1000 },
     summary: ({ key }, shown) => `${key} was written ${shown} times since the last compaction`,

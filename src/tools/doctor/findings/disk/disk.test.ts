@@ -56,9 +56,6 @@ const CASES: readonly (readonly [Finding, Observation, severities: string])[] = 
   [findingOf("disk.full"), isolated, "a critical"],
   [findingOf("disk.full"), withMetrics(healthy("cairn"), "b", { cairn_device_full: 1 }), "b critical"],
   [findingOf("disk.inodes"), onVolume({ inodesFree: 100 }), "a critical"],
-  [findingOf("disk.shared"), onVolume({ sharedWith: ["/var/log"] }), "a info"],
-  [findingOf("disk.shared"), withTimes(onVolume({ sharedWith: ["/var/log"] }), "a", FSYNC, 0.2), "a warning"],
-  [findingOf("disk.weak"), withTimes(healthy(), "b", FSYNC, 0.006), "b info"],
   [findingOf("disk.kind"), onVolume({ type: "tmpfs" }), "a critical"],
   [findingOf("disk.kind"), onVolume({ type: "overlay" }), "a warning"],
   [
@@ -134,16 +131,6 @@ test("a fragmented database is shrunk where that is why commits are slow, on etc
   };
   assert.match(commands("etcd"), /10\.0\.0\.3:2379 .*defrag/);
   assert.doesNotMatch(commands("cairn"), /defrag/);
-});
-
-test("other members speak against a slow disk only if they are about as slow", () => {
-  const doubts = (others: number): number | undefined => {
-    const busy = withTimes(withTimes(healthy(), "a", FSYNC, others), "c", FSYNC, others);
-    const { occurrences } = diskFsyncSlow.check(withTimes(busy, "b", FSYNC, 0.25));
-    return occurrences.find(({ subject }) => subject === "b")!.against?.length;
-  };
-  assert.equal(doubts(0.03), 0);
-  assert.equal(doubts(0.25), 1);
 });
 
 test("disk.fsync-slow states the exact time of a disk that is always slow, and a percentile for rare slow fsyncs", () => {

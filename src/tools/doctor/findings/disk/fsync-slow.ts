@@ -6,7 +6,6 @@ import { gauge } from "../../facts/metrics-view.ts";
 import { type Slow, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
 import type { Finding } from "../../finding.ts";
 import { eachMember } from "../../judge.ts";
-import type { MemberView, Observation } from "../../observation.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 export const FSYNC_LIMITS = { info: 10, warning: 50, critical: 100 };
@@ -20,10 +19,6 @@ export const diskFsyncSlow: Finding = {
   title: "The disk is slow",
   symptom: "On etcd, writes are slow, kubectl hangs now and then, and the leader changes without a reason.",
   cause: "The disk under etcd is slow, throttled, or shared with something busy.",
-  effect:
-    "On etcd, writes wait for this disk, and from about a second on, leaders are voted out. Cairn hides one slow disk, until another member fails.",
-  layer: "resource",
-  explains: ["fsync"],
   check: (observation) =>
     eachMember(observation, (member) => {
       const slow = slowTimes(member.metrics, FSYNC);
@@ -38,15 +33,15 @@ export const diskFsyncSlow: Finding = {
         evidence: [
           evidence(`WAL fsync (${slow.what}, estimated)`, secondsText(slow.seconds), "< 10 ms", slow.span),
         ],
-        against: against(observation, member, slow.seconds),
         fix: [
           {
-            text: "see what else uses the disk with iostat (package sysstat), and stop or move it.",
-            command: "iostat -x 1 5",
+            text: "see what else uses the disk, with pidstat (package sysstat).",
+            command: "pidstat -d 1 5",
+            look: { at: "processes that use the disks most" },
             on: name,
           },
           {
-            text: "give etcd a disk of its own: a local SSD, or a cloud volume with more IOPS.",
+            text: "stop or move what else uses the disk, or give etcd one of its own: a local SSD, or a cloud volume with more IOPS.",
           },
           // A slow disk never costs Cairn its leader.
           ...(gauge(member.metrics, "cairn_member_sick") === undefined ? [LONGER_TIMEOUTS] : []),
@@ -59,15 +54,4 @@ export const diskFsyncSlow: Finding = {
 /** Buckets double in size, so a percentile can be twice the real time. The mean is exact, but hides rare slow fsyncs. */
 function durationText({ mean, seconds }: Slow): string {
   return mean !== undefined && mean >= seconds / 2 ? secondsText(mean) : `up to ${secondsText(seconds)}`;
-}
-
-/** If all members are slow at the same time, the cause is not one member's disk. */
-function against({ members }: Observation, member: MemberView, seconds: number): string[] {
-  const others = members.filter((one) => one !== member && one.reachable);
-  // On a busy machine every fsync takes a little longer, which says nothing against a disk that is far slower.
-  const alike = Math.max(0.01, seconds / 3);
-  const slowOthers = others.filter((one) => (slowTimes(one.metrics, FSYNC)?.seconds ?? 0) > alike);
-  return others.length > 0 && slowOthers.length === others.length
-    ? ["all members are slow at once: look at what their disks share, or at the CPU"]
-    : [];
 }

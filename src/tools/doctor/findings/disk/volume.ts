@@ -4,16 +4,14 @@ import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts
 import { nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { nodeOf, nodesOf } from "../../facts/node-facts.ts";
-import { slowLimits, slowSeverity, slowTimes } from "../../facts/slow-times.ts";
+import { slowLimits, slowTimes } from "../../facts/slow-times.ts";
 import { defragSteps } from "../../facts/space-facts.ts";
 import type { Finding, Occurrence, Severity, Step } from "../../finding.ts";
 import { grade, isCairn, judged, memberHere, verdictOf } from "../../judge.ts";
 import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
-import { FSYNC_LIMITS } from "./fsync-slow.ts";
 
 const COMMIT = "etcd_disk_backend_commit_duration_seconds";
-const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 const COLD = "cairn_cold_read_wait_seconds";
 const INODES_CRITICAL = 0.01;
 const NO_VOLUME = "the volumes of the members: run the doctor on their machines";
@@ -31,23 +29,15 @@ export const volumeFindings: readonly Finding[] = [
     title: "Writing to the database is slow",
     symptom: "Requests are slow in bursts, even when the WAL's fsync is fast.",
     cause: "The database is large or fragmented, or the disk has too little bandwidth.",
-    effect: "Reads and writes wait while the member commits a batch.",
-    layer: "resource",
-    explains: ["apply"],
     what: "time of a backend commit",
     measure: ({ metrics }) => {
       const slow = slowTimes(metrics, COMMIT);
       if (slow === undefined) return undefined;
-      const fsync = slowTimes(metrics, FSYNC)?.seconds ?? 0;
       return {
         value: slow.seconds * 1000,
         limits: slowLimits(slow, { info: 25, warning: 80, critical: 250 }),
         detail: `${secondsText(slow.seconds)} (${slow.what})`,
         span: slow.span,
-        against:
-          fsync > 0.01
-            ? [`the WAL's fsync is slow too (${secondsText(fsync)}), which points to the disk`]
-            : [],
       };
     },
     limits: { info: 25 },
@@ -63,9 +53,6 @@ export const volumeFindings: readonly Finding[] = [
       "Lists, gets and watch events are slow, often after a reboot, while most writes are not. The log says `waited for values that were not in the page cache`.",
     cause:
       "The page cache is empty after a reboot, which ends by itself, or it is too small for the values that clients read.",
-    effect: "Requests for such values take as long as the disk needs. The member keeps serving meanwhile.",
-    layer: "resource",
-    explains: ["apply"],
     what: "time that requests and jobs wait for the disk, in each second",
     measure: (member) => {
       if (member.metrics !== undefined && !isCairn(member)) return null;
@@ -97,11 +84,6 @@ export const volumeFindings: readonly Finding[] = [
     symptom: "A member exits with `no space left on device` and does not start again.",
     cause:
       "Logs, images, old snapshots or pods' temporary files fill the volume on which etcd keeps its data.",
-    effect:
-      "etcd exits when it cannot write. When too many members have no space, the cluster refuses writes.",
-    layer: "origin",
-    explains: ["outage"],
-    isCauseOnlyIfCritical: true,
     check: (observation) => {
       const remote = observation.members.filter(
         (one) => nodeOf(observation, nameOf(one)) === undefined && isFullDevice(one),
@@ -126,10 +108,6 @@ export const volumeFindings: readonly Finding[] = [
     title: "The disk has no free inodes",
     symptom: "`no space left on device`, though `df -h` shows free space.",
     cause: "Very many small files use up the volume's inodes.",
-    effect: "etcd cannot create its next WAL file, and exits.",
-    layer: "origin",
-    explains: ["outage"],
-    isCauseOnlyIfCritical: true,
     what: "free inodes",
     measure: ({ node }) => {
       if (node?.filesystem === undefined) return [NO_VOLUME];
@@ -147,9 +125,10 @@ export const volumeFindings: readonly Finding[] = [
       {
         text: "see which directories hold the most files, largest last.",
         command: `du -x --inodes --max-depth=3 ${mountPoint} | sort -n | tail -20`,
+        look: { at: "directories with the most files", of: mountPoint },
         on: node.memberName,
       },
-      { text: `delete those that nobody needs; touch nothing in ${node.dataDirectory}/member.` },
+      { text: `delete the files that nobody needs; touch nothing in ${node.dataDirectory}/member.` },
       ...(memberHere(observation)?.reachable === false ? [startStep(observation, node.memberName)] : []),
     ],
     verify: ({ node }) => `df -i ${node.dataDirectory}`,
@@ -159,7 +138,6 @@ export const volumeFindings: readonly Finding[] = [
     title: "etcd's data is on the wrong kind of file system",
     symptom: "The data is gone after a reboot, or locks behave oddly.",
     cause: "The disk that belongs there was not mounted, or never set up.",
-    effect: "The member can lose what it has acknowledged.",
     check: judged(({ node, target }) => {
       if (node?.filesystem === undefined) return NO_VOLUME;
       const {
@@ -191,40 +169,10 @@ export const volumeFindings: readonly Finding[] = [
     }),
   },
   {
-    id: "disk.shared",
-    title: "etcd shares its disk with others",
-    symptom: "The leader changes while images are pulled or many logs are written.",
-    cause: "etcd's data directory is on the same device as other busy directories.",
-    effect: "A program that writes much there makes every write of the cluster wait.",
-    layer: "connection",
-    explains: ["fsync"],
-    check: judged((observation) => {
-      if (observation.node?.filesystem === undefined) return NO_VOLUME;
-      const {
-        memberName,
-        dataDirectory,
-        filesystem: { sharedWith },
-      } = observation.node;
-      if (sharedWith.length === 0) return undefined;
-      const fsync = slowTimes(memberHere(observation)?.metrics, FSYNC);
-      const isSlow = ((fsync && slowSeverity(fsync, FSYNC_LIMITS)) ?? "info") !== "info";
-      return {
-        severity: isSlow ? "warning" : "info",
-        subject: memberName,
-        summary: `the data in ${dataDirectory} is on the same device as ${sharedWith.join(" and ")}`,
-        evidence: [evidence("busy directories on the device", sharedWith.join(", "), "none")],
-        against: isSlow ? [] : ["the disk is fast enough now"],
-        fix: [{ text: `move ${dataDirectory} to a dedicated device.` }],
-        verify: `findmnt -T ${dataDirectory}`,
-      };
-    }),
-  },
-  {
     id: "disk.wal-growth",
     title: "Old files of etcd fill the disk",
     symptom: "The volume fills slowly, though the database does not grow.",
     cause: "etcd does not purge old WAL files, or received snapshots were left behind.",
-    effect: "The disk fills, and the member exits.",
     check: judged((observation) => {
       if (observation.node?.files === undefined)
         return "the members' files: run the doctor on their machines";
@@ -266,31 +214,6 @@ export const volumeFindings: readonly Finding[] = [
       };
     }),
   },
-  memberThreshold({
-    id: "disk.weak",
-    title: "The disk is too slow for etcd",
-    symptom: "All is well now; under load writes become slow and leaders change.",
-    cause: "The storage class or disk type cannot fsync small writes fast enough.",
-    effect: "The cluster fails when it is needed most: while many pods start.",
-    layer: "connection",
-    explains: ["fsync"],
-    what: "median time of an fsync",
-    measure: ({ metrics }) => {
-      const fsync = slowTimes(metrics, FSYNC);
-      return fsync && { value: fsync.median, span: fsync.span };
-    },
-    // etcd's documentation asks for 500 sequential fsyncs per second under load. This is only a forecast:
-    // disk.fsync-slow reports a disk that is too slow for the present load.
-    limits: { info: 1 / 500 },
-    unit: secondsText,
-    summary: ({ subject, value }) =>
-      `the disk of ${subject} can store about ${Math.round(1 / value)} small writes per second, one after the other`,
-    against: ["a busy CPU makes fsync look slow, too"],
-    fix: () => [
-      { text: "move etcd to a local SSD, or to a storage class with more IOPS, one member at a time." },
-    ],
-    verify: ({ member }, observation) => showMetric(observation, member, FSYNC),
-  }),
 ];
 
 function commitSteps(observation: Observation, member: MemberView): Step[] {
@@ -322,7 +245,12 @@ function isFullDevice({ metrics, status }: MemberView): boolean {
 
 function usageStep(directory: string, on: string): Step {
   const command = `du -xh --max-depth=3 ${directory} | sort -h | tail -20`;
-  return { text: "see what fills the volume, largest last.", command, on };
+  return {
+    text: "see what fills the volume, largest last.",
+    command,
+    on,
+    look: { at: "largest directories", of: directory },
+  };
 }
 
 function fullElsewhere(name: string): Occurrence {
@@ -381,8 +309,6 @@ function fullHere(
               evidence("`no space left on device` in the log", `${refused} times`, "0", `since ${log!.from}`),
             ]),
       ],
-      against:
-        isDown && bySpace === undefined ? ["there is space now: a start may be all that is missing"] : [],
       fix: [
         usageStep(filesystem?.mountPoint ?? dataDirectory, name),
         { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.` },

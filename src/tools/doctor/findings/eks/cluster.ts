@@ -6,7 +6,6 @@ import { globalRegion } from "../../facts/aws-services.ts";
 import {
   type AwsEvent,
   awsEks,
-  daysUntil,
   type EksCluster,
   type EksSeries,
   type EksUpdate,
@@ -17,7 +16,7 @@ import {
   judgeEks,
   showCluster,
 } from "../../facts/eks-facts.ts";
-import { HEALTH_CODES, UPDATE_FIXES } from "../../facts/eks-health-codes.ts";
+import { HEALTH_CODES } from "../../facts/eks-health-codes.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
 import type { Judgement } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
@@ -27,11 +26,8 @@ const STATES: Readonly<Record<string, string>> = {
   PENDING: "the cluster waits for AWS (status PENDING)",
   DELETING: "the cluster is being deleted (status DELETING)",
 };
-const FAILED_UPDATE_DAYS = 7;
 const HOUR = 3600;
 const MINUTES_LASTING = 5;
-const READY = "/readyz?verbose";
-const WHOLE_CONTROL_PLANE = ["api-outage", "etcd", "apiserver", "queue"] as const;
 
 export const eksClusterFindings: readonly Finding[] = [
   {
@@ -39,9 +35,6 @@ export const eksClusterFindings: readonly Finding[] = [
     title: "The EKS cluster is not active",
     symptom: "kubectl cannot connect; the console shows Failed, Pending or Deleting.",
     cause: "The creation, repair or deletion of the cluster has not finished.",
-    effect: "The cluster has no reliable API server.",
-    layer: "origin",
-    explains: ["api-outage"],
     check: judgeEks("DescribeCluster", ({ status = "" }, observation) => {
       const summary = STATES[status];
       if (summary === undefined) return undefined;
@@ -63,9 +56,6 @@ export const eksClusterFindings: readonly Finding[] = [
     symptom:
       "The console shows a health issue; updates, kubectl exec or logs fail, or the cluster stops working.",
     cause: "Something that the control plane needs was deleted, disabled or used up.",
-    effect: "EKS cannot patch, scale or repair the control plane until it is fixed.",
-    layer: "origin",
-    explains: ["api-outage"],
     check: judgeEks("DescribeCluster", ({ health }, observation) =>
       health?.issues?.map((issue) => healthIssue(observation, issue)),
     ),
@@ -75,9 +65,6 @@ export const eksClusterFindings: readonly Finding[] = [
     title: "AWS reports an event for EKS",
     symptom: "Several clusters of the region have the same problem at the same time.",
     cause: "A fault or planned work inside AWS.",
-    effect: "It lasts until AWS has finished; nothing in the cluster fixes it.",
-    layer: "origin",
-    explains: WHOLE_CONTROL_PLANE,
     check: judgeEks("DescribeEvents", (events, { eks }) =>
       events.map((event) => awsEvent(event, eks!.region)),
     ),
@@ -87,9 +74,6 @@ export const eksClusterFindings: readonly Finding[] = [
     title: "An update of the control plane is running",
     symptom: "Some requests time out, or their connections are closed.",
     cause: "AWS replaces the API servers one by one.",
-    effect: "Clients without retries fail now and then until it is done.",
-    layer: "origin",
-    explains: WHOLE_CONTROL_PLANE,
     check: judgeEks("DescribeUpdate", (updates, observation) => {
       const running = updates.filter(({ status }) => status === "InProgress");
       if (running.length === 0) return undefined;
@@ -106,28 +90,10 @@ export const eksClusterFindings: readonly Finding[] = [
     }),
   },
   {
-    id: "eks.update-failed",
-    title: "An update of the cluster failed",
-    symptom: "The console's update history shows Failed.",
-    cause: "EKS found something that prevents the change.",
-    effect: "The cluster keeps its old configuration; security fixes may be missing.",
-    layer: "clients",
-    explains: ["api-outage"],
-    check: judgeEks("DescribeUpdate", (updates, observation) =>
-      updates
-        // Only the latest update of each type counts, because a successful retry resolves the failure.
-        .filter(({ type }, at) => updates.findIndex((one) => one.type === type) === at)
-        .map((update) => failedUpdate(observation, update)),
-    ),
-  },
-  {
     id: "eks.after-update",
     title: "The failures began with an update",
     symptom: "Requests have been failing since a change in the console's update history.",
     cause: "The update changed what clients, webhooks or add-ons rely on.",
-    effect: "It lasts until the change is undone or the clients are adapted.",
-    layer: "resource",
-    explains: WHOLE_CONTROL_PLANE,
     check: judgeEks("DescribeUpdate", afterUpdate),
   },
   {
@@ -135,34 +101,7 @@ export const eksClusterFindings: readonly Finding[] = [
     title: "The API server cannot be reached from here",
     symptom: "kubectl hangs or times out, while the console shows Active.",
     cause: "Your network, DNS, or the list of addresses that may connect.",
-    effect: "Clients in the same network cannot use the cluster; its pods keep running.",
-    layer: "resource",
-    explains: ["api-outage"],
     check: judgeEks("DescribeCluster", unreachable),
-  },
-  {
-    id: "eks.replicas-differ",
-    title: "One of the API servers is not ready",
-    symptom: "Every second or third request fails, and a retry works.",
-    cause: "EKS runs several API servers behind one address, and one of them is broken or is being replaced.",
-    effect: "Clients that keep their connection to it fail until they reconnect.",
-    layer: "service",
-    explains: ["api-outage"],
-    check: judgeEks("DescribeCluster", (_, observation) => {
-      const pages = (observation.kubernetes?.replicas ?? []).flatMap(({ http }) => http[READY] ?? []);
-      if (pages.length < 2) return "the API server was not examined over several connections";
-      const failed = pages.filter(({ code }) => code >= 500);
-      if (failed.length === 0 || failed.length === pages.length) return undefined;
-      const checks = failed[0]!.body.split("\n").filter((line) => line.startsWith("[-]"));
-      return withSupportCase(observation, {
-        severity: "warning",
-        summary: `${failed.length} of ${pages.length} connections reached an API server that is not ready`,
-        evidence: [evidence(READY, checks.join("; ") || `HTTP ${failed[0]!.code}`, "ok")],
-        against: ["an update or a repair by AWS looks the same for some minutes"],
-        fix: [waitStep("AWS replaces broken API servers by itself")],
-        verify: `for i in 1 2 3 4 5; do ${showReadiness(observation)} | tail -1; done`,
-      });
-    }),
   },
 ];
 
@@ -187,7 +126,6 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
       evidence("message of EKS", said),
       ...(resourceIds.length > 0 ? [evidence("resources", resourceIds.join(", "))] : []),
     ],
-    against: ["EKS refreshes its health issues only every few hours: this one may be fixed already"],
     fix: [command === undefined ? { text } : { text, command: `aws ${command}` }],
     verify: showCluster(observation, "health"),
   };
@@ -207,32 +145,8 @@ function awsEvent(event: AwsEvent, region: string): Occurrence {
     subject: eventTypeCode,
     summary: `AWS reports ${eventTypeCode} (${eventTypeCategory}, ${statusCode})`,
     evidence: [evidence(eventTypeCode, statusCode, undefined, `since ${event.startTime ?? "?"}`)],
-    against: ["the event is for the region or the account, and may not affect this cluster"],
     fix: [{ text: mustAct ? "do what the event asks for" : waitStep("AWS is working on it").text, command }],
     verify: command,
-  };
-}
-
-function failedUpdate(observation: Observation, update: EksUpdate): Occurrence | undefined {
-  const { status, type = "update", createdAt = "?", errors = [] } = update;
-  if (status !== "Failed" || (daysUntil(observation, createdAt) ?? 0) <= -FAILED_UPDATE_DAYS)
-    return undefined;
-  const codes = errors.map(({ errorCode = "Unknown" }) => errorCode);
-  return {
-    severity: "warning",
-    subject: type,
-    summary: `${type} failed: ${codes.join(", ") || "no reason given"}`,
-    evidence: [
-      evidence(type, "Failed", "Successful", createdAt),
-      ...errors.map(({ errorMessage }, at) =>
-        evidence(codes[at]!, errorMessage || "no message", undefined, createdAt),
-      ),
-    ],
-    fix: [
-      ...codes.map((code) => ({ text: UPDATE_FIXES[code] ?? `do what the message of ${code} says` })),
-      { text: "then start the update again" },
-    ],
-    verify: showUpdate(observation, update),
   };
 }
 
@@ -252,7 +166,6 @@ function afterUpdate(updates: readonly EksUpdate[], observation: Observation): J
       evidence("update", type, undefined, createdAt),
       evidence("first failed requests", new Date(began * 1000).toISOString(), undefined, "until now"),
     ],
-    against: ["the timing may be a coincidence: check what the update changed"],
     fix: [{ text: "see what the update changed, and undo it", command: showUpdate(observation, update) }],
     verify: showReadiness(observation),
   };

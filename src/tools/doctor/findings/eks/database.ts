@@ -34,9 +34,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
     title: "The cluster's database is nearly full",
     symptom: "Nothing yet.",
     cause: "Objects pile up: events, finished jobs, reports of operators, large ConfigMaps.",
-    effect: "At the limit, EKS makes the cluster read-only: nothing can be created, scaled or repaired.",
-    layer: "member",
-    explains: ["space"],
     check: judgeUse((use, observation) => {
       const hours = hoursUntilFull(use);
       const isGrowing = hours <= FULL_SOON_HOURS;
@@ -49,9 +46,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
         evidence: [
           evidence("used of the limit", percentText(use.share), "below 65 %", "last minute in CloudWatch"),
         ],
-        against: use.isUpperBound
-          ? ["this is the size of the file; the limit counts only what is in use, which may be much less"]
-          : [],
         fix: spaceSteps(observation),
         verify: showCluster(observation, "health"),
       };
@@ -62,9 +56,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
     title: "The cluster is read-only, because its database is full",
     symptom: "Every change fails with `etcdserver: mvcc: database space exceeded`; reading works.",
     cause: "Objects have filled the database up to the limit of the tier.",
-    effect: "Nothing can be created, scaled or repaired; nodes and leader elections fail after a while.",
-    layer: "origin",
-    explains: ["api-outage", "space"],
     check: judgeEks("DescribeCluster", readOnly),
   },
   {
@@ -72,9 +63,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
     title: "These objects fill the database",
     symptom: "The database grows; lists of one resource take long.",
     cause: "A client creates objects faster than they are deleted.",
-    effect: "The database fills up, and the API server needs more memory.",
-    layer: "clients",
-    explains: ["space"],
     check: judgeUse(({ share }, observation) => {
       if (share < LIMITS.warning) return undefined;
       const objects = observation.kubernetes?.objects;
@@ -86,7 +74,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
         severity: "warning",
         summary: `${resource} has the most objects: ${count}`,
         evidence: most.slice(0, 3).map(([name, total]) => evidence(name, `${total} objects`)),
-        against: ["many small objects may take less space than a few large ones"],
         fix: [culpritOf(observation, "write", resource).steps[0]!, { text: "delete the old ones" }],
         verify: showObjectCounts(observation),
       };
@@ -97,9 +84,6 @@ export const eksDatabaseFindings: readonly Finding[] = [
     title: "The API server's log reports errors of etcd",
     symptom: "Changes fail with `etcdserver: …`, at times or always.",
     cause: "The storage of the control plane is slow, is being replaced, or is full.",
-    effect: "Changes fail until it recovers; clients have to retry.",
-    layer: "storage",
-    explains: ["api-outage", "etcd"],
     check: judgeEks("GetQueryResults", ({ storage, minutes }, observation) => {
       const errors = storage.filter(({ text }) => !USUAL_ERROR.test(text));
       const count = sum(errors.map(({ times }) => times));

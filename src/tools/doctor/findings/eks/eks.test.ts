@@ -18,8 +18,6 @@ const IN_USE = "etcd_mvcc_db_total_size_in_use_in_bytes";
 const answer = (changes: EksChanges): Observation => withEks(SEEN, changes);
 const cluster = (changes: EksCluster): Observation =>
   answer({ DescribeCluster: { ...ANSWERS.DescribeCluster, ...changes } });
-const version = (changes: object): Observation =>
-  answer({ DescribeClusterVersions: [{ ...ANSWERS.DescribeClusterVersions![0], ...changes }] });
 const ago = (minutes: number): string => new Date(Date.parse(SEEN.takenAt) - minutes * 60_000).toISOString();
 const update = (changes: EksUpdate): Observation =>
   answer({ DescribeUpdate: [{ id: "u9", type: "ConfigUpdate", status: "Successful", ...changes }] });
@@ -61,13 +59,6 @@ const ROWS: readonly Row[] = [
     "warning",
   ],
   [
-    "eks.update-failed",
-    "after a failed update",
-    update({ status: "Failed", createdAt: ago(60), errors: [{ errorCode: "IpNotAvailable" }] }),
-    "warning",
-    "IpNotAvailable",
-  ],
-  [
     "eks.after-update",
     "when failures followed an update",
     withCloudWatch(update({ createdAt: ago(45) }), { apiserver_request_total_5XX: failing }),
@@ -81,19 +72,6 @@ const ROWS: readonly Row[] = [
     "fine",
   ],
   ["eks.after-update", "without metrics", answer({ GetMetricData: undefined }), "missing"],
-  [
-    "eks.rollback",
-    "after an upgrade",
-    update({ type: "VersionUpdate", createdAt: ago(1440) }),
-    "info",
-    "--kubernetes-version 1.35",
-  ],
-  [
-    "eks.rollback",
-    "long after an upgrade",
-    update({ type: "VersionUpdate", createdAt: ago(12_000) }),
-    "fine",
-  ],
   ["eks.db-size", "at 60 %", watch({ [IN_USE]: 9.6 * GIB }), "fine"],
   ["eks.db-size", "at 70 %", watch({ [IN_USE]: 11.2 * GIB }), "warning", "11 GiB of at most 16 GiB"],
   ["eks.db-size", "at 85 %", watch({ [IN_USE]: 13.6 * GIB }), "critical"],
@@ -181,64 +159,12 @@ const ROWS: readonly Row[] = [
     watch({ apiserver_admission_webhook_admission_duration_seconds: 9 }),
     "critical",
   ],
-  [
-    "eks.webhook-rejects",
-    "when refusals jump",
-    watch({
-      apiserver_admission_webhook_rejection_count: failing
-        .map((count) => (count > 0 ? 10 : 0))
-        .with(150, 0)
-        .map((count, at) => (at < 165 ? 0 : count)),
-    }),
-    "warning",
-  ],
-  [
-    "eks.webhook-rejects",
-    "when it always refuses as much",
-    watch({ apiserver_admission_webhook_rejection_count: 10 }),
-    "fine",
-  ],
-  ["eks.scheduler", "when it fails", watch({ scheduler_schedule_attempts_ERROR: 2 }), "warning"],
-  [
-    "eks.scheduler",
-    "when its queue grows",
-    watch({ scheduler_pending_pods_ACTIVEQ: [1, 2, 4, 8, 16, 32, 64, 128, 256] }),
-    "warning",
-  ],
   ["eks.metric-gap", "when nothing arrives", answer({ GetMetricData: {} }), "warning"],
   [
     "eks.metric-gap",
     "on a cluster of an hour ago",
     withEks(cluster({ createdAt: ago(30) }), { GetMetricData: {} }),
     "fine",
-  ],
-  ["eks.audit-off", "without an audit log", cluster({ logging: {} }), "info"],
-  ["eks.platform-behind", "4 versions behind", cluster({ platformVersion: "eks.4" }), "warning"],
-  ["eks.platform-behind", "without a version", cluster({ platformVersion: "new" }), "missing"],
-  [
-    "eks.support-ends",
-    "in 30 days",
-    version({ endOfStandardSupportDate: ago(-30 * 1440) }),
-    "warning",
-    "1.37",
-  ],
-  ["eks.extended-fees", "in extended support", version({ versionStatus: "EXTENDED_SUPPORT" }), "info"],
-  [
-    "eks.insight",
-    "with an error",
-    answer({ ListInsights: [{ id: "i", name: "Skew", insightStatus: { status: "ERROR" } }] }),
-    "warning",
-  ],
-  [
-    "eks.certificate-authority",
-    "before a change",
-    answer({
-      DescribeCertificateAuthority: [
-        { id: "ca2", signingStatus: "NOT_USED", scheduledEvents: { firstAutoActivation: ago(-10 * 1440) } },
-      ],
-    }),
-    "warning",
-    "in 10 days",
   ],
   [
     "eks.aws-event",
@@ -263,15 +189,6 @@ const ROWS: readonly Row[] = [
     offline(cluster({ resourcesVpcConfig: { publicAccessCidrs: ["192.0.2.0/24"] } })),
     "critical",
     "checkip",
-  ],
-  [
-    "eks.replicas-differ",
-    "when one of three is not ready",
-    {
-      ...SEEN,
-      kubernetes: { server: "s", replicas: [replica(200), replica(500, "[-]etcd failed"), replica(200)] },
-    },
-    "warning",
   ],
   ["eks.log-clients", "with the heaviest", searched({}), "info", "scanner/v1 (list)"],
   ["eks.log-clients", "without a search of the logs", SEEN, "missing"],

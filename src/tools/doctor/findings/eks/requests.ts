@@ -2,7 +2,7 @@
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence, percentText, secondsText } from "../../evidence.ts";
-import { CONSEQUENCE, kubectl, showApiMetric, showReadiness, sum, timeWrite } from "../../facts/api-view.ts";
+import { kubectl, showApiMetric, showReadiness, sum, timeWrite } from "../../facts/api-view.ts";
 import {
   awsEks,
   CLOUDWATCH_LAG_MINUTES,
@@ -31,8 +31,6 @@ const NO_REQUESTS = "the metric of requests is missing from CloudWatch";
 const OBJECTIVES = { GET: 1, LIST: 30, POST: 1, PUT: 1, PATCH: 1, DELETE: 1 };
 const SEATS = "apiserver_flowcontrol_current_executing_seats";
 const THROTTLED = "apiserver_flowcontrol_rejected_requests_total";
-const REJECTIONS = "apiserver_admission_webhook_rejection_count";
-const REJECTIONS_JUMP = { countMin: 30, factor: 10 };
 /** Kubernetes 1.28 is the first version that sends these metrics. */
 const METRICS_MINOR_MIN = 28;
 const STEADY_METRICS = [
@@ -49,8 +47,6 @@ export const eksRequestFindings: readonly Finding[] = [
     symptom:
       "`Internal error occurred`, `etcdserver: request timed out`, or `the server is currently unable`.",
     cause: "The control plane has a problem with its storage, a webhook, or too much load.",
-    effect: "Changes are lost unless clients retry.",
-    ...CONSEQUENCE,
     check: judgeEks("GetMetricData", serverErrors),
   },
   {
@@ -58,8 +54,6 @@ export const eksRequestFindings: readonly Finding[] = [
     title: "The API server is slow",
     symptom: "kubectl takes seconds; controllers lag behind.",
     cause: "Large lists, slow webhooks, or slow storage behind the API server.",
-    effect: "Requests time out, controllers lose their leadership, and nodes may count as lost.",
-    ...CONSEQUENCE,
     check: judgeEks("GetMetricData", latency),
   },
   threshold({
@@ -67,9 +61,6 @@ export const eksRequestFindings: readonly Finding[] = [
     title: "The API server is near the limit of its tier",
     symptom: "Requests wait; some are rejected with 429.",
     cause: "Clients send more concurrent requests than the control plane's tier allows.",
-    effect: "Controllers and kubectl become slow, and then fail.",
-    layer: "service",
-    explains: ["queue", "apiserver"],
     what: "seats in use",
     measure: ofEks("GetMetricData", (metrics, observation) => {
       const { tier, seats } = tierLimits(observation);
@@ -98,9 +89,6 @@ export const eksRequestFindings: readonly Finding[] = [
     title: "The API server rejects requests (429)",
     symptom: "`Too Many Requests`; controllers are slow although the API responds.",
     cause: "A client floods the API server, and its priority level is full.",
-    effect: "The other clients of that priority level are rejected too.",
-    layer: "storage",
-    explains: ["queue"],
     what: "responses with 429",
     measure: ofEks("GetMetricData", (metrics, observation) => {
       if (recent(observation, metrics["apiserver_request_total"], MINUTES).length === 0) return NO_REQUESTS;
@@ -124,9 +112,6 @@ export const eksRequestFindings: readonly Finding[] = [
     title: "Webhooks slow down every change",
     symptom: "Creating and changing objects takes seconds; reading is fast.",
     cause: "The pods behind an admission webhook are overloaded, gone, or hard to reach.",
-    effect: "Writes wait until the webhook's timeout, and then fail or pass unchecked.",
-    layer: "service",
-    explains: ["admission"],
     what: "time in webhooks",
     measure: ofEks("GetMetricData", (metrics, observation) => {
       const times = Object.entries(metrics).flatMap(([name, series]) =>
@@ -151,57 +136,11 @@ export const eksRequestFindings: readonly Finding[] = [
     ],
     verify: (_, observation) => timeWrite(observation),
   }),
-  threshold({
-    id: "eks.webhook-rejects",
-    title: "Webhooks reject far more requests than before",
-    symptom: "`failed calling webhook`, or `admission webhook … denied the request`.",
-    cause:
-      "The pods behind a webhook are gone, its certificate has expired, or a new policy denies what was allowed.",
-    effect: "Deployments, and often the repair of the webhook itself, are blocked.",
-    layer: "apiserver",
-    explains: ["admission", "api-outage"],
-    what: "requests rejected by webhooks",
-    measure: ofEks("GetMetricData", ({ [REJECTIONS]: series = [] }, observation) => {
-      if (series.length === 0) return "the metric of webhook rejections is missing from CloudWatch";
-      const now = recent(observation, series, LONG_MINUTES);
-      const before = series.slice(0, series.length - now.length).map(([, value]) => value);
-      const usual = (LONG_MINUTES * sum(before)) / (before.length || 1);
-      const warning = Math.max(REJECTIONS_JUMP.countMin, REJECTIONS_JUMP.factor * usual);
-      return { value: sum(now), limits: { warning }, span: LONG_SPAN };
-    }),
-    limits: { warning: REJECTIONS_JUMP.countMin },
-    summary: (_, count) => `webhooks rejected ${count} requests within ${LONG_MINUTES} minutes`,
-    against: ["a policy may be doing its job: one client that retries is enough for this"],
-    fix: (_, observation) => [
-      {
-        text: "see which webhook rejects them, and whether it is an error or a decision",
-        command: showLargest(observation, REJECTIONS),
-      },
-      { text: "repair the pods behind it" },
-      {
-        text: "until then, its failurePolicy can be set to Ignore",
-        caution: "Writes then pass unchecked while it fails.",
-      },
-    ],
-    verify: (_, observation) => timeWrite(observation),
-  }),
-  {
-    id: "eks.scheduler",
-    title: "The scheduler does not keep up",
-    symptom: "Pods stay Pending without an event that says why.",
-    cause: "The scheduler gets errors from the API server, or more pods than its tier can schedule.",
-    effect: "New pods start late or not at all.",
-    ...CONSEQUENCE,
-    check: judgeEks("GetMetricData", scheduler),
-  },
   {
     id: "eks.metric-gap",
     title: "The control plane sends no metrics",
     symptom: "Graphs in CloudWatch end; alarms stay silent.",
     cause: "The stream of metrics inside AWS is broken, or the control plane is.",
-    effect: "A full database or an overload goes unnoticed.",
-    layer: "clients",
-    explains: ["api-outage"],
     check: judgeEks("GetMetricData", metricGap),
   },
   {
@@ -209,8 +148,6 @@ export const eksRequestFindings: readonly Finding[] = [
     title: "These clients take most of the API server's time",
     symptom: "The API server is busy, and nobody knows with what.",
     cause: "Often one controller, node agent or script lists everything again and again.",
-    effect: "The other clients wait for it, or are rejected.",
-    ...CONSEQUENCE,
     check: judgeEks("GetQueryResults", ({ clients, refused, minutes }) => {
       if (clients.length === 0) return undefined;
       const span = `over ${minutes} minutes`;
@@ -224,7 +161,6 @@ export const eksRequestFindings: readonly Finding[] = [
         severity: "info",
         summary: `${clients[0]!.client} takes most of the API server's time`,
         evidence: [...busiest.slice(0, CLIENTS_SHOWN), ...rejected.slice(0, CLIENTS_SHOWN)],
-        against: ["a busy client is not necessarily a faulty one"],
         fix: [
           { text: "make this client watch instead of list, send fewer requests, or select fewer objects" },
         ],
@@ -256,7 +192,6 @@ function serverErrors(metrics: EksMetrics, observation: Observation): Judgement 
     severity: share > 0.01 ? "critical" : "warning",
     summary: `${percentText(share)} of the requests to the API server failed`,
     evidence: [evidence("requests with 5xx", percentText(share), "below 0.1 %", LONG_SPAN)],
-    against: isFalling ? ["the failures are decreasing, and may be over soon"] : [],
     fix: [{ text: "see which check fails", command: showReadiness(observation) }],
     verify: showReadiness(observation),
   } as const;
@@ -275,7 +210,6 @@ function latency(metrics: EksMetrics, observation: Observation): Judgement {
   if (times.length === 0) return "the metric of request latency is missing from CloudWatch";
   const slow = times.filter(({ seconds, limit }) => seconds > limit);
   if (slow.length === 0) return undefined;
-  const isReadOnly = slow.every(({ verb }) => verb === "GET" || verb === "LIST");
   const parts = "-E '^(apiserver_admission_webhook_admission|etcd_request)_duration_seconds_(sum|count)'";
   return withSupportCase(observation, {
     severity: "warning",
@@ -283,7 +217,6 @@ function latency(metrics: EksMetrics, observation: Observation): Judgement {
     evidence: slow.map(({ verb, seconds, limit }) =>
       evidence(`p99 of ${verb}`, secondsText(seconds), `below ${limit} s`, SPAN),
     ),
-    against: isReadOnly ? ["writes are fast, so the storage is probably not the cause"] : [],
     fix: [
       {
         text: "see whether webhooks or the storage take the time",
@@ -291,35 +224,6 @@ function latency(metrics: EksMetrics, observation: Observation): Judgement {
       },
     ],
     verify: `time ${kubectl(observation, "get nodes")}`,
-  });
-}
-
-function scheduler(metrics: EksMetrics, observation: Observation): Judgement {
-  const valuesOf = (name: string): number[] => recent(observation, metrics[`scheduler_${name}`], MINUTES);
-  const [queue, errors] = [valuesOf("pending_pods_ACTIVEQ"), valuesOf("schedule_attempts_ERROR")];
-  if (valuesOf("schedule_attempts_total").length + queue.length === 0)
-    return "the scheduler's metrics are missing from CloudWatch";
-  const isFailing = errors.filter((count) => count > 0).length >= 3;
-  const isGrowing =
-    queue.length >= MINUTES && queue.every((length, at) => at === 0 || length > queue[at - 1]!);
-  if (!isFailing && !isGrowing) return undefined;
-  const events = kubectl(observation, "get events -A --field-selector reason=FailedScheduling | tail -20");
-  return withSupportCase(observation, {
-    severity: "warning",
-    summary: isFailing
-      ? `${sum(errors)} attempts to schedule a pod failed`
-      : `${queue.at(-1)} pods wait for the scheduler, and their number grows`,
-    evidence: [
-      evidence("attempts with an error", String(sum(errors)), "0", SPAN),
-      evidence(
-        "pods ready to be scheduled",
-        queue.join(", ") || "unknown",
-        "not growing",
-        "minute by minute",
-      ),
-    ],
-    fix: [{ text: "read what the scheduler says about the pods", command: events }],
-    verify: kubectl(observation, "get pods -A --field-selector status.phase=Pending"),
   });
 }
 

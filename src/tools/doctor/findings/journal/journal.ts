@@ -26,9 +26,6 @@ const RESTORED_ROWS = "cairn_journal_restored_rows_total";
 const RESTORED_ENTRIES = "cairn_journal_restored_entries_total";
 const TABLE_BYTES = "cairn_journal_table_bytes";
 
-const OUTAGE = { layer: "origin", explains: ["outage"] } as const;
-const NO_COMMITS = "Writes and linearizable reads fail. Serializable reads go on, and no lease expires.";
-
 const REFUSALS = [
   [
     "denied",
@@ -57,9 +54,6 @@ const slowCommits = memberThreshold({
   title: "The database is slow",
   symptom: "Writes and linearizable reads are slow on every replica; serializable reads are fast.",
   cause: "PostgreSQL's disk is slow or busy, or the database or its standby is far away.",
-  effect: "Every write and every linearizable read waits for a commit.",
-  layer: "resource",
-  explains: ["fsync"],
   what: "median time of an append",
   measure: ({ metrics }) => {
     if (metrics === undefined) return undefined;
@@ -72,7 +66,6 @@ const slowCommits = memberThreshold({
   limits: { warning: 0.1, critical: 0.5 },
   unit: secondsText,
   summary: (_, shown) => `a commit in PostgreSQL takes ${shown}`,
-  against: ["a replica that lacks CPU time measures long commits too"],
   fix: () => SLOW_STEPS,
   verify: ({ member }, observation) => showMetric(observation, member, APPENDS),
 });
@@ -83,9 +76,6 @@ export const journalFindings: readonly Finding[] = [
     title: "A replica does not respond",
     symptom: "Connections to one replica are refused or hang.",
     cause: "Its process has exited, its machine is off, or it was taken out of service.",
-    effect: "One replica is enough to serve. An absent one leaves the member list after ten minutes.",
-    layer: "member",
-    explains: ["outage"],
     check: (observation) => verdictOf(absentReplicas(observation)),
   },
   {
@@ -94,9 +84,6 @@ export const journalFindings: readonly Finding[] = [
     symptom: "One replica refuses writes and linearizable reads; its watches are late.",
     cause:
       "A firewall, a peer certificate, or an --initial-advertise-peer-urls that other machines cannot reach.",
-    effect: "It follows the journal by polling, and is not ready. The others work.",
-    layer: "resource",
-    explains: ["outage"],
     check: (observation) =>
       eachMember(observation, (member) => {
         const name = nameOf(member);
@@ -112,7 +99,6 @@ export const journalFindings: readonly Finding[] = [
           subject: name,
           summary: `${name} reaches PostgreSQL, but not the leader`,
           evidence: [evidence(REACHABLE, "0", "1")],
-          against: gaugeBefore(member.metrics, REACHABLE) === 1 ? ["it has only just begun"] : [],
           fix: manual(
             isOnLoopback
               ? "both advertise localhost, so in different pods only one can serve. That is normal during a rolling update; otherwise give each its pod's address."
@@ -128,8 +114,6 @@ export const journalFindings: readonly Finding[] = [
     title: "The database's disk is full",
     symptom: "Writes time out; PostgreSQL logs `No space left on device`.",
     cause: "Tables have filled the volume, or WAL that a replication slot or a failing archive holds back.",
-    effect: NO_COMMITS,
-    ...OUTAGE,
     check: (observation) =>
       databaseVerdict(
         observation,
@@ -146,15 +130,11 @@ export const journalFindings: readonly Finding[] = [
     title: "A replica is behind the journal",
     symptom: "Watches and serializable reads of one replica are late; its other requests are slow.",
     cause: "It has just started, or lacks CPU time, disk speed or bandwidth.",
-    effect: "Its clients wait, or see stale data. The other replicas are not held back.",
-    layer: "service",
-    explains: ["etcd", "outage"],
     what: "rows not applied",
     measure: ({ metrics }) => {
       if (metrics === undefined) return undefined;
       const [before = 0, now = 0] = [gaugeBefore(metrics, LAG), gauge(metrics, LAG)];
-      const against = now < before ? ["it is catching up"] : [];
-      return { value: lasting(metrics, LAG) ?? 0, now, detail: `${before}, then ${now}`, against };
+      return { value: lasting(metrics, LAG) ?? 0, now, detail: `${before}, then ${now}` };
     },
     // About a second of a busy leader.
     limits: { warning: 1000 },
@@ -172,8 +152,6 @@ export const journalFindings: readonly Finding[] = [
       "Replicas show the alarm CORRUPT with a line that begins with `journal:`, and exit at their start.",
     cause:
       "The database was restored or failed over while no running replica had the missing rows, two primaries ran, or rows were changed.",
-    effect: "The cluster refuses writes and linearizable reads until it is recovered.",
-    ...OUTAGE,
     check: (observation) => {
       const summary =
         "the cluster has stopped, because acknowledged rows in PostgreSQL are missing or changed";
@@ -187,8 +165,6 @@ export const journalFindings: readonly Finding[] = [
       "Writes time out and new replicas wait, although PostgreSQL accepts connections; its sessions may wait for `SyncRep`.",
     cause:
       "The synchronous standby is down or cut off, a promoted server has none yet, or synchronous_standby_names is empty.",
-    effect: NO_COMMITS,
-    ...OUTAGE,
     check: (observation) => {
       if (isDatabaseWell(observation)) return verdictOf([]);
       const troubles = troublesOf(
@@ -213,7 +189,6 @@ export const journalFindings: readonly Finding[] = [
     symptom: "The table `log` grows without end; new replicas take long to start.",
     cause:
       "Snapshots or deletions fail, or an old transaction or replication slot keeps vacuum from reusing the space.",
-    effect: "The database's disk fills up.",
     what: "size of the table log",
     measure: ({ members }) => {
       const member = members.find(({ metrics }) => gauge(metrics, TABLE_BYTES) !== undefined);
@@ -233,7 +208,6 @@ export const journalFindings: readonly Finding[] = [
     limits: { warning: 2 * 1024 ** 3 },
     unit: bytesText,
     summary: (_, shown) => `the log takes ${shown} in PostgreSQL`,
-    against: ["a table keeps its size after a burst of writes, and reuses the space"],
     fix: ({ member, failures }, observation) => [
       ...(failures > 0 ? [logStep(observation, nameOf(member), "read why snapshots or trimming fail.")] : []),
       {
@@ -249,8 +223,6 @@ export const journalFindings: readonly Finding[] = [
       "A replica exits at its start, or is not ready, with a message about a password, a privilege or `--journal-durability`.",
     cause:
       "A password, certificate or privilege has changed, the database promises less than --journal-durability, or its tables lack their keys or are another version's.",
-    effect: "The replica cannot write, and cannot start. Others follow when they next connect.",
-    ...OUTAGE,
     check: (observation) => ({
       occurrences: REFUSALS.flatMap(([reason, summary, text]) => {
         const fix = manual(text, "start the replicas that have exited; running ones retry by themselves.");
@@ -264,7 +236,6 @@ export const journalFindings: readonly Finding[] = [
     symptom:
       "After a failover, a replica logs `the database had lost acknowledged rows; appended them again`.",
     cause: "A standby that lagged behind the primary was promoted.",
-    effect: "Nothing was lost. It could have been, if the replicas had failed together with the primary.",
     isAdvisory: true,
     check: (observation) =>
       eachMember(observation, (member) => {
@@ -299,7 +270,6 @@ export const journalFindings: readonly Finding[] = [
     symptom:
       "Nothing, until the database's disk is lost, or a lagging standby is promoted while no replica runs.",
     cause: "The replicas run with --journal-durability single-copy.",
-    effect: "After such a loss, the last writes exist at most in the replicas' directories.",
     isAdvisory: true,
     check: (observation) =>
       eachMember(observation, (member) => {
@@ -334,8 +304,6 @@ export const journalFindings: readonly Finding[] = [
     title: "The database cannot be reached",
     symptom: "Writes time out; `/readyz` fails with `journal:` and a connection error.",
     cause: "PostgreSQL is down or failing over, only a standby responds, or the network path is broken.",
-    effect: NO_COMMITS,
-    ...OUTAGE,
     check: (observation) => {
       if (isDatabaseWell(observation)) return unreachableForSome(observation);
       const fix = manual(
@@ -372,17 +340,11 @@ function databaseVerdict(
         ? []
         : ["no replica responds"],
     };
-  const serving = observation.members
-    .filter(({ readMillis, readError }) => readMillis !== undefined && readError === undefined)
-    .map(nameOf)
-    .filter((name) => !troubles.some((trouble) => trouble.name === name));
   return verdictOf([
     {
       severity: "critical",
       summary,
       evidence: troubles.map(({ name, text }) => evidence(`${name} says`, text)),
-      against:
-        serving.length === 0 ? [] : [`reads work on ${serving.join(", ")}: not all replicas are affected`],
       fix,
       verify: etcdctl(observation, "endpoint health --cluster"),
     },
@@ -427,7 +389,6 @@ function absentReplicas(observation: Observation): Occurrence[] {
         subject: name,
         summary: `${name} does not respond${isServed ? "" : ", and no other replica does"}`,
         evidence: [evidence(name, error)],
-        against: isServed ? ["if it was taken out of service, nothing needs to be done"] : [],
         fix: [
           ...(hasExited
             ? [startStep(observation, name, `start ${name}: it gets what it lacks from PostgreSQL.`)]

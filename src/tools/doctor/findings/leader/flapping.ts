@@ -15,9 +15,6 @@ export const leaderFlapping = threshold({
   title: "The leader changes again and again",
   symptom: "Everything is slow for seconds at a time; clients get `etcdserver: leader changed`.",
   cause: "The leader's disk, CPU or network is too slow to send heartbeats in time.",
-  effect: "During each election nothing can be written, and requests in flight fail.",
-  layer: "service",
-  explains: ["etcd", "outage"],
   what: "leader changes",
   measure: (observation) => {
     const counts = [
@@ -35,7 +32,6 @@ export const leaderFlapping = threshold({
   },
   limits: { info: 1, warning: 2, critical: 4 },
   summary: ({ count, span }) => `the leader changed ${count === 1 ? "once" : `${count} times`} ${span}`,
-  against: ["restarts and upgrades of members change the leader too"],
   fix: (_, observation) => [
     {
       text: "read what the former leaders logged in the 30 seconds before the election: a slow disk, late heartbeats, lost connections.",

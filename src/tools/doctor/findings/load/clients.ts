@@ -1,12 +1,12 @@
 // Findings about clients that misuse a member: logins, permissions, connections, leases, watches and request sizes.
 import { portOf } from "../../addresses.ts";
 import { showMetric } from "../../advice/member-commands.ts";
-import { overReadings, percentText } from "../../evidence.ts";
+import { percentText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, increase, type Labels, lasting, rate } from "../../facts/metrics-view.ts";
 import { nodeOf } from "../../facts/node-facts.ts";
 import type { Finding } from "../../finding.ts";
-import { loggedBy, logHit, NO_LOG } from "../../judge.ts";
+import { loggedBy } from "../../judge.ts";
 import type { MemberView } from "../../observation.ts";
 import { memberThreshold, threshold } from "../../thresholds.ts";
 
@@ -21,7 +21,6 @@ export const clientFindings: readonly Finding[] = [
     title: "Requests are refused for lack of permission",
     symptom: "`etcdserver: permission denied`, or `invalid auth token`.",
     cause: "The user's role does not cover the key, or its token has expired and is not renewed.",
-    effect: "The client that is refused does not work; the others do.",
     what: "refused requests",
     measure: (member) => {
       if (increase(member.metrics, HANDLED) === undefined) return undefined;
@@ -41,35 +40,12 @@ export const clientFindings: readonly Finding[] = [
     verify: ({ member }, observation) =>
       `${showMetric(observation, member, HANDLED)} | grep PermissionDenied`,
   }),
-  threshold({
-    id: "auth.revision",
-    title: "Users or roles are changed all the time",
-    symptom: "`revision of auth store is old` comes back again and again.",
-    cause: "Some program creates or changes users and roles in a loop.",
-    effect: "Each change fails the requests that are in flight.",
-    what: "`revision of auth store is old` in the log",
-    measure: (observation) => {
-      const hit = logHit(observation, "auth-revision-old");
-      return [hit === undefined ? NO_LOG : { value: hit.count, subject: hit.name, span: hit.evidence.span }];
-    },
-    // A single change of a role also fails some requests, but clients retry them.
-    limits: { info: 1, warning: 10 },
-    summary: ({ subject }, shown) =>
-      `${subject} refused ${shown} requests because users or roles had just changed`,
-    fix: () => [
-      { text: "find the program that changes users or roles, and let it do so only when something differs." },
-    ],
-    verify: (_, observation) => etcdctl(observation, "auth status   # the revision stays the same"),
-  }),
   memberThreshold({
     id: "auth.tokens",
     title: "Clients log in too often",
     symptom:
       "Memory use grows with the number of requests; each request takes as long as checking a password.",
     cause: "A client makes a new connection, or logs in, for every request.",
-    effect: "Checking passwords takes most of the CPU time.",
-    layer: "origin",
-    explains: ["cpu"],
     what: "logins per second",
     measure: ({ metrics }) =>
       gauge(metrics, HANDLED) === undefined
@@ -86,43 +62,10 @@ export const clientFindings: readonly Finding[] = [
       `${showMetric(observation, member, HANDLED)} | grep Authenticate   # no longer grows`,
   }),
   threshold({
-    id: "client.one-member",
-    title: "One member gets nearly all requests",
-    symptom: "One machine is busy, and the others are idle.",
-    cause: "Clients know only one endpoint, or a load balancer keeps their connections at one member.",
-    effect: "The cluster serves less than it could, and all these clients notice when this member restarts.",
-    what: "share of the requests",
-    measure: ({ members }) => {
-      const up = members.filter(({ reachable }) => reachable);
-      if (up.length < 2) return [];
-      const rates = up.flatMap(({ metrics }) => rate(metrics, HANDLED, { grpc_type: "unary" }) ?? []);
-      if (rates.length < up.length) return ["no metrics of some members"];
-      const all = rates.reduce((sum, one) => sum + one);
-      if (all < 50) return [];
-      return up.map((member, at) => ({
-        member,
-        subject: nameOf(member),
-        value: rates[at]! / all,
-        detail: `${Math.round(rates[at]!)} of ${Math.round(all)} per second`,
-        span: overReadings(member),
-      }));
-    },
-    limits: { info: 0.8 },
-    unit: percentText,
-    summary: ({ subject }, shown) => `${subject} gets ${shown} of all requests`,
-    against: ["a single busy client uses one member at a time, as it should"],
-    fix: (_, { target }) => [{ text: `give clients all endpoints: ${target.endpoints.join(",")}` }],
-    verify: ({ member }, observation) => showMetric(observation, member, HANDLED),
-  }),
-  threshold({
     id: "fd.limit",
     title: "The member has too many files and connections open",
     symptom: "New connections are refused; the log says `80% of file descriptors are used`.",
     cause: "The limit is low, or a client opens connections and never closes them.",
-    effect: "At the limit, no client can connect, and the member may not be able to write its log.",
-    layer: "origin",
-    explains: ["outage"],
-    isCauseOnlyIfCritical: true,
     what: "file descriptors in use",
     measure: (observation) =>
       observation.members.map((member) => {
@@ -159,9 +102,6 @@ export const clientFindings: readonly Finding[] = [
     title: "Very many leases are granted or expire at once",
     symptom: "Writes are slow in bursts, and keys with a TTL vanish late.",
     cause: "A client grants a lease for each key, or gives all of them the same TTL.",
-    effect: "Each expiry is a write, and together they crowd out the others.",
-    layer: "origin",
-    explains: ["waiting", "apply", "cpu"],
     what: "leases granted or expired per second",
     measure: ({ metrics }) => {
       const expired = rate(metrics, "etcd_debugging_server_lease_expired_total");
@@ -191,7 +131,6 @@ export const clientFindings: readonly Finding[] = [
     title: "Some objects are too large to be stored",
     symptom: "Saving one object fails with `etcdserver: request is too large`; everything else works.",
     cause: "A ConfigMap, Secret, custom resource or Helm release is larger than 1.5 MiB.",
-    effect: "This object cannot be saved. Others are not affected.",
     what: "writes refused as invalid",
     measure: (member, observation) => {
       const hit = loggedBy(observation, member, "request-too-large");
@@ -205,8 +144,7 @@ export const clientFindings: readonly Finding[] = [
       if (!member.metrics?.seconds) return undefined;
       const refused = (method: string) =>
         handled(member, { grpc_code: "InvalidArgument", grpc_method: method });
-      const against = ["other mistakes of a client are counted the same way: read its log"];
-      return { value: refused("Put") + refused("Txn"), isLogged: false, against };
+      return { value: refused("Put") + refused("Txn"), isLogged: false };
     },
     limits: { warning: 1 },
     summary: ({ subject, isLogged }, shown) =>
@@ -228,9 +166,6 @@ export const clientFindings: readonly Finding[] = [
     title: "Watchers do not keep up",
     symptom: "Controllers act on stale data.",
     cause: "A client does not read its watches fast enough, or its connection is slow.",
-    effect: "Its events wait in the member's memory, and it acts on what is no longer true.",
-    layer: "member",
-    explains: ["apply", "cpu"],
     what: "events that wait",
     measure: ({ metrics }) => {
       // New watchers that read history are slow for a short time.
@@ -247,7 +182,6 @@ export const clientFindings: readonly Finding[] = [
     limits: { warning: 10_000 },
     summary: ({ subject, slow, all, pending }) =>
       `${slow} of ${all} watchers at ${subject} do not keep up, and ${pending} events wait`,
-    against: ["a client that has just started and reads much history is slow for a while"],
     fix: ({ subject, member }) => [
       {
         text: "find the clients that do not read: their connections have a full Send-Q.",

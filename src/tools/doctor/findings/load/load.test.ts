@@ -10,7 +10,6 @@ import {
   withMetrics,
   withNode,
   withStatus,
-  withTimes,
 } from "../../testing/observe.ts";
 
 const WELL = healthy();
@@ -32,21 +31,12 @@ const COUNTED: readonly (readonly [Finding, Severity, Values])[] = [
   ],
   [findingOf("load.apply-slow"), "warning", { etcd_server_slow_apply_total: [0, 200] }],
   [findingOf("load.apply-slow"), "info", { etcd_server_slow_apply_total: [0, 10] }],
-  [findingOf("load.proposals-pending"), "warning", { etcd_server_proposals_pending: [300, 400] }],
   [
     findingOf("writes.flood"),
     "info",
     { etcd_disk_wal_write_bytes_total: [0, 60_000_000], etcd_server_proposals_applied_total: [0, 4000] },
   ],
   [findingOf("writes.flood"), "warning", { etcd_disk_wal_write_bytes_total: [0, 60_000_000] }],
-  [
-    findingOf("load.proposals-pending"),
-    "warning",
-    {
-      'etcd_server_request_duration_seconds_sum{success="true",type="Put"}': [0, 2000],
-      'etcd_server_request_duration_seconds_count{success="true",type="Put"}': [0, 1000],
-    },
-  ],
   [findingOf("load.proposals-failed"), "warning", { etcd_server_proposals_failed_total: [0, 5] }],
   [findingOf("load.proposals-failed"), "critical", { etcd_server_proposals_failed_total: [0, 100] }],
   [
@@ -123,10 +113,6 @@ const events = (first: number, last: number): Observation =>
       },
     ],
   });
-const busy = withMetrics(WELL, "a", {
-  'grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}':
-    [0, 9000],
-});
 const stuck = (retransmits: number): Observation =>
   withNode(WELL, { stuckConnections: [{ remote: "10.0.0.3:2379", retransmits, queuedBytes: 90 }] });
 const container = (restarts: number, livenessPath: string): Observation =>
@@ -166,15 +152,6 @@ const AROUND: readonly FindingCase[] = [
     observation: withStatus(refusing, "b", { isLearner: true }),
     says: "fine",
   },
-  { finding: "load.grpc-slow", when: "in a healthy cluster", observation: WELL, says: "fine" },
-  {
-    finding: "load.grpc-slow",
-    when: "when requests take 4 s",
-    observation: withTimes(WELL, "b", "etcd_server_request_duration_seconds", 4),
-    says: "warning",
-    subject: "b",
-  },
-  { finding: "load.grpc-slow", when: "without metrics", observation: DARK, says: "missing" },
   {
     finding: findingOf("cpu.starved"),
     when: "on a quiet machine",
@@ -224,15 +201,6 @@ const AROUND: readonly FindingCase[] = [
     says: "warning",
   },
   { finding: "mem.oom", when: "from elsewhere", observation: WELL, says: "missing" },
-  { finding: "client.one-member", when: "with even load", observation: WELL, says: "fine" },
-  {
-    finding: "client.one-member",
-    when: "when a gets nearly all",
-    observation: busy,
-    says: "info",
-    subject: "a",
-  },
-  { finding: "client.one-member", when: "without metrics", observation: DARK, says: "missing" },
   { finding: "client.stuck", when: "when one packet was lost", observation: stuck(1), says: "fine" },
   { finding: "client.stuck", when: "when c is gone", observation: stuck(8), says: "warning", subject: "c" },
   { finding: "client.stuck", when: "from elsewhere", observation: WELL, says: "missing" },

@@ -1,11 +1,11 @@
-// Findings about how a member serves its load: queues, slow and failed requests, and late heartbeats. They are
-// effects, so a finding about the disk, the CPU, the network or a client usually stands above them.
+// Findings about how a member serves its load: slow and failed requests, and late heartbeats. They are
+// only signs, so a finding about the disk, the CPU, the network or a client usually stands above them.
 
 import { OTHER } from "../../../../base/limits.ts";
 import { logStep, showMetric } from "../../advice/member-commands.ts";
-import { evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
+import { evidence, overReadings, percentText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
-import { gauge, increase, lasting, quantile, valuesOfLabel } from "../../facts/metrics-view.ts";
+import { gauge, increase, valuesOfLabel } from "../../facts/metrics-view.ts";
 import { isOutOfMemory } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
 import { loggedBy } from "../../judge.ts";
@@ -14,14 +14,11 @@ import { memberThreshold, valued } from "../../thresholds.ts";
 
 const HANDLED = "grpc_server_handled_total";
 const HEARTBEATS = "etcd_server_heartbeat_send_failures_total";
-const PENDING = "etcd_server_proposals_pending";
-const REQUEST_TIME = "etcd_server_request_duration_seconds";
 const SHED = "cairn_requests_shed_total";
 const SLOW_APPLY = "etcd_server_slow_apply_total";
 
 /** A share of fewer requests means nothing. */
 const REQUESTS_MIN = 20;
-const SERVICE = { layer: "service", explains: ["etcd", "outage"] } as const;
 
 /** The gRPC codes for which the member is responsible, not the client. */
 const CODES = {
@@ -42,8 +39,6 @@ export const serviceFindings: readonly Finding[] = [
     title: "A member cannot keep up with the writes",
     symptom: "`etcdserver: too many requests`",
     cause: "More is written than the member can apply: a runaway client, large requests, or a slow machine.",
-    effect: "The member refuses writes once 5000 entries wait.",
-    ...SERVICE,
     what: "committed entries that are not applied",
     measure: (member) => {
       // mem.out reports a member that has stopped applying.
@@ -57,7 +52,6 @@ export const serviceFindings: readonly Finding[] = [
     },
     limits: { info: 1000, warning: 3000, critical: 5000 },
     summary: ({ subject }, shown) => `${subject} is ${shown} entries behind what is committed`,
-    against: ["this is normal for a short time after a start"],
     fix: () => [
       { text: "find the client that writes most, and slow it down; the member catches up by itself." },
     ],
@@ -69,8 +63,6 @@ export const serviceFindings: readonly Finding[] = [
     title: "Many requests are slow to apply",
     symptom: "The log is full of `apply request took too long`.",
     cause: "Large reads, a slow disk, or too little CPU time.",
-    effect: "All clients wait, because requests are applied one after the other.",
-    ...SERVICE,
     what: "slow requests",
     measure: ({ metrics }) => {
       const slow = increase(metrics, SLOW_APPLY);
@@ -82,7 +74,6 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 0.01, warning: 0.2 },
     unit: percentText,
     summary: ({ subject }, shown) => `${shown} of the requests at ${subject} took more than 100 ms to apply`,
-    against: ["single slow requests are normal, such as after a start or during a compaction"],
     fix: ({ subject }, observation) => [
       logStep(
         observation,
@@ -98,8 +89,6 @@ export const serviceFindings: readonly Finding[] = [
     title: "Many requests fail",
     symptom: "Clients report errors, or retry again and again.",
     cause: "It depends on the gRPC code: see the evidence.",
-    effect: "Some requests of the clients have no effect.",
-    ...SERVICE,
     what: "failed requests",
     measure: (member) => {
       const all = increase(member.metrics, HANDLED, { grpc_type: "unary" });
@@ -123,50 +112,9 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 0.01, warning: 0.05, critical: 0.5 },
     unit: percentText,
     summary: ({ subject, code }, shown) => `${shown} of the requests at ${subject} fail, most with ${code}`,
-    against: ["a single client with a wrong request can cause all of them"],
     fix: ({ subject }, observation) => [logStep(observation, subject)],
     verify: ({ member, code }, observation) =>
       `${showMetric(observation, member, HANDLED)} | grep ${code}   # no longer grows`,
-  }),
-  memberThreshold({
-    id: "load.grpc-slow",
-    title: "Requests are slow",
-    symptom: "Everything that uses the cluster is slow.",
-    cause: "A slow disk, network or CPU, or requests that are too large.",
-    effect: "Clients time out and retry, which adds load.",
-    ...SERVICE,
-    what: "p99 of the slowest method",
-    measure: ({ metrics }) => {
-      if (metrics === undefined) return undefined;
-      const methods = ["Put", "Txn", "Range"].flatMap((method) => {
-        const p99 =
-          quantile(metrics, "grpc_server_handling_seconds", 0.99, { grpc_method: method }, REQUESTS_MIN) ??
-          quantile(metrics, REQUEST_TIME, 0.99, { type: method }, REQUESTS_MIN);
-        if (p99?.since !== "readings") return [];
-        const detail = `${secondsText(p99.value)}, of ${p99.count} ${method} requests`;
-        return [
-          {
-            value: p99.value,
-            method,
-            detail,
-            ...(method === "Range" && { limits: { info: 0.15, warning: 3, critical: 5 } }),
-          },
-        ];
-      });
-      return methods.sort((a, b) => b.value - a.value)[0] ?? null;
-    },
-    // A few hundred milliseconds are only an info, because a busy test machine reaches them.
-    limits: { info: 0.15, warning: 2, critical: 5 },
-    unit: secondsText,
-    summary: ({ subject, method }, shown) =>
-      `the p99 latency of ${method} requests at ${subject} is over ${shown}`,
-    fix: ({ subject, member }, observation) => [
-      {
-        text: `see the findings on the disk, network and CPU of ${subject}; if there are none, check what the clients request.`,
-      },
-      { text: "measure a read yourself.", command: etcdctl(observation, "endpoint health", member) },
-    ],
-    verify: (_, observation) => etcdctl(observation, "endpoint health --cluster"),
   }),
   memberThreshold({
     id: "load.heartbeat-late",
@@ -174,8 +122,6 @@ export const serviceFindings: readonly Finding[] = [
     symptom:
       "The log says `leader failed to send out heartbeat on time`, and now and then there is an election.",
     cause: "The leader waits for its disk, or does not get enough CPU time.",
-    effect: "The followers take the leader for dead and elect another.",
-    ...SERVICE,
     what: "late heartbeats",
     measure: (member, observation) => {
       const value = increase(member.metrics, HEARTBEATS);
@@ -196,13 +142,10 @@ export const serviceFindings: readonly Finding[] = [
     title: "Writes fail",
     symptom: "`etcdserver: request timed out`, `etcdserver: leader changed`.",
     cause: "Elections, an outage, or a cluster that is too slow.",
-    effect: "Clients do not know whether their write has happened, and have to retry.",
-    ...SERVICE,
     what: "failed writes",
     measure: ({ metrics }) => valued(increase(metrics, "etcd_server_proposals_failed_total")),
     limits: { info: 1, warning: 3, critical: 25 },
     summary: ({ subject }, shown) => `${shown} writes failed at ${subject}`,
-    against: ["some writes fail once after a leader change"],
     fix: ({ subject }, observation) => [
       {
         text: "see whether all members respond and agree on the leader.",
@@ -213,54 +156,10 @@ export const serviceFindings: readonly Finding[] = [
     verify: (_, observation) => etcdctl(observation, "endpoint health --cluster"),
   }),
   memberThreshold({
-    id: "load.proposals-pending",
-    title: "Writes are queueing",
-    symptom: "Writes are slow or time out.",
-    cause: "More is written than the disks and the network can take, or the leader is slow.",
-    effect: "Each write waits for all those before it.",
-    layer: "member",
-    explains: ["etcd"],
-    what: "writes that wait",
-    measure: (member) => {
-      const pending = lasting(member.metrics, PENDING);
-      if (pending === undefined) return undefined;
-      const { waiting, seconds } = queueOf(member);
-      // Many slow writes are a queue, even if it was short at the moments of the readings.
-      const isQueue = waiting > 50 && seconds > 0.5;
-      return {
-        value: Math.max(pending, isQueue ? waiting : 0),
-        ...(isQueue && { limits: { warning: 50 } }),
-        evidence:
-          seconds === 0
-            ? []
-            : [
-                evidence(
-                  "time of a write (mean)",
-                  secondsText(seconds),
-                  "below 500 ms",
-                  overReadings(member),
-                ),
-              ],
-      };
-    },
-    limits: { warning: 100 },
-    summary: ({ subject }, shown) => `${shown} writes wait at ${subject}`,
-    against: ["many clients that write at the same time make a queue on a fast cluster too"],
-    fix: () => [
-      { text: "find the client that writes so much, and slow it down." },
-      { text: "see whether the disk of the leader is busy.", command: "vmstat 1 5" },
-    ],
-    verify: ({ member }, observation) => showMetric(observation, member, PENDING),
-  }),
-  memberThreshold({
     id: "load.shedding",
     title: "A client sends more than a member can serve",
     symptom: "One client gets `etcdserver: too many requests`, and others are served.",
     cause: "A client floods the member, or the member is too slow for its usual load.",
-    effect:
-      "The member keeps refusing the client with the most waiting requests. Others are served more slowly.",
-    layer: "member",
-    explains: ["etcd"],
     what: "refused requests",
     measure: (member) => {
       if (member.metrics === undefined) return undefined;
@@ -277,7 +176,6 @@ export const serviceFindings: readonly Finding[] = [
     },
     limits: { warning: 1 },
     summary: ({ subject, sender }) => `${subject} is overloaded and refuses requests, most from ${sender}`,
-    against: ["with a slow disk or without a leader, the usual load is too much"],
     fix: ({ sender }) => [
       {
         text: `slow down the requests from ${sender}. Behind an API server, its audit log names the sender.`,
@@ -291,15 +189,12 @@ export const serviceFindings: readonly Finding[] = [
     symptom:
       "Reads are slow at one member; its log says `waiting for ReadIndex response took too long, retrying`.",
     cause: "The member is cut off from the leader, or the leader is slow.",
-    effect: "Clients of this member wait or time out, while others are served.",
-    ...SERVICE,
     what: "slow and failed ReadIndex requests",
-    measure: ({ metrics, readMillis = Infinity }) => {
+    measure: ({ metrics }) => {
       const slow = increase(metrics, "etcd_server_slow_read_indexes_total");
       const failed = increase(metrics, "etcd_server_read_indexes_failed_total");
       if (slow === undefined || failed === undefined) return undefined;
-      const against = readMillis < 500 ? [`the doctor's own read took ${readMillis} ms`] : [];
-      return { value: slow + failed, detail: `${slow} slow, ${failed} failed`, against };
+      return { value: slow + failed, detail: `${slow} slow, ${failed} failed` };
     },
     limits: { info: 1, warning: 3 },
     summary: ({ subject }, shown) =>
@@ -315,18 +210,6 @@ export const serviceFindings: readonly Finding[] = [
     verify: ({ member }, observation) => etcdctl(observation, "endpoint health", member),
   }),
 ];
-
-/** The mean number of writes that waited at the same time between the readings, and their mean duration. */
-function queueOf({ metrics }: MemberView): { readonly waiting: number; readonly seconds: number } {
-  // The API server writes with Txn only.
-  const total = (part: "sum" | "count"): number =>
-    ["Put", "Txn"].reduce(
-      (sum, type) => sum + (increase(metrics, `${REQUEST_TIME}_${part}`, { success: "true", type }) ?? 0),
-      0,
-    );
-  const [all, count] = [total("sum"), total("count")];
-  return count === 0 ? { waiting: 0, seconds: 0 } : { waiting: all / metrics!.seconds, seconds: all / count };
-}
 
 /** The requests that a member of Cairn has refused between the readings, most first. etcd has no such metric. */
 function shedOf({ metrics }: MemberView): { readonly sender: string; readonly count: number }[] {

@@ -24,8 +24,6 @@ import { withList } from "./quorum.ts";
 const WILDCARD = /^[a-z]+:\/\/(0\.0\.0\.0|\[::\])(:|\/|$)/;
 const LOOPBACK = /^[a-z]+:\/\/(127\.[\d.]+|localhost|\[::1\])(:|\/|$)/;
 const ONE_CLUSTER = "endpoint status --cluster -w json   # one cluster_id";
-/** A member that is further behind has yet to apply a membership change. */
-const LAG_ENTRIES_MAX = 100;
 
 export const identityFindings: readonly Finding[] = [
   {
@@ -34,9 +32,6 @@ export const identityFindings: readonly Finding[] = [
     symptom: "A new member is alone; the logs say `cluster ID mismatch`.",
     cause:
       "It was started with an old or empty data directory, or with --initial-cluster-state=new, or its address leads to another cluster.",
-    effect: "It serves different data than the rest: clients that reach it read and write the wrong cluster.",
-    layer: "origin",
-    explains: ["outage", "split"],
     check: (observation) => verdictOf(otherClusters(observation)),
   },
   {
@@ -45,29 +40,13 @@ export const identityFindings: readonly Finding[] = [
     symptom:
       "`rejected stream from remote peer because it was removed`, or a process that exits at each start.",
     cause: "`member remove` was run, but the process or its unit was not stopped.",
-    effect: "It serves old data to clients that still know it, and keeps connecting to the others.",
-    layer: "origin",
-    explains: ["outage", "split"],
     check: (observation) => verdictOf(removedMembers(observation)),
-  },
-  {
-    id: "member.views-differ",
-    title: "The members have different member lists",
-    symptom: "A promoted member is a learner again, or a removed one comes back.",
-    cause: "etcd before 3.5.26 kept two lists of members, and an upgrade to 3.6 has taken the wrong one.",
-    effect: "Members count different quorums. The next membership change or restart can stop the cluster.",
-    layer: "service",
-    explains: ["split"],
-    check: withList(differentLists),
   },
   {
     id: "member.advertise",
     title: "A member advertises an address that clients cannot use",
     symptom: "Clients fail after they switched to another member.",
     cause: "--advertise-client-urls was copied from --listen-client-urls, or from an example.",
-    effect: "Clients that ask the cluster for its members connect to nothing, or to themselves.",
-    layer: "origin",
-    explains: ["outage"],
     check: withList((observation, { voters, learners }) => {
       const listed = [...voters, ...learners].filter(({ clientUrls }) => clientUrls.length > 0);
       // If all members run on one machine, as in a test, 127.0.0.1 is correct.
@@ -82,9 +61,6 @@ export const identityFindings: readonly Finding[] = [
     symptom: "After a change of address, port or TLS the member waits for a quorum.",
     cause:
       "Members connect to the URLs of the stored membership. Flags that begin with --initial count only at the first start.",
-    effect: "No other member reaches it.",
-    layer: "origin",
-    explains: ["outage"],
     check: wrongPeerUrl,
   },
 ];
@@ -211,38 +187,6 @@ function removedMembers(observation: Observation): Judgement[] {
   return [removed(isListed(hit.name) ? undefined : hit.name, hit.evidence)];
 }
 
-function differentLists(observation: Observation): Judgement[] {
-  const views = observation.members.filter(({ memberList }) => memberList !== undefined);
-  const applied = ({ status }: MemberView): number => status?.raftAppliedIndex ?? 0;
-  const newest = Math.max(...views.map(applied));
-  // Names and client URLs may be published later. The set of members and their voting rights must be equal.
-  const lists = new Map<string, MemberView[]>();
-  for (const view of views.filter((one) => newest - applied(one) < LAG_ENTRIES_MAX)) {
-    const entries = view.memberList!.map(({ id, isLearner }) => `${id}${isLearner ? " (learner)" : ""}`);
-    const list = entries.sort().join(", ");
-    lists.set(list, [...(lists.get(list) ?? []), view]);
-  }
-  if (lists.size < 2 || new Set(views.map(({ status }) => status?.clusterId)).size > 1) return [];
-  return [
-    {
-      severity: "critical",
-      summary: `the members have ${lists.size} different member lists`,
-      evidence: [...lists].map(([list, those]) =>
-        evidence(`member list of ${those.map(nameOf).join(" and ")}`, list),
-      ),
-      against: ["a change that was made this second looks the same: run the doctor again"],
-      fix: [
-        {
-          text: "stop upgrading, and save a snapshot.",
-          command: etcdctl(observation, "snapshot save backup.db", views[0]),
-        },
-        { text: "go to 3.5.26 or newer on every member first, then to 3.6.11 or newer, then to 3.7." },
-      ],
-      verify: views.map((view) => etcdctl(observation, "member list", view)).join("; "),
-    },
-  ];
-}
-
 function wrongAdvertised(observation: Observation, member: Listed, isSpread: boolean): Judgement {
   const { id, name, clientUrls, peerUrls } = member;
   const otherAt = (url: string): string | undefined => {
@@ -268,17 +212,25 @@ function wrongAdvertised(observation: Observation, member: Listed, isSpread: boo
     (LOOPBACK.test(url) && (isSpread || listensOutside)) ||
     otherAt(url);
   if (!clientUrls.every(isUnusable)) return undefined;
+  const listens = nodeOf(observation, name)?.flags["listen-client-urls"] ?? "";
+  const isListenWrong =
+    listens.split(",").every((url) => LOOPBACK.test(url)) &&
+    clientUrls.every((url) => isClosed(url) && !LOOPBACK.test(url));
+  const change = isListenWrong
+    ? `add ${clientUrls.join(",")} to --listen-client-urls, which has only ${listens}`
+    : `set --advertise-client-urls to the address at which clients reach it: the host of its peer URL ${peerUrls.join(", ")} with the port of its own --listen-client-urls`;
   return {
     severity: "warning",
     subject: name || id,
     summary: `${name} advertises ${clientUrls.map((url) => (otherAt(url) ? `${url}, where ${otherAt(url)} answers` : isClosed(url) ? `${url}, where nothing listens` : url)).join(", ")}`,
     evidence: [
       evidence("advertised client URLs", clientUrls.join(", "), "an address that other machines reach"),
+      ...(listens === "" ? [] : [evidence("--listen-client-urls", listens)]),
     ],
     against: ["clients with a fixed list of endpoints, such as kube-apiserver, never ask for it"],
     fix: [
       {
-        text: `set --advertise-client-urls to the address at which clients reach it: the host of its peer URL ${peerUrls.join(", ")} with the port of its own --listen-client-urls. Then run \`cairn member restart --apply\`.`,
+        text: `${change}. Then run \`cairn member restart --apply\`.`,
         on: name,
       },
     ],

@@ -27,7 +27,7 @@ const DMESG = "dmesg -T | tail -50";
 const MANY = 3;
 const SETTLED_SECONDS = 45;
 const REPLACE_DISK = {
-  text: "copy what can be read to another machine, and mount a new disk. Then run the doctor again: it plans how the member gets its data back.",
+  text: "copy what can be read to another machine. If the kernel reports no error of this device, check the file system and mount it writable again; otherwise mount a new disk. Then run the doctor again: it plans how the member gets its data back.",
 };
 const TORN_PAGES = {
   text: "if they only say `csum failed` after a power cut, Btrfs rejects pages that were not written, and the disk can stay. Otherwise move the data to a new disk before you go on.",
@@ -39,9 +39,6 @@ export const machineFindings: readonly Finding[] = [
     title: "A probe restarts a healthy member",
     symptom: "The restart count of the etcd pod grows, especially when the cluster has other trouble.",
     cause: "The liveness probe uses /health, which fails during an alarm or while there is no leader.",
-    effect: "Members are restarted when they are needed most, and a small fault becomes an outage.",
-    layer: "origin",
-    explains: ["outage"],
     check: onNode((observation, { container, memberName: name }) => {
       if (container === undefined) return "no member's container: run the doctor on a control-plane node";
       const { restarts, livenessPath } = container;
@@ -54,7 +51,6 @@ export const machineFindings: readonly Finding[] = [
           evidence("path of the liveness probe", livenessPath, "/livez"),
           evidence("restarts", `${restarts}`, "0", "since the pod was created"),
         ],
-        against: ["restarts may have other reasons, such as memory or maintenance"],
         fix: [
           {
             text: "use /livez for the liveness probe and /readyz for the readiness probe (etcd 3.5.11 and newer), in /etc/kubernetes/manifests/etcd.yaml.",
@@ -71,11 +67,6 @@ export const machineFindings: readonly Finding[] = [
     title: "The member runs out of memory",
     symptom: "It restarts now and then: `OOMKilled`.",
     cause: "Large lists without pagination, very many watchers, or a database too large for the machine.",
-    effect:
-      "The kernel kills the member. After the restart it reads its database again, and all clients reconnect at once.",
-    layer: "origin",
-    explains: ["outage"],
-    isCauseOnlyIfCritical: true,
     check: onNode((observation, { cgroup, memberName: name }) => {
       if (cgroup === undefined) return "no memory figures: run the doctor on a member's machine";
       const { memoryBytes, memoryMax, oomKills } = cgroup;
@@ -105,7 +96,6 @@ export const machineFindings: readonly Finding[] = [
               memoryMax === 0 ? undefined : `below 75 % of ${bytesText(memoryMax)}`,
             ),
           ],
-          against: oomKills > 0 ? [] : ["the figure includes the page cache, which the kernel can reclaim"],
           fix: [
             { text: "raise the memory limit of the member, or remove it.", on: name },
             logStep(
@@ -124,9 +114,6 @@ export const machineFindings: readonly Finding[] = [
     title: "The member cannot open its data",
     symptom: "The member does not start. Its log says that a file is locked, or `permission denied`.",
     cause: "A second etcd process uses the same directory, or the directory belongs to another user.",
-    effect: "This member stays down.",
-    layer: "resource",
-    explains: ["outage"],
     check: onNode((observation, { log, memberName: on, dataDirectory: directory }) => {
       if (log === undefined) return NO_LOG;
       const isLocked = Boolean(log.counts["database-locked"]);
@@ -138,9 +125,10 @@ export const machineFindings: readonly Finding[] = [
             {
               text: "find the process that holds the lock with fuser (package psmisc).",
               command: `fuser -v ${directory}/member/snap/db ${directory}/member/wal/*`,
+              look: { at: "processes that have these files open" as const, of: directory },
               on,
             },
-            { text: "stop it with the same tool that started it." },
+            { text: "stop the process that holds the lock, with the tool that started it." },
           ]
         : [
             { text: "see who owns the files.", command: `ls -lan ${directory} ${directory}/member`, on },
@@ -161,9 +149,6 @@ export const machineFindings: readonly Finding[] = [
     title: "The disk is broken or read-only",
     symptom: "The log says `read-only file system` or `input/output error`, and the member exits.",
     cause: "The kernel found an error on the device or its file system, and stopped writing to it.",
-    effect: "This member stays down, and its data may be damaged.",
-    layer: "origin",
-    explains: ["outage"],
     check: onNode((observation, { filesystem, log, memberName: name, dataDirectory, directory }) => {
       const hits = ["disk-read-only", "disk-error"]
         .filter((id) => log?.counts[id])
@@ -186,7 +171,12 @@ export const machineFindings: readonly Finding[] = [
         ],
         against: filesystem?.readOnly === false ? ["the volume is still mounted writable"] : [],
         fix: [
-          { text: "read the kernel's messages about the device.", command: DMESG, on: name },
+          {
+            text: "read the kernel's messages about the device.",
+            command: DMESG,
+            on: name,
+            look: { at: "errors of the kernel in the last hour" },
+          },
           ...(mayBeTorn
             ? [TORN_PAGES, ...recoverySteps(observation, { kind: "unusable", member: name })]
             : [REPLACE_DISK]),
@@ -201,10 +191,6 @@ export const machineFindings: readonly Finding[] = [
     symptom: "Requests hang for seconds, and then complete. The log says `slow fdatasync`.",
     cause:
       "The disk or its host hangs now and then: a full write cache, a snapshot of the virtual machine, a failing device.",
-    effect:
-      "On etcd, writes hang, and a stalled leader is voted out. A cluster of Cairn goes on while most of its disks work.",
-    layer: "resource",
-    explains: ["fsync"],
     check: (observation) => eachMember(observation, (member) => fsyncStall(observation, member)),
   },
   {
@@ -214,9 +200,6 @@ export const machineFindings: readonly Finding[] = [
       "Clients of the other members notice nothing. One member logs `the cluster is hiding a sick member`, or refuses requests with `cannot keep up`.",
     cause:
       "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time.",
-    effect: "The cluster has lost its margin: if another member stops, every write waits for the sick one.",
-    layer: "member",
-    explains: ["fsync", "cpu"],
     check: (observation) => eachMember(observation, (member) => sickness(observation, member)),
   },
 ];
@@ -276,7 +259,12 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
         : (logged?.evidence ?? evidence("fsyncs of more than 1 s", `${count}`, "0", overReadings(member))),
     ],
     fix: [
-      { text: "look for errors of the device.", command: DMESG, on: name },
+      {
+        text: "look for errors of the device.",
+        command: DMESG,
+        on: name,
+        look: { at: "errors of the kernel in the last hour" },
+      },
       {
         text: "stop snapshots of this virtual machine while etcd runs on it, and ask the operator of the storage.",
       },

@@ -199,14 +199,14 @@ const MEMBERS: readonly FindingCase[] = [
 ];
 
 const LISTS: readonly FindingCase[] = [
-  { finding: "member.views-differ", when: "with equal lists", observation: WELL, says: "fine" },
+  { finding: "config.differs", when: "with equal lists", observation: WELL, says: "fine" },
   {
-    finding: "member.views-differ",
+    finding: "config.differs",
     when: "when a thinks that c is a learner",
     observation: withMember(WELL, "a", { memberList: cAs({ isLearner: true }) }),
     says: "critical",
   },
-  { finding: "member.views-differ", when: "without lists", observation: NOBODY, says: "missing" },
+  { finding: "config.differs", when: "without lists", observation: NOBODY, says: "missing" },
   { finding: "member.advertise", when: "with good addresses", observation: WELL, says: "fine" },
   {
     finding: "member.advertise",
@@ -272,26 +272,6 @@ const LISTS: readonly FindingCase[] = [
     finding: "learner.behind",
     when: "without a leader",
     observation: withDown(LEARNER, "b"),
-    says: "missing",
-  },
-  {
-    finding: "apiserver.one-endpoint",
-    when: "with all members",
-    observation: withNode(WELL, {
-      apiServerFlags: { "etcd-servers": "https://10.0.0.1:2379,https://10.0.0.2:2379" },
-    }),
-    says: "fine",
-  },
-  {
-    finding: "apiserver.one-endpoint",
-    when: "with kubeadm's default",
-    observation: withNode(WELL, { apiServerFlags: { "etcd-servers": "https://127.0.0.1:2379" } }),
-    says: "info",
-  },
-  {
-    finding: "apiserver.one-endpoint",
-    when: "without its flags",
-    observation: withNode(WELL),
     says: "missing",
   },
 ];

@@ -16,7 +16,7 @@ import {
 } from "../../facts/cluster-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
-import { hasLostData } from "../../facts/node-facts.ts";
+import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import { inLog, type Judgement, uptimeSeconds, verdictOf } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
@@ -47,9 +47,6 @@ export const quorumFindings: readonly Finding[] = [
     symptom:
       "Writes and linearizable reads hang; `etcdserver: no leader`; kubectl says that the etcd cluster is unavailable.",
     cause: "A majority of the members is down, or cut off from the others.",
-    effect: "Nothing can be written, and the API server can serve only what it has in its cache.",
-    layer: "quorum",
-    explains: ["outage"],
     check: quorumLost,
   },
   {
@@ -57,9 +54,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "A member does not answer",
     symptom: "Nothing, or some clients wait until they try another member.",
     cause: "Its process has exited, its machine is off, or its client port cannot be reached.",
-    effect: "The cluster tolerates one fewer failure, and stops if a majority is down.",
-    layer: "member",
-    explains: ["outage"],
     check: withList((observation, facts) =>
       [...facts.voters, ...facts.learners]
         .filter(
@@ -78,9 +72,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "The cluster tolerates no further failure",
     symptom: "Nothing yet.",
     cause: "A member was lost, and the others are just enough for a quorum.",
-    effect: "The next member that fails, or is restarted, stops the whole cluster.",
-    layer: "service",
-    explains: ["outage"],
     check: withList((observation, facts) => {
       const { voters, up, quorum } = facts;
       if (voters.length < 3 || up.length !== quorum) return [];
@@ -104,10 +95,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "The number of members is even",
     symptom: "Nothing.",
     cause: "A member was removed and not replaced, or one too many was added.",
-    effect:
-      "The cluster tolerates no more failures than with one member fewer. With two members, either failure stops it.",
-    layer: "service",
-    explains: ["outage"],
     check: withList((observation, { voters: { length } }) => {
       if (length % 2 === 1) return [];
       return [
@@ -115,7 +102,6 @@ export const quorumFindings: readonly Finding[] = [
           severity: length === 2 ? "warning" : "info",
           summary: `the cluster has ${length} voting members and tolerates ${failures(length)}`,
           evidence: [evidence("voting members", `${length}`, "3 or 5")],
-          against: ["it is normal while a member is being replaced"],
           fix: [
             {
               text: `add a member, so that there are ${length + 1}: run \`cairn member join\` on the new node.`,
@@ -131,9 +117,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "A member was added and never started",
     symptom: "`etcdctl member list` shows a member without a name, as `unstarted`.",
     cause: "`member add` was run, and the new member did not start or has wrong flags.",
-    effect: "Unless it is a learner, it counts towards the quorum, so the cluster tolerates fewer failures.",
-    layer: "origin",
-    explains: ["outage"],
     check: withList((observation, { voters, learners, quorum, up }) =>
       [...voters, ...learners]
         .filter(({ name }) => name === "")
@@ -159,9 +142,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "A membership change was refused",
     symptom: "`re-configuration failed due to not enough started members`, or `unhealthy cluster`.",
     cause: "A member is down or has just connected, and the change could have cost the quorum.",
-    effect: "None: the check protects the cluster. The change has to be repeated.",
-    layer: "service",
-    explains: ["outage"],
     check: (observation) =>
       inLog(observation, "change-refused", (hit) => {
         // The signature reports a saved log.
@@ -172,7 +152,6 @@ export const quorumFindings: readonly Finding[] = [
           severity: "info",
           summary: "the cluster refused to add or remove a member, because others are missing",
           evidence: [hit.evidence],
-          against: down.length === 0 ? ["all members answer now: the change may work"] : [],
           fix: [
             ...down.map((name) =>
               startStep(observation, name, `start ${name}, or remove it first if it is gone for good.`),
@@ -189,9 +168,6 @@ export const quorumFindings: readonly Finding[] = [
     symptom: "`can only promote a learner member which is in sync with leader`",
     cause:
       "The database is large for the network or the disk, or clients write faster than the learner can follow.",
-    effect: "The learner cannot be promoted.",
-    layer: "connection",
-    explains: ["outage"],
     check: eachLearner((observation, view, { leader }) => {
       const newest = leader?.status?.raftIndex;
       if (newest === undefined) return "no status of the leader";
@@ -221,9 +197,6 @@ export const quorumFindings: readonly Finding[] = [
     title: "A learner was never promoted",
     symptom: "The cluster has one more member, but no more fault tolerance.",
     cause: "`member promote` was forgotten, or was refused because the learner had not caught up.",
-    effect: "The member copies all data and has no vote.",
-    layer: "member",
-    explains: ["outage"],
     check: eachLearner((observation, view, { voters, leader }) => {
       const uptime = uptimeSeconds(observation, view);
       const isOld = (uptime ?? 0) > LEARNER_SECONDS;
@@ -232,10 +205,14 @@ export const quorumFindings: readonly Finding[] = [
         READY_SHARE * (leader?.status?.raftIndex ?? Number.POSITIVE_INFINITY);
       // With an even number of voters, this vote lets the cluster tolerate one more failure.
       const isNeeded = isReady && voters.length % 2 === 0;
+      // A learner serves neither writes nor linearizable reads, and kubeadm's API server has no other member.
+      const isAsked =
+        nodeOf(observation, nameOf(view))?.apiServerFlags?.["etcd-servers"]?.includes(",") === false ||
+        /not supported for learner/.test(observation.attempt?.error ?? "");
       return {
-        severity: isOld || isNeeded ? "warning" : "info",
+        severity: isAsked ? "critical" : isOld || isNeeded ? "warning" : "info",
         subject: nameOf(view),
-        summary: `${nameOf(view)} is still a learner and has no vote${isNeeded ? `, and the other ${voters.length} tolerate ${failures(voters.length)}` : ""}`,
+        summary: `${nameOf(view)} has not been promoted: it is still a learner and has no vote${isAsked ? ", and it refuses its clients" : ""}${isNeeded ? `, and the other ${voters.length} tolerate ${failures(voters.length)}` : ""}`,
         evidence: [
           evidence(
             "time as a learner",

@@ -13,7 +13,7 @@ import type { NodeView, Observation, ReasonId, StartFault } from "../../observat
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 /** With these a member runs, but may serve the wrong data. */
-const WRONG_DATA: readonly ReasonId[] = ["mount", "volume", "manifest-twice"];
+const WRONG_DATA: readonly ReasonId[] = ["mount", "manifest-twice"];
 /**
  * A message about damaged files can be mistaken for these reasons, because it may name a missing file or a command with
  * flags.
@@ -32,9 +32,6 @@ export const startFindings: readonly Finding[] = [
     symptom: "Its process exits at each start, hangs before it serves, or is never started.",
     cause:
       "Something is wrong with its settings, files, data or machine. The finding names it, and quotes the exit reason.",
-    effect: "The member stays down.",
-    layer: "origin",
-    explains: ["outage"],
     check: (observation) => startVerdict(observation, "cause"),
   },
   {
@@ -42,9 +39,6 @@ export const startFindings: readonly Finding[] = [
     title: "The local member is stopped or waiting, and no other responds",
     symptom: "Connections are refused or hang, and the log has no fatal line.",
     cause: "The member was stopped or killed, or it has started and finds no majority.",
-    effect: "Clients get no response.",
-    layer: "quorum",
-    explains: ["outage"],
     check: (observation) => startVerdict(observation, "symptom"),
   },
   {
@@ -54,10 +48,6 @@ export const startFindings: readonly Finding[] = [
       "The member exits at each start: `tocommit(N) is out of range`, or `has already been bootstrapped`.",
     cause:
       "Its data directory was deleted or replaced by an older copy, and it was started under its old ID.",
-    effect:
-      "It cannot run, and must not be forced to: it has lost votes and entries that it had acknowledged.",
-    layer: "resource",
-    explains: ["outage", "split"],
     check: unusable(
       "member-wiped",
       "was started without the data that the cluster knows it to have",
@@ -70,9 +60,6 @@ export const startFindings: readonly Finding[] = [
     symptom: "The member exits at each start: `failed to read WAL, cannot be repaired`.",
     cause:
       "The disk lost or damaged a part of the WAL: a power failure with a volatile write cache, or a failing disk.",
-    effect: "The member cannot run, and the cluster tolerates one fewer failure.",
-    layer: "resource",
-    explains: ["outage"],
     check: unusable("wal-broken", "cannot start: its log is damaged"),
   },
   {
@@ -80,9 +67,6 @@ export const startFindings: readonly Finding[] = [
     title: "A member's database is missing or too old",
     symptom: "The member exits at each start: `failed to recover v3 backend from snapshot`.",
     cause: "Only a part of its data directory was copied, or its disk was full while it received a snapshot.",
-    effect: "The member cannot run, and the cluster tolerates one fewer failure.",
-    layer: "resource",
-    explains: ["outage"],
     check: unusable(
       "snapshot-database-missing",
       "cannot start: the database that its log builds on is missing",
@@ -110,7 +94,7 @@ function unusable(signature: string, what: string, alternative?: string): Findin
     });
 }
 
-/** A cause and a mere symptom are two findings, because they rank apart. */
+/** A cause and a mere symptom are two findings, because they have different places in the order. */
 function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Verdict {
   const { node } = observation;
   if (node === undefined) return { occurrences: [], missing: [NO_LOG] };

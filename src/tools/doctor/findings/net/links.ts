@@ -1,5 +1,5 @@
 // Findings about connections that are down between members that run.
-import { reachStep } from "../../advice/network-steps.ts";
+import { FIREWALL_STEP, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { lossSuspects, mtuSuspects } from "../../facts/network-facts.ts";
@@ -14,9 +14,6 @@ export const linkFindings: readonly Finding[] = [
     title: "The network between the members is partitioned",
     symptom: "Some members serve, and others say `etcdserver: no leader`.",
     cause: "A firewall, switch or route separates members that all run.",
-    effect: "Members outside of the majority serve nothing. If no part has a quorum, no member does.",
-    layer: "resource",
-    explains: ["outage", "split"],
     check: judgeLinks((_, observation) => {
       const parts = groups(observation).sort((x, y) => y.length - x.length);
       return parts.length < 2 ? [] : [partition(observation, parts)];
@@ -27,9 +24,6 @@ export const linkFindings: readonly Finding[] = [
     title: "Two members cannot reach each other",
     symptom: "Elections, or a member without a leader; the logs say `lost TCP streaming connection`.",
     cause: "A firewall, a route or a wrong peer URL. Members need each other's peer port in both directions.",
-    effect: "One more broken link, or a change of the leader, can cut a member off.",
-    layer: "member",
-    explains: ["network", "outage"],
     check: judgeLinks((all, observation) =>
       all.filter(isBroken).map(({ a, b, fromA, fromB }) => ({
         severity: "warning",
@@ -45,6 +39,7 @@ export const linkFindings: readonly Finding[] = [
           ...peerEvidence(observation, [a, b]),
         ],
         fix: [
+          FIREWALL_STEP,
           reachStep(observation, a, b),
           reachStep(observation, b, a),
           { text: `open the peer port between ${pairName({ a, b })} in both directions.` },
@@ -58,9 +53,6 @@ export const linkFindings: readonly Finding[] = [
     title: "A connection between members works in one direction only",
     symptom: "Endless elections, or a follower that falls behind although it is up.",
     cause: "A firewall rule or route for one direction only.",
-    effect: "Messages are lost. If the leader is one of the two, the cluster may lose it repeatedly.",
-    layer: "resource",
-    explains: ["outage"],
     check: judgeLinks((all, observation) =>
       all.flatMap(({ a, b, fromA, fromB }) => {
         if (fromA === "down" && fromB === "up") return [oneWay(observation, a, b)];
@@ -102,8 +94,8 @@ function oneWay(observation: Observation, from: MemberView, to: MemberView): Occ
       evidence(`connection from ${callee} to ${caller}`, "up", undefined, overReadings(to)),
       ...peerEvidence(observation, [from, to]),
     ],
-    against: ["a link that has just broken looks the same for some seconds"],
     fix: [
+      FIREWALL_STEP,
       reachStep(observation, from, to),
       { text: `open the peer port of ${callee} for ${caller}.`, on: callee },
     ],
@@ -132,6 +124,7 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
       ...peerEvidence(observation, parts.flat()),
     ],
     fix: [
+      FIREWALL_STEP,
       reachStep(observation, cut[0]!, main[0]!),
       reachStep(observation, main[0]!, cut[0]!),
       { text: `fix the network between ${names(cut)} and ${names(main)}; the members rejoin by themselves.` },

@@ -1,6 +1,6 @@
-// Findings about a member's machine as its peers see it: clock, name resolution, ports and send buffers.
+// Findings about a member's machine as its peers see it: clock, name resolution and ports.
 import { parseDuration } from "../../../../base/go/duration.ts";
-import { startStep, supervise } from "../../advice/member-commands.ts";
+import { startStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { answers } from "../../facts/path-facts.ts";
@@ -8,16 +8,12 @@ import type { Finding, Occurrence, Verdict } from "../../finding.ts";
 import { grade, inLog, logHit } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 
-/** On a busy machine, a healthy member drops a message now and then. */
-const DROPS_MIN = 5;
-
 export const hostNetworkFindings: readonly Finding[] = [
   {
     id: "net.clock",
     title: "A member's clock is wrong",
     symptom: "`prober found high clock drift`; new certificates are refused as `not yet valid`.",
     cause: "Time synchronisation is off or cannot reach its servers.",
-    effect: "Certificates may be refused, and logs of several machines cannot be compared.",
     check: clockDrift,
   },
   {
@@ -25,9 +21,6 @@ export const hostNetworkFindings: readonly Finding[] = [
     title: "A member's name cannot be resolved",
     symptom: "The log says `no such host`, and the member does not find the others.",
     cause: "The name server is down, or runs on the cluster that needs this etcd.",
-    effect: "The member cannot connect to its peers. After a restart of all members, none finds the others.",
-    layer: "resource",
-    explains: ["outage"],
     check: (observation) =>
       inLog(observation, "no-such-host", ({ name, evidence }) => {
         const { voters, up } = cluster(observation);
@@ -37,7 +30,6 @@ export const hostNetworkFindings: readonly Finding[] = [
           subject: name,
           summary: `${name} cannot resolve the name of another member`,
           evidence: [evidence],
-          against: isWhole ? ["all members respond: connections that were made before still work"] : [],
           fix: [
             {
               text: "write the members' names and addresses into /etc/hosts on every member's machine.",
@@ -54,9 +46,6 @@ export const hostNetworkFindings: readonly Finding[] = [
     title: "Another process has the member's port",
     symptom: "The member exits at each start: `address already in use`.",
     cause: "An old process of the member still runs, or another program uses the port.",
-    effect: "The member cannot start.",
-    layer: "resource",
-    explains: ["outage"],
     check: (observation) =>
       inLog(observation, "address-in-use", ({ name, evidence }) => {
         const { flags = {} } = observation.node ?? {};
@@ -68,13 +57,15 @@ export const hostNetworkFindings: readonly Finding[] = [
           subject: name,
           summary: `${name} cannot start: another process has its port`,
           evidence: [evidence],
-          against: isUp
-            ? ["a member responds at this address: the old process, or a later start that worked"]
-            : [],
           fix: [
             {
-              text: "see which process has the port, and stop it.",
+              text: "see which process has the port.",
               command: `ss -ltnp | grep -E ':(${ports || "2379|2380"}) '`,
+              on: name,
+              look: { at: "processes at its ports", of: ports || "2379|2380" },
+            },
+            {
+              text: "stop the process that has the port. If a systemd unit starts it, such as a package's etcd.service, disable that unit.",
               on: name,
             },
             startStep(observation, name),
@@ -82,32 +73,6 @@ export const hostNetworkFindings: readonly Finding[] = [
           verify: etcdctl(observation, "endpoint health --cluster"),
         };
       }),
-  },
-  {
-    id: "net.buffer-full",
-    title: "Messages between members are dropped",
-    symptom: "The log says `dropped Raft message since sending buffer is full (overloaded network)`.",
-    cause: "The other member or the network to it is too slow for the writes, or it is gone.",
-    effect: "The other member falls behind, and the messages have to be sent again.",
-    layer: "service",
-    explains: ["network", "outage"],
-    check: (observation) =>
-      inLog(observation, "buffer-full", ({ name, count, evidence }) => ({
-        // A pasted log is an excerpt, so its counts are too low.
-        severity: count < DROPS_MIN && !observation.node?.isLogOnly ? "info" : "warning",
-        subject: name,
-        summary: evidence.value.includes('"remote-peer-active":false')
-          ? `${name} drops messages to a member that it cannot reach`
-          : `${name} drops messages because another member does not take them fast enough`,
-        evidence: [evidence],
-        against: ["a few lines while a member restarts are normal"],
-        fix: [
-          {
-            text: "the log line names the member (remote-peer-id): check its disk, CPU and network, and lower the write load until it has caught up.",
-          },
-        ],
-        verify: supervise(observation, "logs", name),
-      })),
   },
 ];
 
@@ -129,7 +94,6 @@ function clockDrift(observation: Observation): Verdict {
     severity: isUncertain ? "info" : "warning",
     summary: `${hit.name} sees another member's clock more than a second off`,
     evidence: [hit.evidence],
-    against: clocks.length > 1 ? ["the clocks that could be read now agree"] : [],
     fix: [
       {
         text: "compare the clocks of all members' machines, and set the wrong one.",

@@ -236,18 +236,6 @@ const WAYS: readonly FindingCase[] = [
 
 const LOGS: readonly FindingCase[] = [
   {
-    finding: "net.buffer-full",
-    when: "when messages are dropped",
-    observation: withLog(WELL, { "buffer-full": 2 }),
-    says: "info",
-  },
-  {
-    finding: "net.buffer-full",
-    when: "when many messages are dropped",
-    observation: withLog(WELL, { "buffer-full": 9 }),
-    says: "warning",
-  },
-  {
     finding: "net.dns",
     when: "when all still answer",
     observation: withLog(WELL, { "no-such-host": 9 }),
@@ -272,7 +260,7 @@ testFindings([
   ...LINKS,
   ...WAYS,
   ...LOGS,
-  ...["net.buffer-full", "net.dns", "net.port"].flatMap((finding): FindingCase[] => [
+  ...["net.dns", "net.port"].flatMap((finding): FindingCase[] => [
     { finding, when: "with a quiet log", observation: withNode(WELL), says: "fine" },
     { finding, when: "without a log", observation: WELL, says: "missing" },
   ]),

@@ -1,5 +1,6 @@
 // Findings about connections that fail from the doctor's machine: those of its member, its API server and its clients.
 import { hostOf, portOf } from "../../addresses.ts";
+import { FIREWALL_STEP } from "../../advice/network-steps.ts";
 import { evidence } from "../../evidence.ts";
 import { daysLeft, daysText } from "../../facts/certificate-facts.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -21,7 +22,6 @@ import type { Finding, Occurrence, Severity, Step, Verdict } from "../../finding
 import type { Observation } from "../../observation.ts";
 
 const KUBEADM_CERTIFICATE = "/etc/kubernetes/pki/apiserver-etcd-client.crt";
-const MANIFEST = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 /** The interval doubles with each retransmission, so this is about ten seconds without a response. */
 const RETRANSMITS_MIN = 5;
 
@@ -31,9 +31,6 @@ export const pathFindings: readonly Finding[] = [
     title: "The network path to a peer is blocked",
     symptom: "A member runs, but has no leader; its log says `prober detected unhealthy status`.",
     cause: "A name, a route, a firewall, or a peer URL on which the member does not listen.",
-    effect: "The member cannot connect to this peer.",
-    layer: "connection",
-    explains: ["outage"],
     check: (observation) => blockedPeers(observation, (path) => isNetworkFault(path, observation), "info"),
   },
   {
@@ -41,9 +38,6 @@ export const pathFindings: readonly Finding[] = [
     title: "A peer certificate is refused",
     symptom: "A member does not join after a restart; the logs say `rejected connection on peer endpoint`.",
     cause: "A peer certificate has the wrong CA, addresses or usage, or is revoked.",
-    effect: "The member is cut off as soon as its present connections end.",
-    layer: "resource",
-    explains: ["outage"],
     check: (observation) => blockedPeers(observation, isCertificateFault, "warning"),
   },
   {
@@ -51,9 +45,6 @@ export const pathFindings: readonly Finding[] = [
     title: "A member runs, but its client port cannot be reached",
     symptom: "`endpoint health --cluster` fails for a member that its peers still reach.",
     cause: "A firewall, or an advertised client URL on which the member does not listen.",
-    effect: "Clients on this machine cannot use the member. A restart does not help.",
-    layer: "connection",
-    explains: ["outage"],
     check: blockedClients,
   },
   {
@@ -62,30 +53,13 @@ export const pathFindings: readonly Finding[] = [
     symptom: "etcd is healthy, but kube-apiserver exits with `context deadline exceeded`.",
     cause:
       "Its client certificate for etcd has expired or is refused, or --etcd-servers or --etcd-cafile is wrong.",
-    effect: "The API server does not start, or fails when its present connections end.",
-    hop: "storage",
-    layer: "resource",
-    explains: ["api-outage"],
     check: blockedApiServer,
-  },
-  {
-    id: "apiserver.one-endpoint",
-    title: "The API server knows only one etcd member",
-    symptom: "One control-plane node fails together with its etcd member, although the cluster works.",
-    cause: "kubeadm's default: --etcd-servers names the local member only.",
-    effect:
-      "When this member is down or slow, so is the API server beside it; a load balancer has to notice.",
-    isAdvisory: true,
-    check: singleEndpoint,
   },
   {
     id: "client.stuck",
     title: "Clients wait for a member that is gone",
     symptom: "Some clients hang for minutes after a member's machine went down, while new ones work.",
     cause: "Their connection was never closed, and they have no keepalive that would notice.",
-    effect: "They hang until the kernel gives up the connection, after up to 15 minutes.",
-    layer: "service",
-    explains: ["outage"],
     check: stuckClients,
   },
 ];
@@ -128,7 +102,10 @@ function blockedPeers(
     against: isServing
       ? ["the members serve: older connections still work, or they use another network than the doctor"]
       : [],
-    fix: [...new Set([first, ...blocked].map(pathAdvice))].map((text) => ({ text })),
+    fix: [
+      ...[...new Set([first, ...blocked].map(pathAdvice))].map((text) => ({ text })),
+      ...(isCertificateFault(first) ? [] : [FIREWALL_STEP]),
+    ],
     verify: etcdctl(observation, "endpoint health --cluster"),
   };
   return { occurrences: [occurrence] };
@@ -148,7 +125,7 @@ function blockedClients(observation: Observation): Verdict {
     const peer = peers.find(({ to, failure }) => to === path.to && failure === undefined);
     if (peer === undefined) return [];
     const summary = `${path.to} runs, but clients cannot reach it: ${pathReason(path)}`;
-    const [evidence, fix] = [[path, peer].map(pathEvidence), [{ text: pathAdvice(path) }]];
+    const [evidence, fix] = [[path, peer].map(pathEvidence), [{ text: pathAdvice(path) }, FIREWALL_STEP]];
     return [{ severity: "warning", subject: path.to, summary, evidence, fix, verify }];
   });
   return { occurrences };
@@ -164,6 +141,7 @@ function isolation(observation: Observation, verify: string): Occurrence {
     evidence: silent.map((member) => evidence(member.endpoint, member.error ?? "no response")),
     fix: [
       { text: `check the firewall and the routes of ${name}. Do not restart any member.`, on: name },
+      FIREWALL_STEP,
       { text: `if they are right, open the client port of ${silent.map(nameOf).join(" and ")} for ${name}.` },
     ],
     verify,
@@ -200,31 +178,6 @@ function blockedApiServer(observation: Observation): Verdict {
       { text: "wait for the API server: kubelet restarts it within five minutes." },
     ].map((step) => (observation.node === undefined ? step : { ...step, on: observation.node.memberName })),
     verify: "kubectl get nodes",
-  };
-  return { occurrences: [occurrence] };
-}
-
-function singleEndpoint(observation: Observation): Verdict {
-  const { apiServerFlags, hostname = "" } = observation.node ?? {};
-  if (apiServerFlags === undefined)
-    return {
-      occurrences: [],
-      missing: ["no flags of the API server: run the doctor on a control-plane node"],
-    };
-  const [server = "", ...more] = (apiServerFlags["etcd-servers"] ?? "")
-    .split(",")
-    .filter((url) => url !== "");
-  const { voters } = cluster(observation);
-  if (server === "" || more.length > 0 || voters.length < 2) return { occurrences: [] };
-  const urls = voters.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
-  const occurrence: Occurrence = {
-    severity: "info",
-    subject: hostname,
-    summary: `the API server on ${hostname} uses only ${server}`,
-    evidence: [evidence("--etcd-servers", server, `${voters.length} members`)],
-    against: ["it is kubeadm's default, and fine behind a load balancer that checks /readyz"],
-    fix: [{ text: `to change it, name all members in ${MANIFEST}: --etcd-servers=${urls.join(",")}` }],
-    verify: `grep etcd-servers ${MANIFEST}`,
   };
   return { occurrences: [occurrence] };
 }

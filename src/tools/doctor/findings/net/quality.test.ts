@@ -156,7 +156,7 @@ test("both findings advise the same timers, and never lower ones", () => {
       advice(id, apart(102, "a")),
       /at least --heartbeat-interval=150 and --election-timeout=1500,/,
     );
-    assert.match(advice(id, apart(280, "a", TUNED)), /interval=300 and --election-timeout=6000,/);
+    assert.match(advice(id, apart(550, "a", TUNED)), /interval=\d{3} and --election-timeout=6000,/);
     assert.match(
       advice(id, apart(102, "a", { "heartbeat-interval": "200" })),
       /interval=200 and --election-timeout=1500,/,
@@ -164,9 +164,9 @@ test("both findings advise the same timers, and never lower ones", () => {
   }
 });
 
-test("a distance that the timers allow for is not critical, and needs no restart", () => {
+test("a distance that the timers were raised for is no fault, and needs no restart", () => {
   assert.doesNotMatch(advice("net.rtt", apart(200, "a", TUNED)), /election-timeout|restart/);
-  assert.equal(reported("net.rtt", apart(200, "a", TUNED))[0]?.severity, "warning");
+  assert.equal(reported("net.rtt", apart(200, "a", TUNED))[0]?.severity, "info");
 });
 
 test("the leader is moved only if other members are known to be closer together", () => {

@@ -20,6 +20,7 @@ import {
   remoteMembers,
   type Suspect,
 } from "../../facts/network-facts.ts";
+import { isTunedFor, timersOf } from "../../facts/network-time.ts";
 import {
   carriesWrites,
   links,
@@ -50,9 +51,6 @@ export const networkQualityFindings: readonly Finding[] = [
     symptom:
       "Requests are fast at times and take seconds at others; members miss heartbeats and lose the leader.",
     cause: "A bad cable, port or driver, a saturated link, or a full conntrack table.",
-    effect: "Each lost packet stalls its connection for 200 ms or more. Restarting members does not help.",
-    layer: "resource",
-    explains: ["network", "outage"],
     check: (observation) => ({
       occurrences: lossSuspects(observation).map((suspect) => packetLoss(observation, suspect)),
     }),
@@ -62,9 +60,6 @@ export const networkQualityFindings: readonly Finding[] = [
     title: "Large packets are lost (MTU)",
     symptom: "Small requests work, but large ones and TLS handshakes hang. A member never catches up.",
     cause: "The interfaces, or a tunnel or bridge between them, have different MTUs, and nothing reports it.",
-    effect: "The member gets no new data: it serves stale serializable reads, and adds no fault tolerance.",
-    layer: "resource",
-    explains: ["network", "outage"],
     check: (observation) => {
       const measured = mtuSuspects(observation).map((suspect) => blackHole(observation, suspect));
       return measured.length > 0 ? { occurrences: measured } : starvedFollowers(observation);
@@ -75,9 +70,6 @@ export const networkQualityFindings: readonly Finding[] = [
     title: "The network round trip between members is long",
     symptom: "Writes are slow although the disks are fast.",
     cause: "Members are far apart, or the network between them is congested.",
-    effect: "Every write waits at least one round trip. Beyond the election timeout the leader is lost.",
-    layer: "resource",
-    explains: ["network"],
     check: longRoundTrips,
   },
   {
@@ -86,9 +78,6 @@ export const networkQualityFindings: readonly Finding[] = [
     symptom: "The leader changes although nothing fails.",
     cause:
       "The defaults of --heartbeat-interval and --election-timeout suit members that are close together.",
-    effect: "Followers mistake a short delay for a dead leader.",
-    layer: "service",
-    explains: ["network"],
     check: shortTimeouts,
   },
   {
@@ -96,9 +85,6 @@ export const networkQualityFindings: readonly Finding[] = [
     title: "A member does not catch up",
     symptom: "One member stays behind, and the log says `snapshotting taking too long to transfer`.",
     cause: "The database is too large for the link: when a snapshot has arrived, the log has moved on.",
-    effect: "The member adds no fault tolerance, and the transfers slow the leader down.",
-    layer: "service",
-    explains: ["network", "outage"],
     check: snapshotLoops,
   },
 ];
@@ -240,13 +226,6 @@ function measuredLinks(observation: Observation): Measured[] {
 }
 
 /** In milliseconds. They are the defaults if the member's flags were not seen. */
-function timersOf({ node }: Observation): { heartbeat: number; election: number } {
-  return {
-    heartbeat: Number(node?.flags["heartbeat-interval"] ?? 100),
-    election: Number(node?.flags["election-timeout"] ?? 1000),
-  };
-}
-
 /**
  * The rule of docs/operations.md: a heartbeat interval of one round trip, and an election timeout of ten. Undefined if
  * the timers meet it. The values are minimums, because members whose flags were not seen may have higher ones.
@@ -278,11 +257,16 @@ function longRoundTrips(observation: Observation): Verdict {
         y.meanSeconds - x.meanSeconds,
     );
   const timers = timerAdvice(observation, slow);
-  // A delay that even the fastest message has is caused by the network. It is only a note if no request waits for it,
-  // and not critical if the timers allow for it.
+  // A delay that even the fastest message has is caused by the network. It is only a note if no request waits for it or
+  // the timers were raised for it, and not critical if the timers allow for it.
   const severityOf = (link: Measured): Severity => {
     const severity = grade(link.meanSeconds, ROUND_TRIP_SECONDS);
-    if (severity === undefined || !carriesWrites(observation, link)) return "info";
+    if (
+      severity === undefined ||
+      !carriesWrites(observation, link) ||
+      isTunedFor(observation, link.meanSeconds)
+    )
+      return "info";
     return timers === undefined ? "warning" : severity;
   };
   const occurrence = (link: Measured, subject: string | undefined, where: string): Occurrence => {
@@ -343,7 +327,12 @@ function shortTimeouts(observation: Observation): Verdict {
   // The fastest round trip of each link counts, because slower ones include processing time.
   const millis = Math.round(1000 * Math.max(...trips.map(({ fastestSeconds }) => fastestSeconds)));
   const text = timerAdvice(observation, trips);
-  if (text === undefined || (heartbeat >= millis && election >= 10 * millis)) return { occurrences: [] };
+  if (
+    text === undefined ||
+    isTunedFor(observation, millis / 1000) ||
+    (heartbeat >= millis && election >= 10 * millis)
+  )
+    return { occurrences: [] };
   const occurrence: Occurrence = {
     severity: "warning",
     summary: `members are ${millis} ms apart, and an election begins after ${election} ms`,

@@ -29,9 +29,6 @@ export const expiryFindings: readonly Finding[] = [
     title: "Certificates have expired, or will soon",
     symptom: "All members are gone from one minute to the next: `certificate has expired`.",
     cause: "The certificates were not renewed. Those of kubeadm are valid for a year.",
-    effect: "New connections fail: between members, and from the API server to etcd.",
-    layer: "origin",
-    explains: ["outage"],
     check: (observation) => {
       const all = certificatesIn(observation);
       if (all.length === 0) return noCertificates(observation);
@@ -44,7 +41,6 @@ export const expiryFindings: readonly Finding[] = [
     title: "The CA will expire",
     symptom: "Nothing yet.",
     cause: "The CA is close to the end of its validity.",
-    effect: "On that day every certificate that it signed becomes invalid, however new it is.",
     check: (observation) => {
       const { node } = observation;
       const [soonest] = (node?.certificates.filter(isCa) ?? []).sort(

@@ -193,14 +193,6 @@ const ACCESS: readonly FindingCase[] = [
     observation: withMember(WELL, "all", { metrics: undefined }),
     says: "missing",
   },
-  { finding: "auth.revision", when: "with a quiet log", observation: withNode(WELL), says: "fine" },
-  {
-    finding: "auth.revision",
-    when: "when it repeats",
-    observation: withLog(WELL, { "auth-revision-old": 30 }),
-    says: "warning",
-  },
-  { finding: "auth.revision", when: "without a log", observation: WELL, says: "missing" },
 ];
 
 testFindings([...CERTIFICATES, ...ACCESS]);

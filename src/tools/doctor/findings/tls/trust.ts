@@ -23,9 +23,6 @@ export const trustFindings: readonly Finding[] = [
     title: "A certificate comes from another CA",
     symptom: "`x509: certificate signed by unknown authority`.",
     cause: "The member has a certificate of another CA, or --cacert names the wrong file.",
-    effect: "Clients that trust the usual CA cannot connect to the member, and its peers refuse it.",
-    layer: "origin",
-    explains: ["outage"],
     check: untrusted,
   },
   {
@@ -33,9 +30,6 @@ export const trustFindings: readonly Finding[] = [
     title: "A member does not know the new CA yet",
     symptom: "After a change of the CA new certificates are refused, although the file is right.",
     cause: "etcd reads --trusted-ca-file at its start only.",
-    effect: "Clients and members with new certificates cannot connect.",
-    layer: "origin",
-    explains: ["outage"],
     check: caNotLoaded,
   },
   {
@@ -43,9 +37,6 @@ export const trustFindings: readonly Finding[] = [
     title: "A certificate is not valid for the member's address",
     symptom: "One address fails, others work: `x509: certificate is valid for …, not …`.",
     cause: "The member has a new address or name, and its certificate still has the old ones.",
-    effect: "Clients and members that use this address cannot connect.",
-    layer: "origin",
-    explains: ["outage"],
     check: (observation) => {
       const served = observation.members.filter(({ certificate }) => certificate !== undefined);
       return served.length === 0
@@ -58,10 +49,6 @@ export const trustFindings: readonly Finding[] = [
     title: "A member refuses its clients' certificate",
     symptom: "`remote error: tls: bad certificate`, or the connection is reset.",
     cause: "The client has no certificate, or one of another CA: a wrong file in the API server or a tool.",
-    effect: "This client cannot use the cluster at all.",
-    layer: "connection",
-    explains: ["outage"],
-    isCauseOnlyIfCritical: true,
     check: refusedClients,
   },
   {
@@ -69,7 +56,6 @@ export const trustFindings: readonly Finding[] = [
     title: "Any client can read and write the cluster",
     symptom: "Nothing.",
     cause: "The client port asks for neither a certificate nor a password.",
-    effect: "Any client that can reach the port can read all Secrets, and change or delete everything.",
     isAdvisory: true,
     check: (observation) => eachMember(observation, (member) => openPort(observation, member)),
   },

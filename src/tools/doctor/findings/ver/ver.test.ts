@@ -13,7 +13,7 @@ const justStarted = withMetrics(runs("3.6.17", "c"), "a", {
 
 const CASES: readonly FindingCase[] = [
   ...[
-    findingOf("ver.mixed"),
+    findingOf("config.differs"),
     findingOf("ver.known-bad"),
     findingOf("ver.advisory"),
     findingOf("ver.support"),
@@ -23,14 +23,14 @@ const CASES: readonly FindingCase[] = [
     { finding, when: "with the newest", observation: WELL, says: "fine" },
     { finding, when: "when nobody answers", observation: NOBODY, says: "missing" },
   ]),
-  { finding: "ver.mixed", when: "when patches differ", observation: runs("3.7.3", "c"), says: "info" },
+  { finding: "config.differs", when: "when patches differ", observation: runs("3.7.3", "c"), says: "info" },
   {
-    finding: "ver.mixed",
+    finding: "config.differs",
     when: "when minors differ for days",
     observation: runs("3.6.17", "c"),
     says: "warning",
   },
-  { finding: "ver.mixed", when: "during an upgrade", observation: justStarted, says: "info" },
+  { finding: "config.differs", when: "during an upgrade", observation: justStarted, says: "info" },
   { finding: "ver.known-bad", when: "with 3.5.2", observation: runs("3.5.2"), says: "critical" },
   {
     finding: "ver.known-bad",

@@ -5,14 +5,12 @@ import { evidence } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
 import { gauge, valuesOfLabel } from "../../facts/metrics-view.ts";
 import type { Finding, Severity } from "../../finding.ts";
-import { eachMember, isCairn, judged, uptimeSeconds, verdictOf } from "../../judge.ts";
+import { eachMember, isCairn, judged, verdictOf } from "../../judge.ts";
 import type { MemberView, Observation } from "../../observation.ts";
 
 const INTERNAL_MISSING = "cairn_node_internal_missing";
 const NO_VERSIONS = "no member reported its version";
 const STATUS = "endpoint status --cluster -w table";
-/** An upgrade takes less time than this. */
-const UPGRADE_SECONDS = 86_400;
 
 /** The first patch release without the bug, by minor version of etcd 3. */
 type Fixed = Readonly<Record<number, number>>;
@@ -25,7 +23,6 @@ export const versionFindings: readonly Finding[] = [
     title: "This version of etcd has a vulnerability",
     symptom: "Nothing.",
     cause: "A patch release that closes it was not installed.",
-    effect: "Any client that can reach the client port can exhaust the member's memory.",
     isAdvisory: true,
     check: outdated(({ minor, patch }, members) => {
       if (patch >= (EXHAUSTS_MEMORY[minor] ?? 0)) return undefined;
@@ -39,7 +36,6 @@ export const versionFindings: readonly Finding[] = [
     title: "This version of etcd has a known bug",
     symptom: "Members differ after a crash, or an upgrade fails.",
     cause: "The version was never brought to its newest patch release.",
-    effect: "Data may be damaged when a member is killed, or the next minor version does not start.",
     isAdvisory: true,
     check: outdated(({ text }) => {
       const bug = knownBug(text);
@@ -51,7 +47,6 @@ export const versionFindings: readonly Finding[] = [
     title: "This version of etcd is no longer supported",
     symptom: "Nothing.",
     cause: "Support for 3.4 ended in June 2026.",
-    effect: "Bugs and vulnerabilities that are found now are not fixed.",
     isAdvisory: true,
     check: outdated(({ minor }) =>
       minor >= 5 ? undefined : ["warning", "gets no fixes any more", `the newest 3.${minor + 1}, then on`],
@@ -62,18 +57,15 @@ export const versionFindings: readonly Finding[] = [
     title: "A downgrade is unfinished",
     symptom: "An upgrade is refused: `cluster has a downgrade job in progress`.",
     cause: "`downgrade enable` was called, and the downgrade was given up halfway.",
-    effect: "The cluster keeps to the older version's format, and newer members cannot join.",
     check: judged((observation) => {
       const all = versionsOf(observation);
       if (all.length === 0) return NO_VERSIONS;
       const [target] = all.flatMap(({ member }) => member.status!.downgradeTarget ?? []);
       if (target === undefined) return undefined;
-      const done = all.filter(({ minor }) => minor === Number(target.split(".")[1]));
       return {
         severity: "warning",
         summary: `a downgrade to ${target} was begun and is not finished`,
         evidence: [evidence("target of the downgrade", target, "none")],
-        against: done.length === 0 ? [] : [`${namesOf(done)} already runs it: it may be under way`],
         fix: [
           {
             text: "cancel it, unless you are in the middle of it.",
@@ -85,39 +77,12 @@ export const versionFindings: readonly Finding[] = [
     }),
   },
   {
-    id: "ver.mixed",
-    title: "Members run different versions",
-    symptom: "Nothing; newer features stay off.",
-    cause: "An upgrade is under way, or stopped halfway.",
-    effect: "The cluster only has the features of its oldest member. Such a mixture is not tested for long.",
-    check: judged((observation) => {
-      const all = versionsOf(observation);
-      const [newest] = all.toSorted((a, b) => b.minor - a.minor || b.patch - a.patch);
-      if (newest === undefined) return NO_VERSIONS;
-      const older = all.filter(({ text }) => text !== newest.text);
-      if (older.length === 0) return undefined;
-      const isRecent = all.some(({ member }) => (uptimeSeconds(observation, member) ?? 0) <= UPGRADE_SECONDS);
-      return {
-        severity: !isRecent && older.some(({ minor }) => minor !== newest.minor) ? "warning" : "info",
-        summary: `${namesOf(older)} ${older.length === 1 ? "runs" : "run"} an older version than ${newest.text}`,
-        evidence: all.map(({ name, text }) => evidence(`version of ${name}`, text, newest.text)),
-        against: isRecent ? ["an upgrade may be under way"] : [],
-        fix: older.map(({ name }) => ({
-          text: `upgrade ${name} to ${newest.text}; one member at a time, the leader last.`,
-          on: name,
-        })),
-        verify: etcdctl(observation, STATUS),
-      };
-    }),
-  },
-  {
     id: "ver.node-internals",
     title: "A protection is off on this version of Node",
     symptom:
       "At its start, the member logs `a protection is disabled because an internal API of Node does not work`.",
     cause:
       "The member runs on a version of Node, or on another runtime, whose internals Cairn does not know.",
-    effect: "The member serves correctly, but a hostile client can stall it more easily.",
     check: (observation) =>
       eachMember(observation, (member) => {
         const name = nameOf(member);

@@ -18,11 +18,7 @@ const ROUTES: readonly (readonly [RegExp, string])[] = [
   [/^GET \/clusters\/[^/]+$/, "DescribeCluster"],
   [/^GET \/clusters\/[^/]+\/updates$/, "ListUpdates"],
   [/^GET \/clusters\/[^/]+\/updates\/./, "DescribeUpdate"],
-  [/^POST \/clusters\/[^/]+\/insights$/, "ListInsights"],
-  [/^GET \/clusters\/[^/]+\/insights\/./, "DescribeInsight"],
   [/^GET \/cluster-versions$/, "DescribeClusterVersions"],
-  [/^GET \/clusters\/[^/]+\/certificate-authorities$/, "ListCertificateAuthorities"],
-  [/^GET \/clusters\/[^/]+\/certificate-authorities\/./, "DescribeCertificateAuthority"],
   [/^GET \/readyz$/, "readyz"],
 ];
 
@@ -95,16 +91,8 @@ function answerOf(operation: string, answers: EksAnswers, ask: Ask): unknown {
       return { updateIds: updates.slice(page * PAGE, (page + 1) * PAGE).map((one) => one.id), ...next };
     case "DescribeUpdate":
       return { update: find(updates) };
-    case "ListInsights":
-      return { insights: answers.ListInsights };
-    case "DescribeInsight":
-      return { insight: find(answers.DescribeInsight) };
     case "DescribeClusterVersions":
       return { clusterVersions: answers.DescribeClusterVersions };
-    case "ListCertificateAuthorities":
-      return { certificateAuthorities: answers.DescribeCertificateAuthority?.map((one) => ({ id: one.id })) };
-    case "DescribeCertificateAuthority":
-      return { certificateAuthority: find(answers.DescribeCertificateAuthority) };
     case "StartQuery":
       return { queryId: searchOf(String(input["queryString"])) };
     case "GetQueryResults":

@@ -1,0 +1,29 @@
+// Goal: the looks report what is really on this machine. Method: make a large directory and an open file.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, openSync } from "node:fs";
+import { test } from "node:test";
+import { temporaryDirectory, writeFiles } from "../../../node/testing/temporary-directory.ts";
+import { takeLooks } from "./looks.ts";
+
+test("root sees the largest directory and who has its file open, and other users get no partial list", async (t) => {
+  const of = temporaryDirectory();
+  writeFiles(of, { "small/a": "a", "large; true/b": "b".repeat(1 << 20) });
+  const file = openSync(`${of}/small/a`, "r");
+  const holder = spawn(process.execPath, ["-e", "setInterval(() => {}, 1e6)"], {
+    stdio: [file, "ignore", "ignore"],
+  });
+  t.after(() => holder.kill());
+  await once(holder, "spawn");
+  closeSync(file);
+  const seen = await takeLooks([
+    { at: "largest directories", of },
+    { at: "processes that have these files open", of },
+  ]);
+  if (process.platform !== "linux" || process.getuid?.() !== 0) return assert.deepEqual(seen, []);
+  assert.match(
+    seen.map(({ lines }) => lines.join()).join("\n"),
+    new RegExp(`^\\S+large; true .*iB\\n.* \\(pid ${holder.pid}\\)$`),
+  );
+});

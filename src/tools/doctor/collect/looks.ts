@@ -1,0 +1,114 @@
+// Runs the harmless commands that a report would otherwise ask its reader to run. None goes through a shell, because
+// their arguments come from the flags of other processes.
+import { readdirSync, readlinkSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
+import { readText } from "../../../node/read-text.ts";
+import { bytesText } from "../evidence.ts";
+import type { Look, Seen } from "../observation.ts";
+import { runChild } from "./child.ts";
+
+const LOOK_MILLIS = 4000;
+const SAMPLE_MILLIS = 1000;
+const LINES_MAX = 4;
+
+/** Each returns lines, the most telling first, or undefined if it cannot look. */
+const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | undefined>>> = {
+  "firewall rules that drop packets": async () => {
+    const lists = [await output("iptables-save"), await output("nft", "list", "ruleset")];
+    if (lists.every((lines) => lines === undefined)) return undefined;
+    const rules = lists.flatMap((lines) => lines ?? []).filter((line) => /\b(drop|reject)\b/i.test(line));
+    return rules.filter((line) => !/KUBE-|cali-|CILIUM|kubernetes/.test(line));
+  },
+  "processes that use the disks most": async () =>
+    (await busiest("io", (text) => sum(text.match(/(?<=^(?:read|write)_bytes: )\d+/gm)))).map(
+      ([name, bytes]) => `${name} ${bytesText(bytes)}/s`,
+    ),
+  "processes that use the CPUs most": async () =>
+    // utime and stime count hundredths of a second.
+    (await busiest("stat", (text) => sum(text.slice(text.lastIndexOf(")")).split(" ").slice(12, 14)))).map(
+      ([name, percent]) => `${name} ${percent} %`,
+    ),
+  "largest directories": (path) => largest(path, "-B1", bytesText),
+  "directories with the most files": (path) => largest(path, "--inodes", String),
+  "processes that have these files open": async (path) =>
+    processes()
+      .filter((pid) => openFiles(pid).some((file) => file.startsWith(`${path}/`)))
+      .map(nameOf),
+  "processes at its ports": async (ports) =>
+    (await output("ss", "-Hltnp"))?.filter((line) =>
+      ports.split("|").some((port) => line.includes(`:${port} `)),
+    ),
+  "errors of the kernel in the last hour": async () =>
+    (await output("dmesg", "-T", "--level=err,crit,alert,emerg", "--since=1 hour ago"))?.reverse(),
+};
+
+/** Never rejects. A look that is not possible here is left out, so its step stays in the report. */
+export async function takeLooks(looks: readonly Look[]): Promise<Seen[]> {
+  const distinct = [...new Map(looks.map((look) => [`${look.at} ${look.of}`, look])).values()];
+  // Only root sees the processes and the firewall of others, and a partial list would mislead.
+  if (process.platform !== "linux" || process.getuid?.() !== 0) return [];
+  const seen = await Promise.all(
+    distinct.map(async ({ at, of = "" }) => {
+      const lines = await LOOKS[at](of);
+      return lines === undefined ? [] : [{ at, of, lines: lines.slice(0, LINES_MAX) }];
+    }),
+  );
+  return seen.flat();
+}
+
+async function output(...argv: readonly string[]): Promise<string[] | undefined> {
+  const limits = { waitMillis: LOOK_MILLIS, totalMillis: LOOK_MILLIS, keepsStdout: true };
+  const ended = await runChild(argv, limits).catch(() => undefined);
+  if (ended === undefined || ended.exceeded || (ended.code !== 0 && ended.out === "")) return undefined;
+  return ended.out.split("\n").flatMap((line) => line.replace(/[\s\p{Cc}]+/gu, " ").trim() || []);
+}
+
+/** -S counts each file only for its own directory, so that the parents do not fill the list. */
+async function largest(path: string, unit: string, format: (size: number) => string) {
+  const threshold = unit === "--inodes" ? "100" : "100K";
+  return (await output("du", "-xS", unit, `--threshold=${threshold}`, "--", path))
+    ?.map((line) => [Number.parseInt(line, 10), line.slice(line.indexOf(" ") + 1)] as const)
+    .sort(([a], [b]) => b - a)
+    .map(([size, directory]) => `${directory} ${format(size)}`);
+}
+
+/** The other processes whose counter in /proc/PID/FILE grows most within a second. */
+async function busiest(file: string, count: (text: string) => number): Promise<[string, number][]> {
+  const read = (pid: string): number => count(readText(`/proc/${pid}/${file}`));
+  const before = processes().map((pid) => [pid, read(pid)] as const);
+  await pause(SAMPLE_MILLIS);
+  return before
+    .map(([pid, first]): [string, number] => [nameOf(pid), read(pid) - first])
+    .filter(([, growth]) => growth > 0)
+    .sort(([, a], [, b]) => b - a);
+}
+
+function processes(): string[] {
+  return entries("/proc").filter((name) => /^\d+$/.test(name) && name !== String(process.pid));
+}
+
+function openFiles(pid: string): string[] {
+  return entries(`/proc/${pid}/fd`).flatMap((name) => {
+    try {
+      return readlinkSync(`/proc/${pid}/fd/${name}`);
+    } catch {
+      return []; // It was closed meanwhile.
+    }
+  });
+}
+
+function entries(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch {
+    return []; // The process has ended, or this is not Linux.
+  }
+}
+
+function nameOf(pid: string): string {
+  return `${readText(`/proc/${pid}/comm`).replace(/\p{Cc}/gu, "")} (pid ${pid})`;
+}
+
+function sum(numbers: readonly string[] | null): number {
+  return (numbers ?? []).reduce((total, one) => total + Number(one), 0);
+}

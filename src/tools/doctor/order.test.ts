@@ -1,0 +1,205 @@
+// Goal: of two faults the lower one comes first, both are on the first screen, and only a linked one is called the cause.
+// Method: add faults of every stage to a healthy control-plane node, in all pairs.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { diagnose } from "./diagnose.ts";
+import { allFindings } from "./findings/all.ts";
+import type { NodeView, Observation } from "./observation.ts";
+import { ORDER } from "./order.ts";
+import { terminalReport } from "./report/terminal.ts";
+import { ATTEMPTS } from "./testing/attempts.ts";
+import {
+  healthy,
+  IDS,
+  withDown,
+  withKubernetes,
+  withMember,
+  withMetrics,
+  withNode,
+  withStatus,
+  withTimes,
+} from "./testing/observe.ts";
+
+const FINDINGS = allFindings();
+const WELL = withNode(withKubernetes(healthy()));
+const SCREEN_LINES = 24;
+const GIB = 1024 ** 3;
+
+type Fault = (observation: Observation) => Observation;
+const onVolume =
+  (changes: Partial<NonNullable<NodeView["filesystem"]>>): Fault =>
+  (one) =>
+    withNode(one, { filesystem: { ...one.node!.filesystem!, ...changes } });
+const withList =
+  (change: (list: NonNullable<Observation["members"][0]["memberList"]>) => typeof list): Fault =>
+  (one) =>
+    withMember(one, "all", { memberList: change(one.members[0]!.memberList!) });
+const nospace: Fault = (one) =>
+  withMember(withStatus(one, "all", { dbSize: 2 * GIB, dbSizeInUse: 2 * GIB, dbSizeQuota: 2 * GIB }), "all", {
+    alarms: [{ memberId: IDS.b, alarm: "NOSPACE" }],
+  });
+const learner = withList((list) => list.map((one) => (one.name === "b" ? { ...one, isLearner: true } : one)));
+const volume: Fault = (one) =>
+  withNode(one, {
+    obstacles: [{ reason: "volume", text: "--data-dir=/new is not in any volume of etcd.yaml" }],
+  });
+const own = { path: "/root/.kube/config", server: "https://10.0.0.10:6443" };
+
+/** From the bottom up, written down without regard to the table. Faults of one level may come in any order. */
+const LEVELS: readonly Readonly<Record<string, Fault>>[] = [
+  {
+    "disk.read-only": onVolume({ readOnly: true }),
+    "disk.full": onVolume({ bytesFree: 0 }),
+    "disk.inodes": onVolume({ inodesFree: 0 }),
+    "fd.limit": (one) => withMetrics(one, "b", { process_open_fds: 1020, process_max_fds: 1024 }),
+    "config.differs": volume,
+    "tls.expired": (one) =>
+      withMember(one, "b", {
+        certificate: {
+          ...WELL.members[1]!.certificate!,
+          notBefore: "2025-01-01T00:00:00.000Z",
+          notAfter: "2026-01-01T00:00:00.000Z",
+        },
+      }),
+    "member.advertise": withList((list) =>
+      list.map((one) => (one.name === "a" ? { ...one, clientUrls: ["https://0.0.0.0:1"] } : one)),
+    ),
+  },
+  {
+    "db.nospace": nospace,
+    "data.hash-differs": (one) => withMember(one, "b", { hash: { ...WELL.members[1]!.hash!, hash: 1 } }),
+  },
+  {
+    "member.unstarted": withList((list) => [
+      ...list,
+      { id: "d4", name: "", peerUrls: ["https://10.0.0.4:2380"], clientUrls: [], isLearner: true },
+    ]),
+    "learner.left": learner,
+    "member.down": (one) => withDown(one, "c"),
+  },
+  {
+    "api.webhook-dead": (one) =>
+      withKubernetes(one, {
+        webhooks: [
+          {
+            name: "a.example",
+            failurePolicy: "Fail",
+            timeoutSeconds: 10,
+            catchAll: true,
+            hasEndpoints: false,
+          },
+        ],
+      }),
+  },
+  {
+    "api.kubeconfig": (one) => ({
+      ...one,
+      route: {
+        used: { ...own, path: "admin.conf", isAdmin: true },
+        own: { ...own, failedAt: "auth", error: "Unauthorized" },
+      },
+    }),
+  },
+  { "request.fails": (one) => ({ ...one, attempt: ATTEMPTS.unknown }) },
+  { "disk.fsync-slow": (one) => withTimes(one, "a", "etcd_disk_wal_fsync_duration_seconds", 0.3) },
+];
+
+const printed = (observation: Observation): string =>
+  terminalReport(diagnose(observation, FINDINGS), {
+    width: 100,
+    colours: false,
+    all: false,
+    target: observation.target,
+  });
+
+test("of any two faults, both are on the first screen, the lower one first", () => {
+  const faults = LEVELS.flatMap((level, at) => Object.entries(level).map(([id, add]) => ({ id, add, at })));
+  const pairs = faults.flatMap((low, at) => faults.slice(at + 1).map((high) => [low, high] as const));
+  assert.ok(pairs.length >= 100);
+  const wrong = pairs.flatMap(([low, high]) => {
+    const observation = high.add(low.add(WELL));
+    const ids = diagnose(observation, FINDINGS).problems.map(({ finding }) => finding.id);
+    const screen = printed(observation).split("\n").slice(0, SCREEN_LINES).join("\n");
+    const isInOrder = low.at === high.at || ids.indexOf(low.id) < ids.indexOf(high.id);
+    return isInOrder && screen.includes(low.id) && screen.includes(high.id)
+      ? []
+      : `${low.id} + ${high.id}: ${ids}`;
+  });
+  assert.deepEqual(wrong, []);
+});
+
+test("the table lists only findings that exist", () => {
+  const ids = FINDINGS.map(({ id }) => id);
+  assert.deepEqual(
+    ORDER.flatMap((row) => row.ids.split(" ")).filter((id) => !ids.includes(id)),
+    [],
+  );
+});
+
+test("an error text does not push a measured fault aside", () => {
+  const failing = (error: string, observation: Observation): string =>
+    diagnose({ ...observation, attempt: { ...ATTEMPTS.timeout, outcome: "fails", error } }, FINDINGS).verdict;
+  assert.match(failing(ATTEMPTS.forbidden.error, volume(WELL)), /The cause: a runs on an empty directory/);
+  assert.match(
+    failing("etcdserver: rpc not supported for learner", learner(WELL)),
+    /The cause: b has not been promoted/,
+  );
+  const smaller = withStatus(withStatus(nospace(WELL), "a", { dbSizeQuota: 8 * GIB }), "c", {
+    dbSizeQuota: 8 * GIB,
+  });
+  assert.match(
+    failing("etcdserver: mvcc: database space exceeded", smaller),
+    /The cause: b has a smaller quota/,
+  );
+  assert.match(
+    failing(ATTEMPTS.forbidden.error, smaller),
+    /fails\. Repair this first: b has a smaller quota/,
+  );
+});
+
+test("the flags of etcdctl are printed once", () => {
+  const text = printed(nospace(WELL));
+  assert.equal(text.match(/--cacert/g)?.length, 1, text);
+  assert.match(text, /^ +ctl alarm disarm$/m);
+});
+
+test("what the doctor has seen replaces the advice to look", () => {
+  const full = onVolume({ bytesFree: 0 })(WELL);
+  const seen = [
+    { at: "largest directories", of: full.node!.filesystem!.mountPoint, lines: ["/var/log 9 GiB"] },
+  ] as const;
+  assert.match(printed(full), /du -x/);
+  assert.doesNotMatch(printed({ ...full, seen }), /du -x/);
+  assert.match(printed({ ...full, seen }), /largest directories: \/var\/log 9 GiB/);
+});
+
+test("a member that was restored alone is not started again between its stop and its join", () => {
+  const alone = {
+    id: "e5",
+    name: "a",
+    peerUrls: ["http://localhost:2380"],
+    clientUrls: [],
+    isLearner: false,
+  };
+  const restored = withMember(withStatus(WELL, "a", { clusterId: "1234", leader: "e5", revision: 1 }), "a", {
+    id: "e5",
+    memberList: [alone],
+  });
+  const flags = { ...WELL.node!.flags, "initial-advertise-peer-urls": "https://10.0.0.1:2380" };
+  const { fix } = diagnose(withNode(restored, { flags }), FINDINGS).problems[0]!.occurrence;
+  assert.deepEqual(
+    fix.flatMap(({ command }) => /^cairn member (\w+)/.exec(command ?? "")?.[1] ?? []),
+    ["stop", "join"],
+  );
+});
+
+test("a member that listens only on localhost is told to change that flag", () => {
+  const url = WELL.members[0]!.memberList![0]!.clientUrls[0]!;
+  const failure = { layer: "port", error: "ECONNREFUSED" } as const;
+  const flags = { ...WELL.node!.flags, "listen-client-urls": "https://127.0.0.1:2379" };
+  const paths = [{ kind: "client", from: "the doctor", to: "a", url, failure }] as const;
+  assert.match(
+    printed({ ...withNode(WELL, { flags, isRunning: true }), paths }),
+    /Now: add \S+ to\s+--listen-client-urls/,
+  );
+});

@@ -1,0 +1,107 @@
+// Whether the doctor's own requests show the effect of a finding. A fault must never count as a cause only because it
+// exists at the same time as a symptom.
+import type { Complaint } from "../complaint.ts";
+import { cluster, nameOf } from "../facts/cluster-facts.ts";
+import type { Occurrence } from "../finding.ts";
+import type { Observation } from "../observation.ts";
+import { API_SERVER } from "./api-symptoms.ts";
+import { ETCD_PARTS, type Part, type Portion, type Symptom, totalSeconds } from "./symptom.ts";
+
+export type Scene = {
+  readonly observation: Observation;
+  /** Those of the doctor's own requests. */
+  readonly symptoms: readonly Symptom[];
+  readonly complaint: Complaint | undefined;
+};
+
+/** The time that a finding adds to a slow request. */
+export type Delay = {
+  readonly symptom: Symptom;
+  readonly seconds: number;
+  /** From 0 to 1. */
+  readonly share: number;
+  /** The user's request is slow or times out, and goes to the same kind of server. */
+  readonly isOnUsersPath: boolean;
+};
+
+/** A finding with a smaller share is not linked to the delay. */
+const SHARE_MIN = 0.2;
+
+/** Returns the longest delay in these parts of a request, or undefined if they are a small share of each. */
+export function delayBy(
+  parts: readonly Part[] | undefined = [],
+  { subject, isPast, isForecast }: Occurrence,
+  { observation, symptoms, complaint }: Scene,
+): Delay | undefined {
+  if (isPast || isForecast) return undefined;
+  // A client's load spreads to all members.
+  const isOwn = (one: Portion): boolean =>
+    parts.includes(one.part) &&
+    (one.part === "admission"
+      ? [one.subject, undefined].includes(subject)
+      : parts.includes("waiting") || !areOtherMembers(observation, subject, one.subject));
+  const delays = symptoms
+    .map((symptom) => {
+      const seconds = totalSeconds(withQueues(symptom.portions).filter(isOwn));
+      return { symptom, seconds, share: seconds / totalSeconds(symptom.portions) };
+    })
+    .filter(({ share }) => share >= SHARE_MIN)
+    .sort((a, b) => b.seconds - a.seconds);
+  const { outcome = "fails", error = "", program } = complaint?.attempt ?? {};
+  const isLate = outcome !== "fails" || /time.{0,2}out|deadline|too ?many/i.test(error);
+  const isOnPath = ({ symptom }: Pick<Delay, "symptom">): boolean =>
+    error.includes("etcdserver") || (symptom.subject === API_SERVER) !== (program === "etcdctl");
+  return delays[0] && { ...delays[0], isOnUsersPath: isLate && delays.some(isOnPath) };
+}
+
+/**
+ * Requests wait in etcd because those before them are slow. So the waiting is shared among the measured parts, unless
+ * they are too small to cause it.
+ */
+function withQueues(portions: readonly Portion[]): readonly Portion[] {
+  const waiting = totalSeconds(portions, "waiting");
+  const inEtcd = totalSeconds(portions.filter(({ part }) => ETCD_PARTS.includes(part)));
+  if (inEtcd - waiting < waiting / 10) return portions;
+  const scale = inEtcd / (inEtcd - waiting || 1);
+  return portions
+    .filter(({ part }) => part !== "waiting")
+    .map((one) => (ETCD_PARTS.includes(one.part) ? { ...one, seconds: one.seconds * scale } : one));
+}
+
+/** A member that is silent may be switched off, so only a finding about that very member counts for it. */
+export function makesTimeOut(
+  parts: readonly Part[] | undefined = [],
+  { subject, severity, isOnlyDelay }: Occurrence,
+  { observation, symptoms }: Scene,
+): boolean {
+  if (severity === "info" || isOnlyDelay) return false;
+  const responds = (name = ""): boolean =>
+    observation.members.some((one) => one.reachable && nameOf(one) === name);
+  return symptoms.some(
+    (symptom) =>
+      symptom.kind === "failed" &&
+      parts.some((part) => ETCD_PARTS.includes(part) && symptom.aspects.includes(part)) &&
+      (symptom.subject === subject || responds(symptom.subject)),
+  );
+}
+
+/** True if this machine's member fails, or all do, or there is no quorum, and the occurrence is not about one that works. */
+export function isEtcdDown({ subject = "" }: Occurrence, { observation, symptoms }: Scene): boolean {
+  const failing = symptoms.flatMap((one) =>
+    one.aspects.includes("outage") && !one.aspects.includes("space") ? (one.subject ?? []) : [],
+  );
+  const members = observation.members.map(nameOf);
+  const here = observation.node?.memberName;
+  const { up, quorum } = cluster(observation);
+  if (members.length === 0 || (members.includes(subject) && !failing.includes(subject))) return false;
+  const isHereDown = observation.node?.isRunning === false || failing.includes(here ?? "");
+  return (
+    up.length < quorum ||
+    members.every((name) => failing.includes(name)) ||
+    (isHereDown && !areOtherMembers(observation, subject, here))
+  );
+}
+
+function areOtherMembers({ members }: Observation, a = "", b = ""): boolean {
+  return a !== b && [a, b].every((name) => members.some((one) => nameOf(one) === name));
+}
