@@ -56,7 +56,6 @@ const FAULT_METRICS = [
   "apiserver_flowcontrol_request_wait_duration_seconds",
   "apiserver_storage_consistency_checks_total",
   "apiserver_storage_decode_errors_total",
-  "apiserver_terminated_watchers_total",
 ];
 
 /** Replaces the addresses, ids and paths of the example with those of the cluster. */

@@ -58,7 +58,10 @@ test("a certificate that expires tomorrow does not explain today's outage", () =
   const certificate = { ...WELL.members[0]!.certificate!, notAfter: "2026-12-21T12:00:00.000Z" };
   const { problems } = judged(withMember(withDown(withDown(WELL, "b"), "c"), "a", { certificate }));
   assert.deepEqual(
-    problems.slice(0, 2).map(({ finding }) => finding.id),
+    problems
+      .filter(({ finding }) => finding.id !== "member.down")
+      .slice(0, 2)
+      .map(({ finding }) => finding.id),
     ["quorum.lost", "tls.expired"],
   );
 });

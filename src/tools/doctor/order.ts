@@ -128,7 +128,7 @@ export const ORDER: readonly Row[] = [
   { stage: "apiserver", ids: "eks.status eks.health eks.aws-event eks.update-running eks.after-update eks.unreachable", link: stopsApi },
   { stage: "apiserver", ids: "apiserver.etcd-path process.down process.limit", when: critical, link: stopsApi },
   { stage: "apiserver", ids: "api.decode api.conversion api.cache-wrong", link: all(any(at("storage"), says(/conversion webhook/), unanswered), asksForIt) },
-  { stage: "apiserver", ids: "api.webhook-dead", link: named },
+  { stage: "apiserver", ids: "api.webhook-dead", link: all(says(/failed calling/), named) },
   { stage: "apiserver", ids: "api.address", when: critical, link: any(stopsApi, at("address")) },
   { stage: "apiserver", ids: "api.name-lookup", when: critical, link: at("lookup") },
   { stage: "apiserver", ids: "process.waits api.etcd-unready api.down", link: any(stopsApi, badCertificate), isSign: true },

@@ -1,6 +1,7 @@
 // Runs the harmless commands that a report would otherwise ask its reader to run. None goes through a shell, because
 // their arguments come from the flags of other processes.
 import { readdirSync, readlinkSync } from "node:fs";
+import { basename } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { readText } from "../../../node/read-text.ts";
 import { bytesText } from "../evidence.ts";
@@ -105,8 +106,10 @@ function entries(directory: string): string[] {
   }
 }
 
+/** The kernel's own name for a process is cut off after 15 bytes, and its threads have no command line. */
 function nameOf(pid: string): string {
-  return `${readText(`/proc/${pid}/comm`).replace(/\p{Cc}/gu, "")} (pid ${pid})`;
+  const name = basename(readText(`/proc/${pid}/cmdline`).split(/[\0 ]/)[0]!) || readText(`/proc/${pid}/comm`);
+  return `${name.replace(/\p{Cc}/gu, "")} (pid ${pid})`;
 }
 
 function sum(numbers: readonly string[] | null): number {

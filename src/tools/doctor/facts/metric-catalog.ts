@@ -50,7 +50,6 @@ const CATALOG = {
 
   etcd_mvcc_db_total_size_in_bytes: { hasHistory: true },
   etcd_mvcc_db_total_size_in_use_in_bytes: {},
-  etcd_mvcc_db_open_read_transactions: {},
   etcd_mvcc_put_total: {},
   etcd_mvcc_delete_total: {},
   etcd_mvcc_range_total: {},
@@ -79,7 +78,6 @@ const CATALOG = {
   grpc_server_handled_total: { labels: ["grpc_code", "grpc_method", "grpc_type"] },
   grpc_server_msg_received_total: { labels: ["grpc_method"] },
   grpc_server_msg_sent_total: { labels: ["grpc_method"] },
-  grpc_server_handling_seconds: { labels: ["grpc_method"], isHistogram: true, after: "--metrics=extensive" },
 
   cairn_device_full: { only: "cairn" },
   cairn_member_sick: { only: "cairn" },

@@ -41,7 +41,7 @@ export const requestFindings: readonly Finding[] = [
             text: "bring back the controller or node that has to release it. For a namespace, `kubectl describe` names the objects and APIs that it waits for.",
           },
         ],
-        verify: attempt!.command!,
+        verify: "# the object is no longer listed",
       };
     }),
   },

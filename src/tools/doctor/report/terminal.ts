@@ -57,12 +57,11 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
     wrap(`${what}: ${why}. ${sentence(advice)}`),
   );
   const advised = look.all ? [] : advisories.filter(isFault);
+  const later = laterFaults(look.all ? [] : faults, look, names);
   const parts = [
     paint(status, wrapText(verdict, look.width)),
-    ...section(
-      "Then, in this order, if the doctor still finds them",
-      look.all ? [] : laterLines(faults, look, names),
-    ),
+    ...section("Then, in this order, if the doctor still finds them", later.lines),
+    ...(later.brief.length === 0 ? [] : [wrapText(`Also seen: ${later.brief.join(". ")}.`, look.width)]),
     ...section("Symptoms", symptomLines(diagnosis, look)),
     ...detailed.map((one) => problemLines(one, look, paint, diagnosis).join("\n")),
     ...section(
@@ -93,11 +92,11 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
 }
 
 /** Their commands depend on the state after the first repair, so only --all shows them now. */
-function laterLines(
+function laterFaults(
   [first, ...later]: readonly Problem[],
   { width }: Look,
   names: readonly string[],
-): string[] {
+): { lines: string[]; brief: string[] } {
   const short = (text: string): string =>
     text.length > LATER_CHARACTERS_MAX
       ? `${text.slice(0, text.lastIndexOf(" ", LATER_CHARACTERS_MAX))} …`
@@ -124,7 +123,7 @@ function laterLines(
       return wrapText(text, width, "    ").slice(2);
     });
   const brief = new Set(later.filter(isBrief).map((one) => headingOf(one, names)));
-  return brief.size === 0 ? lines : [...lines, wrapText(`Also seen: ${[...brief].join(". ")}.`, width, "  ")];
+  return { lines, brief: [...brief] };
 }
 
 /** A failure is listed only if no fault was found, because the findings say the same and more. */

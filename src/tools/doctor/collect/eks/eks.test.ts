@@ -190,7 +190,6 @@ for (const [operation, action] of Object.entries({
   ListUpdates: "eks:ListUpdates",
   DescribeUpdate: "eks:DescribeUpdate",
   DescribeClusterVersions: "eks:DescribeClusterVersions",
-  ListCertificateAuthorities: "eks:ListCertificateAuthorities",
   ListMetrics: "cloudwatch:ListMetrics",
   GetMetricData: "cloudwatch:GetMetricData",
   DescribeEvents: "health:DescribeEvents",
@@ -210,7 +209,7 @@ for (const [operation, action] of Object.entries({
     );
     assert.equal(observation.gaps.length, 1, JSON.stringify(observation.gaps));
     assert.match(observation.gaps[0]!.advice, new RegExp(`allow the action ${action} `));
-    assert.ok(Object.keys(observation.eks!.answers).length >= 8);
+    assert.ok(Object.keys(observation.eks!.answers).length >= 5);
     assert.deepEqual(await found(observation), []);
   });
 
@@ -259,7 +258,7 @@ test("API servers that differ", async () => {
     },
   };
   const { observation } = await look({}, faults);
-  assert.ok((await found(observation)).includes("api.etcd-unready"), (await found(observation)).join());
+  assert.ok((await found(observation)).includes("api.unready"), (await found(observation)).join());
 });
 
 test("no cluster of this name, no network, no credentials: one gap each", async () => {

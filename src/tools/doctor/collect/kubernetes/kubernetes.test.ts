@@ -239,15 +239,15 @@ test("metrics are added up over labels that nobody asks for", () => {
     'apiserver_request_duration_seconds_bucket{verb="WATCH",resource="nodes",le="1"} 9',
     'apiserver_request_duration_seconds_bucket{verb="GET",subresource="log",le="1"} 9',
     'apiserver_admission_webhook_rejection_count{error_type="no_error",name="a } 1\\"b"} 2 1700000000',
-    "apiserver_terminated_watchers_total 1e+03",
+    "etcd_request_errors_total 1e+03",
     "# a comment",
     "",
-    "apiserver_terminated_watchers_total broken",
+    "etcd_request_errors_total broken",
   ])
     metrics.addLine(line);
   assert.deepEqual(metrics.series, {
     'apiserver_request_duration_seconds_bucket{verb="GET",le="1"}': 7,
     'apiserver_admission_webhook_rejection_count{name="a } 1\\"b",error_type="no_error"}': 2,
-    apiserver_terminated_watchers_total: 1000,
+    etcd_request_errors_total: 1000,
   });
 });
