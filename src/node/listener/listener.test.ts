@@ -420,15 +420,19 @@ test("localhost is served on all its addresses, and always on IPv4", async () =>
   }
 });
 
-test("if the IPv6 address of localhost is in use or missing, IPv4 is still served", async () => {
-  const taken = createServer();
-  if (addressesHere().includes("::1")) await once(taken.listen(0, "::1"), "listening");
-  const port = (taken.address() as { port: number } | null)?.port ?? 0;
+test("if the IPv6 address of localhost is in use or missing, IPv4 is still served", async (t) => {
+  // A port that is free at ::1 may be in use at 127.0.0.1, so that address chooses it.
+  const [reserved, taken] = [createServer(), createServer()];
+  t.after(() => taken.close());
+  await once(reserved.listen(0, "127.0.0.1"), "listening");
+  const { port } = reserved.address() as { port: number };
+  // If this fails, the address is in use or missing anyway.
+  await once(taken.listen(port, "::1"), "listening").catch(() => {});
+  await once(reserved.close(), "close");
   const listener = await open(undefined, undefined, {
     address: { kind: "tcp", host: "localhost", port },
     lookup: async () => ["::1", "127.0.0.1"],
   });
-  taken.close();
   assert.equal(await wholeResponse(greeting("127.0.0.1", listener.port)), "h2!");
 });
 
