@@ -123,7 +123,9 @@ async function trustedBy(program: string, kinds: readonly Kind[], bundle: string
   const shown = kinds.map((kind) => new ShownCertificate(kind));
   try {
     const endpoints = await Promise.all(shown.map((one) => one.open()));
-    const flags = ["--cacert", bundle, "--command-timeout", "5s", "--endpoints", endpoints.join(",")];
+    // On a busy machine, the last handshake has come after more than 5 s.
+    const limits = ["--dial-timeout=15s", "--command-timeout=15s"];
+    const flags = ["--cacert", bundle, ...limits, "--endpoints", endpoints.join(",")];
     await runCommand([program, ...flags, "endpoint", "health"]);
     return shown.filter((one) => one.isTrusted).map((one) => one.kind.name);
   } finally {
