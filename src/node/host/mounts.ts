@@ -1,5 +1,5 @@
 // Finds the file system that contains a path, from Linux's list of mounts. Undefined on other systems.
-import { readFileSync, realpathSync, statSync } from "node:fs";
+import { readFileSync, realpathSync } from "node:fs";
 
 export type Mount = {
   readonly mountPoint: string;
@@ -36,13 +36,4 @@ export function mountIn(table: string, path: string): Mount | undefined {
     found = { mountPoint, type: type!, readOnly: isReadOnly };
   }
   return found;
-}
-
-/** Undefined if the path does not exist. */
-export function deviceOf(path: string): number | undefined {
-  try {
-    return statSync(path).dev;
-  } catch {
-    return undefined;
-  }
 }

@@ -22,7 +22,7 @@ const NAMED = new Set(
   certificate certificates clientCertificate from to url host hostname memberName dataDirectory walDirectory neighbours
   distribution settings condition format owner use removed clusterVersion reason path paths modified at changes remote
   filesystem details lastSeen last caller role unit manifest memoryLimit datastore server context kubectl priorityLevel
-  clients readAt service failurePolicy address pod serverName matches configuration resource webhook verb controlPlane
+  clients service failurePolicy address pod serverName matches configuration resource webhook verb controlPlane
   etcdUrls failedAt user groups tokenExpiry notBefore notAfter lookup proxy by region keys load history decided best
   notCompared livenessPath command what advice extendedFor backupStore source program outcome meaning fields`.split(
     /\s+/,

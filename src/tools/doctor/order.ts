@@ -1,5 +1,5 @@
 // The order of a report. What is certainly broken comes first, from the bottom up, because a higher layer cannot be
-// judged while a lower one is broken. Then come the user's error, slowness, and risks. A finding never moves because it
+// judged while a lower one is broken. Then come the user's error, slowness, and risks. A broken layer never moves because it
 // fits the user's error: that only decides whether the report may call it the cause.
 import type { Complaint } from "./complaint.ts";
 import type { Hop } from "./errors/row.ts";

@@ -15,7 +15,6 @@ export type EksCluster = {
   readonly platformVersion?: string;
   readonly certificateAuthority?: { readonly data?: string };
   readonly health?: { readonly issues?: readonly HealthIssue[] } | null;
-  readonly upgradePolicy?: { readonly supportType?: string };
   readonly controlPlaneScalingConfig?: { readonly tier?: string };
   readonly logging?: {
     readonly clusterLogging?: readonly { readonly types?: readonly string[]; readonly enabled?: boolean }[];

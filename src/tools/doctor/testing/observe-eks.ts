@@ -73,7 +73,6 @@ export function healthyAnswers(now: number): EksAnswers {
       status: "ACTIVE",
       platformVersion: "eks.7",
       health: { issues: [] },
-      upgradePolicy: { supportType: "EXTENDED" },
       controlPlaneScalingConfig: { tier: "tier-xl" },
       logging: { clusterLogging: [{ types: ["audit"], enabled: true }] },
       resourcesVpcConfig: { endpointPublicAccess: true, publicAccessCidrs: ["0.0.0.0/0"] },
