@@ -21,7 +21,8 @@ export type Config = {
   /**
    * The random delay between the election timeout and the election, as a number of ticks in [from, below). The default
    * is [0, electionTick), as in etcd. If this option is set, a candidate in an undecided election also retries after
-   * this delay when a voter rejects it, instead of waiting for another election timeout.
+   * this delay when a voter rejects it, instead of waiting for another election timeout, and simultaneous
+   * pre-candidates break their tie by id.
    */
   readonly electionDelay?: { readonly from: number; readonly below: number };
   readonly storage: Storage;

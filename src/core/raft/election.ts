@@ -3,6 +3,7 @@ import { EMPTY, equalBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { describeMessageType } from "./describe.ts";
 import { coversLostLog } from "./lost-log.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
+import { isQuorum } from "./quorum/joint.ts";
 import { VoteResult } from "./quorum/majority.ts";
 import { type Raft, StateType } from "./raft.ts";
 import { broadcastAppend } from "./replication.ts";
@@ -111,8 +112,19 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   if (grants && message.type === MessageType.MsgVote) {
     raft.vote = message.from;
     raft.electionElapsed = 0;
+  } else if (grants && yieldsTo(raft, message)) {
+    raft.tracker.resetVotes();
+    raft.tracker.recordVote(raft.id, false);
   }
   respondToVote(raft, message, grants);
+}
+
+/**
+ * Of two pre-candidates, the one with the lower id withdraws its own pre-vote for this round. Otherwise both would win
+ * it and split the election, which costs an fsync on every voter.
+ */
+function yieldsTo(raft: Raft, { from }: Message): boolean {
+  return raft.retriesSplitElectionSoon && raft.state === StateType.PreCandidate && from > raft.id;
 }
 
 function hasAllEntries(raft: Raft, { index, logTerm: term }: Message): boolean {
@@ -159,6 +171,19 @@ export function handleVoteResponse(raft: Raft, { type, from, reject }: Message):
 }
 
 /**
+ * Counts a vote that arrives after its election has timed out. A pre-vote changes neither the term nor the log, so the
+ * member can still win. etcd ignores such a vote, and elects nobody while an fsync takes longer than the timeout.
+ */
+export function handleLateVote(raft: Raft, { from, reject }: Message): void {
+  const { lateVotes, config } = raft.tracker;
+  if (lateVotes === undefined || reject) return;
+  lateVotes.set(from, true);
+  raft.logger.info(`${raft.name} received a late MsgVoteResp from ${from.toString(16)} at term ${raft.term}`);
+  const isWon = lateVotes.has(raft.id) && isQuorum(config.voters, (id) => lateVotes.get(id) === true);
+  if (isWon && promotable(raft)) lead(raft);
+}
+
+/**
  * A candidate becomes leader only once its own term and vote are on disk, even if the other votes form a majority
  * earlier. Otherwise a crash could make the new leader forget the term. It could win the same term again with the same
  * votes, and write different entries with the same term and index. (With asynchronous storage writes, etcd's raft does
@@ -166,8 +191,10 @@ export function handleVoteResponse(raft: Raft, { type, from, reject }: Message):
  */
 function win(raft: Raft): void {
   if (raft.state === StateType.PreCandidate) ask(raft, VOTE);
-  else if (raft.tracker.hasVoted(raft.id)) {
-    becomeLeader(raft);
-    broadcastAppend(raft);
-  }
+  else if (raft.tracker.hasVoted(raft.id)) lead(raft);
+}
+
+function lead(raft: Raft): void {
+  becomeLeader(raft);
+  broadcastAppend(raft);
 }

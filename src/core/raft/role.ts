@@ -16,7 +16,7 @@ const ROLES: Record<StateType, { readonly name: string; readonly after: readonly
   [Follower]: { name: "follower", after: [Follower, PreCandidate, Candidate, Leader] },
   [PreCandidate]: { name: "pre-candidate", after: [Follower, PreCandidate, Candidate] },
   [Candidate]: { name: "candidate", after: [Follower, PreCandidate, Candidate] },
-  [Leader]: { name: "leader", after: [Candidate] },
+  [Leader]: { name: "leader", after: [Candidate, PreCandidate] },
 };
 
 function enter(raft: Raft, role: StateType, term: number, lead: MemberId): void {
@@ -30,10 +30,12 @@ function enter(raft: Raft, role: StateType, term: number, lead: MemberId): void 
     raft.vote = role === Candidate ? raft.id : NONE;
     raft.received = 0;
   }
+  const votes = raft.tracker.resetVotes();
+  if (role !== PreCandidate) raft.tracker.lateVotes = undefined;
+  else if (raft.state === Candidate) raft.tracker.lateVotes = votes;
   raft.term = term;
   raft.state = role;
   raft.lead = lead;
-  raft.tracker.resetVotes();
   // A pre-vote changes no state, so it does not reset the election timer.
   if (role !== PreCandidate) {
     raft.electionElapsed = 0;

@@ -1,6 +1,12 @@
 // The entry point for every message. Like figure 2 of the Raft paper, it has one rule for each type of message; each
 // rule specifies the roles that handle it. Members in other roles ignore the message.
-import { campaign, handleTimeoutNow, handleVoteRequest, handleVoteResponse } from "./election.ts";
+import {
+  campaign,
+  handleLateVote,
+  handleTimeoutNow,
+  handleVoteRequest,
+  handleVoteResponse,
+} from "./election.ts";
 import { PROPOSAL_DROPPED, type RaftError } from "./errors.ts";
 import { forgetLeader, forward, handleAppendEntries, handleHeartbeat } from "./follower.ts";
 import { type Message, MessageType } from "./message.ts";
@@ -26,7 +32,8 @@ const RULES: Readonly<Partial<Record<MessageType, Rule>>> = {
   [MessageType.MsgPreVote]: handleVoteRequest,
   [MessageType.MsgPreVoteResp]: only(StateType.PreCandidate, handleVoteResponse),
   [MessageType.MsgVote]: handleVoteRequest,
-  [MessageType.MsgVoteResp]: only(StateType.Candidate, handleVoteResponse),
+  [MessageType.MsgVoteResp]: (raft, message) =>
+    (raft.state === StateType.Candidate ? handleVoteResponse : handleLateVote)(raft, message),
 
   [MessageType.MsgApp]: fromLeader(handleAppendEntries),
   [MessageType.MsgAppResp]: aboutMember(handleAppendResponse),

@@ -1,7 +1,10 @@
 // Election timing. etcd spreads campaigns over a whole election timeout, so that two members rarely campaign at the
 // same time. With pre-vote a campaign cannot disrupt a leader, so half a timeout is enough, which shortens the time
-// without a leader (decision 030).
+// without a leader. An election must also end when an fsync takes longer than the timeout (decision 030).
 import type { Config } from "../../core/raft/config.ts";
+import { type Message, MessageType, NONE } from "../../core/raft/message.ts";
+import type { RawNode } from "../../core/raft/raw-node.ts";
+import type { LogThread } from "./log-thread.ts";
 
 type Elections = Pick<Config, "electionTick" | "heartbeatTick" | "electionDelay" | "checkQuorum" | "preVote">;
 
@@ -12,4 +15,50 @@ export function elections(electionTicks: number, preVote: boolean): Elections {
   // Wait one tick longer than the timeout. Otherwise members whose ticks are slightly later would still trust the
   // leader and reject the candidate, which would then have to wait for another election timeout.
   return { ...common, electionDelay: { from: 1, below: 1 + Math.max(1, Math.ceil(electionTicks / 2)) } };
+}
+
+/** Votes that take longer than this many election timeouts would let no request finish either. */
+const SLOWDOWN_MAX = 8;
+
+type Timing = { readonly electionTicks: number; readonly heartbeatMillis: number; readonly preVote: boolean };
+type OwnDisk = Pick<LogThread, "isStoringVote" | "flushingMillis">;
+
+/** Keeps a member from starting or supporting a new election while the votes of the last one wait for a disk. */
+export class ElectionTimer {
+  readonly #node: RawNode;
+  readonly #disk: OwnDisk;
+  readonly #timing: Timing;
+  /** Without a leader, only one in this many ticks counts. */
+  #slowdown = 1;
+  #skipped = 0;
+
+  constructor(node: RawNode, disk: OwnDisk, timing: Timing) {
+    this.#node = node;
+    this.#disk = disk;
+    this.#timing = timing;
+  }
+
+  /** Call before raft handles `message`. Returns false if it must be dropped. */
+  admits({ type, term, reject }: Message): boolean {
+    // With pre-vote, a late vote still finds its candidate in the same term.
+    if (type === MessageType.MsgVoteResp && !reject && term < this.#node.term && !this.#timing.preVote)
+      this.#slowdown = Math.min(2 * this.#slowdown, SLOWDOWN_MAX);
+    // The response would leave together with the vote, and depose the leader that this vote elects.
+    return type !== MessageType.MsgPreVote || !this.#disk.isStoringVote;
+  }
+
+  /** Advances the clock of a member that is neither the leader nor the only voter. */
+  tick(): void {
+    const { electionTicks, heartbeatMillis } = this.#timing;
+    const node = this.#node;
+    if (node.lead !== NONE) this.#slowdown = 1;
+    else if (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown) {
+      node.log.retryDamaged();
+      return;
+    }
+    this.#skipped = 0;
+    // A member with a stalled disk must not campaign: it would depose the leader, and could not store its own vote.
+    const isStalled = (this.#disk.flushingMillis ?? 0) > electionTicks * heartbeatMillis;
+    node.tick(isStalled ? "passive" : undefined);
+  }
 }

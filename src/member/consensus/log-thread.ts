@@ -61,6 +61,7 @@ export class LogThread {
   #inFlight: Message[] = [];
   #mustSync = false;
   #hasStagedVote = false;
+  #isFlushingVote = false;
   /** When the fsync in progress started, in `runningMillis`; undefined if there is none. */
   #since: number | undefined;
   /**
@@ -82,6 +83,11 @@ export class LogThread {
   /** For how long the fsync in progress has run, without pauses of the process; undefined if there is none. */
   get flushingMillis(): number | undefined {
     return this.#since === undefined ? undefined : this.#options.runningMillis() - this.#since;
+  }
+
+  /** True from a change of the term or the vote until it is durable. */
+  get isStoringVote(): boolean {
+    return this.#hasStagedVote || this.#isFlushingVote;
   }
 
   /** True while an fsync is in progress, or writes are blocked behind a snapshot. */
@@ -155,6 +161,7 @@ export class LogThread {
     const since = runningMillis();
     this.#since = since;
     this.#inFlight = responses;
+    this.#isFlushingVote = votes !== undefined;
     let running = votes === undefined ? 1 : 2;
     const done = (): void => {
       if (--running > 0) return;
@@ -177,6 +184,7 @@ export class LogThread {
 
   #ended(millis: number): void {
     this.#since = undefined;
+    this.#isFlushingVote = false;
     if (this.#stopped) return;
     const { writer } = this.#options;
     this.#options.onFlushed(millis, writer.writtenMillis);

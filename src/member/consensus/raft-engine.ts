@@ -35,7 +35,7 @@ import type { Transport } from "../network/transport.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { Blockage } from "./blockage.ts";
-import { elections } from "./elections.ts";
+import { ElectionTimer, elections } from "./elections.ts";
 import type { Engine, EngineEvents, MemberProgress, Standing } from "./engine.ts";
 import { HandOver } from "./hand-over.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
@@ -133,6 +133,7 @@ export class RaftEngine implements Engine {
   readonly #probes = new RepeatedProbes();
   readonly #leaderLog: LeaderLog;
   readonly #ticker: Ticker;
+  readonly #electionTimer: ElectionTimer;
   readonly #handOver: HandOver;
   readonly #history: HistoryGuard;
   readonly #staleProgress: StaleProgress | undefined;
@@ -246,6 +247,7 @@ export class RaftEngine implements Engine {
       maxInflightMsgs: INFLIGHT_MESSAGES_MAX,
       maxInflightBytes: INFLIGHT_BYTES_MAX,
     });
+    this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
     this.#history.restored(this.#appliedIndex, this.#appliedTerm);
@@ -311,6 +313,7 @@ export class RaftEngine implements Engine {
    */
   receive(message: Message): void {
     if (this.#stopped || isLocalMessage(message.type) || !this.#history.admits(message)) return;
+    if (!this.#electionTimer.admits(message)) return;
     if (this.#options.restraint.isOut && this.#declines(message)) return;
     if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {
       const bytes = payloadsSize(message.entries);
@@ -510,10 +513,7 @@ export class RaftEngine implements Engine {
     this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
     if (duty === "transfer") this.#transferLeadership();
     else if (duty === "step down") this.#node.stepDown();
-    // A member with a stalled disk must not campaign: it would depose the leader, and could not store its own vote.
-    const { electionTicks, heartbeatMillis } = this.#options;
-    const isStalled = (this.#log.flushingMillis ?? 0) > electionTicks * heartbeatMillis;
-    if (isStalled && !this.isLeader && !this.#isSoleVoter) this.#node.tick("passive");
+    if (!this.isLeader && !this.#isSoleVoter) this.#electionTimer.tick();
     else for (let tick = 0; tick < ticks; tick++) this.#node.tick();
     this.#staleProgress?.tick();
     this.#proposals.expire(this.#options.clock.now());

@@ -63,6 +63,8 @@ export class ProgressTracker {
    */
   members: readonly Progress[] = [];
   #votes = new Map<MemberId, boolean>();
+  /** On a pre-candidate whose election in this term has timed out, the votes of that election. */
+  lateVotes: Map<MemberId, boolean> | undefined = undefined;
 
   constructor(inflightMessagesMax: number, inflightBytesMax: number) {
     this.inflightMessagesMax = inflightMessagesMax;
@@ -107,8 +109,11 @@ export class ProgressTracker {
     return jointIds(this.config.voters);
   }
 
-  resetVotes(): void {
+  /** Begins a new round, and returns the votes of the last one. */
+  resetVotes(): Map<MemberId, boolean> {
+    const votes = this.#votes;
     this.#votes = new Map();
+    return votes;
   }
 
   /** Only the first vote of each member counts. */

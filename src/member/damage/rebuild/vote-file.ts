@@ -1,6 +1,6 @@
 // The vote file: what a member must still know when its log is damaged (decision 304). It has two copies, which are
-// overwritten in place one after the other, so that a full disk, a torn write or one bad block never loses it. It is in
-// the log's directory, so that it is wiped and rolled back together with the log.
+// overwritten in place, so that a full disk or one bad block never loses it. It is in the log's directory, so that it is
+// wiped and rolled back together with the log.
 import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
@@ -75,30 +75,41 @@ export class VoteFile {
     return record;
   }
 
-  /** Both copies are durable when this resolves. Call `read` first, and hold the log's lock. */
-  async write(record: VoteRecord): Promise<void> {
-    const { disk, directory } = this.#files;
+  /**
+   * Both copies are durable when this resolves. Call `read` first, and hold the log's lock. Writing them "in parallel"
+   * takes one fsync instead of two, but a power loss may tear both, so the log must have everything that the record has.
+   */
+  async write(record: VoteRecord, how?: "in parallel"): Promise<void> {
     const text = JSON.stringify(record, (_, value) => (typeof value === "bigint" ? hexId(value) : value));
     const line = utf8ToBytes(`cairn-vote ${VOTE_FORMAT} ${this.#checksum(text)} ${text}\n`);
     const bytes = new Uint8Array(Math.ceil(line.length / PAGE_BYTES) * PAGE_BYTES).fill("\n".charCodeAt(0));
     bytes.set(line);
-    // The only valid copy is overwritten last.
-    for (const name of [...VOTE_NAMES].sort(
-      (a, b) => Number(this.#valid.has(a)) - Number(this.#valid.has(b)),
-    )) {
-      const isNew = !this.#valid.has(name);
-      if (isNew) await removeIfPresent(disk, `${directory}/${name}`);
-      const file = await disk.open(`${directory}/${name}`, "write");
-      try {
-        await file.write([bytes], 0);
-        await file.sync();
-      } finally {
-        await file.close();
-      }
-      if (isNew || !this.#areNamesDurable) await disk.syncDirectory(directory);
-      this.#areNamesDurable = true;
-      this.#valid.add(name);
+    if (how !== undefined && this.#areNamesDurable && this.#valid.size === VOTE_NAMES.length) {
+      const writes = VOTE_NAMES.map((name) => this.#writeCopy(name, bytes));
+      // After a failure the caller may remove the files, so neither write may still be running.
+      await Promise.allSettled(writes);
+      await Promise.all(writes);
+      return;
     }
+    // The only valid copy is overwritten last.
+    const names = [...VOTE_NAMES].sort((a, b) => Number(this.#valid.has(a)) - Number(this.#valid.has(b)));
+    for (const name of names) await this.#writeCopy(name, bytes);
+  }
+
+  async #writeCopy(name: string, bytes: Uint8Array): Promise<void> {
+    const { disk, directory } = this.#files;
+    const isNew = !this.#valid.has(name);
+    if (isNew) await removeIfPresent(disk, `${directory}/${name}`);
+    const file = await disk.open(`${directory}/${name}`, "write");
+    try {
+      await file.write([bytes], 0);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    if (isNew || !this.#areNamesDurable) await disk.syncDirectory(directory);
+    this.#areNamesDurable = true;
+    this.#valid.add(name);
   }
 
   async remove(): Promise<void> {

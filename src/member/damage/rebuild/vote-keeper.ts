@@ -94,8 +94,11 @@ export class VoteKeeper implements VoteStore {
     const record = this.#record;
     if (record === this.#stored || (this.#stored === undefined && !hasOtherVoters(record))) return;
     this.#writing = record;
+    const stored = this.#stored;
+    // Only this file knows of a lost log, whereas the log has the vote too.
+    const isOnlyVote = record.members === stored?.members && (record.lost ?? stored.lost) === undefined;
     try {
-      await this.#file.write(record);
+      await this.#file.write(record, isOnlyVote ? "in parallel" : undefined);
       this.#stored = record;
     } catch (error) {
       if (!isDiskErrorCode(error, "ENOSPC") || record.lost !== undefined) throw error;
