@@ -30,6 +30,7 @@ export type LocalCallOptions = {
    * `token` or `authorization` metadata.
    */
   readonly onBehalfOf?: ServerCall;
+  readonly isCleanup?: boolean;
   /** The client, if the call came over a network. */
   readonly relay?: Relay;
   readonly deadline?: number;
@@ -83,6 +84,7 @@ export class LocalCall implements ServerCall {
   caller: Caller | undefined;
   observer: CallObserver | undefined;
   readonly deadline: number;
+  readonly isCleanup: boolean;
   done = false;
   /** Set to false to simulate a client that does not read. Messages are then consumed only by calling read(). */
   reading = true;
@@ -112,6 +114,7 @@ export class LocalCall implements ServerCall {
   constructor(options: LocalCallOptions = {}) {
     const { onBehalfOf } = options;
     this.#metadata = options.metadata ?? {};
+    this.isCleanup = options.isCleanup ?? false;
     this.#onBehalfOf = onBehalfOf;
     const remoteAddress = options.relay?.address ?? LOCAL_ADDRESS;
     this.peer = onBehalfOf?.peer ?? {

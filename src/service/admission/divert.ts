@@ -39,7 +39,7 @@ export class Divert implements Stage {
     const { diversion } = this.#replica;
     const isWrite = traitsOf(path).retry === undefined;
     return ({ call }) => {
-      if (diversion.refusal === undefined) return undefined;
+      if (diversion.refusal === undefined || call.isCleanup === true) return undefined;
       const isClientV3 = (call.metadata("client-api-version") ?? "") !== "";
       return isWrite && isClientV3 ? NO_CONNECTION : diversion.refusal;
     };

@@ -24,6 +24,7 @@ import { asyncUnary } from "./async-unary.ts";
 import { InnerCalls } from "./inner-calls.ts";
 import { observe } from "./observe.ts";
 import {
+  enter,
   get,
   keyOf,
   prefixOf,
@@ -61,14 +62,13 @@ async function campaign(calls: InnerCalls, request: CampaignRequest): Promise<Ui
   if (isEtcdError(lease)) return lease;
   const prefix = prefixOf(name);
   const key = keyOf(prefix, lease);
-  const entered = await txn(calls, {
+  const condition = {
     key,
     createRevision: 0,
     success: [put(key, value, lease)],
     failure: [get(readKey(key))],
-    // As with a lock, the key of an abandoned write is removed only if no retry can have taken it over.
-    always: request.lease === 0n,
-  });
+  };
+  const entered = await enter(calls, condition, request.lease === 0n);
   if (isEtcdError(entered)) return entered;
   const known = entered.succeeded ? undefined : rangeOf(entered.responses[0])?.kvs[0];
   const own: LeaderKey = { name, key, rev: known?.createRevision ?? entered.header!.revision, lease };
@@ -80,7 +80,7 @@ async function campaign(calls: InnerCalls, request: CampaignRequest): Promise<Ui
     }
   }
   const lost = await waitForOlder(calls, prefix, own.rev);
-  if (calls.canceled !== undefined) await withdraw(calls, own);
+  if (calls.canceled !== undefined || (lost !== undefined && entered.succeeded)) await withdraw(calls, own);
   return lost ?? encodeCampaignResponse({ header: entered.header, leader: own });
 }
 

@@ -47,13 +47,17 @@ export class InnerCalls {
     return this.canceled ?? (isEtcdError(response) ? response : decode(response));
   }
 
-  /** Like `unary`, but runs even if the client has disconnected. Used to remove what the client's call has written. */
+  /** Like `unary`, but runs even if the client has left or is sent away. Used to remove what its call has written. */
   async always<Response>(
     path: string,
     message: Uint8Array,
     decode: (bytes: Uint8Array) => Response,
   ): Promise<Response | EtcdError> {
-    const response = await this.#run(new LocalCall({ onBehalfOf: this.#call }), path, message);
+    const response = await this.#run(
+      new LocalCall({ onBehalfOf: this.#call, isCleanup: true }),
+      path,
+      message,
+    );
     return isEtcdError(response) ? response : decode(response);
   }
 

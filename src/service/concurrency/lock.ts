@@ -17,6 +17,7 @@ import { asyncUnary } from "./async-unary.ts";
 import { InnerCalls } from "./inner-calls.ts";
 import {
   deleteKey,
+  enter,
   get,
   keyOf,
   prefixOf,
@@ -26,7 +27,6 @@ import {
   readKey,
   readOwner,
   sessionLease,
-  txn,
   waitForOlder,
 } from "./ownership.ts";
 
@@ -50,14 +50,13 @@ async function lock(calls: InnerCalls, request: LockRequest): Promise<Uint8Array
   const prefix = prefixOf(request.name);
   const key = keyOf(prefix, lease);
   const owner = get(readOwner(prefix));
-  const entered = await txn(calls, {
+  const condition = {
     key,
     createRevision: 0,
     success: [put(key, EMPTY, lease), owner],
     failure: [get(readKey(key)), owner],
-    // A client with its own lease may retry and get this key, so deleting the key later would give the lock two owners.
-    always: request.lease === 0n,
-  });
+  };
+  const entered = await enter(calls, condition, request.lease === 0n);
   if (isEtcdError(entered)) return entered;
   const revision = revisionOf(entered);
   const first = rangeOf(entered.responses[1])?.kvs[0];

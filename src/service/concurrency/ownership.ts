@@ -2,7 +2,7 @@
 // prefix, and the candidate whose key was created first is the owner. Keys and transactions match clientv3's
 // concurrency package (3.7.4), so a lock held through that package also blocks users of these services, and vice versa.
 import { concatBytes, utf8ToBytes } from "../../base/bytes.ts";
-import { type EtcdError, isEtcdError } from "../../base/errors.ts";
+import { type EtcdError, errors, isEtcdError } from "../../base/errors.ts";
 import { prefixEnd } from "../../base/key-range.ts";
 import {
   CompareResult,
@@ -103,6 +103,22 @@ export function txn(calls: InnerCalls, condition: Condition): Promise<TxnRespons
   return always
     ? calls.always(path, message, decodeTxnResponse)
     : calls.unary(path, message, decodeTxnResponse);
+}
+
+/**
+ * Runs the transaction that creates a candidate's key. If the service has granted the lease, no retry can own that key, so
+ * the transaction is finished even without its client, and undone if its outcome is unknown. A client with its own lease
+ * may retry and get this key, so deleting it later would give the lock two owners.
+ */
+export async function enter(
+  calls: InnerCalls,
+  condition: Condition,
+  isOwnLease: boolean,
+): Promise<TxnResponse | EtcdError> {
+  const entered = await txn(calls, { ...condition, always: isOwnLease });
+  if (isOwnLease && isEtcdError(entered) && entered.message.startsWith(errors.timeout.message))
+    void deleteKey(calls, condition.key);
+  return entered;
 }
 
 /** The result of a `get` in a transaction. */
