@@ -232,10 +232,9 @@ export class Applier {
 
   #leaseCheckpoint(request: LeaseCheckpointRequest): Outcome {
     const { lessor, entry } = this.context;
-    for (const { id, remainingTtl } of request.checkpoints) {
-      if (lessor.lookup(id as never) === undefined) return errors.leaseNotFound;
+    // As in etcd, a lease that was revoked meanwhile does not keep the others from being checkpointed.
+    for (const { id, remainingTtl } of request.checkpoints)
       lessor.checkpoint(id as never, remainingTtl, entry.now);
-    }
     return this.#header();
   }
 
