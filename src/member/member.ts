@@ -48,6 +48,7 @@ import { FullMemory } from "./upkeep/full-memory.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
+import { handingOver, successorAmong } from "./upkeep/other-voters.ts";
 import { WatchPacer } from "./watch/watch-pacer.ts";
 
 export type MemberParts = ReplicaParts & {
@@ -141,9 +142,12 @@ export class Member implements EngineEvents {
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
     this.alarms = new AlarmRaiser(replica, () => this.fullMemory.room);
-    this.fullMemory = new FullMemory(replica, this.alarms);
-    this.fullDevice = new FullDevice(replica, this.alarms);
-    this.sickness = new Sickness(replica, parts.cpu);
+    const handOver = handingOver(replica, () => {
+      if (this.#versions.isOneRelease) this.leases.beforeTransfer();
+    });
+    this.fullMemory = new FullMemory(replica, this.alarms, handOver);
+    this.fullDevice = new FullDevice(replica, this.alarms, handOver);
+    this.sickness = new Sickness(replica, parts.cpu, handOver);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
     this.leaderWatch = new LeaderWatch(replica);
@@ -286,14 +290,10 @@ export class Member implements EngineEvents {
   }
 
   leadershipProved(isProved: boolean): void {
-    const { lessor, clock, options } = this.replica;
     if (isProved) {
-      lessor.promote(clock.now(), options.electionMillis);
+      this.leases.promote();
       this.#versions.firstCommit();
-    } else if (lessor.isPrimary) {
-      lessor.demote();
-      this.leases.demoted();
-    }
+    } else this.leases.demote();
   }
 
   restored(): void {
@@ -302,7 +302,7 @@ export class Member implements EngineEvents {
   }
 
   successor(): MemberId | undefined {
-    return this.#peers?.successor(this.replica.engine.progress());
+    return successorAmong(this.replica, this.replica.membership.voters)?.id;
   }
 
   #stateReplaced(): void {

@@ -5,7 +5,7 @@ import { must } from "../base/assert.ts";
 import type { MemberId, RequestId } from "../base/brand.ts";
 import { copyBytes } from "../base/bytes.ts";
 import type { ColdCall } from "../base/cold-data.ts";
-import { errors } from "../base/errors.ts";
+import { type EtcdError, errors } from "../base/errors.ts";
 import { Signal } from "../base/signal.ts";
 import type { ApplyContext } from "../core/apply/context.ts";
 import { isSafeWhileBehind, mustCheckBeforeProposing } from "../core/apply/older-versions.ts";
@@ -68,7 +68,11 @@ const APPLY_GAP_MAX = 5000;
 const BACKLOG_MAX = 3000;
 
 /** What a proposal needs of the call that has caused it. */
-type Origin = { readonly observer?: WriteObserver | undefined; readonly done?: boolean };
+type Origin = {
+  readonly observer?: WriteObserver | undefined;
+  readonly done?: boolean;
+  readonly isCleanup?: boolean;
+};
 
 export class Replica {
   readonly options: MemberOptions;
@@ -100,7 +104,7 @@ export class Replica {
    * False until the cluster has committed an entry of this process: until then the local state may be older
    * than what was served before the restart.
    */
-  settled = true;
+  settled = false;
   #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
   /** True while the device of this member's log is full. */
@@ -196,12 +200,11 @@ export class Replica {
     else this.#proposeChecked(field, body, waiter, by, call);
   }
 
-  /** Proposes a request of a member that does not apply entries, and so cannot learn the outcome. */
-  proposeUnconfirmed(field: RequestField, body: Uint8Array): void {
+  /** Proposes a request without waiting for its outcome, which a member that does not apply entries cannot learn. */
+  proposeUnconfirmed(field: RequestField, body: Uint8Array, by?: "leader"): EtcdError | undefined {
     const { access } = this.applyContext;
-    this.engine.propose(
-      encodeRequest(field, body, this.nextRequestId(), access.enabled ? access.root : undefined),
-    );
+    const data = encodeRequest(field, body, this.nextRequestId(), access.enabled ? access.root : undefined);
+    return by === "leader" ? this.engine.proposeAsLeader(data) : this.engine.propose(data);
   }
 
   /** Keeps a request out of the log if an alarm or a permission rejects it, because older etcd members might apply it. */
@@ -228,7 +231,9 @@ export class Replica {
 
   #propose(field: RequestField, body: Uint8Array, waiter: Waiter, by: Proposer, call?: Origin): void {
     const { engine, proposals } = this;
-    if (engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length)) {
+    const isOverloaded =
+      engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX || !proposals.admits(body.length);
+    if (isOverloaded && call?.isCleanup !== true) {
       this.counters.onLimit("pending-writes");
       waiter.failed(errors.tooManyRequests);
       return;

@@ -240,7 +240,7 @@ export class MaintenanceService {
       return;
     }
     const timeout = Math.min(call.deadline - clock.now(), requestTimeoutMillis(options));
-    transferLeadership(this.#replica, targetId as never, timeout, { by: "operator" }).then(
+    transferLeadership(this.#replica, targetId as never, timeout).then(
       (error) => {
         if (error !== undefined) {
           call.fail(error);

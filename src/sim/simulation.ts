@@ -126,7 +126,7 @@ const REPAIR_LINES: ReadonlyMap<string, string> = new Map([
   ["rebuilt this member's data from the leader", "repairs: copies from the leader"],
   ["reassembled the damaged log with the other members", "repairs: reassembled logs"],
   ["moved the local data aside; rebuilding from the journal", "repairs: copies from the journal"],
-  ["transferring leadership; this member is much slower than a follower", "sick: hand-overs"],
+  ["transferring leadership; this member is much slower than a quorum of the others", "sick: hand-overs"],
   ["this member cannot keep up, and sends its clients to the other members", "sick: clients sent away"],
 ]);
 
@@ -568,12 +568,15 @@ class Simulation {
     if (this.#sim.damage !== undefined) return;
     // A learner, or a member that has not joined yet, does not serve requests.
     if (this.#isCluster && machine.up && machine.member.replica.membership.local?.isLearner !== false) return;
+    // Nor does one that has not heard from a quorum yet.
+    await this.#until(LEADERLESS_MILLIS_MAX, () => machine.memberIfAny?.replica.settled !== false);
+    if (machine.memberIfAny?.replica.settled !== true) return;
     const compacted = (): number | undefined => machine.memberIfAny?.replica.store.compactedRevision;
     const compactedBefore = compacted();
     const read = await audit(machine);
     if (read === undefined) {
-      // A replica catches up so fast that a compaction can overtake the audit.
-      if (this.#sim.database !== undefined && compacted() !== compactedBefore) return;
+      // In a cluster, a compaction or another fault can overtake the audit.
+      if (this.#isCluster && (compacted() !== compactedBefore || !servesClients(machine))) return;
       // A replica that has found damage stops a moment before its process exits.
       if (machine.up && !machine.member.replica.stopped)
         this.#history.violation("a started member does not serve its data");

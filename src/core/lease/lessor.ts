@@ -33,6 +33,10 @@ export type Lease = {
   expiry: number;
   /** The time of the next checkpoint, or Infinity if none is scheduled. */
   checkpointAt: number;
+  /** The second at which this process has applied the grant; undefined if the lease was restored. */
+  grantedSecond: number | undefined;
+  /** True if a pause has extended the lease since its last renewal. */
+  isExtended: boolean;
   readonly keys: AttachedKeys;
 };
 
@@ -77,7 +81,7 @@ export class Lessor {
     if (ttlSeconds > LEASE_TTL_SECONDS_MAX) return errors.leaseTtlTooLarge;
     if (this.#leases.has(id)) return errors.leaseExist;
     const ttl = Math.max(ttlSeconds, this.#ttlSecondsMin);
-    return this.#insert(newLease(id, ttl, 0), now);
+    return this.#insert(newLease(id, ttl, 0, Math.floor(now / 1000)), now);
   }
 
   /** Restores a lease from a checkpoint, a snapshot or an import. Replaces an existing one; never fails. */
@@ -239,19 +243,28 @@ export class Lessor {
     this.#due.clear();
     for (const lease of this.#leases.values()) {
       this.#refresh(lease, now, extendMillis);
+      // A leader that was behind with applying may have checkpointed an earlier lease with the same id.
+      if (!this.#checkpointing && lease.grantedSecond !== undefined)
+        lease.expiry = Math.max(lease.expiry, (lease.grantedSecond + lease.ttl) * 1000 + extendMillis);
       this.#scheduleCheckpoint(lease, now);
     }
     this.#spread();
   }
 
+  /** Lets every lease live longer, because keepalives have been refused for the last `millis`. */
+  extend(millis: number, now: Millis): void {
+    for (const lease of this.#leases.values()) if (lease.expiry > now - millis) postpone(lease, millis, now);
+  }
+
   /**
-   * Lets every lease that had not expired at `since` live longer, because keepalives have been held up for `millis`. No
-   * lease gets more than a renewal at `now` would give it.
+   * Like `extend`, after a pause, for the leases that had not expired at `since`. Each is extended only once between two
+   * renewals, or repeated pauses would keep it alive. A lease with half of its TTL left saves that for a later pause.
    */
-  extend(millis: number, now: Millis, since: number = now - millis): void {
+  extendOnce(millis: number, now: Millis, since: number): void {
     for (const lease of this.#leases.values()) {
-      const { expiry, ttl } = lease;
-      if (expiry > since) lease.expiry = Math.max(expiry, Math.min(expiry + millis, now + ttl * 1000));
+      if (lease.isExtended || lease.expiry <= since || lease.expiry > now + lease.ttl * 500) continue;
+      lease.isExtended = true;
+      postpone(lease, millis, now);
     }
   }
 
@@ -291,6 +304,7 @@ export class Lessor {
   /** The heap has one entry per lease. The entry of a renewed lease is moved lazily, when it reaches the top. */
   #refresh(lease: Lease, now: Millis, extendMillis: number): void {
     const before = lease.expiry;
+    lease.isExtended = false;
     lease.expiry = now + secondsOf(lease) * 1000 + extendMillis;
     if (before === Number.POSITIVE_INFINITY || lease.expiry < before)
       this.#due.push({ at: lease.expiry, id: lease.id });
@@ -319,14 +333,28 @@ export class Lessor {
   }
 }
 
-function newLease(id: LeaseId, ttl: number, remainingTtl: number): Lease {
+function newLease(id: LeaseId, ttl: number, remainingTtl: number, grantedSecond?: number): Lease {
   const never = Number.POSITIVE_INFINITY;
-  return { id, ttl, remainingTtl, expiry: never, checkpointAt: never, keys: new AttachedKeys() };
+  return {
+    id,
+    ttl,
+    remainingTtl,
+    expiry: never,
+    checkpointAt: never,
+    grantedSecond,
+    isExtended: false,
+    keys: new AttachedKeys(),
+  };
+}
+
+/** No lease gets more than a renewal at `now` would give it. */
+function postpone(lease: Lease, millis: number, now: Millis): void {
+  lease.expiry = Math.max(lease.expiry, Math.min(lease.expiry + millis, now + lease.ttl * 1000));
 }
 
 /** Seconds that a refreshed lease gets: its remaining TTL from the last checkpoint, or the whole TTL. */
 function secondsOf({ ttl, remainingTtl }: Lease): number {
-  return remainingTtl > 0 ? remainingTtl : ttl;
+  return remainingTtl > 0 ? Math.min(remainingTtl, ttl) : ttl;
 }
 
 function isDue(due: Due | undefined, now: Millis): boolean {

@@ -2,8 +2,10 @@
 // same time. With pre-vote a campaign cannot disrupt a leader, so half a timeout is enough, which shortens the time
 // without a leader. An election must also end when an fsync takes longer than the timeout (decision 030).
 import type { Config } from "../../core/raft/config.ts";
+import { isTransferRequest } from "../../core/raft/election.ts";
 import { type Message, MessageType, NONE } from "../../core/raft/message.ts";
 import type { RawNode } from "../../core/raft/raw-node.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { LogThread } from "./log-thread.ts";
 
 type Elections = Pick<Config, "electionTick" | "heartbeatTick" | "electionDelay" | "checkQuorum" | "preVote">;
@@ -20,7 +22,12 @@ export function elections(electionTicks: number, preVote: boolean): Elections {
 /** Votes that take longer than this many election timeouts would let no request finish either. */
 const SLOWDOWN_MAX = 8;
 
-type Timing = { readonly electionTicks: number; readonly heartbeatMillis: number; readonly preVote: boolean };
+type Timing = {
+  readonly clock: Pick<Clock, "now">;
+  readonly electionTicks: number;
+  readonly heartbeatMillis: number;
+  readonly preVote: boolean;
+};
 type OwnDisk = Pick<LogThread, "isStoringVote" | "flushingMillis">;
 
 /** Keeps a member from starting or supporting a new election while the votes of the last one wait for a disk. */
@@ -31,6 +38,7 @@ export class ElectionTimer {
   /** Without a leader, only one in this many ticks counts. */
   #slowdown = 1;
   #skipped = 0;
+  #transferredAt = Number.NEGATIVE_INFINITY;
 
   constructor(node: RawNode, disk: OwnDisk, timing: Timing) {
     this.#node = node;
@@ -38,13 +46,27 @@ export class ElectionTimer {
     this.#timing = timing;
   }
 
+  /** True while a missing leader only means that the target of a transfer is collecting its votes. */
+  get isTransferUnderWay(): boolean {
+    const { clock, electionTicks, heartbeatMillis } = this.#timing;
+    return clock.now() - this.#transferredAt < electionTicks * heartbeatMillis;
+  }
+
   /** Call before raft handles `message`. Returns false if it must be dropped. */
-  admits({ type, term, reject }: Message): boolean {
+  admits(message: Message): boolean {
+    const { type, term, reject } = message;
+    const isTransfer =
+      type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
+    if (isTransfer && term >= this.#node.term) this.transferBegun();
     // With pre-vote, a late vote still finds its candidate in the same term.
     if (type === MessageType.MsgVoteResp && !reject && term < this.#node.term && !this.#timing.preVote)
       this.#slowdown = Math.min(2 * this.#slowdown, SLOWDOWN_MAX);
     // The response would leave together with the vote, and depose the leader that this vote elects.
     return type !== MessageType.MsgPreVote || !this.#disk.isStoringVote;
+  }
+
+  transferBegun(): void {
+    this.#transferredAt = this.#timing.clock.now();
   }
 
   /** Advances the clock of a member that is neither the leader nor the only voter. */

@@ -28,8 +28,13 @@ export interface EngineEvents {
   successor(): MemberId | undefined;
 }
 
-/** `match` is the last entry that the member has acknowledged. */
-export type MemberProgress = { readonly match: number; readonly recentActive: boolean };
+export type MemberProgress = {
+  /** The last entry that the member has acknowledged. */
+  readonly match: number;
+  readonly recentActive: boolean;
+  /** Of two members with the same `match`, the one with the lower number has acknowledged it first. */
+  readonly arrival?: number | undefined;
+};
 
 export type EngineProblem = { readonly text: string; readonly isCorrupt: boolean };
 
@@ -41,8 +46,6 @@ export type Standing = {
   readonly isAtBound: boolean;
   /** For how long a read has been waiting for entries that the cluster has committed. */
   readonly lagMillis: number;
-  /** True if an operator has recently made this member the leader. */
-  readonly isChosen: boolean;
 };
 
 export interface Engine {
@@ -89,7 +92,8 @@ export interface Engine {
   /** The engine's status as JSON, for /debug/vars. */
   statusJson(): string;
   proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
-  transferLeader(to: MemberId, by?: "operator"): void;
+  /** The target gets an election timeout plus `catchUpMillis` to store the leader's entries. */
+  transferLeader(to: MemberId, catchUpMillis?: number): void;
   resumeApplying?(): void;
   stop(): void;
 }

@@ -18,7 +18,7 @@ export async function transferLeadership(
   replica: Replica,
   to: MemberId,
   timeoutMillis: number,
-  { isFutile, by }: { readonly isFutile?: () => boolean; readonly by?: "operator" } = {},
+  isFutile?: () => boolean,
 ): Promise<EtcdError | undefined> {
   const { membership, engine, clock, logger, options } = replica;
   const target = membership.member(to);
@@ -31,7 +31,7 @@ export async function transferLeadership(
     "transferee-member-id": hexId(to),
   });
   const started = clock.now();
-  engine.transferLeader(to, by);
+  engine.transferLeader(to);
   while (engine.leader !== to) {
     if (clock.now() - started >= timeoutMillis) return errors.timeoutLeaderTransfer;
     if (replica.stopped) return errors.stopped;
@@ -76,7 +76,7 @@ export async function transferBeforeStop(
     const isGone = () =>
       replica.network.transport.activeSince(to) === undefined || !isQuorumConnected(replica);
     const isFutile = () => isGone() || isLedByAnother();
-    error = await transferLeadership(replica, to, deadline - clock.now(), { isFutile });
+    error = await transferLeadership(replica, to, deadline - clock.now(), isFutile);
   }
   if (error === undefined) return;
   logger.warn("leadership transfer failed", { "local-member-id": hexId(localId), error: error.message });

@@ -37,7 +37,6 @@ import { Acknowledgements } from "./acknowledgements.ts";
 import { Blockage } from "./blockage.ts";
 import { ElectionTimer, elections } from "./elections.ts";
 import type { Engine, EngineEvents, MemberProgress, Standing } from "./engine.ts";
-import { HandOver } from "./hand-over.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { type FlushGate, LogThread, type VoteStore } from "./log-thread.ts";
@@ -45,6 +44,7 @@ import { removes } from "./own-removal.ts";
 import { ProposalBatch } from "./proposal-batch.ts";
 import { ReadRounds } from "./read-rounds.ts";
 import { RepeatedProbes } from "./repeated-probes.ts";
+import { Responses } from "./responses.ts";
 import { StaleProgress } from "./stale-progress.ts";
 import { Ticker } from "./ticker.ts";
 
@@ -134,7 +134,7 @@ export class RaftEngine implements Engine {
   readonly #leaderLog: LeaderLog;
   readonly #ticker: Ticker;
   readonly #electionTimer: ElectionTimer;
-  readonly #handOver: HandOver;
+  readonly #responses: Responses;
   readonly #history: HistoryGuard;
   readonly #staleProgress: StaleProgress | undefined;
   #transport: Transport | undefined;
@@ -211,14 +211,14 @@ export class RaftEngine implements Engine {
       isSoleVoter: () => this.#isSoleVoter,
       onTick: (ticks) => this.#ticked(ticks),
       onPaused: options.onPaused,
-      confirmLeadership: (context) => this.#node.readIndex(context),
+      confirmedAt: () => this.#responses.confirmedAt,
       onHeartbeatLate: options.onHeartbeatLate,
       extendElectionTimeout: (ticks) => this.#node.extendElectionTimeout(ticks),
     });
     this.#acknowledgements = new Acknowledgements(clock, (message) => {
       if (!this.#stopped) this.#transport?.send([message]);
     });
-    this.#handOver = new HandOver(clock, options.electionTicks * options.heartbeatMillis);
+    this.#responses = new Responses(options.id, clock);
     const take = (entries: readonly Entry[]) =>
       this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined;
     this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, options.onLimit);
@@ -306,6 +306,7 @@ export class RaftEngine implements Engine {
   /** Makes a committed membership change effective. */
   applyConfChange(change: ConfChange | ConfChangeV2): void {
     this.#confState = this.#node.applyConfChange(change);
+    this.#responses.reset();
   }
 
   /**
@@ -326,11 +327,12 @@ export class RaftEngine implements Engine {
     this.#probes.received(message);
     this.#acknowledgements.received(message, this.committedIndex);
     this.#staleProgress?.received(message);
-    this.#handOver.received(message, this.term);
     // etcd drops forwarded proposals while there is no leader, and their callers wait for the timeout. Cairn holds them
     // until there is a leader.
     if (message.type === MessageType.MsgProp && !this.#mayPropose(message.entries))
       this.#proposals.holdForwarded(message.entries, this.#options.clock.now());
+    else if (this.isLeader && message.term === this.term)
+      this.#node.step(this.#responses.received(message, this.#confState));
     else this.#node.step(message);
     this.#wake();
   }
@@ -371,11 +373,11 @@ export class RaftEngine implements Engine {
   /**
    * Requests a leadership transfer from the current leader, which may be this member. Check `leader` for the result.
    */
-  transferLeader(to: MemberId, by?: "operator"): void {
+  transferLeader(to: MemberId, catchUpMillis = 0): void {
     if (this.#stopped) return;
-    this.#handOver.operatorsTarget = by === "operator" ? to : NONE;
-    if (by === "operator" && to === this.#options.id) this.#handOver.choose(this.term);
+    const isNew = this.isLeader && this.#node.leadTransferee !== to;
     this.#node.transferLeader(to);
+    if (isNew) this.#node.extendElectionTimeout(Math.floor(catchUpMillis / this.#options.heartbeatMillis));
     this.#wake();
   }
 
@@ -388,7 +390,12 @@ export class RaftEngine implements Engine {
   }
 
   progress(): ReadonlyMap<MemberId, MemberProgress> {
-    return this.status.progress;
+    return new Map(
+      [...this.status.progress].map(([id, { match, recentActive }]) => [
+        id,
+        { match, recentActive, arrival: this.#responses.arrivalOf(id) },
+      ]),
+    );
   }
 
   get canReadNow(): boolean {
@@ -409,7 +416,7 @@ export class RaftEngine implements Engine {
   }
 
   get isHandingOver(): boolean {
-    return this.#handOver.isUnderWay;
+    return this.#electionTimer.isTransferUnderWay;
   }
 
   get standing(): Standing {
@@ -417,7 +424,6 @@ export class RaftEngine implements Engine {
       flushedIndex: this.#node.log.unstable.offset - 1,
       isAtBound: this.#node.log.ahead === "at bound" && this.#options.lost?.end() === undefined,
       lagMillis: this.#reads.lagMillis,
-      isChosen: this.#handOver.isChosen(this.term),
     };
   }
 
@@ -509,6 +515,7 @@ export class RaftEngine implements Engine {
 
   #ticked(ticks: number): void {
     this.#isApplyPaused = false;
+    this.#responses.tick();
     const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
     this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
     if (duty === "transfer") this.#transferLeadership();
@@ -569,10 +576,7 @@ export class RaftEngine implements Engine {
       needsBatch = false;
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
-      for (const state of ready.readStates) {
-        if (this.#ticker.confirms(state.requestContext)) this.#wake();
-        else this.#reads.received(state, this.#appliedIndex);
-      }
+      for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
       this.#dispatch(ready.messages, ready.mustSync);
       this.#applyUntil(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
       this.#log.flush(unserved);
@@ -599,12 +603,12 @@ export class RaftEngine implements Engine {
     let apply: Message | undefined;
     for (let i = 0; i < messages.length; i++) {
       const message = messages[i]!;
+      if (message.type === MessageType.MsgHeartbeat) this.#responses.stamp(message);
+      else if (message.type === MessageType.MsgTimeoutNow) this.#electionTimer.transferBegun();
       if (message.to === LOCAL_APPEND_THREAD) append = message;
       else if (message.to === LOCAL_APPLY_THREAD) apply = message;
       else if (message.type === MessageType.MsgSnap) this.#snapshots?.send(this.#history.outgoing(message));
       else if (message.type === MessageType.MsgHeartbeatResp && this.#options.restraint.isCutOff) continue;
-      else if (message.type === MessageType.MsgTimeoutNow)
-        this.#outgoing.push(this.#history.outgoing(this.#handOver.marked(message)));
       else if (!isWriting || !this.#probes.holds(message))
         this.#outgoing.push(this.#history.outgoing(message));
     }
@@ -672,7 +676,7 @@ export class RaftEngine implements Engine {
     this.#leaderLog.log(this.leader, this.term);
     this.#ticker.roleChanged();
     this.#hasOfferedLeadership = false;
-    this.#handOver.operatorsTarget = NONE;
+    this.#responses.reset();
     // Held proposals may go to the new leader.
     this.#wake();
     this.#events.roleChanged();

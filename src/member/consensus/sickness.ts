@@ -1,6 +1,7 @@
 // Keeps a member with a slow disk or too little CPU time from hurting its cluster (decisions 018 and 381). While it is
-// slow, it compares itself with the other voters once a second. If it is much slower, it is sick: it hands over its
-// leadership, and sends its clients away when it falls behind. Nothing happens while all members are equally slow.
+// slow, it compares itself with the other voters once a second. If it is much slower, it is sick: it sends its clients
+// away when it falls behind, and gives up its leadership if it holds them back. Nothing happens unless a quorum of the
+// others is much faster.
 import type { Millis } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { CANNOT_KEEP_UP } from "../../base/errors.ts";
@@ -14,20 +15,17 @@ import type { HealthReport } from "../network/transport.ts";
 import { timeoutReason } from "../observe/problems.ts";
 import { type Resource, SlownessMeter, slowResources, worseResources } from "../observe/slowness.ts";
 import type { Replica } from "../replica.ts";
-import { askVoters, canLead, handOver, type Report } from "../upkeep/other-voters.ts";
-import type { Standing } from "./engine.ts";
+import { askVoters, canLead, type HandOver, type Report } from "../upkeep/other-voters.ts";
 
 const ROUND_MILLIS = 1000;
 /** A member is sick after this many consecutive rounds, and well again after that many. One pause spans at most two. */
 const ROUNDS_UNTIL_SICK = 3;
 const ROUNDS_UNTIL_WELL = 5;
-/**
- * For how many rounds a leader must be sick before it hands over to a member that has itself handed over never, once,
- * twice or more often. This delays handing back, but never prevents leaving a sick leader.
- */
-const ROUNDS_BEFORE_HAND_OVER = [ROUNDS_UNTIL_SICK, 4, 16, 60];
-const ROUNDS_BEFORE_HAND_OVER_IF_STALLED = 2;
-const HAND_OVER_MEMORY_MILLIS = 600_000;
+/** A leader holds clients back if an fsync hangs for this many election timeouts, or it waits this much for a CPU. */
+const HUNG_TIMEOUTS = 2;
+const STARVED_WAIT_SHARE = 0.25;
+/** Without a pressing reason, a transfer needs voters whose fsyncs take at most this share of an election timeout. */
+const QUICK_VOTE_SHARE = 0.25;
 /** Rounds with timely reads before a member takes its clients back. One that lacks CPU time would soon fall behind again. */
 const ROUNDS_BEFORE_RETURN = { starved: 5, otherwise: 1 };
 /** One round without the others' reports may be this member's own fault. */
@@ -47,20 +45,20 @@ export class Sickness implements Job {
   #roundAt = 0;
   #isAsking = false;
   /**
-   * Consecutive rounds in which another voter was healthier (`slower`), a quorum was (`hidden`) or none was (`well`), in
-   * which the others were no healthy quorum, and in which this member's read was on time.
+   * Consecutive rounds in which a quorum was healthier (`hidden`) or no voter was (`well`), in which the others were no
+   * healthy quorum, and in which this member's read was on time.
    */
-  readonly #rounds = { slower: 0, hidden: 0, well: 0, withoutQuorum: 0, timely: 0 };
+  readonly #rounds = { hidden: 0, well: 0, withoutQuorum: 0, timely: 0 };
   /** The commit index at the previous round. */
   #committed = 0;
   /** The entry with which this leader has last tested the others' disks. */
-  #test = { term: 0, index: 0 };
+  #testIndex: number | undefined;
   #isProbing = false;
   #isDiverting = false;
-  /** The recent terms in which this member has handed over, with the time. */
-  #handOvers: { readonly term: number; readonly at: number }[] = [];
+  readonly #handOver: HandOver;
 
-  constructor(replica: Replica, cpu: Cpu | undefined) {
+  constructor(replica: Replica, cpu: Cpu | undefined, handOver: HandOver) {
+    this.#handOver = handOver;
     this.#replica = replica;
     this.#meter = new SlownessMeter(replica.clock.jumps === true ? undefined : cpu, replica.clock.now());
   }
@@ -87,11 +85,9 @@ export class Sickness implements Job {
   /** Undefined on a journal. */
   get report(): HealthReport | undefined {
     if (this.#timer === undefined) return undefined;
-    const since = this.#replica.clock.now() - HAND_OVER_MEMORY_MILLIS;
     return {
       ...this.#meter.figures(this.#flushingMillis),
       cores: this.#meter.cores,
-      handOvers: this.#handOvers.filter(({ at }) => at > since).length,
       isDiverting: this.#isDiverting,
     };
   }
@@ -143,9 +139,14 @@ export class Sickness implements Job {
     const healthier = able.filter((each) => worse(each).length > 0);
     this.#count(healthier, healthier.flatMap(worse));
     const isBehind = isLagging || standing.isAtBound;
+    const isStarved = own.waitShare >= STARVED_WAIT_SHARE && healthier.flatMap(worse).includes("cpu");
+    const holdsClientsBack = isBehind || isStarved || this.#flushingMillis >= HUNG_TIMEOUTS * limit;
     // Under an etcd leader, a member with a stalled disk could no longer serve its clients.
-    const successors = healthier.filter(({ cairn }) => isBehind || cairn?.health !== undefined);
-    if (engine.isLeader) this.#handOver(successors, standing, isStalled);
+    const successors = healthier.filter(
+      ({ cairn }) => isBehind || (cairn?.health?.diskMillis ?? limit) <= QUICK_VOTE_SHARE * limit,
+    );
+    if (engine.isLeader && holdsClientsBack && successors.length >= this.#quorum) this.#resign(successors);
+    else this.#testIndex = undefined;
     this.#committed = engine.committedIndex;
     const healthy = able.filter(
       (each) =>
@@ -187,7 +188,7 @@ export class Sickness implements Job {
   #count(healthier: readonly Report[], resources: readonly Resource[]): void {
     const rounds = this.#rounds;
     const isHidden = healthier.length > 0 && healthier.length >= this.#quorum;
-    rounds.slower = healthier.length > 0 ? rounds.slower + 1 : 0;
+    if (!isHidden) this.#testIndex = undefined;
     rounds.hidden = isHidden ? rounds.hidden + 1 : 0;
     // A sick member that the quorum needs again is no longer hidden, but its alert must not end.
     rounds.well = healthier.length > 0 || this.#isDiverting ? 0 : rounds.well + 1;
@@ -215,32 +216,17 @@ export class Sickness implements Job {
 
   /**
    * A follower whose disk has frozen since its last write still reports good figures, and could not store its vote. So the
-   * leader proposes an empty entry in each round, and hands over only if a quorum with the successor has stored it.
+   * leader proposes an empty entry in each round, and hands over only if a quorum has stored it.
    */
-  #handOver(healthier: readonly Report[], { isChosen }: Standing, isStalled: boolean): void {
-    const replica = this.#replica;
-    const { engine, clock, log } = replica;
-    const { term } = engine;
-    if (healthier.length === 0 || (isChosen && !isStalled)) return;
-    if (this.#rounds.slower === 1) this.#test.term = 0;
-    const tested = this.#test.term === term ? this.#test.index : Number.POSITIVE_INFINITY;
-    const progress = engine.progress();
-    const needed = ({ cairn }: Report): number =>
-      isStalled
-        ? ROUNDS_BEFORE_HAND_OVER_IF_STALLED
-        : (ROUNDS_BEFORE_HAND_OVER[cairn?.health?.handOvers ?? 0] ?? ROUNDS_BEFORE_HAND_OVER.at(-1)!);
-    const candidates = healthier.filter(
-      (each) => this.#rounds.slower >= needed(each) && (progress.get(each.id)?.match ?? 0) >= tested,
-    );
-    const why = "this member is much slower than a follower";
-    if (engine.committedIndex >= tested && handOver(replica, candidates, why)) {
-      this.#test.term = 0;
-      const earlier = this.#handOvers.filter((each) => each.term !== term);
-      this.#handOvers = [...earlier, { term, at: clock.now() }].slice(-ROUNDS_BEFORE_HAND_OVER.length);
-    } else if (tested === Number.POSITIVE_INFINITY || engine.committedIndex >= tested) {
-      this.#test = { term, index: log.raft.lastIndex() + 1 };
-      engine.proposeAsLeader(EMPTY);
-    }
+  #resign(healthier: readonly Report[]): void {
+    const { engine, log } = this.#replica;
+    const [progress, tested] = [engine.progress(), this.#testIndex];
+    const proved = healthier.filter(({ id }) => (progress.get(id)?.match ?? 0) >= (tested ?? 0));
+    if (proved.length < this.#quorum) return;
+    this.#testIndex = undefined;
+    if (tested !== undefined && this.#rounds.hidden >= ROUNDS_UNTIL_SICK)
+      this.#handOver(proved, "this member is much slower than a quorum of the others");
+    else if (engine.propose(EMPTY) === undefined) this.#testIndex = log.raft.lastIndex() + 1;
   }
 
   #divert(isDispensable: boolean, isBehind: boolean): void {

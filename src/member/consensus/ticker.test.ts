@@ -20,7 +20,7 @@ test("heartbeats that a stall has delayed are counted once, and only at the lead
     isLeader: () => isLeader,
     isSoleVoter: () => false,
     onTick: nothing,
-    confirmLeadership: nothing,
+    confirmedAt: () => 0,
     onPaused: nothing,
     onHeartbeatLate: () => {
       late++;

@@ -6,8 +6,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome, PeriodicTimer } from "../../ports/metronome.ts";
 
-/** A tick that is later than this many heartbeats counts as a stall. */
-const TICKS_LATE_MAX = 2;
+/** The rest of the election timeout allows for clocks that run at different speeds. */
+const ACTIVE_SHARE = 0.8;
 /**
  * Heartbeats count as late when they are more than this many intervals apart, as in etcd (server/etcdserver/raft.go).
  */
@@ -28,8 +28,8 @@ export type TickerOptions = {
   readonly isSoleVoter: () => boolean;
   /** `ticks` is how far raft's clock must advance. */
   readonly onTick: (ticks: number) => void;
-  /** Requests a read index, whose read state must be passed to `confirms`. */
-  readonly confirmLeadership: (context: Uint8Array) => void;
+  /** See Responses. */
+  readonly confirmedAt: () => number;
   /** Called when a leader that has other voters finds that it was paused for `millis`. */
   readonly onPaused: (millis: number) => void;
   /** Called when the leader's heartbeats were further apart than allowed. */
@@ -42,17 +42,16 @@ export class Ticker {
   readonly #options: TickerOptions;
   readonly #electionMillis: number;
   #timer: PeriodicTimer | undefined;
-  #inTime = false;
   /** When this member last sent heartbeats as the leader; undefined if it is not the leader. */
   #heartbeatAt: number | undefined;
   /** Time spent on applying entries since the last tick. */
   #applyingMillis = 0;
-  /** Until this time, a leader does not step down for lack of a quorum. */
-  #extendedUntil = 0;
   /** The extension is repeated at the next ticks, because messages from before the long apply would end it. */
   #extension = { ticks: 0, repeats: 0 };
-  /** The context of the read that will confirm the leadership after a pause; undefined if there is no doubt. */
-  #doubt: Uint8Array | undefined;
+  /** After a pause, a quorum must respond to a heartbeat of this time or later; undefined if there is no doubt. */
+  #doubtSince: number | undefined;
+  /** When the leader's last pause ended. */
+  #resumedAt = Number.NEGATIVE_INFINITY;
   /** The total time for which ticks were held up, up to the tick that was due at #countedDue. */
   #pausedMillis = 0;
   #countedDue = 0;
@@ -72,29 +71,25 @@ export class Ticker {
   }
 
   /**
-   * True while ticks are on time (etcd's isActive). An active leader may serve lease requests without contacting other
-   * members: if it loses its quorum, it steps down within the grace period that a new leader adds to every lease.
+   * True if a quorum has responded to a heartbeat of the last election timeout. An active leader may renew leases without
+   * contacting other members: a later leader is elected after that heartbeat, and adds an election timeout to every lease.
    */
   get isActive(): boolean {
-    const { clock, heartbeatMillis } = this.#options;
-    const now = clock.now();
-    if (!this.#inTime || this.#doubt !== undefined) return false;
-    return now >= this.#extendedUntil && now <= this.#due + TICKS_LATE_MAX * heartbeatMillis;
+    const { clock, confirmedAt } = this.#options;
+    return clock.now() - confirmedAt() < ACTIVE_SHARE * this.#electionMillis;
   }
 
   /** True on a leader from a pause until a quorum has responded to a later heartbeat. Sockets are read before the tick. */
   get isInDoubt(): boolean {
-    return this.#doubt !== undefined || (this.#late > this.#electionMillis / 2 && this.#leadsOthers);
+    return (this.#isUnconfirmed || this.#late > this.#electionMillis / 2) && this.#leadsOthers;
   }
 
-  /** Returns false if the read state is not the response to `confirmLeadership`. */
-  confirms(context: Uint8Array): boolean {
-    if (context === this.#doubt) this.#doubt = undefined;
-    return context.length === 0;
+  get #isUnconfirmed(): boolean {
+    return this.#doubtSince !== undefined && this.#options.confirmedAt() < this.#doubtSince;
   }
 
   roleChanged(): void {
-    this.#doubt = undefined;
+    this.#doubtSince = undefined;
   }
 
   /** A clock that stands still while the process is paused or blocked, so that this time is not blamed on the disk. */
@@ -105,10 +100,9 @@ export class Ticker {
   /** Call after each applied batch, with the time that the batch blocked the event loop. */
   applied(millis: number): void {
     this.#applyingMillis += millis;
-    const { clock, heartbeatMillis, extendElectionTimeout } = this.#options;
+    const { heartbeatMillis, extendElectionTimeout } = this.#options;
     if (millis <= heartbeatMillis) return;
     const ticks = Math.ceil((APPLY_TIME_RATIO_MAX * millis) / heartbeatMillis);
-    this.#extendedUntil = Math.max(this.#extendedUntil, clock.now() + (ticks + 1) * heartbeatMillis);
     extendElectionTimeout(ticks);
     this.#extension = { ticks, repeats: 2 };
   }
@@ -133,7 +127,7 @@ export class Ticker {
   }
 
   #tick(): void {
-    const { clock, heartbeatMillis, electionTicks, confirmLeadership, onTick } = this.#options;
+    const { clock, electionTicks, onTick } = this.#options;
     if (clock.jumps === true) this.#heartbeatAt = undefined;
     const late = this.#late;
     this.#pausedMillis += this.#newPauseMillis;
@@ -145,12 +139,17 @@ export class Ticker {
     }
     const isPaused = late - this.#applyingMillis > this.#electionMillis / 2;
     this.#applyingMillis = 0;
+    if (!this.#isUnconfirmed) this.#doubtSince = undefined;
     // A leader that pauses again and again without hearing from a quorum must still reach its quorum check.
-    const ticks = isPaused && this.#doubt !== undefined ? Math.ceil(electionTicks / 2) : 1;
-    if (late > this.#electionMillis / 2 && this.#leadsOthers) this.#doubt = new Uint8Array(0);
+    const ticks = isPaused && this.#isUnconfirmed ? Math.ceil(electionTicks / 2) : 1;
+    if (late > this.#electionMillis / 2 && this.#leadsOthers) {
+      const now = Math.floor(clock.now());
+      // A leader that runs in bursts may get its responses only in the next one, and would never propose anything.
+      const isBurst = now - late - this.#resumedAt < this.#electionMillis / 2;
+      this.#doubtSince = isBurst ? (this.#doubtSince ?? this.#resumedAt) : now;
+      this.#resumedAt = now;
+    }
     if (isPaused && this.#leadsOthers) this.#options.onPaused(late);
-    if (this.#doubt !== undefined && this.#options.isLeader()) confirmLeadership(this.#doubt);
-    this.#inTime = late <= TICKS_LATE_MAX * heartbeatMillis;
     onTick(ticks);
   }
 

@@ -30,7 +30,6 @@ export function publish(
     "local-member-attributes": `{Name:${options.name} ClientURLs:[${clientUrls.join(" ")}]}`,
   };
   const timeout = { "publish-timeout": goDuration(requestTimeoutMillis(options)) };
-  replica.settled = false;
   return new Promise((resolve) => {
     let done = false;
     const published = (): void => {

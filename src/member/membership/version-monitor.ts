@@ -2,6 +2,7 @@
 // versions and proposes the resulting cluster version; each member's storage version follows it. The rules
 // are in src/core/cluster/versions.ts.
 import type { Index, MemberId } from "../../base/brand.ts";
+import { CAIRN_RELEASE } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import {
   decideClusterVersion,
@@ -42,6 +43,8 @@ export class VersionMonitor implements Job {
   #proposing = false;
   /** Members that reported a full device when they were last queried. */
   readonly #full = new Set<MemberId>();
+  /** Members that ran this release of Cairn when they last responded. */
+  readonly #sameRelease = new Set<MemberId>();
   /** The version that was logged last. */
   #loggedVersion: string | undefined;
 
@@ -71,6 +74,11 @@ export class VersionMonitor implements Job {
    */
   firstCommit(): void {
     this.#decide();
+  }
+
+  get isOneRelease(): boolean {
+    const { membership, localId } = this.#replica;
+    return membership.members().every(({ id }) => id === localId || this.#sameRelease.has(id));
   }
 
   /** Called after a cluster version is applied. */
@@ -218,6 +226,8 @@ export class VersionMonitor implements Job {
       network.peers.versions(peerUrls, timeout).then(
         ({ server, cairn }): MemberVersion => {
           this.#logDevice(id, cairn?.deviceFull === true);
+          if (cairn?.version === CAIRN_RELEASE) this.#sameRelease.add(id);
+          else this.#sameRelease.delete(id);
           // Such a member may return with an empty log. It then needs a snapshot, because a replay would not fit.
           if (cairn?.memory?.isOut === true && !this.#replica.stopped)
             this.#replica.log.dropEntriesUpTo(1 as Index);

@@ -50,23 +50,6 @@ export class Peers {
     }
   }
 
-  /**
-   * The connected voter that has acknowledged the most, because one with a stalled disk could not take over. Among equals
-   * it is the one with the longest connection, as in etcd.
-   */
-  successor(progress: ReadonlyMap<MemberId, { readonly match: number }>): MemberId | undefined {
-    let best: MemberId | undefined;
-    let [most, since] = [0, Number.POSITIVE_INFINITY];
-    for (const { id } of this.#membership.voters) {
-      if (id === this.#membership.localId) continue;
-      const active = this.#transport.activeSince(id);
-      const match = progress.get(id)?.match ?? 0;
-      if (active === undefined || match < most || (match === most && active >= since)) continue;
-      [best, most, since] = [id, match, active];
-    }
-    return best;
-  }
-
   /** Whether messages have arrived from this member without interruption since the given time. */
   isConnectedSince(id: MemberId, since: number): boolean {
     const active = this.#transport.activeSince(id);

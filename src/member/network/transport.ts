@@ -210,8 +210,7 @@ export type CairnTraits = {
   readonly health?: HealthReport | undefined;
 };
 
-/** `handOvers` counts how often the member has recently given up its leadership because it was sick. */
-export type HealthReport = Slowness & { readonly handOvers: number; readonly isDiverting: boolean };
+export type HealthReport = Slowness & { readonly isDiverting: boolean };
 
 /** `isOut` is true while the member is out of memory. */
 export type MemoryReport = ProcessMemory & MemoryUse & { readonly isOut: boolean };

@@ -23,7 +23,8 @@ for (const heartbeatMillis of [1, 10, 100]) {
     assert.equal(heldMillis(heartbeatMillis, 100), 1000);
   });
 
-  test(`with heartbeats of ${heartbeatMillis} ms, a stall holds the time back through ten more`, () => {
-    assert.equal(heldMillis(heartbeatMillis, 500), 10 * 500);
+  test(`with heartbeats of ${heartbeatMillis} ms, further stalls hold the time back for three seconds, or three stalls`, () => {
+    assert.equal(heldMillis(heartbeatMillis, 500), 3000);
+    assert.equal(heldMillis(heartbeatMillis, 5000), 3 * 5000);
   });
 }

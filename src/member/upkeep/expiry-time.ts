@@ -11,6 +11,8 @@ const STALL_MILLIS = 100;
  * renewal at a time send the next.
  */
 const GRACE_MILLIS = 1000;
+/** A later stall counts for this share of its length, and of the grace period at most. */
+const STALL_SHARE = 0.34;
 
 export class ExpiryTime {
   readonly #clock: Pick<Clock, "now" | "jumps">;
@@ -32,7 +34,10 @@ export class ExpiryTime {
     const now = this.#clock.now();
     const isOverdue = this.#isOverdue(now);
     // A stall also counts a little, so further stalls prolong the grace period, but cannot keep a lease alive forever.
-    this.#servedMillis += isOverdue ? Math.max(this.#tickMillis, STALL_MILLIS) : now - this.#tickedAt;
+    const passed = now - this.#tickedAt;
+    this.#servedMillis += isOverdue
+      ? Math.max(this.#tickMillis, STALL_MILLIS, STALL_SHARE * Math.min(passed, GRACE_MILLIS))
+      : passed;
     while (this.#stalls.length > 0 && this.#stalls[0]!.untilServed <= this.#servedMillis)
       this.#stalls.shift();
     const untilServed = this.#servedMillis + GRACE_MILLIS;

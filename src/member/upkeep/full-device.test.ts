@@ -7,6 +7,7 @@ import { type MemberId, memberId } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { fakeReplica, pass } from "../testing/fake-replica.ts";
 import { FullDevice } from "./full-device.ts";
+import { handingOver } from "./other-voters.ts";
 
 type State = "has space" | "full" | "silent";
 
@@ -40,7 +41,11 @@ function setup(peers: readonly State[], matches: readonly number[] = [5, 5]) {
     },
   });
   const alarms = { spaceChanged: (full: boolean) => void refusals.push(full) };
-  const job = new FullDevice(replica, alarms);
+  const job = new FullDevice(
+    replica,
+    alarms,
+    handingOver(replica, () => {}),
+  );
   job.start();
   return { replica, job, states, refusals, transferees };
 }

@@ -12,7 +12,7 @@ import {
   ASK_INTERVAL_MILLIS,
   askVoters,
   canLead,
-  handOver,
+  type HandOver,
   type Report,
   ROUNDS_BEFORE_ALARM,
 } from "./other-voters.ts";
@@ -20,13 +20,15 @@ import {
 export class FullDevice implements Job {
   readonly #replica: Replica;
   readonly #alarms: Pick<AlarmRaiser, "spaceChanged">;
+  readonly #handOver: HandOver;
   #full = false;
   #refusing = false;
   #checksWithoutQuorum = 0;
   #asking = false;
   #timer: Timer | undefined;
 
-  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "spaceChanged">) {
+  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "spaceChanged">, handOver: HandOver) {
+    this.#handOver = handOver;
     this.#replica = replica;
     this.#alarms = alarms;
   }
@@ -77,8 +79,8 @@ export class FullDevice implements Job {
 
   #evaluate(withSpace: readonly Report[]): void {
     const quorum = this.#replica.engine.quorum ?? quorumOf(this.#replica.membership.voters.length);
-    handOver(this.#replica, withSpace.filter(canLead), "the device of this member is full");
     if (withSpace.length >= quorum) {
+      this.#handOver(withSpace.filter(canLead), "the device of this member is full");
       this.#checksWithoutQuorum = 0;
       this.#refuseWrites(false);
     } else if (++this.#checksWithoutQuorum >= ROUNDS_BEFORE_ALARM) this.#refuseWrites(true);

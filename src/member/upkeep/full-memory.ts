@@ -24,7 +24,7 @@ import {
   askTimeoutMillis,
   askVoters,
   canLead,
-  handOver,
+  type HandOver,
   type Report,
   ROUNDS_BEFORE_ALARM,
 } from "./other-voters.ts";
@@ -65,6 +65,7 @@ export interface Recovery {
 export class FullMemory {
   readonly #replica: Replica;
   readonly #alarms: Pick<AlarmRaiser, "announce">;
+  readonly #handOver: HandOver;
   /** Undefined on a journal, whose replicas cannot stop applying, and always raise the alarm. */
   #recovery: Recovery | undefined;
   #room: Room = "unknown";
@@ -80,11 +81,13 @@ export class FullMemory {
   #announced = { what: "", rounds: 0 };
   #hasRefusedSnapshot = false;
   #isBacklogFull = false;
+  #hasServedWithRoom = false;
   /** The newest index that was known to be committed at the previous check. */
   #committed = 0;
   #loggedBytes = 0;
 
-  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "announce">) {
+  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "announce">, handOver: HandOver) {
+    this.#handOver = handOver;
     this.#replica = replica;
     this.#alarms = alarms;
   }
@@ -130,7 +133,9 @@ export class FullMemory {
     const replica = this.#replica;
     if (this.#recovery === undefined) return;
     const now = replica.clock.now();
-    if (memoryQuotaUsed(replica) < AMPLE_SHARE && !this.isOut) {
+    const used = memoryQuotaUsed(replica);
+    this.#hasServedWithRoom ||= replica.settled && used < 1;
+    if (used < AMPLE_SHARE && !this.isOut) {
       this.#room = "unknown";
       this.#roundsWithoutQuorum = 0;
       if (this.#asking === undefined) this.#askAt = 0;
@@ -140,7 +145,7 @@ export class FullMemory {
     this.#update();
     if (!this.isOut || !replica.engine.isLeader || now < this.#handOverAt) return;
     this.#handOverAt = now + replica.options.electionMillis;
-    handOver(replica, this.#candidates, "this member is out of memory");
+    this.#handOver(this.#candidates, "this member is out of memory");
   }
 
   /** Rejects if the leader's snapshot would not fit beside the present index, and the cluster can do without it. */
@@ -300,7 +305,7 @@ export class FullMemory {
 
   #announce(): void {
     const { engine } = this.#replica;
-    if (engine.leader === 0n || this.#reports.length === 0) return;
+    if (engine.leader === 0n || this.#reports.length === 0 || this.#room === "unknown") return;
     const isRaised = this.#room !== "quorum";
     const what = `${engine.term} ${isRaised}`;
     const rounds = what === this.#announced.what ? this.#announced.rounds + 1 : 0;
@@ -328,18 +333,23 @@ export class FullMemory {
       );
   }
 
+  /** A restart must not turn a member that was out of memory into one whose alarm stops all writes. */
+  get #mayHaveBeenOut(): boolean {
+    return !this.#hasServedWithRoom && this.#reports.some((each) => this.#hasRoom(each));
+  }
+
   #update(): void {
     const replica = this.#replica;
     const { engine, logger } = replica;
     const [used, room] = [memoryQuotaUsed(replica), this.room];
-    const isStopped = this.#hasRefusedSnapshot || (this.holdsEntries && room !== "unknown");
+    const isStopped = this.#hasRefusedSnapshot || (this.holdsEntries && (room !== "unknown" || this.isOut));
     const hasCaughtUp = engine.appliedIndex >= this.#committed;
     this.#committed = Math.max(this.#committed, engine.committedIndex);
     const isOut =
       isStopped ||
       (this.isOut
         ? !hasCaughtUp || (used > QUOTA_CLEAR_SHARE && room !== "none")
-        : used >= 1 && room === "quorum");
+        : used >= 1 && (room === "quorum" || (room === "unknown" && this.#mayHaveBeenOut)));
     if (isStopped && !replica.isApplyingStopped) this.#announced = { what: "", rounds: 0 };
     if (!isStopped) this.#isBacklogFull = false;
     replica.isApplyingStopped = isStopped;

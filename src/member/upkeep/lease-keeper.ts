@@ -6,19 +6,20 @@ import { type EtcdError, errors } from "../../base/errors.ts";
 import type { HeldMemory } from "../../base/held-memory.ts";
 import { type Key, keyToBytes } from "../../base/key.ts";
 import type { Pace, Steps } from "../../base/pace.ts";
-import type { Lease } from "../../core/lease/lessor.ts";
 import type { WriteObserver } from "../../ports/call.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Metronome } from "../../ports/metronome.ts";
-import { encodeLeaseCheckpointRequest, encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
+import { encodeLeaseRevokeRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Job } from "../job.ts";
 import { callLeader } from "../network/leader-calls.ts";
 import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import type { ReadWaiter } from "../requests/applied-waits.ts";
 import { EtcdFault, etcdErrorOf } from "../requests/fault.ts";
 import type { Waiter } from "../requests/proposals.ts";
 import { RequestField } from "../requests/request.ts";
 import { ExpiryTime } from "./expiry-time.ts";
+import { LeaseCheckpoints } from "./lease-checkpoints.ts";
 
 export interface RenewWaiter {
   /** `ttl` is in seconds, and 0 if the lease does not exist. */
@@ -36,9 +37,6 @@ export interface TimeToLiveWaiter {
 const EXPIRY_INTERVAL_MILLIS = 500;
 /** Half of etcd's leaseRevokeRate, for an interval of half a second. */
 const REVOKES_PER_INTERVAL = 500;
-/** etcd's maxLeaseCheckpointBatchSize, and half of its leaseCheckpointRate. */
-const CHECKPOINTS_PER_BATCH = 1000;
-const CHECKPOINT_BATCHES_PER_INTERVAL = 500;
 
 const NO_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] };
 
@@ -51,17 +49,21 @@ export class LeaseKeeper implements Job {
   readonly #observeExpiry: ObserveExpiry | undefined;
   readonly #replica: Replica;
   readonly #time: ExpiryTime;
+  readonly #checkpoints: LeaseCheckpoints;
   #timer: Timer | undefined;
   /** True while this member confirms its leadership before it handles due leases. */
   #proving = false;
   /** Keepalives of expired leases. They get their response when the revocation is applied. */
   #waiting: { readonly id: LeaseId; readonly waiter: RenewWaiter }[] = [];
+  /** Keepalives that wait until an entry is applied here, which may never happen on a leader that hands over. */
+  readonly #delayed = new Set<Pick<RenewWaiter, "notPrimary">>();
 
   /** `input` tells how long the clients' input, which may contain renewals, has been waiting to be read. */
   constructor(replica: Replica, input: ClientInput, observeExpiry: ObserveExpiry | undefined) {
     this.#input = input;
     this.#observeExpiry = observeExpiry;
     this.#replica = replica;
+    this.#checkpoints = new LeaseCheckpoints(replica);
     this.#time = new ExpiryTime(replica.clock, replica.options.heartbeatMillis);
   }
 
@@ -73,7 +75,7 @@ export class LeaseKeeper implements Job {
   /** A leader's pause does not count for leases, because their clients may have given up on it meanwhile. */
   paused(millis: number): void {
     const { lessor, clock } = this.#replica;
-    if (lessor.isPrimary) lessor.extend(millis, clock.now(), this.#time.now());
+    if (lessor.isPrimary) lessor.extendOnce(millis, clock.now(), this.#time.now());
   }
 
   start(metronome: Metronome): void {
@@ -91,8 +93,24 @@ export class LeaseKeeper implements Job {
     for (const { waiter } of waiting) waiter.failed(errors.stopped);
   }
 
-  /** Called when this member loses leadership. The new leader decides whether leases expire. */
-  demoted(): void {
+  /** Call when this leader has applied all entries of earlier terms. */
+  promote(): void {
+    const { lessor, clock, options } = this.#replica;
+    lessor.promote(clock.now(), options.electionMillis);
+    this.#checkpoints.promoted();
+  }
+
+  /** Passes the remaining TTLs to the next leader. No member may run etcd; see LeaseCheckpoints. */
+  beforeTransfer(): void {
+    if (this.#replica.lessor.isPrimary) this.#checkpoints.proposeAll(this.#time.now());
+  }
+
+  /** Call when this member loses leadership. The new leader decides whether leases expire. */
+  demote(): void {
+    const { lessor } = this.#replica;
+    if (!lessor.isPrimary) return;
+    lessor.demote();
+    for (const waiter of this.#delayed) if (this.#delayed.delete(waiter)) waiter.notPrimary();
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const { waiter } of waiting) waiter.notPrimary();
@@ -232,13 +250,22 @@ export class LeaseKeeper implements Job {
     if (lessor.lookup(id) === undefined) this.#renewAfterProof(id, waiter);
     else if (options.fastLeaseKeepAlive) this.#renewNow(id, waiter);
     // The revocation of the lease may be committed but not applied yet.
-    else {
-      this.keepUntilRenewed(id);
-      this.#replica.whenCaughtUp({
-        ready: () => this.#renewNow(id, waiter),
-        failed: (error) => waiter.failed(error),
-      });
-    }
+    else this.#replica.whenCaughtUp(this.#delay(id, waiter));
+  }
+
+  /** Returns the waiter that continues the renewal, unless it has gone to a new leader meanwhile. */
+  #delay(id: LeaseId, waiter: RenewWaiter): ReadWaiter {
+    this.keepUntilRenewed(id);
+    const delayed = { notPrimary: () => waiter.notPrimary() };
+    this.#delayed.add(delayed);
+    return {
+      ready: () => {
+        if (this.#delayed.delete(delayed)) this.#renewNow(id, waiter);
+      },
+      failed: (error) => {
+        if (this.#delayed.delete(delayed)) waiter.failed(error);
+      },
+    };
   }
 
   /** A renewal that has arrived in time counts from now, although its response has to wait. */
@@ -249,11 +276,11 @@ export class LeaseKeeper implements Job {
   }
 
   #renewAfterProof(id: LeaseId, waiter: RenewWaiter): void {
-    this.keepUntilRenewed(id);
+    const { ready, failed } = this.#delay(id, waiter);
     this.#prove({
-      ready: () => this.#renewNow(id, waiter),
+      ready,
       // Leadership could not be confirmed, so the client must try another member.
-      failed: (error) => waiter.failed(error === errors.stopped ? error : errors.notPrimary),
+      failed: (error) => failed(error === errors.stopped ? error : errors.notPrimary),
     });
   }
 
@@ -278,8 +305,9 @@ export class LeaseKeeper implements Job {
       this.#waiting.push({ id, waiter });
       return;
     }
-    if (lease.remainingTtl > 0) {
-      this.#clearCheckpoint(lease, waiter);
+    // The next leader would use the checkpoint instead of the renewed TTL.
+    if (this.#checkpoints.has(lease)) {
+      this.#checkpoints.remove(lease, this.#delay(id, waiter));
       return;
     }
     lessor.renew(lease, clock.now());
@@ -287,23 +315,10 @@ export class LeaseKeeper implements Job {
     waiter.renewed(lease.ttl);
   }
 
-  /**
-   * After a leader change, a checkpointed remaining TTL would override the renewed TTL, so it is cleared through the
-   * log first.
-   */
-  #clearCheckpoint(lease: Lease, waiter: RenewWaiter): void {
-    const { id } = lease;
-    this.keepUntilRenewed(id);
-    const body = encodeLeaseCheckpointRequest({ checkpoints: [{ id, remainingTtl: 0 }] });
-    this.#replica.propose(RequestField.LeaseCheckpoint, body, {
-      applied: () => this.#renewNow(id, waiter),
-      failed: (error) => waiter.failed(error),
-    });
-  }
-
   /** Due leases are taken from the lessor only after this member has confirmed its leadership. */
   proposeWhatIsDue(): void {
     const { lessor, logger, localId } = this.#replica;
+    this.#checkpoints.removeUsed();
     // The proof waits for the committed entries, and renewals may be waiting for them too.
     const now = this.#time.now();
     if (this.#proving || !lessor.hasDue(now)) return;
@@ -312,7 +327,7 @@ export class LeaseKeeper implements Job {
       ready: () => {
         this.#proving = false;
         this.#expire(now);
-        this.#checkpoint();
+        this.#checkpoints.proposeDue();
       },
       failed: (error) => {
         this.#proving = false;
@@ -348,21 +363,7 @@ export class LeaseKeeper implements Job {
       }
     }
   }
-
-  #checkpoint(): void {
-    const { lessor, clock } = this.#replica;
-    for (let batch = 0; batch < CHECKPOINT_BATCHES_PER_INTERVAL; batch++) {
-      const checkpoints = lessor.dueCheckpoints(clock.now(), CHECKPOINTS_PER_BATCH);
-      if (checkpoints.length === 0) return;
-      const body = encodeLeaseCheckpointRequest({ checkpoints });
-      this.#replica.propose(RequestField.LeaseCheckpoint, body, SILENT, "leader");
-      if (checkpoints.length < CHECKPOINTS_PER_BATCH) return;
-    }
-  }
 }
-
-/** Ignores the result, because a failed checkpoint is repeated after its interval. */
-const SILENT = { applied(): void {}, failed(): void {} };
 
 /** Cost of converting one key, in steps. */
 const KEY_COST = 3;

@@ -1,9 +1,6 @@
-// What a member that is slow, or has a full disk or full memory, asks the other voters, to learn whether the cluster can
-// do without it. Cairn members report in the headers of /version. An etcd member exits when it runs out of disk or memory,
-// so any response from it shows that it has both.
-import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { rankSuccessors } from "../../core/cluster/successor.ts";
 import type { CairnTraits } from "../network/transport.ts";
 import { peerTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
@@ -45,27 +42,33 @@ export function canLead({ cairn }: Report): boolean {
   return cairn?.deviceFull !== true && cairn?.memory?.isOut !== true;
 }
 
-/**
- * On a leader, transfers leadership to the most up-to-date candidate. Returns false if there is none. Call it again to
- * retry a failed attempt.
- */
-export function handOver(
-  { engine, logger, network }: Replica,
-  candidates: readonly Report[],
-  why: string,
-): boolean {
-  if (!engine.isLeader) return false;
+/** The best of the connected `voters`. Replicas on a journal acknowledge nothing, so there the oldest connection wins. */
+export function successorAmong<T extends ClusterMember>(
+  { engine, network, localId }: Replica,
+  voters: readonly T[],
+): T | undefined {
   const progress = engine.progress();
-  let best: MemberId | undefined;
-  let most = -1;
-  for (const { id } of candidates) {
-    const one = progress.get(id);
-    if (one === undefined || network.transport.activeSince(id) === undefined || one.match <= most) continue;
-    best = id;
-    most = one.match;
-  }
-  if (best === undefined) return false;
-  logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(best) });
-  engine.transferLeader(best);
-  return true;
+  const candidates = voters.flatMap((voter) => {
+    const since = voter.id === localId ? undefined : network.transport.activeSince(voter.id);
+    if (since === undefined) return [];
+    const { match = 0, arrival = since } = progress.get(voter.id) ?? {};
+    return { voter, isFit: true, match, arrival };
+  });
+  return rankSuccessors(candidates)[0]?.voter;
+}
+
+/** On a leader, transfers leadership to the best candidate. Call it again to retry a failed attempt. */
+export type HandOver = (candidates: readonly Report[], why: string) => void;
+
+/** `prepare` may propose the last entries of this leader. */
+export function handingOver(replica: Replica, prepare: () => void): HandOver {
+  return (candidates, why) => {
+    const { engine, logger } = replica;
+    const to = engine.isLeader ? successorAmong(replica, candidates) : undefined;
+    if (to === undefined) return;
+    logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(to.id) });
+    prepare();
+    // The last entry may wait for a running fsync, and then for its own.
+    engine.transferLeader(to.id, 2 * (to.cairn?.health?.diskMillis ?? 0));
+  };
 }

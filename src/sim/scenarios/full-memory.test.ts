@@ -318,3 +318,16 @@ test("when the others run out of room too, the alarm stops growth and the small 
   await revokeAll(cluster, a, 1, 30);
   await cluster.until("the end of the alarm", () => alarmsOf(a).get(0).length === 0);
 });
+
+for (const leases of [25, 100])
+  test(`a restart with ${leases} leases, while another member is down, raises no alarm that it would not have raised`, async () => {
+    const { cluster, small, a, b } = await three();
+    await grantAll(cluster, a, 1, leases);
+    await cluster.until("it is out of memory", () => isOut(small));
+    b.kill();
+    await restart(cluster, small, SMALL);
+    await cluster.pass(6000);
+    assert.deepEqual([isOut(small), alarmsOf(a).get(0)], [true, []]);
+    await cluster.pass(30_000);
+    await cluster.put(a, "pod", "updates still succeed");
+  });

@@ -88,8 +88,10 @@ test("a leader does not serve leases without a quorum while its timeout for foll
   const leader = await applySlowly(cluster, [2000, 2000, 2000]);
   const { engine } = leader.member.replica;
   const resumed = cluster.clock.now() + 2000;
+  cluster.network.partition([[leader.id], others(cluster, leader).map(({ id }) => id)]);
   await cluster.until("it resumes", () => cluster.clock.now() > resumed + 1000);
   assert.equal(engine.isLeader, true);
   assert.equal(engine.isActive, false);
+  cluster.network.heal();
   await cluster.until("it is active again", () => engine.isActive);
 });

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CANNOT_KEEP_UP, errors } from "../../base/errors.ts";
 import { proposeMemberChange } from "../../member/membership/member-change.ts";
-import { publish } from "../../member/membership/publish.ts";
 import { MemberPeerService } from "../../member/open/peer-service.ts";
 import { IS_LONG_FORM } from "../../node/testing/fuzz-runs.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -12,13 +11,13 @@ import type { LocalCall } from "../../service/local-call.ts";
 import {
   decodeLeaseGrantResponse,
   decodeLeaseKeepAliveResponse,
-  decodeMoveLeaderResponse,
   decodeWatchResponse,
   encodeLeaseGrantRequest,
   encodeLeaseKeepAliveRequest,
-  encodeMoveLeaderRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeHealthCheckResponse, ServingStatus } from "../../wire/generated/health.ts";
+import { encodeCampaignRequest } from "../../wire/generated/v3electionpb.ts";
+import { encodeLockRequest } from "../../wire/generated/v3lockpb.ts";
 import { starve } from "../fault/sickness.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
@@ -125,7 +124,6 @@ test("after a power cut, a member that was ahead of its disk serves nothing olde
   follower.diskMillis.flush = 0;
   cluster.network.partition([[follower.id], [leader.id, third.id]]);
   await cluster.finish("a start", follower.start());
-  void publish(follower.member.replica);
   assert.ok(follower.member.replica.store.currentRevision < served);
   const [events, get] = [watch(follower, "k"), beginGet(follower, "k", true)];
   const impatient = watch(follower, "k", { metadata: { hasleader: "true" } });
@@ -190,18 +188,20 @@ const SICKNESSES: Readonly<Record<string, (cluster: Cluster, machine: Machine) =
 };
 
 for (const [name, inflict] of Object.entries(SICKNESSES)) {
-  test(`a leader with ${name} hands over within five seconds, fails no request, and says so once`, async () => {
+  const stays = name === "a slow disk";
+  test(`a leader with ${name} ${stays ? "stays" : "hands over within five seconds"}, fails no request, and says so once`, async () => {
     const { cluster, leader, follower } = await roles();
     const [term, stops] = [termOf(leader), [load(cluster, follower), load(cluster, leader)]];
     const heal = inflict(cluster, leader);
-    await cluster.until("another member leads", () => others(cluster, leader).some(leads), 5000);
+    if (stays) await cluster.pass(10_000);
+    else await cluster.until("another member leads", () => others(cluster, leader).some(leads), 5000);
     await cluster.pass(3000);
     assert.deepEqual(leader.member.sickness.resources, [name.includes("disk") ? "disk" : "cpu"]);
     heal();
     await cluster.until("it is well", () => leader.member.sickness.resources.length === 0);
     assert.deepEqual(
       [stops.flatMap((stop) => stop()), termOf(follower), logged(cluster, HIDING)],
-      [[], term + 1, 1],
+      [[], stays ? term : term + 1, 1],
     );
   });
 
@@ -239,43 +239,66 @@ test("a sick member stays sick when another one stops", async () => {
   assert.deepEqual([stop(), follower.member.sickness.resources], [[], ["disk"]]);
 });
 
-test("a member that is sick every other minute does not get the leadership back", async () => {
-  const { cluster, leader, follower } = await roles();
-  const [term, stop] = [termOf(leader), load(cluster, follower, 500)];
-  for (let minute = 0; minute < (IS_LONG_FORM ? 10 : 3); minute++) {
-    leader.diskMillis.flush = minute % 2 === 0 ? 200 : 0;
-    await cluster.pass(IS_LONG_FORM ? 60_000 : 10_000);
-  }
-  assert.deepEqual([stop(), termOf(follower)], [[], term + 1]);
-});
+for (const [leaderMillis, thirdMillis] of [
+  [700, 700],
+  [700, undefined],
+  [5000, undefined],
+  [FROZEN_MILLIS, 1500],
+] as const)
+  test(`a leader with fsyncs of ${leaderMillis} ms stays if a follower ${thirdMillis ? "is slow" : "is down"}`, async () => {
+    const { cluster, leader, follower, third } = await roles();
+    const [term, stop] = [termOf(leader), load(cluster, follower, 300)];
+    leader.diskMillis.flush = leaderMillis;
+    if (thirdMillis === undefined) third.kill();
+    else third.diskMillis.flush = thirdMillis;
+    await cluster.pass(20_000);
+    stop();
+    assert.equal(termOf(follower), term);
+  });
 
-test("a sickness that follows the leader is left each time, but later and later", async () => {
-  const { cluster, follower } = await roles();
-  const stop = load(cluster, follower, 300);
-  const [leaders, seconds] = [new Set<Machine>(), [] as number[]];
-  for (let round = 0; round < 6; round++) {
-    const [leader, began] = [await cluster.leader(), cluster.clock.now()];
-    if (round < 3) leaders.add(leader);
-    leader.diskMillis.flush = 200;
-    await cluster.until("it hands over", () => !leads(leader), 30_000);
-    leader.diskMillis.flush = 0;
-    seconds.push((cluster.clock.now() - began) / 1000);
-  }
-  assert.deepEqual([stop(), leaders.size], [[], 3]);
-  assert.ok(seconds[0]! < 5 && seconds[5]! > 15, `${seconds}`);
-});
-
-test("a slow leader that an operator has chosen stays for two minutes", async () => {
-  const { cluster, leader, follower } = await roles();
-  const stop = load(cluster, leader, 700);
-  follower.diskMillis.flush = 200;
-  const request = encodeMoveLeaderRequest({ targetId: follower.id });
-  await cluster.call(leader, "Maintenance/MoveLeader", request, decodeMoveLeaderResponse);
-  await cluster.pass(115_000);
-  assert.equal(leads(follower), true);
-  await cluster.until("it hands over", () => !leads(follower), 10_000);
+test("a leader that cannot apply entries hands over also to members with slow disks", async () => {
+  const { cluster, leader, follower, third } = await roles();
+  const [term, stop] = [termOf(leader), load(cluster, follower, 300)];
+  leader.diskMillis.flush = 10 * FROZEN_MILLIS;
+  for (const { diskMillis } of [follower, third]) diskMillis.flush = 1500;
+  for (let n = 0; n < 40; n++) beginPut(follower, "large", "v".repeat(4096));
+  await cluster.until("another member leads", () => [follower, third].some(leads));
   stop();
+  assert.equal(termOf(follower), term + 1);
 });
+
+test("the successor is the member that acknowledges soonest", async () => {
+  for (const which of ["follower", "third"] as const) {
+    const { cluster, leader, ...followers } = await roles();
+    followers[which].diskMillis.flush = 30;
+    leader.diskMillis.flush = FROZEN_MILLIS;
+    beginPut(leader, "k", "v");
+    await cluster.until("it hands over", () => !leads(leader));
+    assert.equal((await cluster.leader()).diskMillis.flush, 0);
+  }
+});
+
+for (const [path, encode] of [
+  ["/v3lockpb.Lock/Lock", encodeLockRequest],
+  ["/v3electionpb.Election/Campaign", encodeCampaignRequest],
+] as const)
+  test(`a caller of ${path} that is sent away leaves no key behind`, async () => {
+    const { cluster, leader, follower } = await roles();
+    await cluster.call(
+      leader,
+      "Lease/LeaseGrant",
+      encodeLeaseGrantRequest({ id: 7n, ttl: 600 }),
+      decodeLeaseGrantResponse,
+    );
+    await cluster.put(leader, "name/owner", "");
+    const request = { name: Buffer.from("name"), lease: 7n, value: new Uint8Array(0) };
+    const call = follower.call(path, encode(request), () => {})!;
+    await cluster.pass(100);
+    assert.equal(await cluster.get(leader, "name/7"), "");
+    await overrun(cluster, follower, leader);
+    await cluster.until("the call fails", () => call.error !== undefined);
+    assert.equal(await cluster.get(leader, "name/7"), undefined);
+  });
 
 test("beside members that report no figures, a leader stays until it can no longer apply entries", async (t) => {
   t.mock.getter(MemberPeerService.prototype, "traits", () => undefined);

@@ -14,7 +14,7 @@ export const diskSlow: Lesson = {
   ],
   fix: [
     "Move the member to a dedicated local SSD, or give the volume more IOPS.",
-    "As a quick fix on etcd: etcdctl move-leader to a member with a fast disk. A slow leader of Cairn does that by itself.",
+    "As a quick fix on etcd: etcdctl move-leader to a member with a fast disk. Cairn's leader does not wait for its own disk.",
     "In the lab: cairn lab repair disk",
   ],
   verify: "cairn doctor   # p99 fsync latency below 10 ms",
