@@ -3,7 +3,16 @@
 // A cold value is not damaged, so this error must never lead to a repair or reach a client.
 
 /** The call on whose behalf values are read. Owners take turns, and nothing is read for a call that has ended. */
-export type ColdCall = { readonly done?: boolean; readonly peer: { readonly owner: string } };
+export type ColdCall = {
+  readonly done?: boolean;
+  readonly peer: { readonly owner: string };
+  readonly isUrgent?: boolean;
+};
+
+/** Stands for work that holds back writes. It never waits for memory, so only a few of these may wait at once. */
+export function urgentCall(owner: string): ColdCall {
+  return { peer: { owner }, isUrgent: true };
+}
 
 export abstract class ColdDataError extends Error {
   override readonly name = "ColdDataError";

@@ -2,7 +2,7 @@
 // callers. Nothing here waits, and no other code applies entries.
 
 import type { Millis } from "../../base/brand.ts";
-import { ColdDataError } from "../../base/cold-data.ts";
+import { ColdDataError, urgentCall } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { InapplicableError } from "../../base/inapplicable.ts";
 import { type Applied, Applier } from "../../core/apply/applier.ts";
@@ -41,6 +41,7 @@ type ApplyParts = {
 };
 
 export class ApplyLoop {
+  readonly #coldCall = urgentCall("applying");
   readonly #replica: Replica;
   readonly #parts: ApplyParts;
   readonly #applier: Applier;
@@ -179,7 +180,7 @@ export class ApplyLoop {
     cold.whenRead(() => {
       this.isWaiting = false;
       engine.resumeApplying?.();
-    });
+    }, this.#coldCall);
     return "later";
   }
 

@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Index, MemberId } from "../../base/brand.ts";
-import { ColdDataError } from "../../base/cold-data.ts";
+import { ColdDataError, urgentCall } from "../../base/cold-data.ts";
 import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
@@ -505,7 +505,7 @@ export class RaftEngine implements Engine {
       // The response makes the leader send the entries that a member lacks.
       if (this.isLeader) this.#node.beat();
       this.#wake();
-    });
+    }, urgentCall("Raft"));
     return "damaged";
   }
 

@@ -60,6 +60,7 @@ export async function openOnLog(
     logger,
     expected: undefined,
     tolerates,
+    cpu: world.cpu,
     limits: { ...limits, ...entryLimits(options), coldBytesMax },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),

@@ -7,6 +7,7 @@ import type { Index, Term } from "../../base/brand.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import type { Clock } from "../../ports/clock.ts";
+import type { Cpu } from "../../ports/cpu.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -56,6 +57,8 @@ export type LogOptions = {
   readonly directory: string;
   readonly disk: Disk;
   readonly clock: Clock;
+  /** Without it, a read that waits for a CPU counts as a slow read. */
+  readonly cpu?: Cpu | undefined;
   readonly digest: Digest;
   readonly logger: Logger;
   /** The expected member and cluster, if configured. A directory of another cluster is rejected. */

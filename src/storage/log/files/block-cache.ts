@@ -11,6 +11,7 @@ import type { ColdDataError } from "../../../base/cold-data.ts";
 import { Signal } from "../../../base/signal.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
 import type { Clock } from "../../../ports/clock.ts";
+import type { Cpu } from "../../../ports/cpu.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import type { LogLimits } from "../disk-budget.ts";
@@ -37,6 +38,7 @@ function pagesOf(from: number, to: number): number {
 export type BlockCacheOptions = {
   readonly digest: Digest;
   readonly clock: Clock;
+  readonly cpu?: Cpu | undefined;
   readonly limits: Pick<LogLimits, "cacheBytesMax" | "coldBytesMax">;
   readonly disk: Pick<Disk, "parallelReads">;
 };
@@ -47,7 +49,6 @@ export class BlockCache implements ValueReader {
   readonly cold: ColdReads;
   /** True until the member serves, and for tools: every read is then synchronous. */
   mayBlock = true;
-  readonly #options: BlockCacheOptions;
   readonly #pace: ReadPace;
   readonly #fetcher: Fetcher;
   readonly #digest: Digest;
@@ -73,10 +74,9 @@ export class BlockCache implements ValueReader {
 
   constructor(options: BlockCacheOptions) {
     const { digest, clock, limits, disk } = options;
-    this.#options = options;
     this.#digest = digest;
     this.#size = new CacheSize(limits.cacheBytesMax, clock, () => this.#trim());
-    this.#pace = new ReadPace(clock);
+    this.#pace = new ReadPace(clock, clock.jumps === true ? undefined : options.cpu);
     const parallelReads = disk.parallelReads ?? 2;
     this.cold = new ColdReads({
       clock,
@@ -342,7 +342,7 @@ export class BlockCache implements ValueReader {
   }
 
   #readSync(file: LogFile, into: Uint8Array, position: number): void {
-    const began = this.#options.clock.now();
+    const began = this.#pace.now();
     file.readSync(into, position);
     this.#pace.noteRead(began, into.length);
   }

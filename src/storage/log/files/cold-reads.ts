@@ -1,7 +1,7 @@
-// Reads cold values in the thread pool, verifies them, and holds them until they are used (decision 380). Owners take
-// turns read by read, and so do the fetches of one owner, so a get never waits for a list. Memory is bounded by
-// `bytesMax` and one more fetch, apart from fetches that are no larger than a request. A fetch exceeds half of `bytesMax`
-// only by what its waiter has copied in one turn.
+// Reads cold values in the thread pool, verifies them, and holds them until they are used (decision 380). Reading ahead
+// must never use up the memory or the threads that applying, Raft or a get needs, so fetches wait in lanes. Memory is
+// bounded by `bytesMax` and one more fetch in each lane, apart from urgent and small fetches. A fetch exceeds half of
+// `bytesMax` only by what its waiter has copied in one turn.
 import type { Millis } from "../../../base/brand.ts";
 import type { ColdCall } from "../../../base/cold-data.ts";
 import { RoundRobin } from "../../../base/round-robin.ts";
@@ -16,6 +16,11 @@ import type { ReadPace } from "./read-pace.ts";
 
 /** A fetch up to this size never waits for memory. */
 const SMALL_BYTES_MAX = 64 << 10;
+/** A slice of watch events fits into this size. */
+const SHORT_BYTES_MAX = 2 << 20;
+/** The share of the memory that is reserved for each of the three lanes that wait for memory. */
+const RESERVED_SHARE = 1 / 16;
+const COMMON_SHARE = 1 - 3 * RESERVED_SHARE;
 /** A fetch may take this much however little is free, because its waiter may need all of it in one step. */
 const STEP_BYTES = 4 << 20;
 /** A waiter sends nothing meanwhile, so its wait must stay within seconds on a disk that does 500 reads a second. */
@@ -24,7 +29,19 @@ const READS_MAX = 2048;
 const SWEEP_MILLIS = 5000 as Millis;
 const THE_MEMBER = "the member";
 
+/** Within a lane, owners take turns read by read, and so do the fetches of one owner. */
+class Lane {
+  /** Waiting for memory, and waiting for their turn at the disk. */
+  readonly unadmitted = new RoundRobin<Fetch, string>();
+  readonly reading = new RoundRobin<Fetch, string>();
+  /** The memory of its fetches that have waited for it and are not spent. */
+  bytes = 0;
+  running = 0;
+}
+
 type Fetch = {
+  readonly lane: Lane;
+  readonly waitsForMemory: boolean;
   readonly owner: string;
   readonly call: ColdCall | undefined;
   readonly retry: () => void;
@@ -73,9 +90,14 @@ export class ColdReads {
   };
   readonly #options: ColdReadsOptions;
   readonly #held = new Map<LogFile, Map<number, Held>>();
-  /** Waiting for memory, waiting for their turn at the disk, and complete with the oldest first. */
-  readonly #unadmitted = new RoundRobin<Fetch, string>();
-  readonly #reading = new RoundRobin<Fetch, string>();
+  /** The lanes for applying and Raft, for a client's single value, and for reading ahead a little or far. */
+  readonly #urgent = new Lane();
+  readonly #single = new Lane();
+  readonly #short = new Lane();
+  readonly #long = new Lane();
+  /** The lane that has started a read most recently is last. */
+  readonly #lanes = new Set([this.#urgent, this.#single, this.#short, this.#long]);
+  /** The oldest is first. */
   readonly #complete = new Set<Fetch>();
   /** Bounded by the limit on concurrent calls, because each waits for one fetch at a time. */
   readonly #waiting = new Set<Fetch>();
@@ -125,7 +147,10 @@ export class ColdReads {
     const needed = [wanted[0]!, ...(last?.places.filter((place) => this.#wasJustUsed(place)) ?? [])];
     const keys = new Set(needed.map(keyOf));
     const places = needed.concat(wanted.filter((place) => !keys.has(keyOf(place))));
+    const lane = this.#laneOf(places, call);
     const fetch = {
+      lane,
+      waitsForMemory: lane !== this.#urgent && totalBytes(places) > SMALL_BYTES_MAX,
       owner,
       call,
       retry,
@@ -142,8 +167,8 @@ export class ColdReads {
     if (last !== undefined) this.#spend(last);
     if (call !== undefined) this.#lastOfCall.set(call, fetch);
     this.#waiting.add(fetch);
-    if (totalBytes(places) <= SMALL_BYTES_MAX) this.#admit(fetch);
-    else this.#unadmitted.add(owner, fetch);
+    if (fetch.waitsForMemory) lane.unadmitted.add(owner, fetch);
+    else this.#admit(fetch);
     this.#schedule();
     return true;
   }
@@ -153,6 +178,12 @@ export class ColdReads {
     this.#isStopped = true;
     this.#sweep?.cancel();
     for (const fetch of this.#waiting) if (this.#waiting.delete(fetch)) fetch.retry();
+  }
+
+  #laneOf(places: readonly Place[], call: ColdCall | undefined): Lane {
+    if (call?.isUrgent === true) return this.#urgent;
+    if (call !== undefined && places.length === 1) return this.#single;
+    return totalBytes(places) <= SHORT_BYTES_MAX ? this.#short : this.#long;
   }
 
   #wasJustUsed({ file, offset }: Place): boolean {
@@ -165,18 +196,20 @@ export class ColdReads {
     this.#options.clock.endOfTurn(() => {
       this.#isScheduled = false;
       if (this.#isStopped) return;
-      const next = this.#unadmitted.size > 0 && this.#hasRoom() ? this.#unadmitted.shift() : undefined;
-      // Planning takes milliseconds, so only one large fetch is admitted in each turn.
-      if (next !== undefined) {
-        this.#admit(next);
+      // Planning takes milliseconds, so each lane admits only one fetch in each turn.
+      for (const lane of this.#lanes) {
+        if (lane.unadmitted.isEmpty || !this.#hasRoom(lane)) continue;
+        this.#admit(lane.unadmitted.shift()!);
         this.#schedule();
       }
       this.#startReads();
     });
   }
 
-  #hasRoom(): boolean {
-    const isFull = (): boolean => this.bytes - this.#spentBytes >= this.#options.bytesMax;
+  #hasRoom(lane: Lane): boolean {
+    const { bytesMax } = this.#options;
+    const isFull = (): boolean =>
+      lane.bytes >= RESERVED_SHARE * bytesMax && this.bytes - this.#spentBytes >= COMMON_SHARE * bytesMax;
     if (isFull()) for (const fetch of this.#complete) if (fetch.call?.done === true) this.#spend(fetch);
     return !isFull();
   }
@@ -207,29 +240,46 @@ export class ColdReads {
     fetch.bytes = totalBytes(fetch.places);
     fetch.unfinished = fetch.reads.length;
     this.bytes += fetch.bytes;
+    if (fetch.waitsForMemory) fetch.lane.bytes += fetch.bytes;
     for (const old of this.#complete) {
       if (this.bytes <= bytesMax / 2 || this.#spentBytes === 0) break;
       if (old.isSpent) this.#drop(old);
     }
-    if (fetch.unfinished > 0) this.#reading.add(fetch.owner, fetch);
+    if (fetch.unfinished > 0) fetch.lane.reading.add(fetch.owner, fetch);
     else clock.endOfTurn(() => this.#finish(fetch));
+  }
+
+  /** Returns the waiting lane with the fewest running reads. Reading ahead leaves one thread to the other lanes. */
+  #nextLane(): Lane | undefined {
+    const mayReadAhead =
+      this.#short.running + this.#long.running < Math.max(1, this.#options.parallelReads - 1);
+    let next: Lane | undefined;
+    for (const lane of this.#lanes) {
+      if (lane.reading.isEmpty || (!mayReadAhead && (lane === this.#short || lane === this.#long))) continue;
+      if (next === undefined || lane.running < next.running) next = lane;
+    }
+    return next;
   }
 
   #startReads(): void {
     while (this.#running < this.#options.parallelReads && !this.#isStopped) {
-      const fetch = this.#reading.shift();
-      if (fetch === undefined) return;
+      const lane = this.#nextLane();
+      if (lane === undefined) return;
+      this.#lanes.delete(lane);
+      this.#lanes.add(lane);
+      const fetch = lane.reading.shift()!;
       if (fetch.call?.done === true) fetch.unfinished -= fetch.reads.splice(1).length;
       const read = fetch.reads.pop()!;
-      if (fetch.reads.length > 0) this.#reading.add(fetch.owner, fetch);
+      if (fetch.reads.length > 0) fetch.lane.reading.add(fetch.owner, fetch);
       this.#running++;
+      lane.running++;
       this.#read(fetch, read).catch((error: unknown) => this.onError(error));
     }
   }
 
   async #read(fetch: Fetch, read: Read): Promise<void> {
-    const { clock, pace } = this.#options;
-    const began = clock.now();
+    const { pace } = this.#options;
+    const began = pace.now();
     const pages = new Uint8Array(read.to - read.from);
     this.reads++;
     let failure: unknown;
@@ -239,6 +289,7 @@ export class ColdReads {
       failure = error;
     }
     this.#running--;
+    fetch.lane.running--;
     pace.noteFetch(began);
     if (this.#isStopped) return;
     if (failure === undefined) this.#verify(fetch, read, pages);
@@ -257,7 +308,7 @@ export class ColdReads {
     }
     for (const place of places) fetch.reads.push(readOf(place));
     fetch.unfinished += places.length;
-    this.#reading.add(fetch.owner, fetch);
+    fetch.lane.reading.add(fetch.owner, fetch);
   }
 
   #verify(fetch: Fetch, { file, from, places }: Read, pages: Uint8Array): void {
@@ -305,7 +356,8 @@ export class ColdReads {
     if (fetch.isSpent || !this.#complete.has(fetch)) return;
     fetch.isSpent = true;
     this.#spentBytes += fetch.bytes;
-    if (this.#unadmitted.size > 0) this.#schedule();
+    if (fetch.waitsForMemory) fetch.lane.bytes -= fetch.bytes;
+    if (this.#waiting.size > 0) this.#schedule();
   }
 
   #finish(fetch: Fetch): void {
@@ -328,13 +380,13 @@ export class ColdReads {
     }
     this.#sweep =
       this.#complete.size > 0 ? this.#options.clock.after(SWEEP_MILLIS, this.#dropIdle) : undefined;
-    if (this.#unadmitted.size > 0) this.#schedule();
   };
 
   #drop(fetch: Fetch): void {
+    this.#spend(fetch);
     this.#complete.delete(fetch);
     this.bytes -= fetch.bytes;
-    if (fetch.isSpent) this.#spentBytes -= fetch.bytes;
+    this.#spentBytes -= fetch.bytes;
     for (const { file, offset } of fetch.places) {
       const ofFile = this.#held.get(file);
       if (ofFile?.get(offset)?.fetch === fetch) ofFile.delete(offset);
