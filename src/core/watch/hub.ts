@@ -17,7 +17,7 @@ import { type Group, WatcherGroups, type WatchRange } from "./watcher-group.ts";
 /** Bits of `Watcher.filters`. */
 export const Filter = { NoPut: 1, NoDelete: 2 } as const;
 
-/** Receives a watcher's events: one stream of the watch service. Its methods must not call the hub. */
+/** Receives a watcher's events: one stream of the watch service. Its methods must not change the hub. */
 export interface WatchSink {
   /** True while the client is not reading. No events are queued meanwhile; they are read from the store later. */
   readonly full: boolean;
@@ -26,6 +26,8 @@ export interface WatchSink {
   events(watcher: Watcher, batch: EventBatch): void;
   /** Called when a synced watcher becomes unsynced. */
   fellBehind?(watcher: Watcher): void;
+  /** Called once after each slice that may have advanced some of its watchers. */
+  advanced?(): void;
   /** The watcher's next revision has been compacted. The hub has already removed the watcher. */
   compacted(watcher: Watcher, compactedRevision: number): void;
   /**
@@ -164,6 +166,11 @@ export class WatchHub {
   /** Rows of the current slice. */
   readonly #rows: SlotList;
   #unfinished: Slice<Watcher> | undefined;
+  /**
+   * For a watcher whose slice has met an unreadable value, the end of that slice. If the retry also took the revisions
+   * that were written meanwhile, it would meet the next cold value, and deliver nothing for as long as writes continue.
+   */
+  readonly #retryUntil = new Map<Watcher, number>();
   #shelter: Shelter<Watcher>;
   /** True from when an event was cold until no watcher is behind. */
   #hasMetCold = false;
@@ -233,6 +240,7 @@ export class WatchHub {
     if (watcher.state === "synced") (this.#backlog?.groups ?? this.#synced).remove(watcher);
     else this.#dequeue(watcher);
     watcher.state = "gone";
+    this.#retryUntil.delete(watcher);
     this.#shelter.remove(watcher);
   }
 
@@ -373,7 +381,9 @@ export class WatchHub {
       const result = slice.resultFor(watcher, revision);
       if (!(result instanceof Error)) this.#advance(watcher, slice, result);
       else if (!watcher.sink.unreadable(watcher, result)) this.remove(watcher);
+      else this.#retryUntil.set(watcher, slice.until);
     }
+    for (const sink of new Set(slice.chosen.map(({ sink }) => sink))) sink.advanced?.();
     return true;
   }
 
@@ -514,12 +524,26 @@ export class WatchHub {
     return [Math.max(...revisions), Math.min(...revisions), revisions[0]!][this.#slices++ % 3]!;
   }
 
+  /** Returns the slice to repeat that ends first. It precedes new slices, whose reads could displace its values. */
+  #retryOf(chosen: readonly Watcher[]): { from: number; until: number } | undefined {
+    let from = Number.POSITIVE_INFINITY;
+    let until = Number.POSITIVE_INFINITY;
+    for (const watcher of chosen) {
+      const end = this.#retryUntil.get(watcher);
+      if (end === undefined || end > until) continue;
+      from = end < until ? watcher.minRevision : Math.min(from, watcher.minRevision);
+      until = end;
+    }
+    return from < until ? { from, until } : undefined;
+  }
+
   #beginSlice(): Slice<Watcher> | undefined {
     const chosen = this.#choose();
     if (chosen.length === 0) return undefined;
-    const from = this.#startOfSlice(chosen);
+    const retry = this.#retryOf(chosen);
+    const from = retry?.from ?? this.#startOfSlice(chosen);
     const withPrevious = chosen.some(({ prevKv }) => prevKv);
-    const until = from > this.#view.currentRevision ? from : this.#readRows(from, withPrevious);
+    const until = from > this.#view.currentRevision ? from : this.#readRows(from, withPrevious, retry?.until);
     if (from >= until) this.#rows.length = 0;
     return new Slice(chosen, from, until, this.#isLong());
   }
@@ -536,8 +560,8 @@ export class WatchHub {
     return bytes > LONG_SLICE_BYTES;
   }
 
-  /** Reads whole revisions from `from` on into #rows. Returns the first revision that is not included. */
-  #readRows(from: number, withPrevious: boolean): number {
+  /** Reads whole revisions of [from, end) into #rows. Returns the first revision that is not included. */
+  #readRows(from: number, withPrevious: boolean, end = Number.POSITIVE_INFINITY): number {
     const view = this.#view;
     const rows = this.#rows;
     rows.length = 0;
@@ -549,8 +573,8 @@ export class WatchHub {
       const previous = withPrevious ? view.previousOf(slot) : NO_SLOT;
       bytes += keyBytes + view.valueLengthOf(slot);
       if (previous !== NO_SLOT) bytes += keyBytes + view.valueLengthOf(previous);
-      if (bytes <= SLICE_BYTES_MAX) continue;
       const cut = view.mainOf(slot);
+      if (bytes <= SLICE_BYTES_MAX && cut < end) continue;
       if (cut === view.mainOf(rows.slots[0]! as Slot)) continue;
       while (i > 0 && view.mainOf(rows.slots[i - 1]! as Slot) === cut) i--;
       rows.length = i;
@@ -563,7 +587,7 @@ export class WatchHub {
    * Encodes the slice's events for each watcher, or records the error that cancels the watcher. Returns false if the
    * work must continue in the next turn, or the error that it must wait for.
    *
-   * If a value is cold, only the watchers that need it wait, and they start again with a new slice. A revision that takes
+   * If a value is cold, only the watchers that need it wait, and they then repeat the slice. A revision that takes
    * several turns may not fit into memory, so there the slice itself waits.
    */
   #collect(slice: Slice<Watcher>): boolean | ColdDataError {
@@ -650,6 +674,7 @@ export class WatchHub {
     if (watcher.minRevision < from || watcher.minRevision > until) return;
     this.#dequeue(watcher);
     watcher.minRevision = until;
+    if (until >= (this.#retryUntil.get(watcher) ?? 0)) this.#retryUntil.delete(watcher);
     this.#shelter.advanced(watcher);
     if (until > this.#view.currentRevision) {
       watcher.state = "synced";
