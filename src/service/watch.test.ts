@@ -19,7 +19,7 @@ import {
   type WatchResponse,
 } from "../wire/generated/etcdserverpb.ts";
 import type { LocalCall, LocalCallOptions } from "./local-call.ts";
-import { ENDED_ID_BYTES, ENDED_IDS_MAX } from "./watch.ts";
+import { ENDED_ID_BYTES, ENDED_IDS_MAX, PROGRESS_REQUESTS_MAX } from "./watch.ts";
 
 type Stream = {
   readonly call: LocalCall;
@@ -152,8 +152,35 @@ test("progress is sent on request once all events are sent, and periodically wit
   stream.progress();
   assert.deepEqual(stream.news(), ["2@2 created"], "one of the watchers is behind");
   await serving.pass(10);
-  stream.progress();
   assert.deepEqual(stream.news(), ["-1@2"]);
+});
+
+test("a bounded number of progress requests wait for past events, or until their watcher is canceled", async () => {
+  const serving = await Serving.start();
+  await serving.put("a", "2");
+  const stream = openStream(serving);
+  stream.create("a", { startRevision: 2 });
+  for (let n = 0; n < 1000; n++) stream.progress();
+  await serving.pass(10);
+  assert.deepEqual(stream.news(), ["0@2 created", "0@2 a=2", ...Array(PROGRESS_REQUESTS_MAX).fill("-1@2")]);
+  stream.create("a", { startRevision: 2 });
+  stream.progress();
+  stream.cancel(1n);
+  assert.deepEqual(stream.news(), ["1@2 created", "1@2 canceled", "-1@2"]);
+});
+
+test("a progress request gets no response if a watcher starts in the future", async () => {
+  const serving = await Serving.start();
+  await serving.put("a", "2");
+  const stream = openStream(serving);
+  stream.create("b", { startRevision: 3 });
+  stream.progress();
+  stream.create("a", { startRevision: 2 });
+  stream.progress();
+  await serving.pass(10);
+  await serving.put("b", "3");
+  stream.progress();
+  assert.deepEqual(stream.news(), ["0@2 created", "1@2 created", "1@2 a=2", "0@3 b=3", "-1@3"]);
 });
 
 test("a stream with a watcher that was compacted sends no progress until that watcher is canceled", async () => {

@@ -37,6 +37,10 @@ export const ENDED_IDS_MAX = 1024;
 const WATCHER_STEPS = 8;
 /** A progress request looks at every watcher of its stream only if there are at most this many. */
 const CHECKED_WATCHERS_MAX = 4096;
+/** With more watchers that may be behind, a stream reports progress only when all of them have caught up. */
+const LAGGING_WATCHERS_MAX = 512;
+/** Further waiting progress requests share the response of the last one. kube-apiserver sends ten in a second. */
+export const PROGRESS_REQUESTS_MAX = 64;
 /** Unread bytes above which a stream accepts no further events. */
 const BUFFERED_BYTES_MAX = 1 << 20;
 /**
@@ -91,6 +95,13 @@ class WatchStream implements RequestStream, WatchSink {
   #nextId = 0n;
   #awaitsData = false;
   #progressTimer: Timer | undefined;
+  /** The store's revision at each progress request that has no response yet, oldest first. Never empty. */
+  #progressRequests: number[] | undefined;
+  /**
+   * Clients resume all watchers after the revision of a progress notification. It must not be below this one, or they
+   * would get events twice, or from before their start.
+   */
+  #progressRevisionMin = 0;
 
   constructor({ replica, callers, watchPacer }: WatchParts, headers: Headers, call: ServerCall) {
     this.#replica = replica;
@@ -123,7 +134,7 @@ class WatchStream implements RequestStream, WatchSink {
       const { requestUnion } = decodeWatchRequest(bytes);
       if (requestUnion?.case === "createRequest") this.#create(requestUnion.value);
       else if (requestUnion?.case === "cancelRequest") this.#cancel(requestUnion.value.watchId);
-      else if (requestUnion?.case === "progressRequest") this.#progressOfAll();
+      else if (requestUnion?.case === "progressRequest") this.#requestProgress();
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.#replica.counters.watchReceiveFailures++;
@@ -139,6 +150,7 @@ class WatchStream implements RequestStream, WatchSink {
     const entry = this.#watchers.get(watcher.id);
     if (entry === undefined) return;
     entry.quiet = false;
+    this.#noteRevision(batch.revision);
     if (entry.fragment && batch.parts.length > 1) this.#sendFragments(watcher.id, batch);
     else this.#sendEvents(watcher.id, batch.revision, false, batch.bytes);
   }
@@ -294,26 +306,83 @@ class WatchStream implements RequestStream, WatchSink {
     } else if (this.#endedIds?.delete(String(id))) this.#call.keep(-ENDED_ID_BYTES);
     else return;
     this.#send({ header: this.#headers.current(), watchId: id, canceled: true });
+    this.advanced();
   }
 
   /**
-   * Sends one progress notification for the whole stream, but only if every watcher has received all events up to the
-   * current revision.
+   * The response is one notification for the whole stream, when every watcher has received all events up to the current
+   * revision. etcd drops the request if a watcher is behind, but here a cold value is enough to cause that.
    */
-  #progressOfAll(): void {
-    if (this.#watchers.size === 0) return;
-    // An ended watcher blocks progress notifications until the client cancels it, because it has missed events.
-    if (this.#endedIds !== undefined && this.#endedIds.size > 0) return;
-    if (this.#replica.hub.hasBacklog) {
-      // The hub has not yet reported all watchers that are behind.
-      if (this.#watchers.size > CHECKED_WATCHERS_MAX) return;
-      for (const { watcher } of this.#watchers.values()) if (!this.#isCurrent(watcher)) return;
+  #requestProgress(): void {
+    const state = this.#progressState();
+    const revision = this.#replica.store.currentRevision;
+    if (state === "current") {
+      this.#answerProgress(revision);
+      this.#send({ header: this.#headers.current(), watchId: NO_WATCH_ID });
+    } else if (state === "behind") {
+      this.#progressRequests ??= [];
+      if (this.#progressRequests.length === PROGRESS_REQUESTS_MAX) this.#progressRequests.pop();
+      this.#progressRequests.push(revision);
     }
+  }
+
+  advanced(): void {
+    if (this.#progressRequests === undefined || this.#call.done) return;
+    const state = this.#progressState();
+    if (state === "silent") this.#progressRequests = undefined;
+    else
+      this.#answerProgress(
+        state === "current" ? this.#replica.store.currentRevision : this.#laggingRevision(),
+      );
+  }
+
+  /** Responds to the waiting requests that were made up to this revision. */
+  #answerProgress(revision: number): void {
+    while (this.#progressRequests !== undefined && this.#progressRequests[0]! <= revision) {
+      this.#progressRequests.shift();
+      if (this.#progressRequests.length === 0) this.#progressRequests = undefined;
+      this.#send({ header: this.#headers.at(revision), watchId: NO_WATCH_ID });
+    }
+  }
+
+  /** A stream is "silent" if catching up would not allow a response. As in etcd, its progress requests are dropped. */
+  #progressState(): "current" | "behind" | "silent" {
+    const { hub, store } = this.#replica;
+    if (this.#watchers.size === 0) return "silent";
+    // An ended watcher blocks progress notifications until the client cancels it, because it has missed events.
+    if (this.#endedIds !== undefined && this.#endedIds.size > 0) return "silent";
     for (let entry = this.#doubtful.at(-1); entry !== undefined; entry = this.#doubtful.at(-1)) {
-      if (!this.#isCurrent(entry.watcher)) return;
+      if (entry.watcher.startRevision > store.currentRevision) return "silent";
+      if (!hub.isUpToDate(entry.watcher)) return "behind";
+      this.#noteRevision(entry.watcher.startRevision);
       this.#endDoubt(entry);
     }
-    this.#send({ header: this.#headers.current(), watchId: NO_WATCH_ID });
+    if (!hub.hasBacklog) return "current";
+    // The hub has not yet reported all watchers that are behind.
+    if (this.#watchers.size > CHECKED_WATCHERS_MAX) return "behind";
+    for (const { watcher } of this.#watchers.values()) if (!hub.isUpToDate(watcher)) return "behind";
+    return "current";
+  }
+
+  /**
+   * Returns a past revision that can be reported for all watchers, or 0. Under steady writes, a watcher that reads from a
+   * slow disk advances without ever reaching the current revision.
+   */
+  #laggingRevision(): number {
+    const { hub, store } = this.#replica;
+    if (hub.hasBacklog || this.#doubtful.length > LAGGING_WATCHERS_MAX) return 0;
+    let lowest = this.#progressRevisionMin;
+    let highest: number = store.currentRevision;
+    for (const { watcher } of this.#doubtful) {
+      lowest = Math.max(lowest, watcher.startRevision);
+      if (!hub.isUpToDate(watcher)) highest = Math.min(highest, watcher.minRevision - 1);
+      if (highest < lowest) return 0;
+    }
+    return highest;
+  }
+
+  #noteRevision(revision: number): void {
+    if (revision > this.#progressRevisionMin) this.#progressRevisionMin = revision;
   }
 
   #isCurrent(watcher: Watcher): boolean {
@@ -409,6 +478,7 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   #send(response: Partial<WatchResponse>): void {
+    this.#noteRevision(response.header?.revision ?? 0);
     this.#call.send(
       encodeWatchResponse({
         header: response.header,

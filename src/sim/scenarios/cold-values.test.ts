@@ -64,7 +64,7 @@ function watch(machine: Machine, request: Partial<WatchCreateRequest>) {
   const value = { ...createWatchCreateRequest(), ...request };
   requests.message(encodeWatchRequest({ requestUnion: { case: "createRequest", value } }));
   const responses = () => call.messages.slice(1).map((message) => decodeWatchResponse(message));
-  return { call, responses, events: () => responses().flatMap(({ events }) => events) };
+  return { call, requests, responses, events: () => responses().flatMap(({ events }) => events) };
 }
 
 for (const [what, method, request, large] of READS) {
@@ -195,6 +195,69 @@ test("a watcher gets a revision with more cold previous values than the member m
     [3000, true],
   );
   assertNeverWaited(follower);
+});
+
+for (const [where, neighbours] of [
+  ["alone on its stream", []],
+  ["beside others", [{ prevKv: false }, { prevKv: true, key: utf8ToBytes(keyOf(50)) }]],
+] as const) {
+  test(`under steady writes, a watcher of cold previous values gets events and progress ${where}`, async () => {
+    const { cluster, leader, follower } = await withObjects(300, 9000);
+    await makeCold(cluster, follower, 100);
+    const all = { ...createWatchCreateRequest(), key: utf8ToBytes("o/"), rangeEnd: utf8ToBytes("o0") };
+    const { requests, responses } = watch(follower, { ...all, prevKv: true });
+    for (const other of neighbours)
+      requests.message(
+        encodeWatchRequest({ requestUnion: { case: "createRequest", value: { ...all, ...other } } }),
+      );
+    const first = leader.member.replica.store.currentRevision;
+    for (let n = 0; n < 100; n++) {
+      await cluster.put(leader, keyOf(n), "new");
+      requests.message(encodeWatchRequest({ requestUnion: { case: "progressRequest", value: {} } }));
+      await cluster.pass(50);
+      let [delivered, newest, answered] = [0, first as number, 0];
+      for (const { watchId, header, events } of responses()) {
+        if (watchId === 0n) delivered += events.length;
+        newest = Math.max(newest, events.at(-1)?.kv?.modRevision ?? 0);
+        if (watchId !== -1n) continue;
+        assert.deepEqual([header?.revision, header?.revision], [first + delivered, newest]);
+        answered++;
+      }
+      assert.ok(n - delivered < 10, `${delivered} of ${n} events`);
+      assert.ok(n - answered < 10, `${answered} of ${n} progress responses`);
+    }
+    assertNeverWaited(follower);
+  });
+}
+
+test("cold lists leave memory and a thread for a get, a compare, and a watcher", async () => {
+  const { cluster, leader, follower } = await withObjects(400, 10_000);
+  const large = "v".repeat(100_000);
+  for (const key of ["read", "compared", "watched"]) await cluster.put(leader, key, large);
+  await evict(cluster, leader);
+  await makeCold(cluster, leader, 500);
+  const lists = [0, 1, 2].map(() => leader.call("/etcdserverpb.KV/Range", range("o/", "o0"), () => {})!);
+  await cluster.pass(100);
+  const within = async (millis: number, work: () => Promise<unknown>): Promise<void> => {
+    const began = cluster.clock.now();
+    await work();
+    assert.ok(cluster.clock.now() - began < millis, `${cluster.clock.now() - began} ms`);
+  };
+  await within(550, () => cluster.get(leader, "read"));
+  const value = { case: "value", value: utf8ToBytes(large) } as const;
+  const request = encodeTxnRequest({
+    compare: [compare("compared", CompareTarget.VALUE, CompareResult.EQUAL, value)],
+    success: [op.put(putRequest("done", ""))],
+    failure: [],
+  });
+  await cluster.errorOf(follower, "KV/Txn", request);
+  await within(550, () => cluster.put(leader, "small", ""));
+  const { events } = watch(leader, { key: utf8ToBytes("watched"), prevKv: true });
+  await cluster.put(leader, "watched", "");
+  await within(1100, () => cluster.until("the event", () => events().length === 1));
+  assert.ok(lists.every(({ done }) => !done));
+  await cluster.until("the lists", () => lists.every(({ done }) => done), 200_000);
+  assertNeverWaited(leader);
 });
 
 for (const [form, catchUpEntries] of [
