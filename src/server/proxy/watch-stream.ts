@@ -32,8 +32,8 @@ const DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream";
 const WATCH_ID_TAG = 0x10;
 const EMPTY = new Uint8Array(0);
 
-/** A progress request that waits for a response from all watches. */
-type Progress = { readonly awaited: Set<WatchSource>; revision: number };
+/** A progress request that waits for a response from all watches. `delivered` is the newest revision sent since. */
+type Progress = { readonly awaited: Set<WatchSource>; revision: number; delivered: number };
 
 export class WatchStream implements RequestStream, WatchClient {
   /** True while too many watch creations are pending. Further requests then wait. */
@@ -94,6 +94,9 @@ export class WatchStream implements RequestStream, WatchClient {
     this.#watches.set(id, watch);
     this.#creations.push({ watch, response: undefined });
     this.busy = this.#creations.length >= CREATIONS_MAX;
+    // The responses that are awaited say nothing about this watch, so progress is requested again.
+    this.#isProgressWanted ||= this.#progress !== undefined;
+    this.#progress = undefined;
     this.#shared.create(watch);
   }
 
@@ -162,6 +165,8 @@ export class WatchStream implements RequestStream, WatchClient {
 
   deliver(id: bigint, response: Uint8Array, header: ResponseHeader | undefined): void {
     this.#header = header ?? this.#header;
+    if (this.#progress !== undefined)
+      this.#progress.delivered = Math.max(this.#progress.delivered, header?.revision ?? 0);
     this.call.sendShared(watchIdField(id), response);
   }
 
@@ -190,7 +195,7 @@ export class WatchStream implements RequestStream, WatchClient {
       awaited.add(source);
     }
     if (awaited.size === 0) return;
-    this.#progress = { awaited, revision: Number.POSITIVE_INFINITY };
+    this.#progress = { awaited, revision: Number.POSITIVE_INFINITY, delivered: 0 };
     for (const source of awaited) source.requestProgress();
   }
 
@@ -200,6 +205,8 @@ export class WatchStream implements RequestStream, WatchClient {
     progress.revision = Math.min(progress.revision, revision);
     if (progress.awaited.size > 0) return;
     this.#progress = undefined;
+    // A member can respond late. A client that resumed from an outdated revision would get events twice.
+    if (progress.revision < progress.delivered) return;
     const header = { ...this.#header!, revision: progress.revision };
     this.#send({ header, watchId: NO_WATCH_ID });
   }
