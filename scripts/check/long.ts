@@ -37,6 +37,7 @@ const STEPS = [
   "npm run conformance",
   "bin/cairn lab run --all",
   "node dist/bench/run.js",
+  "node dist/bench/grid/run.js",
   "node dist/bench/budget/run.js --planted",
 ];
 const USAGE = `npm run long -- [WORD...]   runs the steps that contain one of the words, or all
