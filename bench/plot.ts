@@ -6,13 +6,11 @@ import { readCommandLine, refuse } from "../interop/lib/command-line.ts";
 import { projectRoot } from "../interop/lib/paths.ts";
 import { errorText } from "../src/base/error-text.ts";
 import type { MemorySeries } from "./session.ts";
-import type { SickRow } from "./sick.ts";
 
 const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg
 
   latency   write latency against offered load, from one file with day-curve of both servers
-  memory    memory over time, from idle, the days and the bursts: a panel for each workload, a line for each run
-  sick      the p99 of API requests beside a sick member, from one file of dist/bench/sick.js`;
+  memory    memory over time, from idle, the days and the bursts: a panel for each workload, a line for each run`;
 
 interface Results {
   readonly machine: { readonly cores: number; readonly node: string | null };
@@ -22,8 +20,6 @@ interface Results {
     readonly peer: number | null;
   }[];
   readonly memory?: readonly MemorySeries[];
-  readonly sick?: readonly SickRow[];
-  readonly rate?: number;
 }
 
 const [WIDTH, HEIGHT] = [760, 420];
@@ -175,40 +171,6 @@ function drawMemory(files: readonly Results[]): string {
   );
 }
 
-function drawSick({ sick = [], rate, machine }: Results): string {
-  const faults = [...new Set(sick.map(({ fault }) => fault))];
-  if (faults.length === 0) refuse(USAGE, "the file has no results of dist/bench/sick.js");
-  const [rowHeight, top, width] = [36, 104, 200];
-  const panels = [
-    { left: 210, through: "others", title: "Through the other two API servers" },
-    { left: 490, through: "own", title: "Through the sick member's own" },
-  ] as const;
-  const label = (ms: number): string => (ms < 1000 ? `${ms} ms` : `${Number((ms / 1000).toFixed(1))} s`);
-  const bars = panels.flatMap(({ left, through, title }) => {
-    const x = logScale(
-      [5, Math.max(...sick.flatMap(({ own, others }) => [own, others]))],
-      left,
-      left + width,
-    );
-    const bar = (row: SickRow): string => {
-      const at = row.server === "cairn" ? 1 : 0;
-      const [y, end] = [top + rowHeight * faults.indexOf(row.fault) + 15 * (1 - at), x(row[through])];
-      const shape = `<rect x="${left}" y="${y}" width="${end - left}" height="13" fill="${SERVERS[at].colour}"/>`;
-      return shape + text(end + 5, y + 11, label(row[through]));
-    };
-    return [`<g font-weight="bold">${text(left, top - 14, title)}</g>`, ...sick.map(bar)];
-  });
-  const bottom = top + rowHeight * faults.length + 16;
-  const subtitle = `Three kube-apiservers, each on its own member; ${rate} requests a second on ${machine.cores} cores; logarithmic bars`;
-  return picture("One sick member: the p99 of API requests (shorter is better)", subtitle, bottom + 20, [
-    ...faults.map((fault, i) => text(panels[0].left - 12, top + rowHeight * i + 18, fault, "end")),
-    ...bars,
-    ...SERVERS.map(
-      ({ name, colour }, i) => `<g fill="${colour}">${text(270 - 60 * i, bottom, `■ ${name}`)}</g>`,
-    ),
-  ]);
-}
-
 function readResults(file: string): Results {
   try {
     return JSON.parse(readFileSync(file, "utf8")) as Results;
@@ -222,15 +184,11 @@ const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
 });
 const [plot, ...inputs] = positionals;
-if (plot !== "memory" && plot !== "latency" && plot !== "sick")
-  refuse(USAGE, "the first argument must be latency, memory or sick");
+if (plot !== "memory" && plot !== "latency") refuse(USAGE, "the first argument must be latency or memory");
 if (inputs.length === 0) refuse(USAGE, "name a file that npm run bench has written with --json");
 if (plot !== "memory" && inputs.length > 1) refuse(USAGE, `the plot "${plot}" takes only one file`);
 const files = inputs.map(readResults);
 const output = values.out ?? join(projectRoot, `docs/${plot}.svg`);
 mkdirSync(dirname(output), { recursive: true });
-writeFileSync(
-  output,
-  plot === "memory" ? drawMemory(files) : (plot === "sick" ? drawSick : drawLatency)(files[0]!),
-);
+writeFileSync(output, plot === "memory" ? drawMemory(files) : drawLatency(files[0]!));
 console.log(output);
