@@ -149,7 +149,7 @@ export class Load {
   async #connect(server: Server): Promise<Connection | undefined> {
     const known = this.#connections.get(server);
     if (known !== undefined && known.failure === undefined) return known;
-    const opened = await Connection.open({ host: "127.0.0.1", port: server.clientPort }).catch(
+    const opened = await Connection.open({ host: "127.0.0.1", port: server.clientPort, drains: true }).catch(
       () => undefined,
     );
     if (opened !== undefined) this.#connections.set(server, opened);

@@ -8,6 +8,8 @@ export interface Target {
   readonly host: string;
   readonly port: number;
   readonly tls?: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
+  /** Lets accepted calls continue after a GOAWAY, as real clients do. By default they fail. */
+  readonly drains?: boolean;
 }
 
 /** Callbacks of a call. A unary call gets at most one message and then its end; a stream gets many. */
@@ -66,6 +68,7 @@ export class Connection {
   readonly #socket: Socket;
   readonly #authority: string;
   readonly #secure: boolean;
+  readonly #drains: boolean;
   readonly #calls = new Map<number, OpenCall>();
   readonly #headerOrder = new Map<string, number>();
   readonly #headerBlocks = new Map<string, Buffer>();
@@ -83,6 +86,7 @@ export class Connection {
     this.#socket = socket;
     this.#authority = `${target.host}:${target.port}`;
     this.#secure = target.tls !== undefined;
+    this.#drains = target.drains === true;
     socket.setNoDelay(true);
     inbox.take = (bytes, end) => this.#frames(bytes, end);
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
@@ -282,7 +286,10 @@ export class Connection {
           this.#push(frame(typePing, flagAck, 0, Buffer.from(buffer.subarray(from, to))));
         return;
       case typeGoaway:
-        this.#fail(`GOAWAY ${buffer.readUInt32BE(from + 4)} ${buffer.toString("latin1", from + 8, to)}`);
+        this.#fail(
+          `GOAWAY ${buffer.readUInt32BE(from + 4)} ${buffer.toString("latin1", from + 8, to)}`,
+          this.#drains ? buffer.readUInt32BE(from) : 0,
+        );
         return;
       case typeWindow:
         // Only the connection's flow-control window matters, because messages are smaller than a stream's initial
@@ -358,12 +365,14 @@ export class Connection {
     open.call.onEnd(open.messages > 0 ? undefined : `no reply: ${JSON.stringify(trailers ?? "")}`);
   }
 
-  #fail(why: string): void {
-    if (this.#failure !== undefined) return;
-    this.#failure = why;
-    const calls = [...this.#calls.values()];
-    this.#calls.clear();
-    for (const { call } of calls) call.onEnd(why);
+  /** Fails new calls, and the running calls after `lastKeptStream`. */
+  #fail(why: string, lastKeptStream = 0): void {
+    this.#failure ??= why;
+    for (const [stream, { call }] of this.#calls) {
+      if (stream <= lastKeptStream) continue;
+      this.#calls.delete(stream);
+      call.onEnd(why);
+    }
   }
 }
 
