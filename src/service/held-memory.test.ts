@@ -53,9 +53,10 @@ test("with many unread responses, short lists are also encoded while they are re
   for (let n = 0; n < 10; n++) await serving.put(`k${n}`, "v".repeat(1000));
   const memory = new HeldMemory({ listBytesMax: 100_000 });
   memory.responses = 100_001;
-  const call = list(serving, memory, { reading: false });
+  let chunks = 0;
+  const call = list(serving, memory, { reading: false, onChunk: () => chunks++ });
   await serving.pass(50);
-  assert.equal(call.pieces, 0, "nothing is encoded before the client reads");
+  assert.equal(chunks, 0, "nothing is encoded before the client reads");
   while (!call.done) call.read(1);
   assert.equal(decodeRangeResponse(call.messages[0]!).kvs.length, 10);
 });

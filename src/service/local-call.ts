@@ -31,6 +31,8 @@ export type LocalCallOptions = {
    */
   readonly onBehalfOf?: ServerCall;
   readonly isCleanup?: boolean;
+  /** Called for each chunk that is taken from a message source. */
+  readonly onChunk?: () => void;
   /** The client, if the call came over a network. */
   readonly relay?: Relay;
   readonly deadline?: number;
@@ -93,8 +95,7 @@ export class LocalCall implements ServerCall {
   /** Called for each message when it is read. */
   onMessage: ((message: Uint8Array) => void) | undefined;
   readonly #onEnd: (() => void) | undefined;
-  /** How many chunks were taken from message sources. */
-  pieces = 0;
+  readonly #onChunk: (() => void) | undefined;
   readonly #metadata: Readonly<Record<string, string>>;
   readonly #onBehalfOf: ServerCall | undefined;
   readonly #onPart: ((part: Uint8Array, last: boolean) => void) | undefined;
@@ -114,6 +115,7 @@ export class LocalCall implements ServerCall {
   constructor(options: LocalCallOptions = {}) {
     const { onBehalfOf } = options;
     this.#metadata = options.metadata ?? {};
+    this.#onChunk = options.onChunk;
     this.isCleanup = options.isCleanup ?? false;
     this.#onBehalfOf = onBehalfOf;
     const remoteAddress = options.relay?.address ?? LOCAL_ADDRESS;
@@ -280,7 +282,7 @@ export class LocalCall implements ServerCall {
       this.#finish();
       return false;
     }
-    this.pieces++;
+    this.#onChunk?.();
     source.bytes += chunk.length;
     if (source.from instanceof LongMessage) this.#unreadBytes -= chunk.length;
     const isLast = source.bytes === source.from.totalBytes;

@@ -79,7 +79,7 @@ test("a range in steps returns the same rows, order, count and `more` as in a si
   for (const request of requests()) {
     const [expected] = expectedOf(serving, [request]);
     const call = serving.begin("KV/Range", encodeRangeRequest(request));
-    await serving.put("k00000", `changed ${call.pieces}`);
+    await serving.put("k00000", "changed");
     await serving.until(call.ended);
     const { sortOrder, sortTarget, limit } = request;
     const name = `order ${sortOrder}, target ${sortTarget}, limit ${limit}`;
@@ -91,10 +91,14 @@ test("a txn of long ranges returns the same as in one step, and is encoded only 
   const serving = await filled();
   const ranges = requests();
   const expected = expectedOf(serving, ranges);
-  const call = serving.begin("KV/Txn", encodeTxnRequest(txnOf(ranges)), { reading: false });
+  let chunks = 0;
+  const call = serving.begin("KV/Txn", encodeTxnRequest(txnOf(ranges)), {
+    reading: false,
+    onChunk: () => chunks++,
+  });
   await serving.put("k00000", "changed");
   await serving.pass(50);
-  assert.deepEqual([call.pieces, call.bufferedBytes], [0, 0]);
+  assert.deepEqual([chunks, call.bufferedBytes], [0, 0]);
   while (!call.done) call.read(1);
   const { succeeded, responses, header } = decodeTxnResponse(call.messages[0]!);
   assert.equal(succeeded, true);

@@ -33,18 +33,19 @@ async function deleteAndCompact(serving: Serving): Promise<void> {
 
 test("chunks are requested one at a time, and the list keeps its revision despite a compaction", async () => {
   const serving = await filled();
-  const call = serving.begin("KV/Range", ALL, { reading: false });
+  let chunks = 0;
+  const call = serving.begin("KV/Range", ALL, { reading: false, onChunk: () => chunks++ });
   await serving.pass(50);
-  assert.equal(call.pieces, 0, "nothing is encoded before the client reads");
+  assert.equal(chunks, 0, "nothing is encoded before the client reads");
   assert.equal(call.bufferedBytes, 0, "nothing waits in memory");
   call.read(1);
-  assert.equal(call.pieces, 1);
+  assert.equal(chunks, 1);
   await deleteAndCompact(serving);
   for (let pieces = 2; !call.done; pieces++) {
     call.read(1);
-    assert.equal(call.pieces, pieces);
+    assert.equal(chunks, pieces);
   }
-  assert.ok(call.pieces > 10, `${call.pieces} pieces`);
+  assert.ok(chunks > 10, `${chunks} pieces`);
   const { kvs, count, more } = decodeRangeResponse(call.messages[0]!);
   assert.deepEqual([kvs.length, count, more], [KEYS, KEYS, false]);
   kvs.forEach((kv, n) => {

@@ -101,13 +101,14 @@ async function longestTurn(
   message: Uint8Array,
 ): Promise<Work> {
   meter.take();
-  const call = serving.begin(method, message, { reading: false });
+  let chunks = 0;
+  const call = serving.begin(method, message, { reading: false, onChunk: () => chunks++ });
   let longest = meter.take();
   while (!call.done) {
-    const { pieces, unread } = call;
+    const [pieces, unread] = [chunks, call.unread];
     call.read(1);
     // Time only passes when there is nothing to read, so that periodic work of the member is not counted.
-    if (call.pieces === pieces && call.unread === unread) {
+    if (chunks === pieces && call.unread === unread) {
       serving.clock.step();
       await new Promise((resolve) => setImmediate(resolve));
     }

@@ -1,3 +1,6 @@
+// What a member that is slow, or has a full disk or full memory, asks the other voters, to learn whether the cluster can
+// do without it. Cairn members report in the headers of /version. An etcd member exits when it runs out of disk or memory,
+// so any response from it shows that it has both.
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { rankSuccessors } from "../../core/cluster/successor.ts";
