@@ -17,6 +17,7 @@ type Task = {
   readonly damage: boolean;
   readonly together: boolean;
   readonly sick: boolean;
+  readonly liveness: boolean;
   readonly log: boolean;
 };
 
@@ -38,7 +39,7 @@ const PROGRESS_MILLIS = 10_000;
 const MEMBERS_BY_TURNS = [1, 3, 1, 5, 1, 3, 1, 3] as const;
 /** On a journal the seed chooses the number of replicas. */
 const REPLICAS_BY_SEED = [1, 2, 3, 2, 1, 2, 3, 4] as const;
-/** The same for damaged files and sick members. Unless --members is given, every fifth seed runs on a journal. */
+/** The same for damaged files, sick members and liveness. Unless --members is given, every fifth seed runs on a journal. */
 const DAMAGED_MEMBERS_BY_SEED = [3, 3, 3, 3, 3, 3, 5] as const;
 const DAMAGED_JOURNAL_EVERY = 5;
 
@@ -91,6 +92,8 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
   --together    with --damage: all members lose power at once, and each loses a sector of its log
   --sick        slow and frozen disks, little CPU time and shared pauses, and the death of a member that is ahead of
                 its disk, beside the other faults; by default on three or five members
+  --liveness    a short history, and then faults that stay or return periodically; while a quorum can work, clients
+                must be served within bounds that follow from the faults; by default on three or five members
   --log         prints the members' logs and the damage; use it with one seed
   --jobs N      processes that simulate (one per core)`;
 
@@ -103,6 +106,7 @@ const OPTIONS = {
   damage: { type: "boolean" },
   together: { type: "boolean" },
   sick: { type: "boolean" },
+  liveness: { type: "boolean" },
   log: { type: "boolean" },
   jobs: { type: "string" },
 } as const;
@@ -110,7 +114,7 @@ const OPTIONS = {
 function main(): void {
   const { values } = readCommandLine(USAGE, { options: OPTIONS });
   const numberOption = (
-    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "together" | "sick" | "log">,
+    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "together" | "sick" | "liveness" | "log">,
   ): number | undefined => {
     const text = values[name];
     if (text === undefined) return undefined;
@@ -124,7 +128,9 @@ function main(): void {
     ? 1
     : (numberOption("seeds") ?? (minutes === undefined ? SEEDS : Number.POSITIVE_INFINITY));
   const members = numberOption("members");
-  const { damage = false, together = false, sick = false, log = false } = values;
+  const { damage = false, together = false, sick = false, liveness = false, log = false } = values;
+  if (liveness && (damage || sick || values.journal || (members ?? 3) < 2))
+    refuse(USAGE, "--liveness needs several members, and cannot be combined with another mode");
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
   let next = 0;
@@ -139,7 +145,11 @@ function main(): void {
     const byTurns = one ? 1 : MEMBERS_BY_TURNS[next % MEMBERS_BY_TURNS.length]!;
     const seed = first + next++;
     const journal = values.journal ?? (damage && members === undefined && seed % DAMAGED_JOURNAL_EVERY === 0);
-    const sizes = journal ? REPLICAS_BY_SEED : damage || sick ? DAMAGED_MEMBERS_BY_SEED : [byTurns];
+    const sizes = journal
+      ? REPLICAS_BY_SEED
+      : damage || sick || liveness
+        ? DAMAGED_MEMBERS_BY_SEED
+        : [byTurns];
     const task = {
       seed,
       members: members ?? sizes[seed % sizes.length]!,
@@ -147,6 +157,7 @@ function main(): void {
       damage,
       together,
       sick,
+      liveness,
       log,
     };
     job.send(task);
@@ -209,7 +220,7 @@ class Tally {
       return;
     }
     this.#failed++;
-    const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.sick ? "--sick " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
+    const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.sick ? "--sick " : ""}${report.liveness ? "--liveness " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
     console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${cluster}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);

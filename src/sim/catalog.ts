@@ -16,6 +16,7 @@ import { coldCache, diskFull, failedFlush, slowFlush } from "./fault/disk.ts";
 import { lateKeepAlive } from "./fault/late-keep-alive.ts";
 import { leaveBehind } from "./fault/leave-behind.ts";
 import { damage, wipe } from "./fault/lost-disk.ts";
+import { memoryLimit } from "./fault/memory.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
@@ -75,8 +76,12 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   lateKeepAlive,
   splitVote,
   storm,
+  onSomeMember(memoryLimit),
   ...SICKNESS_FAULTS,
 ];
+
+/** The workloads before the lasting faults of a liveness history, whose oracle needs a fixed membership. */
+export const LIVENESS_WORKLOADS: readonly Workload[] = [registers, leaseChurn, compactor];
 
 /** Replicas on a journal register by themselves, so no operator changes the membership. */
 export const JOURNAL_WORKLOADS: readonly Workload[] = [...WORKLOADS, leaderMoves, leaderHunt];

@@ -38,7 +38,8 @@ export type SimDiskOptions = {
   readonly coldReads?: ColdReads;
 };
 
-type ColdReads = { wait(): Promise<void>; block(): void };
+/** `hit` is called instead of `block` for a synchronous read that the page cache serves. */
+type ColdReads = { wait(): Promise<void>; block(): void; hit?(): void };
 
 type NameChange = { readonly directory: string; readonly path: string; readonly inode: Inode | undefined };
 
@@ -446,6 +447,7 @@ class SimFile implements DiskFile {
     this.#disk.stepNow("read", this.path);
     const cold = this.#inode.coldPages(position, position + into.length);
     if (cold.length > 0) this.#coldReads?.block();
+    else this.#coldReads?.hit?.();
     this.#inode.cache(cold);
     return this.#get(into, position);
   }

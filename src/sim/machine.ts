@@ -133,6 +133,8 @@ export class Machine {
   fault: ((kind: OperationKind, path: string) => Fault) | undefined;
   /** The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache. */
   readonly diskMillis = { flush: 0, other: 0, coldRead: 0 };
+  /** For how long a CPU limit stops the next synchronous read of a cached page, and each read of the thread pool. */
+  readonly throttleMillis = { nextRead: 0, poolRead: 0 };
   readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
@@ -168,6 +170,10 @@ export class Machine {
         block: () => {
           this.threadWaits.read(this.memberIfAny, options.clock.now(), this.diskMillis.coldRead);
           this.#process?.clock.spend(this.diskMillis.coldRead);
+        },
+        hit: () => {
+          this.#process?.clock.spend(this.throttleMillis.nextRead);
+          this.throttleMillis.nextRead = 0;
         },
       },
     });
@@ -432,6 +438,7 @@ export class Machine {
   }
 
   #delay(kind: OperationKind): Millis {
+    if (kind === "read") return millis(this.diskMillis.other + this.throttleMillis.poolRead);
     return millis(kind === "sync" ? this.diskMillis.flush : this.diskMillis.other);
   }
 }

@@ -45,6 +45,12 @@ export function damageSettings(random: SeededRandom): Partial<MemberOptions> {
   };
 }
 
+/** Without pre-vote, a member that hears nobody deposes every leader. A full quota stops writes by design. */
+export const LIVENESS_SETTINGS: Partial<MemberOptions> = {
+  preVote: true,
+  quotaBytes: Number.POSITIVE_INFINITY,
+};
+
 export function journalSettings(random: SeededRandom, { electionMillis }: MemberOptions): JournalSettings {
   return {
     database: new SimDatabase(random.fork()),

@@ -22,6 +22,7 @@ import {
   FAULTS,
   FAULTS_BESIDE_DAMAGE,
   JOURNAL_WORKLOADS,
+  LIVENESS_WORKLOADS,
   REPLICA_FAULTS,
   SICKNESS_FAULTS,
   WORKLOADS,
@@ -38,13 +39,22 @@ import { putRequest, SimClient } from "./client.ts";
 import { SimClock } from "./clock.ts";
 import { countFault, type FaultKind, leading, type SimContext, type Workload } from "./context.ts";
 import { damageTogether } from "./fault/damage.ts";
+import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
 import { EARLY_FAILOVERS } from "./journal/database.ts";
+import { Liveness } from "./liveness/liveness.ts";
 import { type JournalSettings, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
 import { Operator } from "./operator.ts";
 import { SeededRandom } from "./random.ts";
-import { clusterOptions, damageSettings, journalSettings, journalTimes, memberOptions } from "./settings.ts";
+import {
+  clusterOptions,
+  damageSettings,
+  journalSettings,
+  journalTimes,
+  LIVENESS_SETTINGS,
+  memberOptions,
+} from "./settings.ts";
 import { checkConfigurations, checkRegistrations, settle } from "./settle.ts";
 import { byRevision, WatchClient } from "./watch-client.ts";
 
@@ -60,6 +70,8 @@ export type SimulationOptions = {
   readonly together?: boolean;
   /** In a cluster on Raft, some member is always sick, beside the other faults. */
   readonly sick?: boolean;
+  /** In a cluster on Raft, a short history is followed by faults that stay, under which the cluster must work. */
+  readonly liveness?: boolean;
   /** Receives the members' log lines and the injected damage. */
   readonly log?: ((line: string) => void) | undefined;
   readonly digest: Digest;
@@ -115,6 +127,12 @@ const LEADERLESS_MILLIS_MAX = 30_000;
 /** How long a replica may take to notice a fork, once all faults have ended. */
 const FORK_NOTICED_MILLIS = 15_000;
 
+const LIVENESS_SECONDS = [0.3, 0.6, 1.2] as const;
+/** How long a cluster must have been healthy under one leader before its lasting faults begin. */
+const CALM_MILLIS = 1000;
+/** Mixed into the seed, so that a seed keeps its lasting faults when the history before them changes. */
+const LIVENESS_SALT = 0x11fe0000;
+
 const DAMAGE_SECONDS = [2, 3] as const;
 /** How often a history damages files. */
 const DAMAGE_ROUNDS_MAX = 3;
@@ -164,19 +182,21 @@ class Simulation {
       ...memberOptions(this.#random.fork(), isCluster),
       ...(options.journal && journalTimes(this.#random)),
       ...(options.damage && damageSettings(this.#random)),
+      ...(options.liveness && LIVENESS_SETTINGS),
     };
     const journal = options.journal && { ...journalSettings(this.#random, settings), ...options.journal };
     this.#settings = settings;
     const clocks = this.#random.fork();
     const drift = members > 1 && clocks.once(3) ? CLOCK_DRIFT_MAX : 0;
+    const hasMemoryFaults = members > 1 && journal === undefined && !options.damage;
     const newMachine = (member = settings, network?: SimNetwork): Machine =>
       new Machine({
         clock: this.#clock,
         random: this.#random.fork(),
         digest: options.digest,
-        member,
+        member: hasMemoryFaults ? { ...member, memory: { ...AMPLE_MEMORY } } : member,
         journal,
-        audit: this.#auditLog,
+        audit: options.liveness ? undefined : this.#auditLog,
         hasLineage: options.damage === true,
         logger: this.#loggerOf(member.name),
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
@@ -330,7 +350,8 @@ class Simulation {
     const sim = this.#sim;
     const random = this.#random;
     for (const machine of this.#machines) this.#startSupervisor(machine);
-    this.#observeAll();
+    const observer = this.#observeAll();
+    if (this.#options.liveness) await this.#until(LEADERLESS_MILLIS_MAX, () => leading(sim) !== undefined);
     const chosen = random.pick(this.#catalog.seconds);
     const seconds = this.#options.seconds ?? chosen;
     const usual = this.#catalog;
@@ -345,6 +366,7 @@ class Simulation {
     this.#removeFaults();
     for (const { threadWaits } of sim.machines)
       if (threadWaits.problem !== undefined) this.#history.violation(threadWaits.problem);
+    if (this.#options.liveness) return this.#checkLiveness(observer);
     if (sim.damage === undefined) await sleep(sim.clock, SLOW_READER_MILLIS);
     else await this.#awaitRepairs(sim.damage);
     await this.#until(QUIET_MILLIS, () => sim.callsWaiting === 0 && sim.members.every(hasNoLease));
@@ -357,6 +379,29 @@ class Simulation {
     if (this.#history.outages.length > 0 && sim.database === undefined) this.#excuse = sim.damage?.excuse();
     if (this.#excuse !== undefined) await this.#operator.recover();
     this.#finished = true;
+  }
+
+  /** Checks the history so far, and continues it with lasting faults. */
+  async #checkLiveness(observer: WatchClient): Promise<void> {
+    const sim = this.#sim;
+    const calm = { term: 0, since: 0 };
+    const isCalm = (): boolean => {
+      const isHealthy =
+        this.#haveAllApplied && sim.members.every((each) => servesClients(each) && !isFlushing(each));
+      const term = isHealthy ? (leading(sim)?.leadsTerm ?? 0) : 0;
+      if (term !== calm.term) Object.assign(calm, { term, since: sim.clock.now() });
+      return term > 0 && sim.clock.now() - calm.since >= CALM_MILLIS;
+    };
+    await this.#until(LEADERLESS_MILLIS_MAX, isCalm);
+    if (!isCalm()) return this.#history.violation("the cluster does not recover after its faults have ended");
+    observer.close();
+    this.#history.isCutShort = true;
+    this.#check([]);
+    this.#finished = true;
+    if (this.#history.violations.length > 0) return;
+    await new Liveness(sim, new SeededRandom(this.#options.seed ^ LIVENESS_SALT)).run((line) =>
+      this.#log(line),
+    );
   }
 
   /** Waits for data to damage, and then spreads a few faults over about `millis`. */
@@ -409,6 +454,8 @@ class Simulation {
         workloads: JOURNAL_WORKLOADS,
         faults: [REPLICA_FAULTS, DATABASE_FAULTS],
       };
+    if (this.#options.liveness)
+      return { seconds: LIVENESS_SECONDS, workloads: LIVENESS_WORKLOADS, faults: [CLUSTER_FAULTS] };
     if (this.#isCluster)
       return {
         seconds: CLUSTER_SECONDS,
@@ -497,7 +544,7 @@ class Simulation {
     const sim = this.#sim;
     while (!this.#finished) {
       await machine.whenOff();
-      if (machine.gone) return;
+      if (machine.gone || this.#finished) return;
       this.#log(
         `${machine.memberOptions.name} is off`,
         machine.fatal && { ...machine.fatal, error: machine.fatal.message },
@@ -591,7 +638,7 @@ class Simulation {
       );
   }
 
-  #observeAll(): void {
+  #observeAll(): WatchClient {
     const observer = new WatchClient(this.#sim, {
       key: "\0",
       end: "\0",
@@ -610,6 +657,7 @@ class Simulation {
       }
     };
     void observer.run();
+    return observer;
   }
 
   /** The final checks: all leases have expired, writes succeed, and a last restart changes nothing. */
@@ -747,6 +795,10 @@ function errorStack(error: unknown): string {
 
 function servesClients({ memberIfAny }: Machine): boolean {
   return memberIfAny?.replica.diversion.refusal === undefined;
+}
+
+function isFlushing({ memberIfAny }: Machine): boolean {
+  return memberIfAny?.replica.engine.flushingSince !== undefined;
 }
 
 function hasNoLease(machine: Machine): boolean {

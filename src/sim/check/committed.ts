@@ -8,7 +8,7 @@ import type { Machine } from "../machine.ts";
  * Applied entries are checked instead of committed ones, because the in-memory log may not have the newest committed
  * entries yet.
  */
-type Seen = { applied: number; leadsTerm: number; process: string };
+type Seen = { applied: number; leadsTerm: number; deaths: number };
 
 export class CommittedCheck {
   readonly #history: History;
@@ -44,8 +44,8 @@ export class CommittedCheck {
 
   #seenOf(machine: Machine): Seen {
     let seen = this.#seen.get(machine);
-    if (seen === undefined || seen.process !== machine.process) {
-      seen = { applied: 0, leadsTerm: 0, process: machine.process };
+    if (seen === undefined || seen.deaths !== machine.deaths) {
+      seen = { applied: 0, leadsTerm: 0, deaths: machine.deaths };
       this.#seen.set(machine, seen);
     }
     return seen;
