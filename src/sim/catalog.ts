@@ -80,8 +80,9 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   ...SICKNESS_FAULTS,
 ];
 
-/** The workloads before the lasting faults of a liveness history, whose oracle needs a fixed membership. */
+/** What precedes the lasting faults of a liveness history, whose oracle needs a fixed membership. */
 export const LIVENESS_WORKLOADS: readonly Workload[] = [registers, leaseChurn, compactor];
+export const LIVENESS_FAULTS: readonly FaultKind[] = CLUSTER_FAULTS.filter((each) => each !== leaveBehind);
 
 /** Replicas on a journal register by themselves, so no operator changes the membership. */
 export const JOURNAL_WORKLOADS: readonly Workload[] = [...WORKLOADS, leaderMoves, leaderHunt];

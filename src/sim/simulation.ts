@@ -22,6 +22,7 @@ import {
   FAULTS,
   FAULTS_BESIDE_DAMAGE,
   JOURNAL_WORKLOADS,
+  LIVENESS_FAULTS,
   LIVENESS_WORKLOADS,
   REPLICA_FAULTS,
   SICKNESS_FAULTS,
@@ -42,6 +43,7 @@ import { damageTogether } from "./fault/damage.ts";
 import { AMPLE_MEMORY } from "./fault/memory.ts";
 import { History } from "./history.ts";
 import { EARLY_FAILOVERS } from "./journal/database.ts";
+import { awaitCalm } from "./liveness/calm.ts";
 import { Liveness } from "./liveness/liveness.ts";
 import { type JournalSettings, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
@@ -128,8 +130,6 @@ const LEADERLESS_MILLIS_MAX = 30_000;
 const FORK_NOTICED_MILLIS = 15_000;
 
 const LIVENESS_SECONDS = [0.3, 0.6, 1.2] as const;
-/** How long a cluster must have been healthy under one leader before its lasting faults begin. */
-const CALM_MILLIS = 1000;
 /** Mixed into the seed, so that a seed keeps its lasting faults when the history before them changes. */
 const LIVENESS_SALT = 0x11fe0000;
 
@@ -384,16 +384,7 @@ class Simulation {
   /** Checks the history so far, and continues it with lasting faults. */
   async #checkLiveness(observer: WatchClient): Promise<void> {
     const sim = this.#sim;
-    const calm = { term: 0, since: 0 };
-    const isCalm = (): boolean => {
-      const isHealthy =
-        this.#haveAllApplied && sim.members.every((each) => servesClients(each) && !isFlushing(each));
-      const term = isHealthy ? (leading(sim)?.leadsTerm ?? 0) : 0;
-      if (term !== calm.term) Object.assign(calm, { term, since: sim.clock.now() });
-      return term > 0 && sim.clock.now() - calm.since >= CALM_MILLIS;
-    };
-    await this.#until(LEADERLESS_MILLIS_MAX, isCalm);
-    if (!isCalm()) return this.#history.violation("the cluster does not recover after its faults have ended");
+    if (!(await awaitCalm(sim, LEADERLESS_MILLIS_MAX))) return this.#history.violation("the cluster does not recover after its faults have ended");
     observer.close();
     this.#history.isCutShort = true;
     this.#check([]);
@@ -455,7 +446,7 @@ class Simulation {
         faults: [REPLICA_FAULTS, DATABASE_FAULTS],
       };
     if (this.#options.liveness)
-      return { seconds: LIVENESS_SECONDS, workloads: LIVENESS_WORKLOADS, faults: [CLUSTER_FAULTS] };
+      return { seconds: LIVENESS_SECONDS, workloads: LIVENESS_WORKLOADS, faults: [LIVENESS_FAULTS] };
     if (this.#isCluster)
       return {
         seconds: CLUSTER_SECONDS,
@@ -795,10 +786,6 @@ function errorStack(error: unknown): string {
 
 function servesClients({ memberIfAny }: Machine): boolean {
   return memberIfAny?.replica.diversion.refusal === undefined;
-}
-
-function isFlushing({ memberIfAny }: Machine): boolean {
-  return memberIfAny?.replica.engine.flushingSince !== undefined;
 }
 
 function hasNoLease(machine: Machine): boolean {
