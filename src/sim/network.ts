@@ -51,6 +51,8 @@ type Endpoint = Responder & {
   /** Messages are delivered through this clock, so a busy or paused process receives them later. */
   readonly clock: Clock;
   alive: boolean;
+  /** Fail the snapshots that the process is receiving. Its death resets their connections. */
+  readonly resets: (() => void)[];
   /** Messages sent by a paused process; they leave when it resumes. */
   held: (() => void)[] | undefined;
   /** By sender: the start of the current unbroken connection, and the time of the newest message. */
@@ -105,6 +107,7 @@ export class SimNetwork {
       peerUrls,
       clock,
       alive: true,
+      resets: [],
       held: undefined,
       heard: new Map(),
     };
@@ -113,6 +116,7 @@ export class SimNetwork {
       if (other !== endpoint) this.#connect(endpoint, other);
     const close = (): void => {
       endpoint.alive = false;
+      for (const reset of endpoint.resets.splice(0)) reset();
       if (this.#endpoints.get(receiver.localId) === endpoint) this.#endpoints.delete(receiver.localId);
     };
     return {
@@ -329,7 +333,10 @@ export class SimNetwork {
       const { lossOneIn } = this.conditions;
       const lost = lossOneIn > 0 && this.#random.once(lossOneIn);
       if (from.alive && target !== undefined && !lost && !this.#cut.has(`${sender}>${to}`)) {
-        await target.receiver.receiveSnapshot(this.#asReceived(message), once(concatBytes(chunks)));
+        await Promise.race([
+          target.receiver.receiveSnapshot(this.#asReceived(message), once(concatBytes(chunks))),
+          new Promise((_, reject) => target.resets.push(() => reject(NO_RESPONSE))),
+        ]);
         this.counts.snapshots++;
         if (body.isCopy) this.counts.copies++;
         failed = false;
