@@ -46,6 +46,8 @@ export type Standing = {
   readonly isAtBound: boolean;
   /** For how long a read has been waiting for entries that the cluster has committed. */
   readonly lagMillis: number;
+  /** On a leader, the number of other voters that respond to it; otherwise 0. */
+  readonly followers: number;
 };
 
 export interface Engine {

@@ -420,10 +420,12 @@ export class RaftEngine implements Engine {
   }
 
   get standing(): Standing {
+    const { electionTicks, heartbeatMillis } = this.#options;
     return {
       flushedIndex: this.#node.log.unstable.offset - 1,
       isAtBound: this.#node.log.ahead === "at bound" && this.#options.lost?.end() === undefined,
       lagMillis: this.#reads.lagMillis,
+      followers: this.#responses.countRecent(this.#confState.voters, electionTicks * heartbeatMillis),
     };
   }
 

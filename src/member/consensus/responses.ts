@@ -77,6 +77,12 @@ export class Responses {
     return { ...message, context: context.subarray(0, end) };
   }
 
+  /** How many of `ids` have responded to a heartbeat of the last `millis`. */
+  countRecent(ids: readonly MemberId[], millis: number): number {
+    const since = this.#clock.now() - millis;
+    return ids.filter((id) => (this.#followers.get(id)?.sentAt ?? NEVER) >= since).length;
+  }
+
   /** Orders the followers by the arrival of their newest acknowledgements. */
   arrivalOf(id: MemberId): number | undefined {
     return this.#followers.get(id)?.arrival;

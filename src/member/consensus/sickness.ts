@@ -88,6 +88,7 @@ export class Sickness implements Job {
     return {
       ...this.#meter.figures(this.#flushingMillis),
       cores: this.#meter.cores,
+      followers: this.#replica.engine.standing!.followers,
       isDiverting: this.#isDiverting,
     };
   }

@@ -210,7 +210,8 @@ export type CairnTraits = {
   readonly health?: HealthReport | undefined;
 };
 
-export type HealthReport = Slowness & { readonly isDiverting: boolean };
+/** A leader reports in `followers` how many other voters respond to it. */
+export type HealthReport = Slowness & { readonly followers: number; readonly isDiverting: boolean };
 
 /** `isOut` is true while the member is out of memory. */
 export type MemoryReport = ProcessMemory & MemoryUse & { readonly isOut: boolean };

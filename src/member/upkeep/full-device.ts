@@ -15,6 +15,7 @@ import {
   type HandOver,
   type Report,
   ROUNDS_BEFORE_ALARM,
+  reachedOnlyByLeader,
 } from "./other-voters.ts";
 
 export class FullDevice implements Job {
@@ -74,12 +75,13 @@ export class FullDevice implements Job {
     const reports = await askVoters(this.#replica, others);
     this.#asking = false;
     if (!this.#full || this.#replica.stopped) return;
-    this.#evaluate(reports.filter(({ cairn }) => cairn?.deviceFull !== true));
+    this.#evaluate(reports);
   }
 
-  #evaluate(withSpace: readonly Report[]): void {
+  #evaluate(reports: readonly Report[]): void {
+    const withSpace = reports.filter(({ cairn }) => cairn?.deviceFull !== true);
     const quorum = this.#replica.engine.quorum ?? quorumOf(this.#replica.membership.voters.length);
-    if (withSpace.length >= quorum) {
+    if (withSpace.length + reachedOnlyByLeader(reports) >= quorum) {
       this.#handOver(withSpace.filter(canLead), "the device of this member is full");
       this.#checksWithoutQuorum = 0;
       this.#refuseWrites(false);

@@ -27,6 +27,7 @@ import {
   type HandOver,
   type Report,
   ROUNDS_BEFORE_ALARM,
+  reachedOnlyByLeader,
 } from "./other-voters.ts";
 
 /**
@@ -247,9 +248,10 @@ export class FullMemory {
   #judge(silent: number): Room {
     const quorum = quorumOf(this.#voters.length);
     const withRoom = this.#reports.filter((each) => this.#hasRoom(each)).length;
-    const rounds = withRoom >= quorum ? 0 : this.#roundsWithoutQuorum + 1;
+    const hasQuorum = withRoom + Math.min(silent, reachedOnlyByLeader(this.#reports)) >= quorum;
+    const rounds = hasQuorum ? 0 : this.#roundsWithoutQuorum + 1;
     this.#roundsWithoutQuorum = rounds;
-    if (withRoom >= quorum) return "quorum";
+    if (hasQuorum) return "quorum";
     if (withRoom + silent < quorum) return "none";
     // A member that is cut off has learned nothing, and must not come back with an alarm.
     if (this.#reports.length === 0 && (this.isOut || this.#replica.engine.leader === 0n)) {

@@ -41,6 +41,14 @@ export async function askVoters(
   return reports.filter((report) => report !== undefined);
 }
 
+/**
+ * How many voters respond to the leader, although they have sent this member no report. The cluster has not lost them, so
+ * their silence is no reason for an alarm. The leader counts this member, and the reports count the leader instead.
+ */
+export function reachedOnlyByLeader(reports: readonly Report[]): number {
+  return Math.max(0, ...reports.map(({ cairn }) => (cairn?.health?.followers ?? 0) - reports.length));
+}
+
 export function canLead({ cairn }: Report): boolean {
   return cairn?.deviceFull !== true && cairn?.memory?.isOut !== true;
 }

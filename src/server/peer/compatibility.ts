@@ -130,7 +130,14 @@ export const CAIRN_DEVICE_HEADER = "x-cairn-device";
 export const CAIRN_MEMORY_HEADER = "x-cairn-memory";
 /** The member's HealthReport: the numbers of HEALTH_FIGURES, and 1 if it sends its clients away. */
 export const CAIRN_HEALTH_HEADER = "x-cairn-health";
-export const HEALTH_FIGURES = ["diskMillis", "cpuWait", "waitShare", "usedCores", "cores"] as const;
+export const HEALTH_FIGURES = [
+  "diskMillis",
+  "cpuWait",
+  "waitShare",
+  "usedCores",
+  "cores",
+  "followers",
+] as const;
 /** On a stream response: the maximum interval of its heartbeats, in milliseconds. */
 export const CAIRN_HEARTBEAT_HEADER = "x-cairn-heartbeat";
 /** On a message stream: the reader's position in the request, and the starting one in the response (resumption.ts). */

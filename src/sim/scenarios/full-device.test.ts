@@ -83,6 +83,18 @@ test("without a quorum with free space the cluster is read-only until there is o
   await cluster.put(await cluster.leader(), "k", "v");
 });
 
+test("a full follower raises no alarm for a voter that only the leader reaches, until that voter stops", async () => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const [full, hidden] = others(cluster, leader) as [Machine, Machine];
+  cluster.network.cut(hidden.id, full.id);
+  full.member.fullDevice.changed(true);
+  await cluster.pass(15_000);
+  assert.ok(!isReadOnly(leader));
+  hidden.kill();
+  await cluster.until("it is read-only", () => isReadOnly(leader), 8000);
+});
+
 test("with a full device a single member fails Defragment with an error, and can be stopped", async () => {
   const driver = new Driver({ seed: 1, digest: nodeDigest(), turn });
   const { machine } = driver;

@@ -331,3 +331,10 @@ for (const leases of [25, 100])
     await cluster.pass(30_000);
     await cluster.put(a, "pod", "updates still succeed");
   });
+
+test("a member that is out of memory raises no alarm for a voter that only the leader reaches", async () => {
+  const { cluster, small, b } = await overfilled();
+  cluster.network.cut(b.id, small.id);
+  await cluster.pass(30_000);
+  assert.equal(logged(cluster, "alarm raised"), 0);
+});
