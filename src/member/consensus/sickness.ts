@@ -149,10 +149,7 @@ export class Sickness implements Job {
     if (engine.isLeader && holdsClientsBack && successors.length >= this.#quorum) this.#resign(successors);
     else this.#testIndex = undefined;
     this.#committed = engine.committedIndex;
-    const healthy = able.filter(
-      (each) =>
-        healthier.includes(each) || !each.cairn?.health || slowResources(each.cairn.health).length === 0,
-    );
+    const healthy = able.filter((each) => healthier.includes(each) || !isSlow(each));
     this.#divert(healthy.length >= this.#quorum && engine.leader !== 0n, isBehind);
   }
 
@@ -160,13 +157,14 @@ export class Sickness implements Job {
     return quorumOf(this.#replica.membership.voters.length);
   }
 
-  /** A voter that hangs must not stretch the rounds of a member that has enough reports. */
+  /** A voter that hangs must not stretch the rounds of a member that has the reports of a healthy quorum. */
   #ask(others: readonly ClusterMember[]): Promise<Report[]> {
     const replica = this.#replica;
     const reports: Report[] = [];
     return new Promise((resolve, reject) => {
       askVoters(replica, others, (report) => {
-        if (reports.push(report) !== this.#quorum || reports.length === others.length) return;
+        if (reports.push(report) === others.length) return;
+        if (reports.filter((each) => canLead(each) && !isSlow(each)).length < this.#quorum) return;
         replica.clock.after(replica.options.heartbeatMillis as Millis, () => resolve([...reports]));
       }).then(resolve, reject);
     });
@@ -254,4 +252,8 @@ export class Sickness implements Job {
         reason: hasCaughtUp ? "it has caught up" : "no quorum of the other members is healthy",
       });
   }
+}
+
+function isSlow({ cairn }: Report): boolean {
+  return cairn?.health !== undefined && slowResources(cairn.health).length > 0;
 }

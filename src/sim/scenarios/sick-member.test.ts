@@ -267,6 +267,17 @@ test("a leader that cannot apply entries hands over also to members with slow di
   assert.equal(termOf(follower), term + 1);
 });
 
+test("a leader with a frozen disk waits for the report of a distant voter if a near one is unfit", async () => {
+  const cluster = await started(5);
+  const leader = await cluster.leader();
+  const [full, distant] = others(cluster, leader) as [Machine, Machine];
+  full.member.fullDevice.changed(true);
+  cluster.network.distances.set(distant.id, 100);
+  leader.diskMillis.flush = FROZEN_MILLIS;
+  beginPut(leader, "k", "v");
+  await cluster.until("it hands over", () => !leads(leader), 8000);
+});
+
 test("the successor is the member that acknowledges soonest", async () => {
   for (const which of ["follower", "third"] as const) {
     const { cluster, leader, ...followers } = await roles();
