@@ -75,16 +75,21 @@ export class FullDevice implements Job {
     const reports = await askVoters(this.#replica, others);
     this.#asking = false;
     if (!this.#full || this.#replica.stopped) return;
-    this.#evaluate(reports);
+    this.#evaluate(reports, others.length - reports.length);
   }
 
-  #evaluate(reports: readonly Report[]): void {
+  #evaluate(reports: readonly Report[], silent: number): void {
+    const { engine, membership } = this.#replica;
+    const isCutOff = !engine.isLeader && !reports.some(({ id }) => id === engine.leader);
     const withSpace = reports.filter(({ cairn }) => cairn?.deviceFull !== true);
-    const quorum = this.#replica.engine.quorum ?? quorumOf(this.#replica.membership.voters.length);
+    const quorum = engine.quorum ?? quorumOf(membership.voters.length);
     if (withSpace.length + reachedOnlyByLeader(reports) >= quorum) {
       this.#handOver(withSpace.filter(canLead), "the device of this member is full");
       this.#checksWithoutQuorum = 0;
       this.#refuseWrites(false);
+    } else if (isCutOff && withSpace.length + silent >= quorum) {
+      // The others may be working without this member, which must not come back with an alarm.
+      this.#checksWithoutQuorum = 0;
     } else if (++this.#checksWithoutQuorum >= ROUNDS_BEFORE_ALARM) this.#refuseWrites(true);
   }
 

@@ -95,6 +95,18 @@ test("a full follower raises no alarm for a voter that only the leader reaches, 
   await cluster.until("it is read-only", () => isReadOnly(leader), 8000);
 });
 
+test("a full follower that was cut off from the leader does not come back with an alarm", async () => {
+  const cluster = await started();
+  const leader = await cluster.leader();
+  const full = others(cluster, leader)[0]!;
+  full.member.fullDevice.changed(true);
+  cluster.network.partition([[leader.id], [full.id]]);
+  await cluster.pass(8500);
+  cluster.network.heal();
+  await cluster.pass(5000);
+  assert.ok(!cluster.lines.some((line) => line.includes("alarm raised")));
+});
+
 test("with a full device a single member fails Defragment with an error, and can be stopped", async () => {
   const driver = new Driver({ seed: 1, digest: nodeDigest(), turn });
   const { machine } = driver;
