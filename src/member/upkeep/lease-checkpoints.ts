@@ -52,8 +52,11 @@ export class LeaseCheckpoints {
   proposeAll(now: Millis): void {
     const { lessor, clock, options } = this.#replica;
     const checkpoints: Checkpoint[] = [];
+    const stalledMillis = clock.now() - now;
     for (const { id, ttl, expiry } of lessor.unsortedLeases()) {
-      const remainingTtl = Math.max(1, Math.ceil((expiry - now) / 1000));
+      // Only a lease near its end needs the time of a stall for a waiting renewal. Others would gain it at each transfer.
+      const millis = Math.max(expiry - now - stalledMillis, Math.min(expiry - now, stalledMillis));
+      const remainingTtl = Math.max(1, Math.ceil(millis / 1000));
       if (remainingTtl < ttl) checkpoints.push({ id, remainingTtl });
     }
     this.#propose(checkpoints);

@@ -105,6 +105,13 @@ test("automatic transfers neither prolong nor shorten an abandoned lease, and le
   assert.ok(lived >= 60_000 && lived < 69_000, `${lived} ms`);
 });
 
+test("a transfer from a leader that runs in bursts does not add its stalls to a long lease", async () => {
+  const { cluster, leader, follower } = await withLease(30);
+  void stutter(leader, 250, 30);
+  await expiry(cluster, follower, 32_600);
+  assert.equal(leader.leadsTerm, 0);
+});
+
 test("a renewal that follows the checkpoint of a transfer is not overridden by it", async () => {
   const { cluster, leader, follower } = await withLease(60);
   await cluster.pass(30_000);
