@@ -384,7 +384,8 @@ class Simulation {
   /** Checks the history so far, and continues it with lasting faults. */
   async #checkLiveness(observer: WatchClient): Promise<void> {
     const sim = this.#sim;
-    if (!(await awaitCalm(sim, LEADERLESS_MILLIS_MAX))) return this.#history.violation("the cluster does not recover after its faults have ended");
+    if (!(await awaitCalm(sim, LEADERLESS_MILLIS_MAX)))
+      return this.#history.violation("the cluster does not recover after its faults have ended");
     observer.close();
     this.#history.isCutShort = true;
     this.#check([]);

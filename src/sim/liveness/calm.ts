@@ -12,7 +12,9 @@ export async function awaitCalm(sim: SimContext, millis: number): Promise<boolea
   const end = clock.now() + millis;
   let calm = { term: 0, since: 0 };
   for (; clock.now() < end; await sleep(clock, LOOK_MILLIS)) {
-    const term = sim.members.every((each) => isHealthy(each, sim.observed)) ? (leading(sim)?.leadsTerm ?? 0) : 0;
+    const term = sim.members.every((each) => isHealthy(each, sim.observed))
+      ? (leading(sim)?.leadsTerm ?? 0)
+      : 0;
     if (term !== calm.term) calm = { term, since: clock.now() };
     if (term > 0 && clock.now() - calm.since >= CALM_MILLIS) return true;
   }
@@ -23,5 +25,7 @@ function isHealthy(machine: Machine, revision: number): boolean {
   if (!machine.up) return false;
   const { store, diversion, engine } = machine.member.replica;
   // A slow fsync can outlast its fault.
-  return store.currentRevision >= revision && diversion.refusal === undefined && engine.flushingSince === undefined;
+  return (
+    store.currentRevision >= revision && diversion.refusal === undefined && engine.flushingSince === undefined
+  );
 }

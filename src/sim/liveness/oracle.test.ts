@@ -10,7 +10,12 @@ const period = { firstMillis: 0, forMillis: 6000, everyMillis: 15_000 };
 
 const ofThree = (...faults: LastingFault[]): Expectation | undefined => expectationOf(faults, 3, TIMING);
 const fsync = (member: number, millis: number): LastingFault => ({ kind: "fsync", member, millis });
-const cpu = (member: number, millis: number): LastingFault => ({ kind: "cpu", member, millis, burstMillis: 30 });
+const cpu = (member: number, millis: number): LastingFault => ({
+  kind: "cpu",
+  member,
+  millis,
+  burstMillis: 30,
+});
 const dead = (member: number): LastingFault => ({ kind: "dead", member });
 
 test("nothing is expected without a connected quorum that can flush", () => {
