@@ -24,6 +24,8 @@ const ROUNDS_UNTIL_WELL = 5;
 /** A leader holds clients back if an fsync hangs for this many election timeouts, or it waits this much for a CPU. */
 const HUNG_TIMEOUTS = 2;
 const STARVED_WAIT_SHARE = 0.25;
+/** If the work of leading is what starves a member, each successor is starved too. It keeps its role for this long. */
+const STARVED_TENURE_MILLIS = 20_000;
 /** Without a pressing reason, a transfer needs voters whose fsyncs take at most this share of an election timeout. */
 const QUICK_VOTE_SHARE = 0.25;
 /** Rounds with timely reads before a member takes its clients back. One that lacks CPU time would soon fall behind again. */
@@ -43,6 +45,7 @@ export class Sickness implements Job {
   readonly #meter: SlownessMeter;
   #timer: PeriodicTimer | undefined;
   #roundAt = 0;
+  #transferredAt = Number.NEGATIVE_INFINITY;
   #isAsking = false;
   /**
    * Consecutive rounds in which a quorum was healthier (`hidden`) or no voter was (`well`), in which the others were no
@@ -103,6 +106,7 @@ export class Sickness implements Job {
     const { clock, membership, options } = replica;
     const now = clock.now();
     if (clock.jumps !== true) this.#meter.ticked(now - this.#timer!.due);
+    if (replica.engine.isHandingOver === true) this.#transferredAt = now;
     if (now < this.#roundAt || this.#isAsking) return;
     this.#roundAt = now + ROUND_MILLIS - Math.min(options.heartbeatMillis, ROUND_MILLIS) / 2;
     const hasPeers = membership.voters.length > 1 && membership.local?.isLearner === false;
@@ -140,7 +144,10 @@ export class Sickness implements Job {
     const healthier = able.filter((each) => worse(each).length > 0);
     this.#count(healthier, healthier.flatMap(worse));
     const isBehind = isLagging || standing.isAtBound;
-    const isStarved = own.waitShare >= STARVED_WAIT_SHARE && healthier.flatMap(worse).includes("cpu");
+    const isStarved =
+      replica.clock.now() - this.#transferredAt >= STARVED_TENURE_MILLIS &&
+      own.waitShare >= STARVED_WAIT_SHARE &&
+      healthier.flatMap(worse).includes("cpu");
     const holdsClientsBack = isBehind || isStarved || this.#flushingMillis >= HUNG_TIMEOUTS * limit;
     // Under an etcd leader, a member with a stalled disk could no longer serve its clients.
     const successors = healthier.filter(

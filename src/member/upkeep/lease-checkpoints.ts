@@ -56,7 +56,8 @@ export class LeaseCheckpoints {
     for (const { id, ttl, expiry } of lessor.unsortedLeases()) {
       // Only a lease near its end needs the time of a stall for a waiting renewal. Others would gain it at each transfer.
       const millis = Math.max(expiry - now - stalledMillis, Math.min(expiry - now, stalledMillis));
-      const remainingTtl = Math.max(1, Math.ceil(millis / 1000));
+      // The next leader adds an election timeout.
+      const remainingTtl = Math.max(1, Math.ceil((millis - options.electionMillis) / 1000));
       if (remainingTtl < ttl) checkpoints.push({ id, remainingTtl });
     }
     this.#propose(checkpoints);

@@ -101,8 +101,8 @@ test("automatic transfers neither prolong nor shorten an abandoned lease, and le
     assert.equal(leaseOn(follower)!.remainingTtl, 0);
   }
   const lived = (await expiry(cluster, follower, 60_000)) - began;
-  // Each transfer rounds up to a second, and adds an election timeout.
-  assert.ok(lived >= 60_000 && lived < 69_000, `${lived} ms`);
+  // Each transfer rounds up to a second.
+  assert.ok(lived >= 60_000 && lived < 65_000, `${lived} ms`);
 });
 
 test("a transfer from a leader that runs in bursts does not add its stalls to a long lease", async () => {
@@ -143,3 +143,20 @@ test("no checkpoint is written beside etcd, which would never remove it", async 
   await cluster.pass(1000);
   assert.equal(checkpoint.mock.callCount(), 0);
 });
+
+for (const [stopped, running] of [
+  [700, 400],
+  [400, 200],
+] as const)
+  test(`stalls of ${stopped} ms that follow the leader move it rarely, and keep no lease alive`, async () => {
+    const { cluster, leader, follower } = await withLease(8);
+    const [term, began] = [leader.leadsTerm, cluster.clock.now()];
+    while (cluster.clock.now() < began + 18_000) {
+      const current = await cluster.leader();
+      current.pause();
+      await cluster.pass(stopped);
+      current.resume();
+      await cluster.pass(running);
+    }
+    assert.deepEqual([leaseOn(follower), (await cluster.leader()).leadsTerm - term], [undefined, 1]);
+  });
