@@ -43,8 +43,8 @@ export class VersionMonitor implements Job {
   #proposing = false;
   /** Members that reported a full device when they were last queried. */
   readonly #full = new Set<MemberId>();
-  /** Members that ran this release of Cairn when they last responded. */
-  readonly #sameRelease = new Set<MemberId>();
+  /** Whether each member ran this release of Cairn when it last responded. */
+  readonly #sameRelease = new Map<MemberId, boolean>();
   /** The version that was logged last. */
   #loggedVersion: string | undefined;
 
@@ -73,12 +73,16 @@ export class VersionMonitor implements Job {
    * Called when the leader has applied the first entry of its term, so it can decide the cluster version immediately.
    */
   firstCommit(): void {
+    const { lessor, membership } = this.#replica;
+    // A leader that has left lease checkpoints vouches for the members that are down, which this one cannot ask.
+    if (lessor.unsortedLeases().some(({ remainingTtl }) => remainingTtl > 0))
+      for (const { id } of membership.members()) this.#sameRelease.set(id, this.#sameRelease.get(id) ?? true);
     this.#decide();
   }
 
   get isOneRelease(): boolean {
     const { membership, localId } = this.#replica;
-    return membership.members().every(({ id }) => id === localId || this.#sameRelease.has(id));
+    return membership.members().every(({ id }) => id === localId || this.#sameRelease.get(id));
   }
 
   /** Called after a cluster version is applied. */
@@ -226,8 +230,7 @@ export class VersionMonitor implements Job {
       network.peers.versions(peerUrls, timeout).then(
         ({ server, cairn }): MemberVersion => {
           this.#logDevice(id, cairn?.deviceFull === true);
-          if (cairn?.version === CAIRN_RELEASE) this.#sameRelease.add(id);
-          else this.#sameRelease.delete(id);
+          this.#sameRelease.set(id, cairn?.version === CAIRN_RELEASE);
           // Such a member may return with an empty log. It then needs a snapshot, because a replay would not fit.
           if (cairn?.memory?.isOut === true && !this.#replica.stopped)
             this.#replica.log.dropEntriesUpTo(1 as Index);

@@ -105,6 +105,24 @@ test("automatic transfers neither prolong nor shorten an abandoned lease, and le
   assert.ok(lived >= 60_000 && lived < 65_000, `${lived} ms`);
 });
 
+test("a second transfer passes the TTLs on although its leader has never reached one member", async () => {
+  const cluster = await started(5);
+  const first = await cluster.leader();
+  await grant(cluster, first, 30);
+  await cluster.pass(100);
+  const end = cluster.clock.now() + 35_000;
+  others(cluster, first)[0]!.kill();
+  for (let round = 0; round < 2; round++) {
+    const leader = await cluster.leader();
+    leader.diskMillis.flush = 6000;
+    beginPut(leader, "k", "v");
+    await cluster.until("it hands over", () => leader.leadsTerm === 0);
+    leader.diskMillis.flush = 0;
+    await cluster.pass(6000);
+  }
+  await expiry(cluster, first, end - cluster.clock.now());
+});
+
 test("a transfer from a leader that runs in bursts does not add its stalls to a long lease", async () => {
   const { cluster, leader, follower } = await withLease(30);
   void stutter(leader, 250, 30);
