@@ -131,10 +131,11 @@ export class Machine {
   readonly #whenOff: (() => void)[] = [];
   /** Injects faults into disk operations. */
   fault: ((kind: OperationKind, path: string) => Fault) | undefined;
-  /** The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache. */
-  readonly diskMillis = { flush: 0, other: 0, coldRead: 0 };
-  /** For how long a CPU limit stops the next synchronous read of a cached page, and each read of the thread pool. */
-  readonly throttleMillis = { nextRead: 0, poolRead: 0 };
+  /**
+   * The duration of an fsync and of any other disk operation, and the additional time of a read that misses the page cache.
+   * A CPU limit can also delay the next synchronous read of a cached page, and each read of the thread pool.
+   */
+  readonly diskMillis = { flush: 0, other: 0, coldRead: 0, nextCachedRead: 0, poolRead: 0 };
   readonly threadWaits = new ThreadWaits();
   /** The fatal error with which the last process exited, if any. */
   fatal: Error | undefined;
@@ -172,8 +173,8 @@ export class Machine {
           this.#process?.clock.spend(this.diskMillis.coldRead);
         },
         hit: () => {
-          this.#process?.clock.spend(this.throttleMillis.nextRead);
-          this.throttleMillis.nextRead = 0;
+          this.#process?.clock.spend(this.diskMillis.nextCachedRead);
+          this.diskMillis.nextCachedRead = 0;
         },
       },
     });
@@ -438,7 +439,7 @@ export class Machine {
   }
 
   #delay(kind: OperationKind): Millis {
-    if (kind === "read") return millis(this.diskMillis.other + this.throttleMillis.poolRead);
+    if (kind === "read") return millis(this.diskMillis.other + this.diskMillis.poolRead);
     return millis(kind === "sync" ? this.diskMillis.flush : this.diskMillis.other);
   }
 }

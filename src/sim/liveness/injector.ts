@@ -106,12 +106,12 @@ export class Injector {
 
   /** One burst and one stop. Some stops begin in the middle of a read, which then looks like that of a slow disk. */
   async #throttle(machine: Machine, millis: number, burstMillis: number): Promise<void> {
-    const { clock, throttleMillis } = machine;
-    throttleMillis.nextRead = this.#random.once(4) ? millis : 0;
-    throttleMillis.poolRead = this.#random.once(2) ? millis : 0;
+    const { clock, diskMillis } = machine;
+    diskMillis.nextCachedRead = this.#random.once(4) ? millis : 0;
+    diskMillis.poolRead = this.#random.once(2) ? millis : 0;
     await sleep(clock, burstMillis);
-    throttleMillis.nextRead = 0;
-    throttleMillis.poolRead = 0;
+    diskMillis.nextCachedRead = 0;
+    diskMillis.poolRead = 0;
     machine.pause();
     await sleep(clock, millis);
     machine.resume();
