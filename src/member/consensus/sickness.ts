@@ -147,7 +147,7 @@ export class Sickness implements Job {
     const isStarved =
       replica.clock.now() - this.#transferredAt >= STARVED_TENURE_MILLIS &&
       own.waitShare >= STARVED_WAIT_SHARE &&
-      healthier.flatMap(worse).includes("cpu");
+      healthier.filter((each) => worse(each).includes("cpu")).length >= this.#quorum;
     const holdsClientsBack = isBehind || isStarved || this.#flushingMillis >= HUNG_TIMEOUTS * limit;
     // Under an etcd leader, a member with a stalled disk could no longer serve its clients.
     const successors = healthier.filter(

@@ -278,6 +278,16 @@ test("a leader with a frozen disk waits for the report of a distant voter if a n
   await cluster.until("it hands over", () => !leads(leader), 8000);
 });
 
+test("a starved leader stays if a follower is as starved, and has only a faster disk", async () => {
+  const { cluster, leader, follower, third } = await roles();
+  const [term, stop] = [termOf(leader), load(cluster, follower, 300)];
+  const heals = [leader, third].map((machine) => SICKNESSES["little CPU time"]!(cluster, machine));
+  leader.diskMillis.flush = 600;
+  await cluster.pass(10_000);
+  for (const end of [stop, ...heals]) end();
+  assert.equal(termOf(follower), term);
+});
+
 test("the successor is the member that acknowledges soonest", async () => {
   for (const which of ["follower", "third"] as const) {
     const { cluster, leader, ...followers } = await roles();
