@@ -478,9 +478,9 @@ tests:
   - name: one member stays sick, and another recovers within a minute
     interval: 1m
     input_series:
-      - series: cairn_member_sick{job="cairn", instance="a", resource="disk"}
+      - series: cairn_member_degraded{job="cairn", instance="a", resource="disk"}
         values: 0x9 1x50
-      - series: cairn_member_sick{job="cairn", instance="b", resource="cpu"}
+      - series: cairn_member_degraded{job="cairn", instance="b", resource="cpu"}
         values: 0x4 1 0x6 1 0x40
     alert_rule_test:
       - { eval_time: 9m, alertname: CairnMemberSick, exp_alerts: [] }

@@ -65,7 +65,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "a follower does not wait until it has applied the read index",
     file: "member/consensus/raft-engine.js",
-    from: "this.#reads.received(state, this.#appliedIndex);",
+    from: "this.#reads.received(state, this.appliedIndex);",
     to: "this.#reads.received(state, Number.MAX_SAFE_INTEGER);",
   },
   {
@@ -126,7 +126,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: "a leader that was paused renews a lease without contacting a quorum",
     file: "member/upkeep/lease-keeper.js",
     from: "else if (engine.isActive || this.#replica.engine.canReadNow)",
-    to: "else if (raft.isLeader)",
+    to: "else if (engine.isLeader)",
   },
   {
     name: "a new leader counts a lease's TTL from its grant",

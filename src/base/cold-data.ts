@@ -32,8 +32,3 @@ export function asCold(error: unknown): ColdDataError {
   if (error instanceof ColdDataError) return error;
   throw error;
 }
-
-/** Rethrows the error of a read, after more values have been added to it. `core` raises no errors of its own. */
-export function passOn(error: unknown): never {
-  throw error;
-}

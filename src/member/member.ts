@@ -2,7 +2,6 @@
 // to them. This class has no data logic. Services and jobs receive the components that they need, never the member.
 
 import { assert, must } from "../base/assert.ts";
-import type { MemberId } from "../base/brand.ts";
 import { type EtcdError, errors } from "../base/errors.ts";
 import type { HeldMemory } from "../base/held-memory.ts";
 import { Signal } from "../base/signal.ts";
@@ -20,12 +19,12 @@ import type { Entry } from "../storage/log/contract.ts";
 import { ApplyLoop } from "./apply/apply-loop.ts";
 import { readAhead } from "./apply/read-ahead.ts";
 import type { SkippedEntry } from "./apply/skipped-entries.ts";
-import type { Engine, EngineEvents } from "./consensus/engine.ts";
+import type { ApplyControl, Engine, EngineEvents } from "./consensus/engine.ts";
 import { transferBeforeStop } from "./consensus/leadership.ts";
-import { Sickness } from "./consensus/sickness.ts";
 import type { DirectoryGuard } from "./damage/repair/directory-guard.ts";
 import type { RepairHistory } from "./damage/repair/repair-history.ts";
 import { Repairer } from "./damage/repair/repairer.ts";
+import { Health } from "./health/health.ts";
 import type { Job } from "./job.ts";
 import { Departure } from "./membership/departure.ts";
 import type { LineageFile } from "./membership/lineage-file.ts";
@@ -35,20 +34,17 @@ import type { MemberRequests } from "./membership/reconfiguration.ts";
 import { logRecoveredMembership, VersionMonitor } from "./membership/version-monitor.ts";
 import { LeaderWatch } from "./network/leader-watch.ts";
 import type { Network } from "./network/network.ts";
+import { PeerReports } from "./network/peer-reports.ts";
 import { Peers } from "./network/peers.ts";
-import { stalledMillis } from "./observe/problems.ts";
 import { Replica, type ReplicaParts } from "./replica.ts";
 import { Callers } from "./requests/callers.ts";
 import { AlarmRaiser } from "./upkeep/alarm-raiser.ts";
 import { AutoCompactor } from "./upkeep/auto-compactor.ts";
 import { Compaction } from "./upkeep/compaction.ts";
 import { CorruptionCheck } from "./upkeep/corruption-check.ts";
-import { FullDevice } from "./upkeep/full-device.ts";
-import { FullMemory } from "./upkeep/full-memory.ts";
 import { hashByRevision } from "./upkeep/hash-run.ts";
 import { Housekeeping } from "./upkeep/housekeeping.ts";
 import { LeaseKeeper, type ObserveExpiry } from "./upkeep/lease-keeper.ts";
-import { handingOver, successorAmong } from "./upkeep/other-voters.ts";
 import { WatchPacer } from "./watch/watch-pacer.ts";
 
 export type MemberParts = ReplicaParts & {
@@ -100,9 +96,7 @@ export class Member implements EngineEvents {
   readonly leaderWatch: LeaderWatch;
   readonly corruptionCheck: CorruptionCheck;
   readonly watchPacer: WatchPacer;
-  readonly fullDevice: FullDevice;
-  readonly fullMemory: FullMemory;
-  readonly sickness: Sickness;
+  readonly health: Health;
   readonly lineage: LineageGuard | undefined;
   /**
    * Emitted when a batch has been applied and its replies written, so that the server flushes its sockets before the
@@ -141,17 +135,13 @@ export class Member implements EngineEvents {
     this.departure = new Departure(replica);
     this.lineage =
       parts.lineage && new LineageGuard(replica, parts.lineage.file, parts.lineage.known, parts.digest);
-    this.alarms = new AlarmRaiser(replica, () => this.fullMemory.room);
-    const handOver = handingOver(replica, () => {
-      if (this.#versions.isOneRelease) this.leases.beforeTransfer();
-    });
-    this.fullMemory = new FullMemory(replica, this.alarms, handOver);
-    this.fullDevice = new FullDevice(replica, this.alarms, handOver);
-    this.sickness = new Sickness(replica, parts.cpu, handOver);
+    this.alarms = new AlarmRaiser(replica, () => this.health.memory.room);
     this.compaction = new Compaction(replica, () => this.alarms.clearNoSpace());
     this.leases = new LeaseKeeper(replica, parts.clientMemory, parts.auditExpiries?.(replica));
+    const reports = new PeerReports(replica);
+    this.health = new Health(replica, { alarms: this.alarms, leases: this.leases, reports, cpu: parts.cpu });
     this.leaderWatch = new LeaderWatch(replica);
-    this.#versions = new VersionMonitor(replica);
+    this.#versions = new VersionMonitor(replica, reports);
     this.corruptionCheck = new CorruptionCheck(replica, {
       hashByRevision: (revision) => hashByRevision(replica, revision),
       raiseCorrupt: (id) => this.alarms.raiseCorrupt(id),
@@ -169,14 +159,13 @@ export class Member implements EngineEvents {
     const { autoCompaction } = options;
     this.#jobs = [
       this.#versions,
+      this.health,
       this.#newSweep(),
       this.housekeeping,
       this.repairer,
       this.leases,
       this.corruptionCheck,
       ...(autoCompaction === undefined ? [] : [new AutoCompactor(replica, autoCompaction)]),
-      this.fullDevice,
-      this.sickness,
     ];
     this.#applyLoop = new ApplyLoop(replica, {
       alarms: this.alarms,
@@ -185,7 +174,6 @@ export class Member implements EngineEvents {
       versions: this.#versions,
       changes: () => this.#started.changes,
       memberChanged: (change) => this.#memberChanged(change),
-      mayWait: !parts.hasJournal,
       skippedEntries: parts.skippedEntries,
     });
     replica.replaced.add(() => this.#stateReplaced());
@@ -249,7 +237,8 @@ export class Member implements EngineEvents {
     // A member that has stopped by itself has given up its data.
     const wasRunning = !this.replica.stopped;
     // A removed member cannot transfer leadership, because the other members ignore it.
-    if (wasRunning && !this.departure.begun) await transferBeforeStop(this.replica, () => this.successor());
+    if (wasRunning && !this.departure.begun)
+      await transferBeforeStop(this.replica, () => this.health.succession.best());
     const stopped = this.#stop();
     await this.replica.network.transport.close();
     await stopped;
@@ -261,18 +250,14 @@ export class Member implements EngineEvents {
 
   // The following methods implement EngineEvents.
 
-  committed(entries: readonly Entry[], until = Number.POSITIVE_INFINITY): number {
+  committed(entries: readonly Entry[], until = Number.POSITIVE_INFINITY, control?: ApplyControl): number {
     const { appliedWaits, hub } = this.replica;
-    const count = this.#applyLoop.run(entries, until);
+    const count = this.#applyLoop.run(entries, until, control);
     this.batchReplied.emit();
-    this.fullMemory.applied();
+    this.health.applied();
     if (count > 0) appliedWaits.reached(entries[count - 1]!.index);
     if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
     return count;
-  }
-
-  get awaitsValue(): boolean {
-    return this.#applyLoop.isWaiting;
   }
 
   appended(entries: readonly Entry[]): void {
@@ -299,10 +284,6 @@ export class Member implements EngineEvents {
   restored(): void {
     this.#peers?.sync();
     this.#versions.restored();
-  }
-
-  successor(): MemberId | undefined {
-    return successorAmong(this.replica, this.replica.membership.voters)?.id;
   }
 
   #stateReplaced(): void {
@@ -360,9 +341,7 @@ export class Member implements EngineEvents {
     this.#started.guard?.poll(now);
     this.leases.tick();
     this.leaderWatch.check(now);
-    this.replica.slowLog.stalled(stalledMillis(this.replica));
     this.replica.longReads.check();
-    this.fullMemory.check();
     this.alarms.checkMemory();
     if (applyContext.alarms.has(AlarmType.NoSpace)) this.alarms.clearNoSpace();
     if (store.compactionPending && !store.compactionHeld) this.compaction.resume();

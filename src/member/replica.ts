@@ -22,6 +22,7 @@ import type { Metrics } from "../ports/metrics.ts";
 import type { Log } from "../storage/log/log.ts";
 import { decodeEntryRequest } from "../wire/entry-request.ts";
 import type { Engine } from "./consensus/engine.ts";
+import { Conditions } from "./health/conditions.ts";
 import { LONE_NETWORK, type Network } from "./network/network.ts";
 import { Counters } from "./observe/counters.ts";
 import { RangeTimer } from "./observe/range-timer.ts";
@@ -33,7 +34,6 @@ import { OwnDamage } from "./reads/own-damage.ts";
 import { PacedWork } from "./reads/paced-work.ts";
 import { retryLater } from "./reads/retry-later.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./requests/applied-waits.ts";
-import { Diversion } from "./requests/diversion.ts";
 import { Proposals, type Waiter } from "./requests/proposals.ts";
 import { encodeRequest, type RequestField, requestName } from "./requests/request.ts";
 
@@ -100,20 +100,9 @@ export class Replica {
   readonly appliedWaits = new AppliedWaits();
   /** Emitted after a snapshot has replaced the state. */
   readonly replaced = new Signal();
-  /**
-   * False until the cluster has committed an entry of this process: until then the local state may be older
-   * than what was served before the restart.
-   */
-  settled = false;
+  readonly conditions = new Conditions();
   #lastRequestId: bigint;
   readonly #onFatal: (error: Error) => void;
-  /** True while the device of this member's log is full. */
-  deviceFull = false;
-  /** While this member is out of memory, the memory limit that it needs; otherwise 0. */
-  neededMemoryBytes = 0;
-  /** True while it applies no entries for that reason, so that its state falls behind. */
-  isApplyingStopped = false;
-  readonly diversion = new Diversion();
   #engine: Engine | undefined;
   #network: Network = LONE_NETWORK;
   #stopped = false;
@@ -304,8 +293,8 @@ export class Replica {
 }
 
 /** Whether another proposal would be rejected, or would have to wait behind thousands of others. */
-export function isBacklogged({ engine, proposals, diversion }: Replica): boolean {
+export function isBacklogged({ engine, proposals, conditions }: Replica): boolean {
   // The writes in the queue must go on, to be refused.
-  if (diversion.refusal !== undefined) return false;
+  if (conditions.refusal !== undefined) return false;
   return proposals.size >= BACKLOG_MAX || engine.committedIndex > engine.appliedIndex + APPLY_GAP_MAX;
 }

@@ -260,7 +260,7 @@ export class KvService {
   }
 
   #readsNow(serializable: boolean): boolean {
-    return this.#replica.engine.canReadNow || (serializable && this.#replica.settled);
+    return this.#replica.engine.canReadNow || (serializable && !this.#replica.conditions.has("starting"));
   }
 
   #readTxn(request: Request, decoded: TxnRequest): void {

@@ -10,6 +10,9 @@ import { alarmName } from "../core/cluster/alarms.ts";
 import type { HashJob } from "../core/mvcc/hash-job.ts";
 import type { KeyValueHash } from "../core/mvcc/key-value-hash.ts";
 import { transferLeadership } from "../member/consensus/leadership.ts";
+import { EFFECTS } from "../member/health/conditions.ts";
+import type { Health } from "../member/health/health.ts";
+import { localProblems, shownAlarms, unhealthy } from "../member/health/problems.ts";
 import {
   cancelDowngrade,
   type DowngradeWaiter,
@@ -17,12 +20,12 @@ import {
   validateDowngrade,
 } from "../member/membership/downgrade.ts";
 import { storageVersionOf } from "../member/membership/version-monitor.ts";
-import { localProblems, shownAlarms } from "../member/observe/problems.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
 import { READ_ABORTED } from "../member/reads/long-reads.ts";
 import type { Replica } from "../member/replica.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import { EtcdFault } from "../member/requests/fault.ts";
+import type { Waiter } from "../member/requests/proposals.ts";
 import { RequestField } from "../member/requests/request.ts";
 import { BackendHash } from "../member/snapshot/backup.ts";
 import { runHash } from "../member/upkeep/hash-run.ts";
@@ -61,6 +64,7 @@ type MaintenanceParts = {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly digest: Digest;
+  readonly health: Pick<Health, "stalls">;
   readonly housekeeping: Pick<Housekeeping, "reclaimNow">;
 };
 
@@ -137,8 +141,8 @@ export class MaintenanceService {
       call.fail(refused);
       return;
     }
-    const { deviceFull, engine } = this.#replica;
-    if ((deviceFull || engine.problem?.isCorrupt) && action === AlarmAction.GET) {
+    const { conditions, engine } = this.#replica;
+    if ((conditions.has("diskFull") || engine.problem?.isCorrupt) && action === AlarmAction.GET) {
       // With a full disk or corrupt data, this member cannot append to the log, and its own alarm is not recorded
       // there. It therefore responds from local state.
       const alarms = [...shownAlarms(this.#replica, alarm)];
@@ -151,11 +155,24 @@ export class MaintenanceService {
       response.header = this.#headers.fill(response.header);
       return encodeAlarmResponse(response);
     };
+    const waiter = new ReplyWaiter(call, reply);
     this.#writes.propose(request, {
       field: RequestField.Alarm,
       body: encodeAlarmRequest(message),
-      waiter: new ReplyWaiter(call, reply),
+      waiter: action === AlarmAction.GET ? this.#afterOwnFlush(waiter) : waiter,
     });
+  }
+
+  /** `etcdctl endpoint health` lists the alarms. On etcd that proves that the member can flush, even in an idle cluster. */
+  #afterOwnFlush(waiter: Waiter): Waiter {
+    return {
+      applied: (result) =>
+        this.#parts.health.stalls.ruleOut("diskStalled", (hasPassed) => {
+          if (hasPassed) waiter.applied(result);
+          else waiter.failed(unhealthy(EFFECTS.diskStalled.summary));
+        }),
+      failed: (error) => waiter.failed(error),
+    };
   }
 
   status(call: ServerCall): void {

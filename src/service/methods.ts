@@ -1,5 +1,6 @@
 // All methods of the client port, by their full path.
 import { HeldMemory } from "../base/held-memory.ts";
+import type { Health } from "../member/health/health.ts";
 import type { MemberRequests } from "../member/membership/reconfiguration.ts";
 import { requestTimeoutMillis } from "../member/options.ts";
 import { isBacklogged, type Replica } from "../member/replica.ts";
@@ -44,6 +45,7 @@ export type ServedParts = TokenGranter & {
   readonly alarms: AlarmRaiser;
   readonly compaction: Compaction;
   readonly digest: Digest;
+  readonly health: Pick<Health, "stalls">;
   readonly housekeeping: Housekeeping;
   readonly leases: LeaseKeeper;
   readonly reconfiguration: MemberRequests;
@@ -100,9 +102,9 @@ export function methodTable(
   };
   const identify = identifying(parts.callers);
   const divert = new Divert(replica);
-  const { diversion } = replica;
-  const report = (): void => health.setServing(diversion.refusal === undefined, "diversion");
-  diversion.changed.add(report);
+  const { conditions } = replica;
+  const report = (): void => health.setServing(conditions.refusal === undefined, "diversion");
+  conditions.changed.add(report);
   report();
   const settle = settling(replica);
   const gate = new Gate(replica);

@@ -449,7 +449,7 @@ function settle(replica: Replica): void {
   const retry = (): void =>
     void replica.clock.after(replica.options.heartbeatMillis as Millis, () => settle(replica));
   const ready = (): void => {
-    replica.settled = true;
+    replica.conditions.set("starting", false);
   };
   if (replica.stopped) return;
   if (replica.engine.leader === 0n) retry();

@@ -415,7 +415,7 @@ class Simulation {
     const problems = (): string[] => [
       ...damage.unrepaired(),
       ...(leading(this.#sim) === undefined ? ["there is no leader"] : []),
-      ...(this.#machines.some((each) => each.memberIfAny?.replica.ownDamage.isRebuilding)
+      ...(this.#machines.some((each) => each.memberIfAny?.replica.conditions.has("rebuilding"))
         ? ["a member is rebuilding"]
         : []),
       ...(this.#machines.every(listsAll) ? [] : ["a member does not list all members"]),
@@ -608,8 +608,11 @@ class Simulation {
     // A learner, or a member that has not joined yet, does not serve requests.
     if (this.#isCluster && machine.up && machine.member.replica.membership.local?.isLearner !== false) return;
     // Nor does one that has not heard from a quorum yet.
-    await this.#until(LEADERLESS_MILLIS_MAX, () => machine.memberIfAny?.replica.settled !== false);
-    if (machine.memberIfAny?.replica.settled !== true) return;
+    await this.#until(
+      LEADERLESS_MILLIS_MAX,
+      () => machine.memberIfAny?.replica.conditions.has("starting") !== true,
+    );
+    if (machine.memberIfAny?.replica.conditions.has("starting") !== false) return;
     const compacted = (): number | undefined => machine.memberIfAny?.replica.store.compactedRevision;
     const compactedBefore = compacted();
     const read = await audit(machine);
@@ -786,7 +789,7 @@ function errorStack(error: unknown): string {
 }
 
 function servesClients({ memberIfAny }: Machine): boolean {
-  return memberIfAny?.replica.diversion.refusal === undefined;
+  return memberIfAny?.replica.conditions.refusal === undefined;
 }
 
 function hasNoLease(machine: Machine): boolean {

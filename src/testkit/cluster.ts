@@ -174,5 +174,7 @@ export class Cluster {
 }
 
 function isReady({ member }: Host): boolean {
-  return member?.replica.settled === true && member.replica.membership.version !== undefined;
+  return (
+    member?.replica.conditions.has("starting") === false && member.replica.membership.version !== undefined
+  );
 }

@@ -65,11 +65,7 @@ const EDGE: ReadonlySet<string> = new Set([
 const PUBLIC_NAMES_MAX = 30;
 const WIDE_CLASSES: ReadonlyMap<string, number> = new Map([
   // The state that services and jobs share. Grouping it would only lengthen property paths.
-  ["src/member/replica.ts", 38],
-  // Its jobs, which the wiring connects, and the events of the engine.
-  ["src/member/member.ts", 34],
-  // The whole interface of an engine.
-  ["src/member/consensus/raft-engine.ts", 34],
+  ["src/member/replica.ts", 34],
   // The fields of one Raft node, which the message handlers in other files operate on.
   ["src/core/raft/raft.ts", 41],
   ["src/core/raft/raft-log.ts", 32],
@@ -357,11 +353,11 @@ test("core uses no promises, randomness, clock or console", () => {
   none(wrong);
 });
 
-test("core throws only where bytes are read, and where an assertion fails", () => {
+test("core raises errors only where bytes are decoded, and otherwise rethrows those of a read", () => {
   const readers = new Set(["base", "wire", "storage/bbolt"]);
   const wrong = product
     .filter(({ path }) => isIn(CORE, path) && !readers.has(roomOf(path)))
-    .filter(({ text }) => /\bthrow\b/.test(bare(text)))
+    .filter(({ text }) => /\bthrow\b(?! (error|cold);| withRows\(error,)/.test(bare(text)))
     .map(({ path }) => `${path}: return an EtcdError of base/errors.ts, or assert`);
   none(wrong);
 });

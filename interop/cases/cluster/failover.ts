@@ -164,7 +164,7 @@ async function reportsFullVolume(cluster: Cluster, volume: string): Promise<void
       (await cluster.etcdctlAt(member, ["alarm", "list"])).stdout.trim();
     match(await list(small), /^memberID:\d+ +alarm:NOSPACE$/, "alarm list at the full member");
     equal(await small.server.httpText("/health"), '{"health":"false","reason":"ALARM NOSPACE"}\n', "/health");
-    match(await small.server.httpText("/readyz"), /\[-\]device_room failed/, "/readyz");
+    match(await small.server.httpText("/readyz"), /\[-\]disk_space failed/, "/readyz");
     equal((await small.server.metrics())["cairn_device_full"], 1, "cairn_device_full");
     for (const other of others) equal(await list(other), "", `alarm list at ${other.name}`);
     const health = await cluster.etcdctlAt(small, ["endpoint", "health"]);

@@ -2,7 +2,7 @@
 // steps at a pinned revision.
 
 import { compareBytes, EMPTY } from "../../base/bytes.ts";
-import { ColdDataError, passOn } from "../../base/cold-data.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { isSingleKey } from "../../base/key.ts";
 import { awaitCold, type Pace, type Steps } from "../../base/pace.ts";
 import { type Compare, CompareResult, CompareTarget } from "../../wire/generated/etcdserverpb.ts";
@@ -77,14 +77,14 @@ function holdsForRows(source: RowSource, compare: Compare, rows: SlotList, progr
     return true;
   } catch (error) {
     if (progress !== undefined) progress.rows = i;
-    if (!(error instanceof ColdDataError)) return passOn(error);
+    if (!(error instanceof ColdDataError)) throw error;
     const { view } = source;
     for (let next = progress?.rows ?? 0; next < rows.length; next++) {
       const slot = rows.slots[next] as Slot;
       if (!error.add(view.fileOf(slot), view.offsetOf(slot), comparedBytes(view, slot, valueWanted(compare))))
         break;
     }
-    return passOn(error);
+    throw error;
   }
 }
 

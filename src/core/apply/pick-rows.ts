@@ -3,7 +3,7 @@
 // the event loop. They keep a few bytes per row: the row's KeyName and its sort key.
 
 import type { Revision } from "../../base/brand.ts";
-import { asCold, passOn } from "../../base/cold-data.ts";
+import { asCold } from "../../base/cold-data.ts";
 import { goSortSteps } from "../../base/go/sort.ts";
 import type { RangeEnd } from "../../base/key.ts";
 import { finish, type Pace, type Steps, UNPACED } from "../../base/pace.ts";
@@ -200,7 +200,7 @@ class Rows {
           if (!cold.add(view.fileOf(other), view.offsetOf(other) + from, lengthOf(other, from, bytesMax)))
             break;
         }
-        if (pace === UNPACED) return passOn(cold);
+        if (pace === UNPACED) throw cold;
         pace.cold = cold;
         return undefined;
       }

@@ -1,7 +1,6 @@
 // Builds the KeyValue messages of a reply. All bytes of a list are copied into one allocation, after the size
 // limit has been checked.
 import { allocate, EMPTY } from "../../base/bytes.ts";
-import { passOn } from "../../base/cold-data.ts";
 import type { KeyValue } from "../../wire/generated/mvccpb.ts";
 import { withRows } from "../mvcc/cold-rows.ts";
 import type { Slot, SlotList } from "../mvcc/contract.ts";
@@ -49,7 +48,7 @@ export function readKeyValues(
     try {
       if (length > 0) memory.set(reader.readValue(store.fileOf(slot), store.offsetOf(slot), length), at);
     } catch (error) {
-      passOn(withRows(error, store, rows));
+      throw withRows(error, store, rows);
     }
     found.push({
       key,

@@ -28,8 +28,8 @@ export class RaftLog {
    * until this index is applied.
    */
   #barrier = 0;
-  /** True if the next entry to apply is damaged. It is read again after `retryDamaged`. */
-  #isNextDamaged = false;
+  /** True if the next entry to apply is unreadable. It is read again after `retryUnreadable`. */
+  #isNextUnreadable = false;
   readonly #aheadBytesMax: () => number;
 
   constructor(
@@ -191,7 +191,7 @@ export class RaftLog {
    */
   canApply(allowUnstable: boolean): boolean {
     const isFree = this.applied >= this.#barrier && this.unstable.snapshot === undefined;
-    return isFree && !this.#isNextDamaged && this.applying < this.#appliableIndex(allowUnstable);
+    return isFree && !this.#isNextUnreadable && this.applying < this.#appliableIndex(allowUnstable);
   }
 
   /** Returns the next batch for the state machine, which acknowledges it with appliedTo(). */
@@ -201,8 +201,8 @@ export class RaftLog {
     const room = Math.max(0, this.applyingBytesMax - this.#applyingBytes);
     const batch = this.slice(this.applying + 1, end + 1, room);
     assert(batch !== "compacted", "only applied entries are compacted");
-    if (batch === "damaged") {
-      this.#isNextDamaged = true;
+    if (batch === "unreadable") {
+      this.#isNextUnreadable = true;
       return NO_ENTRIES;
     }
     const bytes = entriesSize(batch);
@@ -217,8 +217,8 @@ export class RaftLog {
     this.#recent.drop();
   }
 
-  retryDamaged(): void {
-    this.#isNextDamaged = false;
+  retryUnreadable(): void {
+    this.#isNextUnreadable = false;
   }
 
   /** Whether the log is ahead of the storage by entries, and whether the member may go on without waiting for it. */
@@ -253,7 +253,7 @@ export class RaftLog {
   }
 
   /** Returns the entries from `index` on that fit into `bytesMax`. The first entry is returned even if it is larger. */
-  entriesFrom(index: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
+  entriesFrom(index: number, bytesMax: number): readonly Entry[] | "compacted" | "unreadable" {
     const last = this.lastIndex();
     return index > last ? NO_ENTRIES : this.slice(index, last + 1, bytesMax);
   }
@@ -262,7 +262,7 @@ export class RaftLog {
    * Returns the entries of [low, high) that fit into `bytesMax`, but at least one. Reads from Storage and the unstable
    * log.
    */
-  slice(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
+  slice(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "unreadable" {
     assert(low <= high, "a log slice is not reversed");
     if (low < this.firstIndex()) return "compacted";
     assert(high <= this.lastIndex() + 1, "a log slice ends within the log");
@@ -281,7 +281,7 @@ export class RaftLog {
     return result;
   }
 
-  #stored(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "damaged" {
+  #stored(low: number, high: number, bytesMax: number): readonly Entry[] | "compacted" | "unreadable" {
     const found =
       this.#recent.slice(low, high, bytesMax) ?? this.storage.entries(low as Index, high as Index, bytesMax);
     if (found === "unavailable") panic(this.#logger, `entries[${low}:${high}) is unavailable from storage`);
@@ -295,7 +295,7 @@ export class RaftLog {
     while (low < high) {
       const page = this.slice(low, high, this.applyingBytesMax);
       // A damaged entry may be a membership change.
-      if (page === "damaged") return true;
+      if (page === "unreadable") return true;
       if (page === "compacted" || page.length === 0) {
         panic(this.#logger, `error scanning unapplied entries [${low}, ${high})`);
       }

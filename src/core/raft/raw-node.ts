@@ -47,7 +47,7 @@ type LogReader = Readonly<
     | "findConflictByTerm"
     | "slice"
     | "dropRecent"
-    | "retryDamaged"
+    | "retryUnreadable"
   >
 >;
 
@@ -71,7 +71,7 @@ export class RawNode {
     const raft = this.#raft;
     if (how === undefined) tick(raft);
     else {
-      raft.log.retryDamaged();
+      raft.log.retryUnreadable();
       if (++raft.electionElapsed >= raft.randomizedElectionTimeout) this.forgetLeader();
     }
   }

@@ -25,7 +25,7 @@ export function sendAppend(raft: Raft, to: Progress): boolean {
   const entries = hasBacklog(raft, to) ? log.entriesFrom(to.next, raft.messageBytesMax) : NO_ENTRIES;
   if (logTerm === NO_TERM || entries === "compacted") return maybeSendSnapshot(raft, to);
   // The next heartbeat response leads here again.
-  if (entries === "damaged") return false;
+  if (entries === "unreadable") return false;
   const message = newMessage(MessageType.MsgApp, to.id);
   message.index = to.next - 1;
   message.logTerm = logTerm;

@@ -18,9 +18,9 @@ export interface Storage {
   /**
    * Entries of [low, high) in order, as many as fit into `bytesMax` (encoded size, may be Infinity) but at
    * least one. Raft does not change the array or the entries, and releases them when the Ready that contains
-   * them is done. "damaged" means that the first entry cannot be read until it is repaired.
+   * them is done. "unreadable" means that the first entry is cold or damaged, and may be readable later.
    */
-  entries(low: Index, high: Index, bytesMax: number): readonly Entry[] | StorageError | "damaged";
+  entries(low: Index, high: Index, bytesMax: number): readonly Entry[] | StorageError | "unreadable";
   /** A snapshot for a member that is too far behind. If unavailable, raft retries at the next heartbeat. */
   snapshot(): Snapshot | "temporarilyUnavailable";
 }

@@ -13,7 +13,7 @@ import { checkQuorum } from "./step-leader/check-quorum.ts";
 const RELUCTANT_TIMEOUTS = 2;
 
 export function tick(raft: Raft): void {
-  raft.log.retryDamaged();
+  raft.log.retryUnreadable();
   const leads = raft.state === StateType.Leader;
   const delay = raft.isReluctant() ? RELUCTANT_TIMEOUTS * raft.electionTimeout : 0;
   const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout + delay;

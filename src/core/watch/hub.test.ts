@@ -341,7 +341,7 @@ for (const [name, watchers, revisions, keyBytes, eventsPerTurnMax] of [
     const counts = overlapping(hub, watchers);
     for (let i = 0; i < revisions; i++) write(["k".repeat(keyBytes), false]);
     hub.flush();
-    for (let before = 0, more = true; more; more = hub.catchUp()) {
+    for (let before = 0, more = true; more; more = hub.catchUp() === true) {
       assert.ok(hub.eventsTotal - before <= eventsPerTurnMax, `${hub.eventsTotal - before} events in a turn`);
       before = hub.eventsTotal;
     }

@@ -4,7 +4,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { concatBytes } from "../../base/bytes.ts";
-import { ColdDataError, passOn } from "../../base/cold-data.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { type Key, keyFromBytes } from "../../base/key.ts";
 import { RoundRobin } from "../../base/round-robin.ts";
 import { addRow } from "../mvcc/cold-rows.ts";
@@ -352,9 +352,9 @@ export class WatchHub {
 
   /**
    * Serves one slice of events to unsynced watchers. Must not run between notify and flush. Returns false
-   * when there was nothing to do. Throws a ColdDataError if the slice must continue when its values have been read.
+   * when there was nothing to do. Returns a ColdDataError if the slice must continue when its values have been read.
    */
-  catchUp(): boolean {
+  catchUp(): boolean | ColdDataError {
     assert(this.#pending.size === 0, "nothing is queued while watchers catch up");
     if (this.hasBacklog) {
       this.#shortenBacklog(BACKLOG_WATCHERS_PER_TURN);
@@ -367,8 +367,7 @@ export class WatchHub {
       slice.pause();
       slice.hold ??= this.#view.hold();
       this.#unfinished = slice;
-      if (isCollected === false) return true;
-      passOn(isCollected);
+      return isCollected || true;
     }
     this.#unfinished = undefined;
     slice.hold?.release();

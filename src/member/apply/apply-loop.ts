@@ -2,7 +2,7 @@
 // callers. Nothing here waits, and no other code applies entries.
 
 import type { Millis } from "../../base/brand.ts";
-import { ColdDataError, urgentCall } from "../../base/cold-data.ts";
+import { ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { InapplicableError } from "../../base/inapplicable.ts";
 import { type Applied, Applier } from "../../core/apply/applier.ts";
@@ -14,6 +14,7 @@ import { convertV2EntryData } from "../../storage/etcdfile/v2-request.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import { decodeEntryRequest, PUT_TAG } from "../../wire/entry-request.ts";
+import type { ApplyControl } from "../consensus/engine.ts";
 import type { AppliedChange, ChangeApplier } from "../membership/member-change.ts";
 import type { VersionMonitor } from "../membership/version-monitor.ts";
 import { ApplyTimer } from "../observe/apply-timer.ts";
@@ -35,21 +36,17 @@ type ApplyParts = {
   readonly versions: Pick<VersionMonitor, "versionSet">;
   readonly changes: () => ChangeApplier;
   readonly memberChanged: (change: MemberChange) => void;
-  /** Whether an entry may wait for a value. A row of a journal cannot be applied in part. */
-  readonly mayWait: boolean;
   readonly skippedEntries: readonly SkippedEntry[];
 };
 
 export class ApplyLoop {
-  readonly #coldCall = urgentCall("applying");
   readonly #replica: Replica;
   readonly #parts: ApplyParts;
   readonly #applier: Applier;
   readonly #timer: ApplyTimer;
   /** True once an entry could not be applied. The process is then exiting, and later entries must not be applied. */
   #halted = false;
-  /** True while the next entry waits for a cold value. */
-  isWaiting = false;
+  #control: ApplyControl | undefined;
   /** Size of the replies that are not sent yet. */
   #replyBytes = 0;
   readonly #replies: { readonly pending: Pending; readonly result: Applied }[] = [];
@@ -67,8 +64,8 @@ export class ApplyLoop {
   }
 
   /** See EngineEvents.committed. */
-  run(entries: readonly Entry[], until: number): number {
-    if (this.isWaiting) return 0;
+  run(entries: readonly Entry[], until: number, control?: ApplyControl): number {
+    this.#control = control;
     const { clock, timings } = this.#replica;
     const now = clock.now();
     this.#timer.begin(now);
@@ -147,13 +144,11 @@ export class ApplyLoop {
   }
 
   #tryMemberChange(entry: Entry): AppliedChange | undefined {
-    const replica = this.#replica;
     try {
       return this.#parts.changes().apply(entry, this.#parts.memberChanged);
     } catch (error) {
       if (!(error instanceof InapplicableError)) throw error;
-      this.#halted = !mayBeSkipped(replica, this.#parts.skippedEntries, entry, error);
-      if (!this.#halted) this.#parts.changes().skipped?.();
+      if (this.#skips(entry, error)) this.#parts.changes().skipped?.();
       return undefined;
     }
   }
@@ -166,22 +161,27 @@ export class ApplyLoop {
       if (error instanceof ColdDataError) return this.#awaitValue(error, entry, atHand);
       if (!(error instanceof InapplicableError) && !(error instanceof CorruptionError)) throw error;
       const { ownDamage } = this.#replica;
-      if (error instanceof CorruptionError && this.#parts.mayWait && ownDamage.outlookOf(error) !== "lost")
+      if (error instanceof CorruptionError && this.#control && ownDamage.outlookOf(error) !== "lost") {
+        this.#control.awaitRepair();
         return "later";
-      this.#halted = !mayBeSkipped(this.#replica, this.#parts.skippedEntries, entry, error);
+      }
+      this.#skips(entry, error);
       return undefined;
     }
   }
 
   #awaitValue(cold: ColdDataError, entry: Entry, atHand: EntryAtHand): Applied | "later" | undefined {
-    const { log, engine } = this.#replica;
-    if (!this.#parts.mayWait) return log.values.blocking(() => this.#tryEntry(entry, atHand));
-    this.isWaiting = true;
-    cold.whenRead(() => {
-      this.isWaiting = false;
-      engine.resumeApplying?.();
-    }, this.#coldCall);
+    if (this.#control === undefined)
+      return this.#replica.log.values.blocking(() => this.#tryEntry(entry, atHand));
+    this.#control.awaitRead(cold);
     return "later";
+  }
+
+  /** Halts unless an operator has allowed this entry to be skipped. */
+  #skips(entry: Entry, error: InapplicableError | CorruptionError): boolean {
+    this.#halted = !mayBeSkipped(this.#replica, this.#parts.skippedEntries, entry, error);
+    if (this.#halted) this.#control?.halt();
+    return !this.#halted;
   }
 
   #applyMemberChange(entry: Entry): void {

@@ -75,7 +75,7 @@ export class ElectionTimer {
     const node = this.#node;
     if (node.lead !== NONE) this.#slowdown = 1;
     else if (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown) {
-      node.log.retryDamaged();
+      node.log.retryUnreadable();
       return;
     }
     this.#skipped = 0;

@@ -1,18 +1,41 @@
 // The interface of the replicated log: it takes proposals, delivers committed entries in order, and confirms that a
 // read is linearizable. RaftEngine and JournalEngine implement it. Services depend only on this file.
 import type { MemberId } from "../../base/brand.ts";
+import type { ColdDataError } from "../../base/cold-data.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import type { Entry } from "../../storage/log/contract.ts";
+
+/** Why a Raft member does not apply its next committed entry. "halted" is final. */
+export type ApplyState = "running" | "awaitingRead" | "awaitingRepair" | "awaitingMemory" | "halted";
+
+/** Takes the reason why the next entry was not applied. */
+export interface ApplyControl {
+  awaitRead(cold: ColdDataError): void;
+  awaitRepair(): void;
+  halt(): void;
+}
+
+/** What a member that is short of memory withholds (decision 311). */
+export interface MemoryPressure {
+  /** It leads only if no other member can. */
+  readonly isOutOfMemory: boolean;
+  /** Committed entries stay on disk, and are not applied. */
+  readonly isHolding: boolean;
+  /** Tested before each batch, because a flood can fill the quota between two heartbeats. */
+  readonly holdsEntries: boolean;
+  /** It takes no more entries. It does not respond to heartbeats either, or the leader would send snapshots. */
+  readonly isCutOff: boolean;
+  /** The member to which `leader` should transfer its leadership instead. */
+  standIn(leader: MemberId): MemberId | undefined;
+}
 
 export interface EngineEvents {
   /**
    * Delivers committed entries in order. Applies at least one, and stops at the time `until`. Returns how many are
-   * applied, with their events and replies queued; the others must be delivered again. Without a journal, it returns 0
-   * if the first entry waits for a repair or for a cold value.
+   * applied, with their events and replies queued; the others must be delivered again. With `control`, it may stop
+   * before any entry. A journal passes none, because its rows cannot be applied in part.
    */
-  committed(entries: readonly Entry[], until?: number): number;
-  /** True while the next entry waits for a cold value. The engine's `resumeApplying` is called at the end. */
-  readonly awaitsValue?: boolean;
+  committed(entries: readonly Entry[], until?: number, control?: ApplyControl): number;
   /** Announces entries whose flush begins. */
   appended?(entries: readonly Entry[]): void;
   /** Called when this member gains or loses leadership, or the cluster's leader changes. */
@@ -24,8 +47,6 @@ export interface EngineEvents {
   leadershipProved(isProved: boolean): void;
   /** Called after a snapshot has replaced the state. */
   restored(): void;
-  /** The best target of a leadership transfer; undefined if no voter is connected. */
-  successor(): MemberId | undefined;
 }
 
 export type MemberProgress = {
@@ -38,8 +59,8 @@ export type MemberProgress = {
 
 export type EngineProblem = { readonly text: string; readonly isCorrupt: boolean };
 
-/** How a Raft member stands in relation to the cluster and to its own disk. */
-export type Standing = {
+/** How far a Raft member is behind the cluster, and ahead of its own disk. */
+export type ReplicationLag = {
   /** The last entry on this member's disk. */
   readonly flushedIndex: number;
   /** True if so many entries wait for the disk that applying waits too. */
@@ -72,9 +93,9 @@ export interface Engine {
   readonly isLeader: boolean;
   /** True while there may be no leader only because a leadership transfer is under way. */
   readonly isHandingOver?: boolean;
-  readonly standing?: Standing;
-  /** Fails all reads that wait in `barrier`. */
-  failReads?(error: EtcdError): void;
+  /** Both are undefined on a journal. */
+  readonly replication?: ReplicationLag;
+  readonly applyState?: ApplyState;
   /** True if this member's leadership was confirmed recently, so it may renew leases without another quorum round. */
   readonly isActive: boolean;
   readonly term: number;
@@ -96,6 +117,5 @@ export interface Engine {
   proposeMemberChange(encoded: Uint8Array): EtcdError | undefined;
   /** The target gets an election timeout plus `catchUpMillis` to store the leader's entries. */
   transferLeader(to: MemberId, catchUpMillis?: number): void;
-  resumeApplying?(): void;
   stop(): void;
 }

@@ -204,6 +204,7 @@ export class LogThread {
     }
     const first = this.#queue.shift();
     assert(first !== undefined, "the snapshot is at the front of the queue");
+    assert(this.#since === undefined, "a snapshot is installed only after all earlier writes are flushed");
     this.#options.install(first.message.snapshot!, () => {
       if (this.#stopped) return;
       this.#blocked = false;

@@ -4,8 +4,6 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Index, MemberId } from "../../base/brand.ts";
-import { ColdDataError, urgentCall } from "../../base/cold-data.ts";
-import { rethrowUnlessDamage } from "../../base/damaged-data.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
@@ -25,18 +23,28 @@ import {
 import { StateType } from "../../core/raft/raft.ts";
 import { RawNode } from "../../core/raft/raw-node.ts";
 import { payloadsSize } from "../../core/raft/sizes.ts";
-import { describeStatus, type Status } from "../../core/raft/status.ts";
+import { describeStatus } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome } from "../../ports/metronome.ts";
 import type { Entry, HardState, LogWriter, RaftStorage } from "../../storage/log/contract.ts";
 import { confStateToBytes } from "../checkpoint/conf-state.ts";
 import type { Transport } from "../network/transport.ts";
+import type { Counters } from "../observe/counters.ts";
+import type { Replica } from "../replica.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
-import { Blockage } from "./blockage.ts";
+import { ApplyQueue } from "./apply-queue.ts";
 import { ElectionTimer, elections } from "./elections.ts";
-import type { Engine, EngineEvents, MemberProgress, Standing } from "./engine.ts";
+import type {
+  ApplyControl,
+  ApplyState,
+  Engine,
+  EngineEvents,
+  MemberProgress,
+  MemoryPressure,
+  ReplicationLag,
+} from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { type FlushGate, LogThread, type VoteStore } from "./log-thread.ts";
@@ -66,18 +74,6 @@ const RECEIVED_BYTES_MAX = 64 << 20;
 /** The maximum size of appended but uncommitted entries on a leader. Further proposals are dropped. */
 const UNCOMMITTED_BYTES_MAX = 512 << 20;
 
-/** What a member that is short of memory withholds (decision 311). */
-export interface Restraint {
-  /** It leads only if no other member can. */
-  readonly isOut: boolean;
-  /** Committed entries stay on disk, and are not applied. */
-  readonly holdsEntries: boolean;
-  /** It takes no more entries. It does not respond to heartbeats either, or the leader would send snapshots. */
-  readonly isCutOff: boolean;
-  /** The member to which `leader` should transfer its leadership instead. */
-  standIn(leader: MemberId): MemberId | undefined;
-}
-
 export type RaftEngineOptions = {
   readonly id: MemberId;
   readonly storage: RaftStorage;
@@ -91,7 +87,11 @@ export type RaftEngineOptions = {
   readonly applied: Index;
   readonly votes?: VoteStore;
   readonly gate?: FlushGate;
-  readonly restraint: Restraint;
+  readonly memory: MemoryPressure;
+  readonly conditions: Replica["conditions"];
+  readonly counters: Counters;
+  /** The best target of a leadership transfer; undefined if no voter is connected. */
+  readonly successor: () => MemberId | undefined;
   /** See raft's Config. */
   readonly aheadBytesMax: number;
   /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
@@ -106,12 +106,6 @@ export type RaftEngineOptions = {
   readonly requestTimeoutMillis: number;
   /** Returns an id that is unique among the members of the cluster. */
   readonly nextId: () => bigint;
-  readonly onLimit: OnLimit;
-  /** Reports on every tick whether damaged data keeps the next committed entry from being applied. */
-  readonly onBlocked: (isBlocked: boolean) => void;
-  readonly onReadSlow: () => void;
-  readonly onReadFailed: () => void;
-  readonly onHeartbeatLate: () => void;
   /** See Ticker. */
   readonly onPaused: (millis: number) => void;
   /** Reports the duration of a log sync in milliseconds: in total, and for the writes alone. */
@@ -122,7 +116,7 @@ export type RaftEngineOptions = {
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
 export class RaftEngine implements Engine {
-  readonly #blockage: Blockage;
+  readonly #applying: ApplyQueue;
   readonly #node: RawNode;
   readonly #options: RaftEngineOptions;
   readonly #events: EngineEvents;
@@ -142,24 +136,14 @@ export class RaftEngine implements Engine {
   #confState: ConfState;
   #scheduled = false;
   #working = false;
-  /** True if the current call of #work has applied an entry. */
-  #hasApplied = false;
-  /** True from when an entry could not or must not be applied until the next tick. */
-  #isApplyPaused = false;
   #stopped = false;
   /**
    * The term in which this member, as the leader, has applied an entry of that same term. Local reads are linearizable
    * during this term.
    */
   #readableTerm = 0;
-  #appliedIndex: number;
-  #appliedTerm = 0;
   /** Messages to other members that are not sent yet. */
   #outgoing: Message[] = [];
-  /** Committed entries that did not fit into their turn. Raft hands out no more while APPLY_BYTES_MAX are here. */
-  readonly #unapplied: { entries: readonly Entry[]; readonly responses: readonly Message[] }[] = [];
-  /** The first index of each batch of entries that is being read from the disk. */
-  readonly #coldEntries = new Set<number>();
   #receivedBytes = 0;
   /** True once this leader has tried to hand over before its own removal. */
   #hasOfferedLeadership = false;
@@ -168,11 +152,18 @@ export class RaftEngine implements Engine {
   constructor(options: RaftEngineOptions, events: EngineEvents) {
     this.#options = options;
     this.#events = events;
-    this.#appliedIndex = options.applied;
     this.#confState = options.confState;
-    const { storage, hardState, confState, clock } = options;
-    const term = storage.term(options.applied);
-    if (typeof term === "number") this.#appliedTerm = term;
+    const { storage, hardState, confState, clock, counters, conditions } = options;
+    const onLimit: OnLimit = (limit) => counters.onLimit(limit);
+    this.#applying = new ApplyQueue(options, {
+      log: () => this.#node.log,
+      apply: (entries, until, control) => this.#apply(entries, until, control),
+      applied: (entries) => this.#applied(entries),
+      deliver: (responses) => this.#deliver(responses),
+      wake: () => this.#wake(),
+      // The response makes the leader send the entries that a member lacks.
+      entriesRead: () => this.#node.beat(),
+    });
     this.#log = new LogThread({
       writer: options.writer,
       votes: options.votes,
@@ -196,11 +187,13 @@ export class RaftEngine implements Engine {
       ask: (context) => {
         if (this.leader !== NONE) this.#node.readIndex(context);
       },
-      onLimit: options.onLimit,
-      onSlow: options.onReadSlow,
-      onFailed: options.onReadFailed,
+      onLimit,
+      onSlow: () => counters.slowReadIndexes++,
+      onFailed: () => counters.readIndexesFailed++,
     });
-    this.#blockage = new Blockage(options.electionTicks);
+    conditions.changed.add(() => {
+      if (conditions.refusal !== undefined) this.#reads.failAll(conditions.refusal);
+    });
     this.#leaderLog = new LeaderLog(options.id, options.logger);
     this.#ticker = new Ticker({
       clock,
@@ -212,7 +205,7 @@ export class RaftEngine implements Engine {
       onTick: (ticks) => this.#ticked(ticks),
       onPaused: options.onPaused,
       confirmedAt: () => this.#responses.confirmedAt,
-      onHeartbeatLate: options.onHeartbeatLate,
+      onHeartbeatLate: () => counters.heartbeatsLate++,
       extendElectionTimeout: (ticks) => this.#node.extendElectionTimeout(ticks),
     });
     this.#acknowledgements = new Acknowledgements(clock, (message) => {
@@ -221,7 +214,7 @@ export class RaftEngine implements Engine {
     this.#responses = new Responses(options.id, clock);
     const take = (entries: readonly Entry[]) =>
       this.#mayPropose(entries) && this.#node.proposeAll(entries) === undefined;
-    this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, options.onLimit);
+    this.#proposals = new ProposalBatch(take, options.requestTimeoutMillis, onLimit);
     this.#node = new RawNode({
       id: options.id,
       ...elections(options.electionTicks, options.preVote),
@@ -230,14 +223,14 @@ export class RaftEngine implements Engine {
         firstIndex: () => storage.firstIndex(),
         lastIndex: () => storage.lastIndex(),
         term: (index) => storage.term(index),
-        entries: (low, high, bytesMax) => this.#storedEntries(low, high, bytesMax),
+        entries: (low, high, bytesMax) => this.#applying.storedEntries(low, high, bytesMax),
         snapshot: () => this.#snapshots?.current() ?? "temporarilyUnavailable",
       },
       logger: options.logger,
       random: options.random,
       applied: options.applied,
       lostLog: options.lost?.end,
-      isReluctant: () => options.restraint.isOut,
+      isReluctant: () => options.memory.isOutOfMemory,
       asyncStorageWrites: true,
       aheadBytesMax: options.aheadBytesMax,
       readIndexCountsAsAck: true,
@@ -250,7 +243,7 @@ export class RaftEngine implements Engine {
     this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
-    this.#history.restored(this.#appliedIndex, this.#appliedTerm);
+    this.#history.restored(this.appliedIndex, this.appliedTerm);
   }
 
   /** Bootstraps a new cluster on its first start, by writing its members as the first entries of the log. */
@@ -275,6 +268,7 @@ export class RaftEngine implements Engine {
 
   stop(): void {
     this.#stopped = true;
+    this.#applying.halt();
     this.#ticker.stop();
     this.#log.stop();
     this.#reads.failAll(errors.stopped);
@@ -315,11 +309,11 @@ export class RaftEngine implements Engine {
   receive(message: Message): void {
     if (this.#stopped || isLocalMessage(message.type) || !this.#history.admits(message)) return;
     if (!this.#electionTimer.admits(message)) return;
-    if (this.#options.restraint.isOut && this.#declines(message)) return;
+    if (this.#options.memory.isOutOfMemory && this.#declines(message)) return;
     if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {
       const bytes = payloadsSize(message.entries);
       if (this.#receivedBytes > 0 && this.#receivedBytes + bytes > RECEIVED_BYTES_MAX) {
-        this.#options.onLimit("peer-entries");
+        this.#options.counters.onLimit("peer-entries");
         return;
       }
       this.#receivedBytes += bytes;
@@ -338,10 +332,10 @@ export class RaftEngine implements Engine {
   }
 
   #declines({ type, from, term }: Message): boolean {
-    const { restraint } = this.#options;
-    if (type !== MessageType.MsgTimeoutNow) return type === MessageType.MsgApp && restraint.isCutOff;
+    const { memory } = this.#options;
+    if (type !== MessageType.MsgTimeoutNow) return type === MessageType.MsgApp && memory.isCutOff;
     // The leader takes no proposals during its transfer, so it must not be left waiting.
-    const to = restraint.standIn(from);
+    const to = memory.standIn(from);
     if (to !== undefined && term === this.term) this.transferLeader(to);
     return true;
   }
@@ -391,7 +385,7 @@ export class RaftEngine implements Engine {
 
   progress(): ReadonlyMap<MemberId, MemberProgress> {
     return new Map(
-      [...this.status.progress].map(([id, { match, recentActive }]) => [
+      [...this.#node.status().progress].map(([id, { match, recentActive }]) => [
         id,
         { match, recentActive, arrival: this.#responses.arrivalOf(id) },
       ]),
@@ -411,15 +405,15 @@ export class RaftEngine implements Engine {
     }
   }
 
-  failReads(error: EtcdError): void {
-    this.#reads.failAll(error);
+  get applyState(): ApplyState {
+    return this.#applying.state;
   }
 
   get isHandingOver(): boolean {
     return this.#electionTimer.isTransferUnderWay;
   }
 
-  get standing(): Standing {
+  get replication(): ReplicationLag {
     const { electionTicks, heartbeatMillis } = this.#options;
     return {
       flushedIndex: this.#node.log.unstable.offset - 1,
@@ -446,16 +440,11 @@ export class RaftEngine implements Engine {
   }
 
   get appliedIndex(): number {
-    return this.#appliedIndex;
+    return this.#applying.index;
   }
 
   get appliedTerm(): number {
-    return this.#appliedTerm;
-  }
-
-  /** A copy of raft's state. On a leader it includes the progress of each member. */
-  get status(): Status {
-    return this.#node.status();
+    return this.#applying.term;
   }
 
   /** When the log's fsync in progress started, moved forward by the pauses since then; undefined if there is none. */
@@ -484,42 +473,9 @@ export class RaftEngine implements Engine {
     return this.#ticker.isActive;
   }
 
-  #storedEntries(low: Index, high: Index, bytesMax: number): ReturnType<RaftStorage["entries"]> | "damaged" {
-    try {
-      return this.#options.storage.entries(low, high, bytesMax);
-    } catch (error) {
-      if (error instanceof ColdDataError) return this.#awaitEntries(error, low);
-      rethrowUnlessDamage(error);
-      // The repair drops applied entries, and a member that needs them then gets a snapshot.
-      if (low > this.#appliedIndex) this.#blockage.note();
-      return "damaged";
-    }
-  }
-
-  /** Raft treats cold entries like damaged ones: it does without them, and asks again. */
-  #awaitEntries(cold: ColdDataError, low: Index): "damaged" {
-    if (this.#coldEntries.has(low)) return "damaged";
-    this.#coldEntries.add(low);
-    cold.whenRead(() => {
-      this.#coldEntries.delete(low);
-      if (this.#stopped) return;
-      this.#node.log.retryDamaged();
-      // The response makes the leader send the entries that a member lacks.
-      if (this.isLeader) this.#node.beat();
-      this.#wake();
-    }, urgentCall("Raft"));
-    return "damaged";
-  }
-
-  resumeApplying(): void {
-    this.#wake();
-  }
-
   #ticked(ticks: number): void {
-    this.#isApplyPaused = false;
     this.#responses.tick();
-    const duty = this.#blockage.tick(this.isLeader && !this.#isSoleVoter);
-    this.#options.onBlocked(this.#blockage.isBlocked && this.#appliedIndex < this.committedIndex);
+    const duty = this.#applying.tick(this.isLeader && !this.#isSoleVoter);
     if (duty === "transfer") this.#transferLeadership();
     else if (duty === "step down") this.#node.stepDown();
     if (!this.isLeader && !this.#isSoleVoter) this.#electionTimer.tick();
@@ -545,7 +501,7 @@ export class RaftEngine implements Engine {
   }
 
   #transferLeadership(): void {
-    const to = this.#events.successor();
+    const to = this.#options.successor();
     if (to !== undefined) this.transferLeader(to);
   }
 
@@ -563,7 +519,7 @@ export class RaftEngine implements Engine {
     if (isDue) this.#scheduled = false;
     if (this.#stopped || this.#working) return;
     this.#working = true;
-    this.#hasApplied = false;
+    this.#applying.beginTurn();
     const { clock } = this.#options;
     // A single member serves no clients before its first linearizable read, so a blocking fsync and a long turn are
     // harmless.
@@ -578,18 +534,13 @@ export class RaftEngine implements Engine {
       needsBatch = false;
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
-      for (const state of ready.readStates) this.#reads.received(state, this.#appliedIndex);
+      for (const state of ready.readStates) this.#reads.received(state, this.appliedIndex);
       this.#dispatch(ready.messages, ready.mustSync);
-      this.#applyUntil(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
+      this.#applying.run(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
       this.#log.flush(unserved);
     }
-    this.#applyUntil(turnEnds);
-    if (this.#isApplyPaused) this.#node.log.dropRecent();
-    if (
-      this.#node.hasReady() ||
-      (this.#unapplied.length > 0 && !this.#isApplyPaused && this.#events.awaitsValue !== true)
-    )
-      this.#wake();
+    this.#applying.run(turnEnds);
+    if (this.#node.hasReady() || this.#applying.hasWork) this.#wake();
     this.#send();
     if (!this.#log.busy) this.#receivedBytes = 0;
     this.#working = false;
@@ -605,12 +556,16 @@ export class RaftEngine implements Engine {
     let apply: Message | undefined;
     for (let i = 0; i < messages.length; i++) {
       const message = messages[i]!;
+      assert(
+        message.type !== MessageType.MsgAppResp,
+        "an acknowledgement leaves only with the flush of its entries",
+      );
       if (message.type === MessageType.MsgHeartbeat) this.#responses.stamp(message);
       else if (message.type === MessageType.MsgTimeoutNow) this.#electionTimer.transferBegun();
       if (message.to === LOCAL_APPEND_THREAD) append = message;
       else if (message.to === LOCAL_APPLY_THREAD) apply = message;
       else if (message.type === MessageType.MsgSnap) this.#snapshots?.send(this.#history.outgoing(message));
-      else if (message.type === MessageType.MsgHeartbeatResp && this.#options.restraint.isCutOff) continue;
+      else if (message.type === MessageType.MsgHeartbeatResp && this.#options.memory.isCutOff) continue;
       else if (!isWriting || !this.#probes.holds(message))
         this.#outgoing.push(this.#history.outgoing(message));
     }
@@ -619,25 +574,7 @@ export class RaftEngine implements Engine {
       this.#log.append(append, mustSync);
       this.#events.appended?.(append.entries);
     }
-    if (apply !== undefined) this.#unapplied.push({ entries: apply.entries, responses: apply.responses });
-  }
-
-  /** Applies at least one entry in each call of #work, even if sending and writing have used up its time. */
-  #applyUntil(turnEnds: number): void {
-    while (!this.#stopped && this.#unapplied.length > 0) {
-      const batch = this.#unapplied[0]!;
-      // A snapshot has these entries, and an old membership change must not be applied to its configuration.
-      const isReplaced = this.pendingSnapshotIndex > 0 || batch.entries[0]!.index <= this.#appliedIndex;
-      if (!isReplaced) {
-        this.#isApplyPaused ||= this.#options.restraint.holdsEntries;
-        if (this.#isApplyPaused || (this.#hasApplied && this.#options.clock.now() > turnEnds)) return;
-        this.#hasApplied = true;
-        batch.entries = batch.entries.slice(this.#apply(batch.entries, turnEnds));
-        if (batch.entries.length > 0) return;
-      }
-      this.#unapplied.shift();
-      this.#deliver(batch.responses);
-    }
+    if (apply !== undefined) this.#applying.add(apply);
   }
 
   #send(): void {
@@ -663,8 +600,7 @@ export class RaftEngine implements Engine {
     this.#snapshots.install(snapshot, () => {
       // Update the applied index even if the member is stopping, because its final checkpoint includes the installed
       // state.
-      this.#appliedIndex = index;
-      this.#appliedTerm = term;
+      this.#applying.restored(index, term);
       this.#confState = confState;
       this.#history.restored(index, term);
       if (this.#stopped) return;
@@ -693,20 +629,15 @@ export class RaftEngine implements Engine {
     return this.leader !== NONE && this.#node.leadTransferee === NONE && !this.#ticker.isInDoubt;
   }
 
-  /** Returns the number of entries that were applied. */
-  #apply(committed: readonly Entry[], turnEnds: number): number {
+  #apply(entries: readonly Entry[], until: number, control: ApplyControl): number {
     const started = this.#options.clock.now();
-    const entries = committed.slice(0, this.#events.committed(committed, turnEnds));
+    const count = this.#events.committed(entries, until, control);
     this.#ticker.applied(this.#options.clock.now() - started);
-    const last = entries.at(-1);
-    if (last === undefined) {
-      if (this.#events.awaitsValue === true) return 0;
-      this.#isApplyPaused = true;
-      this.#blockage.note();
-      return 0;
-    }
-    this.#appliedIndex = last.index;
-    this.#appliedTerm = last.term;
+    return count;
+  }
+
+  #applied(entries: readonly Entry[]): void {
+    const last = entries.at(-1)!;
     this.#history.applied(entries);
     if (this.isLeader && last.term === this.#node.term && this.#readableTerm !== last.term) {
       this.#readableTerm = last.term;
@@ -717,7 +648,6 @@ export class RaftEngine implements Engine {
       else this.#reads.leaderKnown(this.leader);
     }
     this.#reads.applied(last.index);
-    return entries.length;
   }
 }
 

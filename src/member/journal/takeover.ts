@@ -8,7 +8,7 @@ import { isSameRow, type Row } from "./row.ts";
 /** A leader is replaced after this many election timeouts without a new row. */
 export const TAKEOVER_ELECTIONS = 3;
 
-type Local = Pick<Replica, "localId" | "clock" | "options" | "deviceFull">;
+type Local = Pick<Replica, "localId" | "clock" | "options" | "conditions">;
 
 export class TakeoverRule {
   readonly #local: Local;
@@ -27,12 +27,12 @@ export class TakeoverRule {
 
   /** `newest` is the database's last row, which has just been read. */
   isDue(newest: Row): boolean {
-    const { localId, clock, options, deviceFull } = this.#local;
+    const { localId, clock, options, conditions } = this.#local;
     const registry = this.#registry;
     if (!isSameRow(newest, this.#quiet?.row)) this.saw(newest);
     this.#start ??= { at: clock.now(), seq: newest.seq };
     // Replicas with free disk space try to take over first.
-    const quietMillis = TAKEOVER_ELECTIONS * options.electionMillis * (deviceFull ? 2 : 1);
+    const quietMillis = TAKEOVER_ELECTIONS * options.electionMillis * (conditions.has("diskFull") ? 2 : 1);
     if (clock.now() - this.#quiet!.since >= quietMillis) return true;
     if (newest.successor !== NONE) return newest.successor === localId;
     if (newest.writer === NONE || newest.mark === this.#mark) return true;

@@ -41,14 +41,14 @@ export function publish(
         ...timeout,
       });
       forget();
-      replica.settled = true;
+      replica.conditions.set("starting", false);
       resolve();
     };
     // The publish entry may arrive inside a snapshot. The entry is then never applied here, and its waiter gets no
     // result.
     const forget = replica.replaced.add(() => {
       // A snapshot cannot contain an entry of this process before a leader is known.
-      if (replica.engine.leader === 0n || replica.ownDamage.isRebuilding) return;
+      if (replica.engine.leader === 0n || replica.conditions.has("rebuilding")) return;
       const known = replica.membership.member(localId);
       if (known?.name === options.name && String(known.clientUrls) === String(clientUrls))
         // The snapshot may be older than what this member has served before its restart.
@@ -60,7 +60,7 @@ export function publish(
         logger.warn("stopped publish because server is stopping", { ...fields, ...timeout });
         return;
       }
-      if (replica.ownDamage.isRebuilding || replica.isApplyingStopped) {
+      if (replica.conditions.has("rebuilding") || replica.engine.applyState === "awaitingMemory") {
         clock.after(RETRY_MILLIS, attempt);
         return;
       }

@@ -71,17 +71,23 @@ const CHANGE_TYPES = {
 /** The membership calls of clients. */
 export type MemberRequests = Pick<Reconfiguration, "add" | "remove" | "update" | "promote">;
 
+/** See Health. */
+type NotCounting = (voters: readonly ClusterMember[]) => Promise<readonly MemberId[]>;
+
 export class Reconfiguration {
   readonly #host: ReconfigurationHost;
   readonly #propose: (change: MemberChange, waiter: ChangeWaiter) => void;
   readonly #rootToken: () => Promise<string | undefined>;
+  readonly #notCounting: NotCounting | undefined;
 
   /** `rootToken` authenticates requests that this member forwards without a client's token. */
   constructor(
     host: ReconfigurationHost,
     propose: (change: MemberChange, waiter: ChangeWaiter) => void,
     rootToken: () => Promise<string | undefined> = async () => undefined,
+    notCounting?: NotCounting,
   ) {
+    this.#notCounting = notCounting;
     this.#host = host;
     this.#propose = propose;
     this.#rootToken = rootToken;
@@ -90,13 +96,13 @@ export class Reconfiguration {
   add(member: ClusterMember, waiter: MembersWaiter): void {
     const refused = this.#mayAdd(member);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#configure({ kind: "add", member }, waiter);
+    else this.#configureIfSafe({ kind: "add", member }, waiter);
   }
 
   remove(id: MemberId, waiter: MembersWaiter): void {
     const refused = this.#mayRemove(id);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#configure({ kind: "remove", id }, waiter);
+    else this.#configureIfSafe({ kind: "remove", id }, waiter);
   }
 
   update(id: MemberId, peerUrls: readonly string[], waiter: MembersWaiter): void {
@@ -159,6 +165,39 @@ export class Reconfiguration {
       (members) => waiter.changed(members),
       (error: unknown) => waiter.failed(etcdErrorOf(error)),
     );
+  }
+
+  /** A connected voter may be unable to store entries. The change is refused if the new quorum would depend on one. */
+  #configureIfSafe(change: Extract<MemberChange, { kind: "add" | "remove" }>, waiter: MembersWaiter): void {
+    const { options, membership, network, localId, logger } = this.#host;
+    const { voters } = membership;
+    const connected = voters.filter(
+      ({ id }) => id === localId || network.transport.activeSince(id) !== undefined,
+    );
+    const needsMargin =
+      change.kind === "add" ? !change.member.isLearner : connected.some(({ id }) => id === change.id);
+    if (
+      !options.strictReconfigCheck ||
+      !needsMargin ||
+      voters.length === 1 ||
+      this.#notCounting === undefined
+    ) {
+      this.#configure(change, waiter);
+      return;
+    }
+    void this.#notCounting(connected).then((unfit) => {
+      const left = connected.length - unfit.length;
+      const isSafe =
+        change.kind === "add"
+          ? left >= quorumOf(voters.length + 1)
+          : unfit.includes(change.id) || left > quorumOf(voters.length - 1);
+      if (isSafe) return this.#configure(change, waiter);
+      logger.warn(`rejecting member ${change.kind} request; the quorum would depend on unhealthy members`, {
+        "unhealthy-member-ids": unfit.map(hexId),
+        advice: 'run "cairn member list", and repair or remove those members first',
+      });
+      waiter.failed(errors.unhealthy);
+    });
   }
 
   #configure(change: MemberChange, waiter: MembersWaiter): void {

@@ -2,7 +2,6 @@
 // versions and proposes the resulting cluster version; each member's storage version follows it. The rules
 // are in src/core/cluster/versions.ts.
 import type { Index, MemberId } from "../../base/brand.ts";
-import { CAIRN_RELEASE } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import {
   decideClusterVersion,
@@ -25,6 +24,7 @@ import {
   encodeDowngradeInfoSetRequest,
 } from "../../wire/generated/membershippb.ts";
 import type { Job } from "../job.ts";
+import { conditionsOf, type PeerReports, type Report } from "../network/peer-reports.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
 import { etcdErrorOf } from "../requests/fault.ts";
@@ -43,12 +43,12 @@ export class VersionMonitor implements Job {
   #proposing = false;
   /** Members that reported a full device when they were last queried. */
   readonly #full = new Set<MemberId>();
-  /** Whether each member ran this release of Cairn when it last responded. */
-  readonly #sameRelease = new Map<MemberId, boolean>();
+  readonly #reports: PeerReports;
   /** The version that was logged last. */
   #loggedVersion: string | undefined;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, reports: PeerReports) {
+    this.#reports = reports;
     this.#replica = replica;
     this.#loggedVersion = replica.membership.version;
   }
@@ -78,11 +78,6 @@ export class VersionMonitor implements Job {
     if (lessor.unsortedLeases().some(({ remainingTtl }) => remainingTtl > 0))
       for (const { id } of membership.members()) this.#sameRelease.set(id, this.#sameRelease.get(id) ?? true);
     this.#decide();
-  }
-
-  get isOneRelease(): boolean {
-    const { membership, localId } = this.#replica;
-    return membership.members().every(({ id }) => id === localId || this.#sameRelease.get(id));
   }
 
   /** Called after a cluster version is applied. */
@@ -217,7 +212,7 @@ export class VersionMonitor implements Job {
 
   /** Queries all other members for their server versions. Calls `then` immediately when there are none. */
   #ask(then: (members: readonly MemberVersion[]) => void): void {
-    const { membership, localId, options, network, logger } = this.#replica;
+    const { membership, localId, options, logger } = this.#replica;
     const own: MemberVersion = { id: localId, server: options.serverVersion, isCairn: true };
     const others = membership.members().filter(({ id }) => id !== localId);
     if (others.length === 0) {
@@ -225,29 +220,24 @@ export class VersionMonitor implements Job {
       return;
     }
     this.#asking = true;
-    const timeout = requestTimeoutMillis(options);
-    const asked = others.map(({ id, peerUrls }) =>
-      network.peers.versions(peerUrls, timeout).then(
-        ({ server, cairn }): MemberVersion => {
-          this.#logDevice(id, cairn?.deviceFull === true);
-          this.#sameRelease.set(id, cairn?.version === CAIRN_RELEASE);
-          // Such a member may return with an empty log. It then needs a snapshot, because a replay would not fit.
-          if (cairn?.memory?.isOut === true && !this.#replica.stopped)
-            this.#replica.log.dropEntriesUpTo(1 as Index);
-          return { id, server, isCairn: cairn !== undefined };
-        },
-        (error: unknown): MemberVersion => {
-          logger.warn("failed to get version", {
-            "remote-member-id": hexId(id),
-            error: etcdErrorOf(error).message,
-          });
-          return { id, server: undefined };
-        },
-      ),
-    );
-    Promise.all(asked).then(
-      (found) => {
+    const onReport = (report: Report): void => {
+      this.#logDevice(report.id, conditionsOf(report).includes("diskFull"));
+      // Such a member may return with an empty log. It then needs a snapshot, because a replay would not fit.
+      if (conditionsOf(report).includes("outOfMemory") && !this.#replica.stopped)
+        this.#replica.log.dropEntriesUpTo(1 as Index);
+    };
+    const onError = (id: MemberId, error: unknown): void =>
+      logger.warn("failed to get version", {
+        "remote-member-id": hexId(id),
+        error: etcdErrorOf(error).message,
+      });
+    this.#reports.refresh(others, { timeoutMillis: requestTimeoutMillis(options), onReport, onError }).then(
+      (reports) => {
         this.#asking = false;
+        const found = others.map(({ id }): MemberVersion => {
+          const report = reports.find((each) => each.id === id);
+          return { id, server: report?.server, ...(report && { isCairn: report.cairn !== undefined }) };
+        });
         if (!this.#replica.stopped) then([own, ...found]);
       },
       (error: unknown) => this.#replica.fatal(error),

@@ -9,7 +9,6 @@ import type { EntryRange, Piece } from "../../core/raft/log-matching.ts";
 import type { LogEnd } from "../../core/raft/lost-log.ts";
 import type { Message } from "../../core/raft/message.ts";
 import type { Entry } from "../../storage/log/contract.ts";
-import type { Slowness } from "../observe/slowness.ts";
 
 /**
  * Sends outgoing messages. Messages to one receiver stay in order unless the network reorders them; raft tolerates
@@ -198,23 +197,32 @@ export type PeerVersions = {
 /** What Cairn members add to etcd's responses, in headers that etcd ignores. */
 export type CairnTraits = {
   readonly version: string;
-  readonly deviceFull: boolean;
+  /** The names of its active conditions (health/conditions.ts). */
+  readonly conditions: readonly string[];
   /**
    * The version of the copy format (snapshot/copy-format.ts) that the member accepts instead of a database file; 0 if
    * none.
    */
   readonly copyFormat: number;
   /** Older versions do not report it. */
-  readonly memory?: MemoryReport;
+  readonly memory?: ProcessMemory & MemoryUse;
   /** Older versions and replicas on a journal do not report it. */
-  readonly health?: HealthReport | undefined;
+  readonly slowness?: Slowness | undefined;
+  /** On a leader, the number of other voters that respond to it. */
+  readonly followers?: number | undefined;
 };
 
-/** A leader reports in `followers` how many other voters respond to it. */
-export type HealthReport = Slowness & { readonly followers: number; readonly isDiverting: boolean };
-
-/** `isOut` is true while the member is out of memory. */
-export type MemoryReport = ProcessMemory & MemoryUse & { readonly isOut: boolean };
+export type Slowness = {
+  /** The mean duration of the recent log flushes, or that of the running one if it is longer. */
+  readonly diskMillis: number;
+  /** The time spent waiting for a CPU, per CPU time used. */
+  readonly cpuWait: number;
+  /** The share of the time that was spent waiting for a CPU. */
+  readonly waitShare: number;
+  /** The CPU time that was used, and the limit, both in cores. */
+  readonly usedCores: number;
+  readonly cores: number;
+};
 
 /**
  * Sends requests to other members. Each call tries the given URLs in order, and rejects (EtcdFault) if none responds

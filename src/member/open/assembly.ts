@@ -68,7 +68,7 @@ export async function openOnLog(
   const log = await openLog(logOptions, () => claimFromEtcd(directory, options, world));
   try {
     const member = await build(log);
-    handlers.spaceChanged = (full) => member.fullDevice.changed(full);
+    handlers.spaceChanged = (full) => member.health.device.changed(full);
     handlers.fatal = (error) => member.replica.fatal(error);
     return member;
   } catch (error) {

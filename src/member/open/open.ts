@@ -171,7 +171,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     repairHistory,
   });
   const { replica } = member;
-  replica.ownDamage.isRebuilding = rebuilding !== undefined;
+  replica.conditions.set("rebuilding", rebuilding !== undefined);
   votes.onFailure = (error) => replica.fatal(error);
   const guard = new DirectoryGuard(replica, {
     disk: world.disk,
@@ -193,7 +193,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     disk: world.disk,
     holder,
   });
-  member.fullMemory.enable(rebuilder);
+  member.health.memory.enable(rebuilder);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(member, engine, directory, world);
   const receiver = newReceiver(replica, engine, snapshots, {
@@ -205,6 +205,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     replica,
     (change, waiter) => proposeMemberChange(replica, change, waiter),
     () => rootToken(member),
+    (voters) => member.health.notCounting(voters),
   );
   member.start({
     startEngine: (metronome) => engine.start(network.transport, snapshots, metronome),
@@ -284,7 +285,10 @@ function newEngine(
       storage: log.raft,
       writer: log.writer,
       gate: guard,
-      restraint: member.fullMemory,
+      memory: member.health.memory,
+      conditions: replica.conditions,
+      counters,
+      successor: () => member.health.succession.best(),
       aheadBytesMax: Math.min(
         (world.logLimits ?? LOG_LIMITS).aheadBytesMax,
         AHEAD_MEMORY_SHARE * (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY),
@@ -297,7 +301,7 @@ function newEngine(
       applied: state.applied,
       votes,
       lost: lost && {
-        end: () => (replica.ownDamage.isRebuilding ? lost : undefined),
+        end: () => (replica.conditions.has("rebuilding") ? lost : undefined),
         voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
       },
       history: {
@@ -310,24 +314,11 @@ function newEngine(
       preVote: options.preVote,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
-      onLimit: (limit) => replica.counters.onLimit(limit),
-      onBlocked: (isBlocked) => {
-        replica.ownDamage.blocksApplying = isBlocked;
-      },
-      onReadSlow: () => {
-        counters.slowReadIndexes++;
-      },
-      onReadFailed: () => {
-        counters.readIndexesFailed++;
-      },
-      onHeartbeatLate: () => {
-        counters.heartbeatsLate++;
-      },
       onPaused: (millis) => member.leases.paused(millis),
       onFlushed: (millis, writtenMillis) => {
         replica.timings.flushed(millis, writtenMillis);
         replica.slowLog.flushed(millis);
-        member.sickness.flushed(millis);
+        member.health.flushed(millis);
       },
     },
     member,
@@ -335,7 +326,7 @@ function newEngine(
 }
 
 function newSnapshots(
-  { replica, fullMemory }: Member,
+  { replica, health }: Member,
   engine: RaftEngine,
   directory: string,
   { disk, digest, random }: World,
@@ -345,7 +336,7 @@ function newSnapshots(
     disk,
     digest,
     directory,
-    admit: (from, index) => fullMemory.admitSnapshot(from, index),
+    admit: (from, index) => health.memory.admitSnapshot(from, index),
     seed: () => random.below(2 ** 31),
     raft: {
       step(message) {

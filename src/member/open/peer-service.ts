@@ -4,14 +4,13 @@
 import type { LeaseId, MemberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { CAIRN_RELEASE } from "../../base/version.ts";
-import { memoryUseOf } from "../../core/apply/memory-quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/versions.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
 import type { Digest } from "../../ports/digest.ts";
-import type { Sickness } from "../consensus/sickness.ts";
 import type { Holder } from "../damage/rebuild/holder.ts";
 import { serveCopies } from "../damage/repair/serve-copies.ts";
+import type { Health } from "../health/health.ts";
 import type { Reconfiguration } from "../membership/reconfiguration.ts";
 import { storageVersionOf } from "../membership/version-monitor.ts";
 import type {
@@ -27,7 +26,6 @@ import type { Replica } from "../replica.ts";
 import type { Callers } from "../requests/callers.ts";
 import { EtcdFault } from "../requests/fault.ts";
 import { COPY_FORMAT } from "../snapshot/copy-format.ts";
-import type { FullDevice } from "../upkeep/full-device.ts";
 import { hashByRevision } from "../upkeep/hash-run.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 
@@ -35,8 +33,7 @@ import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
 export type PeerServiceParts = {
   readonly replica: Replica;
   readonly digest: Digest;
-  readonly fullDevice: Pick<FullDevice, "full">;
-  readonly sickness: Pick<Sickness, "report">;
+  readonly health: Pick<Health, "report">;
   readonly leases: Pick<LeaseKeeper, "renewed" | "timeToLiveHere">;
   readonly reconfiguration: Pick<Reconfiguration, "promote">;
   readonly callers: Pick<Callers, "ofToken">;
@@ -75,15 +72,7 @@ export class MemberPeerService implements PeerService {
   }
 
   get traits(): CairnTraits {
-    const replica = this.#replica;
-    const { memory } = replica.options;
-    return {
-      version: CAIRN_RELEASE,
-      deviceFull: this.#parts.fullDevice.full,
-      copyFormat: COPY_FORMAT,
-      health: this.#parts.sickness.report,
-      ...(memory && { memory: { ...memory, ...memoryUseOf(replica), isOut: replica.neededMemoryBytes > 0 } }),
-    };
+    return { version: CAIRN_RELEASE, copyFormat: COPY_FORMAT, ...this.#parts.health.report };
   }
 
   promote(id: MemberId, token?: string): Promise<readonly ClusterMember[]> {

@@ -67,7 +67,7 @@ type ReplicaState = Pick<ApplyContext, "store" | "lessor"> & {
   readonly clock: Clock;
   readonly counters: Counters;
   readonly options: MemberOptions;
-  readonly deviceFull: boolean;
+  readonly conditions: { has(name: "diskFull"): boolean };
 };
 
 export class LongReads {
@@ -235,6 +235,6 @@ export class LongReads {
   #used(): number {
     const replica = this.#replica;
     const stored = databaseBytes(replica) / replica.options.quotaBytes;
-    return Math.max(stored, memoryQuotaUsed(replica), replica.deviceFull ? 1 : 0);
+    return Math.max(stored, memoryQuotaUsed(replica), replica.conditions.has("diskFull") ? 1 : 0);
   }
 }

@@ -26,12 +26,6 @@ const REFUSALS: Readonly<Record<Outlook, EtcdError | undefined>> = {
 const RETRIES_PER_TURN = 16;
 
 export class OwnDamage {
-  /** True while a Raft member replaces its damaged log. Its state, including users and roles, must not be served. */
-  isRebuilding = false;
-  /** True while the next committed entry cannot be applied, because it needs damaged data. */
-  blocksApplying = false;
-  /** True while files of the log have lost their names, so that no write is acknowledged. */
-  hasLostFiles = false;
   readonly #clock: Pick<Clock, "endOfTurn">;
   readonly #files: () => readonly LogFile[];
   readonly #outlooks = new WeakMap<LogFile, Outlook>();

@@ -9,7 +9,6 @@ import { runInNewContext } from "node:vm";
 import type { MemberId } from "../../base/brand.ts";
 import { isEtcdError } from "../../base/errors.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
-import { ProgressState } from "../../core/raft/tracker/progress.ts";
 import { messageFromWire, messageToWire } from "../../core/raft/wire-message.ts";
 import type { EventBatch, Watcher } from "../../core/watch/hub.ts";
 import { watchRange } from "../../core/watch/hub.ts";
@@ -74,7 +73,7 @@ class Transfers {
         return {
           server: "3.7.4",
           cluster: "3.7.0",
-          cairn: { version: "0.0.0", deviceFull: false, copyFormat: this.copyFormat },
+          cairn: { version: "0.0.0", conditions: [], copyFormat: this.copyFormat },
         };
       };
       return {
@@ -301,10 +300,7 @@ test("the leader continues after the snapshot that it has sent, which is newer t
   });
   cluster.network.heal();
   const engine = raftOf(leader.replica.engine);
-  await cluster.until(
-    "a MsgSnap",
-    () => engine.status.progress.get(lagging.id)!.state === ProgressState.Snapshot,
-  );
+  await cluster.until("a MsgSnap", () => engine.statusJson().includes("StateSnapshot"));
   await putMany(cluster, leader, "meanwhile/", 100);
   await cluster.finish("reclaiming", leader.housekeeping.reclaimNow());
   // While a member installs a snapshot, it responds only to heartbeats.

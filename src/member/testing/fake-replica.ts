@@ -8,6 +8,7 @@ import { silentMetrics } from "../../ports/metrics.ts";
 import { SimClock } from "../../sim/clock.ts";
 import { SIM_MEMBER_OPTIONS } from "../../sim/machine.ts";
 import { Stepper } from "../../sim/stepper.ts";
+import { Conditions } from "../health/conditions.ts";
 import { Counters } from "../observe/counters.ts";
 import { Timings } from "../observe/timings.ts";
 import type { Replica } from "../replica.ts";
@@ -26,6 +27,7 @@ export class FakeReplica {
   readonly counters = new Counters();
   readonly timings = new Timings(silentMetrics);
   readonly localId = LOCAL_ID;
+  readonly conditions = new Conditions();
   readonly stopped = false;
   readonly proposed: { readonly field: RequestField; readonly body: Uint8Array }[] = [];
 
@@ -41,6 +43,7 @@ export class FakeReplica {
 
 export function fakeReplica(parts: FakeParts): Replica & FakeReplica {
   const fake = Object.defineProperties(new FakeReplica(), Object.getOwnPropertyDescriptors(parts));
+  fake.conditions.set("starting", false);
   return new Proxy(fake, {
     get(target, name) {
       if (!(name in target)) throw new Error(`the fake replica has no ${String(name)}`);

@@ -15,8 +15,6 @@ function setup() {
   const replica = fakeReplica({
     applyContext: { alarms },
     store,
-    settled: true,
-    isApplyingStopped: false,
     lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
   });

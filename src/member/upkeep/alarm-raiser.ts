@@ -52,7 +52,8 @@ export class AlarmRaiser {
   readonly #replica: Replica;
   readonly #room: () => Room;
   #pending = false;
-  #deviceFull = false;
+  /** True while no quorum has disk space. What remains is reserved for deletes, compactions and the alarm itself. */
+  #isClusterFull = false;
   /** True while a proposed alarm is not applied yet. */
   #raising = false;
   /** True once it has proposed an alarm whose entry it may apply at any later time. */
@@ -64,10 +65,6 @@ export class AlarmRaiser {
   readonly #started: number;
   #whenRaised: (() => void)[] = [];
 
-  /** True while the device is full. The remaining space is reserved for deletes, compactions and the alarm itself. */
-  get deviceFull(): boolean {
-    return this.#deviceFull;
-  }
   #logged: readonly Alarm[];
 
   constructor(replica: Replica, room: () => Room) {
@@ -79,7 +76,7 @@ export class AlarmRaiser {
 
   /** Called when the device becomes full or has space again. */
   spaceChanged(full: boolean): void {
-    this.#deviceFull = full;
+    this.#isClusterFull = full;
     if (full) this.raise(AlarmType.NoSpace);
     else this.clearNoSpace();
   }
@@ -102,7 +99,7 @@ export class AlarmRaiser {
     if (cost === 0) return true;
     const { options, applyContext } = this.#replica;
     const { quotaBytes } = options;
-    if (this.#deviceFull) {
+    if (this.#isClusterFull) {
       this.raise(AlarmType.NoSpace);
       return false;
     }
@@ -119,7 +116,7 @@ export class AlarmRaiser {
    * as in etcd.
    */
   whenRaised(callback: () => void): void {
-    if (this.#pending && !this.#deviceFull) this.#whenRaised.push(callback);
+    if (this.#pending && !this.#isClusterFull) this.#whenRaised.push(callback);
     else callback();
   }
 
@@ -145,12 +142,18 @@ export class AlarmRaiser {
 
   /** Call periodically, because the writes that other members admit also take this member's memory. */
   checkMemory(): void {
-    const { settled, store, engine, isApplyingStopped, neededMemoryBytes } = this.#replica;
+    const { conditions, store, engine } = this.#replica;
     const used = this.#memoryUsed;
-    if (used < 1 || !settled || engine.leader === 0n || isApplyingStopped) return;
+    if (
+      used < 1 ||
+      conditions.has("starting") ||
+      engine.leader === 0n ||
+      engine.applyState === "awaitingMemory"
+    )
+      return;
     this.#memoryExceeded();
     // A member that is out of memory protects itself, by not applying.
-    if (neededMemoryBytes > 0) return;
+    if (conditions.has("outOfMemory")) return;
     const isFreeing = store.compactionPending && !store.compactionHeld;
     if (used >= MEMORY_STOP_SHARE && !isFreeing) this.raise(AlarmType.NoSpace);
   }
@@ -167,7 +170,7 @@ export class AlarmRaiser {
   announce(isRaised: boolean): void {
     if (this.#byHand) return;
     const forMemory = isRaised ? STOP_GROWTH_ACTION : AlarmAction.DEACTIVATE;
-    const action = this.#deviceFull ? AlarmAction.ACTIVATE : forMemory;
+    const action = this.#isClusterFull ? AlarmAction.ACTIVATE : forMemory;
     const body = encodeAlarmRequest({ action, memberId: this.#replica.localId, alarm: AlarmType.NoSpace });
     this.#replica.proposeUnconfirmed(RequestField.Alarm, body);
     // If it applies this entry later, it must not take the alarm for an operator's.
@@ -199,9 +202,9 @@ export class AlarmRaiser {
 
   /** Clears the alarm that this member raised, when there is enough space again. */
   clearNoSpace(): void {
-    if (this.#pending || this.#byHand || !this.#isRaised(AlarmType.NoSpace) || this.#deviceFull) return;
-    const { options, logger, isApplyingStopped } = this.#replica;
-    if (isApplyingStopped) return;
+    if (this.#pending || this.#byHand || !this.#isRaised(AlarmType.NoSpace) || this.#isClusterFull) return;
+    const { options, logger, engine } = this.#replica;
+    if (engine.applyState === "awaitingMemory") return;
     if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, this.#clearAtBytes))
       return;
     if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#room() !== "quorum") return;
@@ -228,9 +231,10 @@ export class AlarmRaiser {
     const is = this.#isRaised(AlarmType.NoSpace);
     if (!is) this.#byHand = false;
     if (!is || was) return;
-    const { clock, options, settled } = this.#replica;
+    const { clock, options, conditions } = this.#replica;
     const isFromBefore =
-      !settled || clock.now() - this.#started < FROM_BEFORE_TIMEOUTS * requestTimeoutMillis(options);
+      conditions.has("starting") ||
+      clock.now() - this.#started < FROM_BEFORE_TIMEOUTS * requestTimeoutMillis(options);
     this.#byHand = !this.#raising && !this.#hasAnnounced && !isFromBefore;
     this.#raising = false;
   }

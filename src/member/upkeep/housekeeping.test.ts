@@ -16,8 +16,6 @@ function start(due: { reclaim: boolean; checkpoint: boolean }, reclaimError?: Er
   };
   const replica = fakeReplica({
     engine: { appliedIndex: 7, committedIndex: 9 },
-    settled: true,
-    isApplyingStopped: false,
     log: {
       reclaimDue: () => due.reclaim,
       get checkpointDue() {
@@ -70,10 +68,10 @@ test("stopping waits for the running job and starts no other", async () => {
 
 test("no checkpoint holds back compaction while the log is replayed", async () => {
   const { clock, begun, replica } = start({ reclaim: false, checkpoint: true });
-  replica.settled = false;
+  replica.conditions.set("starting", true);
   await pass(clock, 3500);
   assert.deepEqual(begun, []);
-  replica.settled = true;
+  replica.conditions.set("starting", false);
   await pass(clock, 1000);
   assert.deepEqual(begun, ["checkpoint"]);
 });

@@ -92,11 +92,11 @@ export class Housekeeping implements Job {
   }
 
   #runWhatIsDue(): Promise<void> {
-    const { log, timings, settled, engine, isApplyingStopped } = this.#replica;
+    const { log, timings, conditions, engine } = this.#replica;
     // A checkpoint would hold back the compactions in the log that is being replayed, and their rows would pile up.
-    if (!settled && engine.appliedIndex < engine.committedIndex) return this.#running;
+    if (conditions.has("starting") && engine.appliedIndex < engine.committedIndex) return this.#running;
     // The log grows, so a checkpoint would always be due, but it would have the same state.
-    if (isApplyingStopped) return this.#running;
+    if (engine.applyState === "awaitingMemory") return this.#running;
     if (!this.#isCorrupt && log.reclaimDue(this.source))
       this.#running = this.#timed(this.#reclaim(false), timings.reclaim);
     else if (log.checkpointDue) this.#running = this.#timed(this.checkpointNow(), timings.checkpoint);

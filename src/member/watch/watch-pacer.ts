@@ -2,7 +2,7 @@
 // spreads progress notifications over time.
 
 import type { Millis } from "../../base/brand.ts";
-import { asCold } from "../../base/cold-data.ts";
+import type { ColdDataError } from "../../base/cold-data.ts";
 import type { WatchHub } from "../../core/watch/hub.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { TimeBudget } from "../../ports/time-budget.ts";
@@ -44,19 +44,18 @@ export class WatchPacer {
     this.#scheduled = true;
     this.#timeBudget.schedule("pastEvents", () => {
       this.#scheduled = false;
-      try {
-        if (!this.#stopped && this.#catchUp()) this.wake();
-      } catch (error) {
-        this.#scheduled = asCold(error).whenRead(() => {
+      const next = !this.#stopped && this.#catchUp();
+      if (next === true) this.wake();
+      else if (next !== false)
+        this.#scheduled = next.whenRead(() => {
           this.#scheduled = false;
           this.wake();
         });
-      }
     });
   }
 
   /** Returns false if there was nothing to do. */
-  #catchUp(): boolean {
+  #catchUp(): boolean | ColdDataError {
     const [before, started] = [this.#hub.eventsTotal, this.#clock.now()];
     const isBehind = this.#hub.catchUp();
     this.#timings.watched(this.#hub.eventsTotal - before, this.#clock.now() - started);

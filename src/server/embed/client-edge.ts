@@ -85,18 +85,18 @@ export class ClientEdge {
     };
     member.batchReplied.add(() => this.grpc.flush());
     member.leaderWatch.onLeaderless = () => this.grpc.drainClients();
-    const { diversion } = member.replica;
-    diversion.changed.add(() => {
-      if (diversion.refusal !== undefined) this.grpc.drainClients();
+    const { conditions } = member.replica;
+    conditions.changed.add(() => {
+      if (conditions.refusal !== undefined) this.grpc.drainClients();
     });
   }
 
   /** Rejects if an address cannot be bound. close() must still be called in that case. */
   listen(): Promise<void> {
-    const { ownDamage, membership } = this.#options.member.replica;
+    const { conditions, membership } = this.#options.member.replica;
     // Hold client connections until a new member has joined, because scripts treat any response as proof of joining
     // (decision 135). A member that is rebuilding has nothing to serve either.
-    const hasJoined = !ownDamage.isRebuilding && (membership.local?.clientUrls.length ?? 0) > 0;
+    const hasJoined = !conditions.has("rebuilding") && (membership.local?.clientUrls.length ?? 0) > 0;
     this.#listeners.serve(this.#handlers, !hasJoined);
     return this.#listeners.open();
   }

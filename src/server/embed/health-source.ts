@@ -7,10 +7,11 @@ import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Slot } from "../../core/mvcc/contract.ts";
 import { newSlotList } from "../../core/mvcc/slot-list.ts";
+import { EFFECTS } from "../../member/health/conditions.ts";
+import { shownAlarms } from "../../member/health/problems.ts";
 import { JournalEngine } from "../../member/journal/journal-engine.ts";
 import type { Member } from "../../member/member.ts";
 import { storageVersionOf } from "../../member/membership/version-monitor.ts";
-import { LOST_FILES, memoryProblem, shownAlarms, stalledMillis } from "../../member/observe/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { HealthSource } from "../http/health-source.ts";
 
@@ -60,7 +61,7 @@ function readThroughJournal(replica: Replica, done: (error: EtcdError | undefine
 }
 
 export function healthSource(member: Member): HealthSource {
-  const { membership, diversion } = member.replica;
+  const { membership, conditions } = member.replica;
   return {
     alarms: () =>
       shownAlarms(member.replica).map(({ memberId, alarm }) => ({
@@ -69,14 +70,18 @@ export function healthSource(member: Member): HealthSource {
       })),
     hasLeader: () => member.replica.engine.leader !== 0n || member.replica.engine.isHandingOver === true,
     isLearner: () => membership.local?.isLearner ?? false,
-    deviceFull: () => member.fullDevice.full,
-    diskStalled: () => stalledMillis(member.replica) > 0,
-    lostFiles: () => (member.replica.ownDamage.hasLostFiles ? LOST_FILES : undefined),
-    memoryProblem: () => memoryProblem(member.replica),
+    condition: (name, done) => {
+      const message = () => conditions.active.find((each) => each.name === name)?.message;
+      if (name !== "diskStalled" && name !== "commitStalled") done(message());
+      else
+        member.health.stalls.ruleOut(name, (hasPassed) =>
+          done(hasPassed ? undefined : (message() ?? EFFECTS[name].summary)),
+        );
+    },
     journalProblem: () => member.replica.engine.problem?.text,
     probe: (serializable, done) => {
       if (serializable) done(readOne(member.replica));
-      else if (diversion.refusal !== undefined) done(diversion.refusal);
+      else if (conditions.refusal !== undefined) done(conditions.refusal);
       else if (member.replica.engine instanceof JournalEngine) readThroughJournal(member.replica, done);
       else member.replica.read({ ready: () => done(readOne(member.replica)), failed: done });
     },

@@ -82,7 +82,7 @@ test("only the member with a full device reports it, and the cluster accepts wri
   );
   await cluster.put(leader, "more", "v");
   small.fault = undefined;
-  await cluster.until("it has room", () => !small.member.fullDevice.full);
+  await cluster.until("it has room", () => !small.member.replica.conditions.has("diskFull"));
   assert.deepEqual((await reportOf(cluster, small)).errors, []);
 });
 
@@ -91,7 +91,7 @@ test("with too many full devices all members show the cluster's alarms, and each
   const leader = await cluster.leader();
   const [a, b] = others(cluster, leader) as [Machine, Machine];
   // The device is full, but the space reserved for that situation is still available.
-  for (const { member } of [a, b]) member.fullDevice.changed(true);
+  for (const { member } of [a, b]) member.health.device.changed(true);
   const isNamed = (machine: Machine): boolean => healthSource(machine.member).alarms().length === 2;
   await cluster.until("all know of both", () => cluster.machines.every(isNamed));
   const own = "no space left on the device of this member's log";
@@ -129,12 +129,16 @@ test("only the member whose disk does not finish a write reports it", async () =
   for (let n = 0; n < 20; n++) await cluster.put(slow, `k${n}`, "v");
   slow.diskMillis.flush = 30_000;
   for (let n = 0; n < 3; n++) await cluster.put(leader, `k${n}`, "v");
-  await cluster.until("it notices", () => healthSource(slow.member).diskStalled?.() === true, 5000);
+  await cluster.until("it notices", () => slow.member.replica.conditions.has("diskStalled") === true, 5000);
   const { errors } = await cluster.call(slow, "Maintenance/Status", EMPTY, decodeStatusResponse);
   assert.match(errors[0]!, /^a disk write of this member has been stalled for \d+s$/);
   assert.equal(errors.length, 1);
   await cluster.until("it is logged", () => cluster.lines.some((line) => line.includes("write is stalled")));
   slow.diskMillis.flush = 0;
-  await cluster.until("it has finished", () => healthSource(slow.member).diskStalled?.() === false, 40_000);
+  await cluster.until(
+    "it has finished",
+    () => slow.member.replica.conditions.has("diskStalled") === false,
+    40_000,
+  );
   assert.ok(cluster.lines.some((line) => line.endsWith("slow fdatasync")));
 });

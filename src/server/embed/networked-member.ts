@@ -73,7 +73,7 @@ export async function openNetworkedMember(
       if (!(error instanceof NoDataError)) throw error;
       return open(config, await firstCluster(config, logger, network.client, here), world);
     });
-    if (known && !member.replica.ownDamage.isRebuilding) await checkCorruption(member, config, logger);
+    if (known && !member.replica.conditions.has("rebuilding")) await checkCorruption(member, config, logger);
     return member;
   } catch (error) {
     await network.close();

@@ -6,6 +6,7 @@ import { connect, createServer as createTcpServer } from "node:net";
 import { after, before, test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { errors } from "../../base/errors.ts";
+import { type ConditionName, EFFECTS } from "../../member/health/conditions.ts";
 import { createHttpServer, type HttpServer } from "../../node/http1/server.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
@@ -30,12 +31,10 @@ class FakeMember implements HealthSource {
     return this.learner;
   }
   full = false;
-  deviceFull(): boolean {
-    return this.full;
-  }
   stalled = false;
-  diskStalled(): boolean {
-    return this.stalled;
+  condition(name: ConditionName, done: (message: string | undefined) => void): void {
+    const isActive = (name === "diskFull" && this.full) || (name === "diskStalled" && this.stalled);
+    done(isActive ? EFFECTS[name].summary : undefined);
   }
   probe(serializable: boolean, done: (error: typeof errors.timeout | undefined) => void): void {
     const fails = this.failing === "all" || (this.failing === "linearizable" && !serializable);
@@ -188,7 +187,7 @@ test("a member with a full device is live but not ready", async () => {
   const [ready, live] = [await query("/readyz"), await query("/livez")];
   member.full = false;
   assert.equal(ready.status, 503);
-  assert.match(ready.body, /\[-\]device_room failed: no space left on the device/);
+  assert.match(ready.body, /\[-\]disk_space failed: no space left on the device/);
   assert.equal(live.status, 200);
 });
 

@@ -1,5 +1,6 @@
-// What the HTTP endpoints need from the member. Everything is synchronous except the probe.
+// What the HTTP endpoints need from the member. Everything is synchronous except the probe and the conditions.
 import type { EtcdError } from "../../base/errors.ts";
+import type { ConditionName } from "../../member/health/conditions.ts";
 
 export type ActiveAlarm = {
   /** Hexadecimal, like ids in etcd's log. */
@@ -12,14 +13,8 @@ export interface HealthSource {
   alarms(): readonly ActiveAlarm[];
   hasLeader(): boolean;
   isLearner(): boolean;
-  /** True if the device has no free space, so that the member will soon be unable to acknowledge writes. */
-  deviceFull(): boolean;
-  /** A log write has been running for longer than an election timeout. */
-  diskStalled?(): boolean;
-  /** Says so if files of the log have lost their names. */
-  lostFiles?(): string | undefined;
-  /** Says so while the member is out of memory, and serves no clients. */
-  memoryProblem?(): string | undefined;
+  /** Calls `done` with the message of the condition, or with undefined. It may first wait for the running log write. */
+  condition(name: ConditionName, done: (message: string | undefined) => void): void;
   /** The reason why a replica cannot use its journal now, or undefined. */
   journalProblem?(): string | undefined;
   /**

@@ -2,6 +2,7 @@
 // in etcd: kubelet, load balancers and operators' probes parse them.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { EtcdError } from "../../base/errors.ts";
+import { CONDITION_NAMES, EFFECTS } from "../../member/health/conditions.ts";
 import { allowGet, type Handler, sendError, sendText } from "../../node/net/http-reply.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Counter, Metrics } from "../../ports/metrics.ts";
@@ -16,12 +17,19 @@ export type HealthOptions = {
 type CheckType = "livez" | "readyz";
 type Check = {
   readonly name: string;
+  /** True for a check that etcd does not have. Among the others, it is listed only when it fails. */
+  readonly isOurs?: boolean;
   /** Calls `done` with the reason of a failure, or undefined. */
   run(source: HealthSource, done: (problem: string | undefined) => void): void;
 };
 
 const HEALTHY = `{"health":"true","reason":""}`;
 const SERIALIZABLE_READ = readCheck("serializable_read", true);
+const CONDITION_CHECKS = CONDITION_NAMES.flatMap((condition) => {
+  const { check: name, isAlarm } = EFFECTS[condition];
+  const run: Check["run"] = (source, done) => source.condition(condition, done);
+  return name === undefined ? [] : { name, isOurs: true, isAlarm, run };
+});
 
 const CHECKS: Readonly<Record<CheckType, readonly Check[]>> = {
   livez: [SERIALIZABLE_READ],
@@ -39,19 +47,8 @@ const CHECKS: Readonly<Record<CheckType, readonly Check[]>> = {
       name: "non_learner",
       run: (source, done) => done(source.isLearner() ? "not supported for learner" : undefined),
     },
+    ...CONDITION_CHECKS,
   ],
-};
-
-/** Checks that etcd does not have. They are only listed when they fail. */
-const DEVICE_SPACE: Check = {
-  name: "device_room",
-  run: (_source, done) => done("no space left on the device of this member's log"),
-};
-const DATA_FILES: Check = { name: "data_files", run: (source, done) => done(source.lostFiles?.()) };
-const MEMORY: Check = { name: "memory", run: (source, done) => done(source.memoryProblem?.()) };
-const DISK_WRITE: Check = {
-  name: "disk_write",
-  run: (_source, done) => done("a disk write of this member is stalled"),
 };
 
 function readCheck(name: string, serializable: boolean): Check {
@@ -125,7 +122,7 @@ function finishHealth(
   logger.warn("/health error", { output, "status-code": 503 });
 }
 
-/** Checks alarms, then the leader, then a read. Passes the first failure to `done`, or "" if healthy. */
+/** Checks alarms, conditions, the leader and a read. Passes the first failure to `done`, or "" if healthy. */
 function checkHealth(
   options: HealthOptions,
   excluded: ReadonlySet<string>,
@@ -145,11 +142,21 @@ function checkHealth(
     return;
   }
   // Liveness probes ask for the serializable check, and their restart could destroy the only copy of the data.
-  const problem = serializable ? undefined : (source.lostFiles?.() ?? source.memoryProblem?.());
-  if (problem !== undefined) {
-    done(problem);
-    return;
-  }
+  const checks = serializable
+    ? []
+    : CONDITION_CHECKS.filter(({ name, isAlarm }) => !isAlarm && !excluded.has(name));
+  const next = (at: number): void => {
+    if (at === checks.length) checkRead(options, serializable, done);
+    else checks[at]!.run(source, (problem) => (problem === undefined ? next(at + 1) : done(problem)));
+  };
+  next(0);
+}
+
+function checkRead(
+  { source, logger }: HealthOptions,
+  serializable: boolean,
+  done: (reason: string) => void,
+): void {
   if (!serializable && !source.hasLeader()) {
     logger.warn("serving /health false; no leader");
     done(source.journalProblem?.() ?? "RAFT NO LEADER");
@@ -181,8 +188,7 @@ function checksHandler(
       return;
     }
     const chosen = root ? withoutExcluded(checks, querySet(query, "exclude"), logger) : checks;
-    const more = root && type === "readyz" ? failingResource(options.source) : [];
-    runChecks(options.source, [...chosen, ...more], record, (reason, failed) => {
+    runChecks(options.source, chosen, record, (reason, failed) => {
       if (failed) {
         sendError(response, 503, reason);
         logger.error("Health check error", { path, reason, "status-code": 503 });
@@ -193,13 +199,6 @@ function checksHandler(
       logger.debug("Health check OK", { path, reason, "status-code": 200 });
     });
   };
-}
-
-function failingResource(source: HealthSource): readonly Check[] {
-  if (source.lostFiles?.() !== undefined) return [DATA_FILES];
-  if (source.deviceFull()) return [DEVICE_SPACE];
-  if (source.memoryProblem?.() !== undefined) return [MEMORY];
-  return source.diskStalled?.() === true ? [DISK_WRITE] : [];
 }
 
 type RecordResult = (name: string, ok: boolean) => void;
@@ -231,7 +230,9 @@ function runChecks(
       return;
     }
     check.run(source, (problem) => {
-      record(check.name, problem === undefined);
+      if (check.isOurs === true && problem === undefined && checks.length > 1) return next(at + 1);
+      // cairn_member_condition has the results of our own checks.
+      if (check.isOurs !== true) record(check.name, problem === undefined);
       failed ||= problem !== undefined;
       reason += problem === undefined ? `[+]${check.name} ok\n` : `[-]${check.name} failed: ${problem}\n`;
       next(at + 1);

@@ -1,8 +1,8 @@
 // Metrics whose labels change with the cluster: version, members and alarms.
 import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { shownAlarms } from "../../member/health/problems.ts";
 import type { Member } from "../../member/member.ts";
-import { shownAlarms } from "../../member/observe/problems.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { type Labels, labelList } from "../../node/metrics/format.ts";
 import type { MetricDefinition, MetricsRegistry } from "../../node/metrics/registry.ts";

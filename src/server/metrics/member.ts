@@ -6,8 +6,9 @@ import { CAIRN_RELEASE, SERVER_VERSION } from "../../base/version.ts";
 import { memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
 import { databaseBytes } from "../../core/apply/quota.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { CONDITION_NAMES } from "../../member/health/conditions.ts";
+import { stalledMillis } from "../../member/health/problems.ts";
 import type { Member } from "../../member/member.ts";
-import { stalledMillis } from "../../member/observe/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { labelList } from "../../node/metrics/format.ts";
@@ -35,7 +36,7 @@ export function registerMember(metrics: MetricsRegistry, member: Member, clients
   registerPromotions(metrics, member.replica);
   registerVersion2(metrics);
   registerDevice(metrics, member);
-  registerMemory(metrics, member.replica, clients);
+  registerMemory(metrics, member, clients);
   registerRepairs(metrics, member);
   const { access } = member.replica.applyContext;
   gauge("etcd_debugging_auth_revision", () => access.store.revision);
@@ -71,7 +72,9 @@ function registerServer(member: Member, gauge: Observe, counter: Observe): void 
 /** Metrics that etcd does not have, because it exits when its device is full. */
 function registerDevice(metrics: MetricsRegistry, member: Member): void {
   const help = "Whether the device of this member's log is full.";
-  metrics.observed("gauge", "cairn_device_full", help, () => (member.fullDevice.full ? 1 : 0));
+  metrics.observed("gauge", "cairn_device_full", help, () =>
+    member.replica.conditions.has("diskFull") ? 1 : 0,
+  );
   const reads = "Reads of cold values from the disk, which ran in the thread pool.";
   metrics.observed("counter", "cairn_cold_reads_total", reads, () => member.replica.log.values.cold.reads);
   const stalled =
@@ -82,15 +85,27 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
     stalled,
     () => stalledMillis(member.replica) / 1000,
   );
-  const sick =
-    "Whether this member is much slower than the others in this resource, which the cluster hides.";
+  const condition = "Whether this member is in the condition of this name. docs/health.md describes them.";
+  for (const name of CONDITION_NAMES)
+    metrics.observed(
+      "gauge",
+      "cairn_member_condition",
+      condition,
+      () => Number(member.replica.conditions.has(name)),
+      { name },
+    );
+  const sick = "Whether this member is much slower than the others in this resource.";
   for (const resource of ["disk", "cpu"] as const) {
-    const isSick = (): number => Number(member.sickness.resources.includes(resource));
-    metrics.observed("gauge", "cairn_member_sick", sick, isSick, { resource });
+    const isSick = (): number => Number(member.health.degradation.resources.includes(resource));
+    metrics.observed("gauge", "cairn_member_degraded", sick, isSick, { resource });
   }
 }
 
-function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: HeldMemory | undefined): void {
+function registerMemory(
+  metrics: MetricsRegistry,
+  { replica, health }: Member,
+  clients: HeldMemory | undefined,
+): void {
   registerMemoryParts(metrics, () => ({
     index: replica.store.memoryBytes,
     log_entries: entryTableBytes(replica.log.raft.firstIndex(), replica.log.raft.lastIndex()),
@@ -103,7 +118,7 @@ function registerMemory(metrics: MetricsRegistry, replica: Replica, clients: Hel
   metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));
   const needed =
     "The memory limit that this member needs while it is out of memory and serves no clients; else 0.";
-  metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => replica.neededMemoryBytes);
+  metrics.observed("gauge", "cairn_memory_needed_bytes", needed, () => health.memory.neededBytes);
   const held = "Seconds for which snapshots, hashes or unread lists have kept compaction from freeing space.";
   metrics.observed("gauge", "cairn_compaction_held_seconds", held, () => replica.longReads.heldMillis / 1000);
 }

@@ -14,13 +14,13 @@ import type { EntryRange } from "../../core/raft/log-matching.ts";
 import type {
   Copy,
   CopyRequest,
-  HealthReport,
   Holdings,
   LeaseTimeToLive,
   PeerClient,
   PeerHash,
   PeerMembers,
   PeerVersions,
+  Slowness,
   ValueQuery,
 } from "../../member/network/transport.ts";
 import { EtcdFault } from "../../member/requests/fault.ts";
@@ -34,8 +34,9 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../wire/generated/leasepb.ts";
 import {
+  CAIRN_CONDITIONS_HEADER,
   CAIRN_COPY_HEADER,
-  CAIRN_DEVICE_HEADER,
+  CAIRN_FOLLOWERS_HEADER,
   CAIRN_HEALTH_HEADER,
   CAIRN_MEMORY_HEADER,
   CLUSTER_ID_MISMATCH,
@@ -399,18 +400,19 @@ function parseHash(text: string, cluster: bigint): PeerHash {
 function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> {
   const version = headerText(headers, CAIRN_VERSION_HEADER);
   if (version === "") return {};
-  const deviceFull = headerText(headers, CAIRN_DEVICE_HEADER) === "full";
+  const conditions = headerText(headers, CAIRN_CONDITIONS_HEADER).split(" ").filter(Boolean);
+  const followers = Number.parseInt(headerText(headers, CAIRN_FOLLOWERS_HEADER), 10);
   const copyFormat = Number.parseInt(headerText(headers, CAIRN_COPY_HEADER), 10) || 0;
   const numbers = headerText(headers, CAIRN_MEMORY_HEADER).split(" ").map(Number);
-  const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0, out] = numbers;
-  const isValid = out !== undefined && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
-  const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut: out === 1 };
-  return { cairn: { version, deviceFull, copyFormat, ...(isValid && { memory }), ...healthOf(headers) } };
+  const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0] = numbers;
+  const isValid = numbers.length >= 4 && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
+  const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes };
+  return { cairn: { version, conditions, copyFormat, ...(isValid && { memory }), ...(followers > 0 && { followers }), ...slownessOf(headers) } };
 }
 
-function healthOf(headers: IncomingHttpHeaders): { health?: HealthReport } {
+function slownessOf(headers: IncomingHttpHeaders): { slowness?: Slowness } {
   const numbers = headerText(headers, CAIRN_HEALTH_HEADER).split(" ").map(Number);
-  if (numbers.length <= HEALTH_FIGURES.length || !numbers.every((each) => each >= 0)) return {};
+  if (numbers.length < HEALTH_FIGURES.length || !numbers.every((each) => each >= 0)) return {};
   const figures = Object.fromEntries(HEALTH_FIGURES.map((name, at) => [name, numbers[at]]));
-  return { health: { ...figures, isDiverting: numbers[HEALTH_FIGURES.length] === 1 } as HealthReport };
+  return { slowness: figures as Slowness };
 }

@@ -330,13 +330,13 @@ test("the client turns each response into its value or error", async () => {
       assert.deepEqual(await client.members(urls, 2000), { clusterId: 0xc1n, members: member.memberList });
       assert.deepEqual(await client.versions(urls, 2000), { server: "3.7.5", cluster: "3.7.0" });
       for (const traits of [
-        { version: "0.1.0", deviceFull: true, copyFormat: 3 },
-        { version: "0.1.0", deviceFull: false, copyFormat: 0 },
+        { version: "0.1.0", conditions: ["diskFull", "degraded"], copyFormat: 3, followers: 2 },
+        { version: "0.1.0", conditions: [], copyFormat: 0 },
         {
           version: "0.1.0",
-          deviceFull: false,
+          conditions: [],
           copyFormat: 0,
-          memory: { limitBytes: 4, heapLimitBytes: 3, indexBytes: 2, heapBytes: 0, isOut: true },
+          memory: { limitBytes: 4, heapLimitBytes: 3, indexBytes: 2, heapBytes: 0 },
         },
       ]) {
         member.traits = traits;

@@ -23,8 +23,9 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
 import {
+  CAIRN_CONDITIONS_HEADER,
   CAIRN_COPY_HEADER,
-  CAIRN_DEVICE_HEADER,
+  CAIRN_FOLLOWERS_HEADER,
   CAIRN_HEALTH_HEADER,
   CAIRN_MEMORY_HEADER,
   CLUSTER_ID_MISMATCH,
@@ -282,17 +283,19 @@ export function handleVersion(host: PeerHost, request: IncomingMessage, response
   const { clusterVersion, storageVersion, traits } = host.service;
   if (traits !== undefined) {
     response.setHeader(CAIRN_VERSION_HEADER, traits.version);
-    if (traits.deviceFull) response.setHeader(CAIRN_DEVICE_HEADER, "full");
+    if (traits.conditions.length > 0)
+      response.setHeader(CAIRN_CONDITIONS_HEADER, traits.conditions.join(" "));
     if (traits.memory !== undefined) {
-      const { limitBytes, heapLimitBytes, indexBytes, heapBytes, isOut } = traits.memory;
-      const numbers = [limitBytes, heapLimitBytes, indexBytes, heapBytes, Number(isOut)];
+      const { limitBytes, heapLimitBytes, indexBytes, heapBytes } = traits.memory;
+      const numbers = [limitBytes, heapLimitBytes, indexBytes, heapBytes];
       response.setHeader(CAIRN_MEMORY_HEADER, numbers.map(Math.ceil).join(" "));
     }
-    const { health } = traits;
-    if (health !== undefined) {
-      const numbers = HEALTH_FIGURES.map((name) => Number(health[name].toFixed(3)));
-      response.setHeader(CAIRN_HEALTH_HEADER, [...numbers, Number(health.isDiverting)].join(" "));
+    const { slowness } = traits;
+    if (slowness !== undefined) {
+      const numbers = HEALTH_FIGURES.map((name) => Number(slowness[name].toFixed(3)));
+      response.setHeader(CAIRN_HEALTH_HEADER, numbers.join(" "));
     }
+    if (traits.followers) response.setHeader(CAIRN_FOLLOWERS_HEADER, traits.followers);
     if (traits.copyFormat > 0) response.setHeader(CAIRN_COPY_HEADER, traits.copyFormat);
   }
   const versions = {

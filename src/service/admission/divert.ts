@@ -1,21 +1,26 @@
-// Sends clients to other members while this one is out of memory (decision 311) or cannot keep up (381). Its state may be
-// arbitrarily old, so it serves almost nothing. This stage comes before the user is identified, because that may wait for
-// a token's entry.
+// Sends clients to other members while a condition of this one refuses requests (member/health/conditions.ts). Its state may
+// be arbitrarily old, so it serves almost nothing. This stage comes before the user is identified, because that may wait
+// for a token's entry.
 import type { Millis } from "../../base/brand.ts";
-import { CANNOT_KEEP_UP, type EtcdError, NO_CONNECTION } from "../../base/errors.ts";
+import { equalBytes, utf8ToBytes } from "../../base/bytes.ts";
+import { CANNOT_KEEP_UP, type EtcdError, errors, NO_CONNECTION } from "../../base/errors.ts";
+import { unhealthy } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { ServerCall } from "../../ports/call.ts";
+import { decodeRangeRequest } from "../../wire/generated/etcdserverpb.ts";
 import { traitsOf } from "../../wire/rpcs.ts";
 import type { Check, Stage } from "../pipeline.ts";
-import type { Rpc } from "../request.ts";
+import type { Request, Rpc } from "../request.ts";
 import { cancel } from "./gate.ts";
 
 const STATUS = "/etcdserverpb.Maintenance/Status";
+const RANGE = "/etcdserverpb.KV/Range";
+const HEALTH_KEY = utf8ToBytes("health");
 const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 /** Streams that have ended are forgotten this often. */
 const SWEEP_MILLIS = 10_000 as Millis;
 
-type Served = Pick<Replica, "diversion" | "clock" | "stopped">;
+type Served = Pick<Replica, "conditions" | "clock" | "stopped">;
 
 export class Divert implements Stage {
   readonly #replica: Served;
@@ -25,7 +30,7 @@ export class Divert implements Stage {
 
   constructor(replica: Served) {
     this.#replica = replica;
-    replica.diversion.changed.add(() => {
+    replica.conditions.changed.add(() => {
       for (const [call, path] of this.#streams) {
         const refusal = this.#streamRefusal(path);
         if (refusal !== undefined && !call.done) cancel(call, refusal);
@@ -34,20 +39,25 @@ export class Divert implements Stage {
   }
 
   checkFor({ path, kind }: Rpc): Check | undefined {
-    if (path === STATUS) return undefined;
+    const { conditions } = this.#replica;
+    // A member that is rebuilding does not know its users yet, and has no state to describe.
+    if (path === STATUS) return () => (conditions.has("rebuilding") ? errors.noLeader : undefined);
     if (kind !== "unary") return ({ call }) => this.#streamRefusal(path) ?? this.#track(call, path);
-    const { diversion } = this.#replica;
     const isWrite = traitsOf(path).retry === undefined;
-    return ({ call }) => {
-      if (diversion.refusal === undefined || call.isCleanup === true) return undefined;
+    return (request) => {
+      const { call } = request;
+      const { refusal, failure } = conditions;
+      if (failure === undefined || call.isCleanup === true) return undefined;
+      if (refusal === undefined)
+        return path === RANGE && isHealthCheck(request) ? unhealthy(failure) : undefined;
       const isClientV3 = (call.metadata("client-api-version") ?? "") !== "";
-      return isWrite && isClientV3 ? NO_CONNECTION : diversion.refusal;
+      return isWrite && isClientV3 ? NO_CONNECTION : refusal;
     };
   }
 
   /** A sick member still forwards renewals to the leader, or clients without another endpoint would lose their leases. */
   #streamRefusal(path: string): EtcdError | undefined {
-    const { refusal } = this.#replica.diversion;
+    const { refusal } = this.#replica.conditions;
     return path === KEEP_ALIVE && refusal === CANNOT_KEEP_UP ? undefined : refusal;
   }
 
@@ -66,4 +76,10 @@ export class Divert implements Stage {
       if (this.#streams.size > 0 && !this.#replica.stopped) this.#scheduleSweep();
     });
   }
+}
+
+/** Every version of `etcdctl endpoint health` reads this key, and so do the tools that imitate it. */
+function isHealthCheck(request: Request): boolean {
+  const { key, rangeEnd, serializable } = request.decode(decodeRangeRequest);
+  return !serializable && rangeEnd.length === 0 && equalBytes(key, HEALTH_KEY);
 }

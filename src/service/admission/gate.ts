@@ -1,5 +1,5 @@
 // Checks that run before every method, in the order of etcd's interceptors: the cluster version supports this API, the
-// member is neither rebuilding nor a learner, and it has a leader (only for callers that set `hasleader`). On a voting
+// member is not a learner, and it has a leader (only for callers that set `hasleader`). On a voting
 // member with a leader this costs a few comparisons per call. Metadata is read only when a stream opens or while there
 // is no leader.
 import type { Millis } from "../../base/brand.ts";
@@ -22,7 +22,6 @@ export interface GateMember {
   readonly clock: { after(delay: Millis, callback: () => void): Timer };
   readonly options: { readonly electionMillis: number };
   readonly stopped: boolean;
-  readonly ownDamage?: { readonly isRebuilding: boolean };
 }
 
 /**
@@ -53,7 +52,6 @@ export class Gate implements Stage {
 
   get #isOpen(): boolean {
     const { engine, membership } = this.#member;
-    if (this.#member.ownDamage?.isRebuilding === true) return false;
     if (engine.leader === 0n || membership.local?.isLearner === true) return false;
     return membership.version === this.#version ? this.#capable : this.#isCapable();
   }
@@ -72,8 +70,6 @@ export class Gate implements Stage {
   }
 
   #refuseUnary(request: Request): EtcdError | undefined {
-    // Clients retry this error on another member.
-    if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { membership } = this.#member;
     if (membership.local?.isLearner === true && !isForLearners(request)) return errors.notSupportedForLearner;
@@ -81,7 +77,6 @@ export class Gate implements Stage {
   }
 
   #refuseStream(path: string, call: ServerCall): EtcdError | undefined {
-    if (this.#member.ownDamage?.isRebuilding === true) return errors.noLeader;
     if (!this.#isCapable()) return errors.notCapable;
     const { membership } = this.#member;
     if (membership.local?.isLearner === true && traitsOf(path).learner !== "always")

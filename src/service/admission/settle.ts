@@ -8,7 +8,7 @@ import { wantsLeader } from "./gate.ts";
 const HELD = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseLeases"];
 const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
 
-export function settling(replica: Pick<Replica, "settled" | "engine" | "ownDamage">): Stage {
+export function settling(replica: Pick<Replica, "conditions" | "engine">): Stage {
   const wait: Wait = (request, resume) => {
     replica.engine.barrier(
       () => resume(request),
@@ -17,8 +17,7 @@ export function settling(replica: Pick<Replica, "settled" | "engine" | "ownDamag
     return undefined;
   };
   const check: Check = ({ call, rpc }) => {
-    // The gate refuses the requests of a member that is rebuilding.
-    if (replica.settled || replica.ownDamage.isRebuilding) return undefined;
+    if (!replica.conditions.has("starting")) return undefined;
     if (replica.engine.leader !== 0n) return wait;
     // Without a quorum, this may be the last copy of the data.
     if (rpc.path === SNAPSHOT) return undefined;

@@ -3,7 +3,7 @@
 // not track its requests here.
 import type { Millis } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
-import { stalledMillis, timeoutReason } from "../../member/observe/problems.ts";
+import { stalledMillis, timeoutReason } from "../../member/health/problems.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { ServerCall } from "../../ports/call.ts";
 import { traitsOf } from "../../wire/rpcs.ts";
@@ -27,13 +27,8 @@ export class TimeoutReasons implements Stage {
     if (kind !== "unary") return undefined;
     const isRead = traitsOf(path).retry === "read";
     return ({ call }) => {
-      const { engine, deviceFull } = this.#replica;
-      if (
-        engine.leader === 0n ||
-        deviceFull ||
-        this.#replica.ownDamage.hasLostFiles ||
-        stalledMillis(this.#replica) > 0
-      )
+      // A slow write may become a stall while the request waits.
+      if (timeoutReason(this.#replica) !== undefined || stalledMillis(this.#replica) > 0)
         this.#watch(call, isRead);
       return undefined;
     };

@@ -42,12 +42,9 @@ function machineOf(id: bigint, state: Partial<State> = {}): { machine: Machine; 
         return whole.leadsTerm > 0;
       },
       pendingSnapshotIndex: 0,
-      confState: {},
-      status: {
-        config: { voters: { incoming: whole.counted, outgoing: [] }, learners: whole.learners },
-      },
+      confState: { voters: whole.counted, votersOutgoing: [], learners: whole.learners },
     },
-    ownDamage: { isRebuilding: whole.isRebuilding === true },
+    conditions: { has: () => whole.isRebuilding === true },
     membership: { isKnown: true, members: () => IDS.map((each) => ({ id: each, isLearner: false })) },
   };
   const member = { replica };

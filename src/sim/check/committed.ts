@@ -106,7 +106,7 @@ function termAt(machine: Machine, index: number): number | undefined {
 
 function mayHave(machine: Machine, index: number, term: number): boolean {
   // It may have acknowledged the entry before it lost its log. #elected checks that the entry survives.
-  if (machine.memberIfAny!.replica.ownDamage.isRebuilding) return true;
+  if (machine.memberIfAny!.replica.conditions.has("rebuilding")) return true;
   const has = machine.memberIfAny!.replica.log.raft.term(index as never);
   return has === "compacted" || has === term;
 }

@@ -116,7 +116,7 @@ export class DamageCheck {
   excuse(): string | undefined {
     if (this.#isAnyWritten(this.#destroyed)) return "excused: a value had no sound copy";
     const out = this.#machines.filter(
-      ({ memberIfAny }) => memberIfAny?.replica.ownDamage.isRebuilding !== false,
+      ({ memberIfAny }) => memberIfAny?.replica.conditions.has("rebuilding") !== false,
     );
     if (2 * out.filter((machine) => this.#badStarts.has(machine)).length > this.#machines.length)
       return "known limit: a majority needed a whole copy at once";

@@ -38,8 +38,8 @@ export class MembersCheck {
       members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
       members.filter(({ isLearner }) => isLearner).map(({ id }) => id),
     );
-    const { voters, learners } = raftOf(engine).status.config;
-    const counted = describe([...voters.incoming, ...voters.outgoing], learners);
+    const { voters, votersOutgoing, learners } = raftOf(engine).confState;
+    const counted = describe([...voters, ...votersOutgoing], learners);
     if (listed !== counted)
       this.#history.violation(
         `${machine.process}: at entry ${engine.appliedIndex} the member list has ${listed}, but raft has ${counted}`,

@@ -37,7 +37,7 @@ export const deathAhead: FaultKind = {
 
 function isAhead({ memberIfAny }: Machine): boolean {
   const engine = memberIfAny?.replica.engine;
-  return engine?.standing !== undefined && engine.appliedIndex > engine.standing.flushedIndex;
+  return engine?.replication !== undefined && engine.appliedIndex > engine.replication.flushedIndex;
 }
 
 export const littleCpu: FaultKind = {

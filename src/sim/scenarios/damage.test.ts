@@ -26,7 +26,7 @@ function flip(machine: Machine, text: string): void {
 async function repaired(cluster: Cluster): Promise<void> {
   const isSound = (machine: Machine): boolean =>
     machine.up &&
-    !machine.member.replica.ownDamage.isRebuilding &&
+    !machine.member.replica.conditions.has("rebuilding") &&
     dataFiles(machine).every((path) => machine.disk.inodes.get(path)!.damages.length === 0);
   await cluster.until("the repair", () => cluster.machines.every(isSound));
   assert.equal(new Set(await cluster.hashes()).size, 1);

@@ -52,7 +52,7 @@ async function tryFlip(seed: number): Promise<void> {
   const { replica } = follower.member;
   await cluster.until(
     "it follows",
-    () => !replica.ownDamage.isRebuilding && replica.store.currentRevision === newest,
+    () => !replica.conditions.has("rebuilding") && replica.store.currentRevision === newest,
   );
   for (const [key, value] of values)
     assert.equal(await cluster.get(follower, key), value, `${key} after damage to ${name}`);

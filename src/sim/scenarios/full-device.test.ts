@@ -34,7 +34,7 @@ test("a follower with a full device does not stop the cluster, and catches up wh
   fill(small);
   for (let n = 0; n < 30; n++) await cluster.put(leader, `k${n}`, VALUE);
   await cluster.pass(6000);
-  assert.equal(small.member.fullDevice.full, true);
+  assert.equal(small.member.replica.conditions.has("diskFull"), true);
   assert.ok(small.member.replica.engine.appliedIndex <= leader.member.replica.engine.appliedIndex);
   assert.equal(await cluster.leader(), leader);
   assert.ok(!cluster.machines.some(isReadOnly));
@@ -44,7 +44,7 @@ test("a follower with a full device does not stop the cluster, and catches up wh
     "it catches up",
     () => small.member.replica.engine.appliedIndex === leader.member.replica.engine.appliedIndex,
   );
-  await cluster.until("it has room", () => !small.member.fullDevice.full);
+  await cluster.until("it has room", () => !small.member.replica.conditions.has("diskFull"));
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });
 
@@ -72,14 +72,14 @@ test("without a quorum with free space the cluster is read-only until there is o
   const leader = await cluster.leader();
   const [a, b] = others(cluster, leader) as [Machine, Machine];
   // Reports the device as full before the reserved space is used up.
-  a.member.fullDevice.changed(true);
+  a.member.health.device.changed(true);
   await cluster.pass(6000);
   assert.ok(!isReadOnly(leader));
-  b.member.fullDevice.changed(true);
+  b.member.health.device.changed(true);
   await cluster.until("it is read-only", () => cluster.machines.every(isReadOnly));
-  a.member.fullDevice.changed(false);
+  a.member.health.device.changed(false);
   await cluster.until("it is not", () => !cluster.machines.some(isReadOnly));
-  b.member.fullDevice.changed(false);
+  b.member.health.device.changed(false);
   await cluster.put(await cluster.leader(), "k", "v");
 });
 
@@ -88,7 +88,7 @@ test("a full follower raises no alarm for a voter that only the leader reaches, 
   const leader = await cluster.leader();
   const [full, hidden] = others(cluster, leader) as [Machine, Machine];
   cluster.network.cut(hidden.id, full.id);
-  full.member.fullDevice.changed(true);
+  full.member.health.device.changed(true);
   await cluster.pass(15_000);
   assert.ok(!isReadOnly(leader));
   hidden.kill();
@@ -99,7 +99,7 @@ test("a full follower that was cut off from the leader does not come back with a
   const cluster = await started();
   const leader = await cluster.leader();
   const full = others(cluster, leader)[0]!;
-  full.member.fullDevice.changed(true);
+  full.member.health.device.changed(true);
   cluster.network.partition([[leader.id], [full.id]]);
   await cluster.pass(8500);
   cluster.network.heal();
@@ -114,7 +114,7 @@ test("with a full device a single member fails Defragment with an error, and can
   machine.fault = (kind, path) =>
     kind === "write" && path.endsWith(".segment") ? { code: "ENOSPC" } : undefined;
   machine.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "v")), () => {});
-  await driver.until(() => machine.member.fullDevice.full);
+  await driver.until(() => machine.member.replica.conditions.has("diskFull"));
   const call = machine.call("/etcdserverpb.Maintenance/Defragment", new Uint8Array(0), () => {})!;
   assert.ok(await driver.until(() => call.done, 12_000), "it is answered");
   assert.match(call.error?.message ?? "", /no space left on device.*free some space/);

@@ -30,7 +30,7 @@ const NOTHING = new Uint8Array(0);
 type Memory = typeof SMALL;
 type Three = { cluster: Cluster; small: Machine; a: Machine; b: Machine };
 
-const isOut = ({ member }: Machine): boolean => member.fullMemory.isOut;
+const isOut = ({ member }: Machine): boolean => member.replica.conditions.has("outOfMemory");
 const used = ({ member }: Machine): number => memoryQuotaUsed(member.replica);
 const alarmsOf = ({ member }: Machine) => member.replica.applyContext.alarms;
 const logged = ({ lines }: Cluster, text: string): number =>
@@ -70,7 +70,10 @@ async function revokeAll(cluster: Cluster, at: Machine, first: number, last: num
 async function overfilled(settings: Partial<MemberOptions> = {}): Promise<Three> {
   const made = await three(LARGE, settings);
   await grantAll(made.cluster, made.a, 1, 100);
-  await made.cluster.until("it stops applying", () => made.small.member.replica.isApplyingStopped);
+  await made.cluster.until(
+    "it stops applying",
+    () => made.small.member.replica.engine.applyState === "awaitingMemory",
+  );
   return made;
 }
 
@@ -85,7 +88,7 @@ async function reopened(cluster: Cluster, machine: Machine): Promise<void> {
   await cluster.until("it gives up its log", () => !machine.on, 30_000);
   assert.ok(machine.fatal instanceof ReopenError);
   await cluster.finish("a start", machine.start());
-  await cluster.until("the copy", () => !machine.member.replica.ownDamage.isRebuilding);
+  await cluster.until("the copy", () => !machine.member.replica.conditions.has("rebuilding"));
 }
 
 async function assertServes(cluster: Cluster, machine: Machine): Promise<void> {

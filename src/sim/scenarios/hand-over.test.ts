@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LeaseId } from "../../base/brand.ts";
+import { stalledMillis } from "../../member/health/problems.ts";
 import { proposeMemberChange } from "../../member/membership/member-change.ts";
-import { stalledMillis } from "../../member/observe/problems.ts";
 import type { LocalCall } from "../../service/local-call.ts";
 import {
   decodeLeaseGrantResponse,

@@ -48,7 +48,7 @@ async function heals(cluster: Cluster, machines = cluster.machines, millis = 15_
       if (!(machine.fatal instanceof ReopenError)) assert.ifError(machine.fatal);
       await cluster.finish("a start", machine.start());
     }
-    if (machines.every(({ memberIfAny }) => memberIfAny?.replica.ownDamage.isRebuilding === false))
+    if (machines.every(({ memberIfAny }) => memberIfAny?.replica.conditions.has("rebuilding") === false))
       return true;
   }
   return false;

@@ -24,7 +24,7 @@ import { type Cluster, others, started } from "../testing/cluster.ts";
 import { beginGet, beginPut, watch } from "../testing/replicas.ts";
 
 const FROZEN_MILLIS = 30_000;
-const HIDING = "the cluster is hiding a sick member";
+const HIDING = "this member is degraded";
 
 type Roles = { cluster: Cluster; leader: Machine; follower: Machine; third: Machine };
 
@@ -55,7 +55,7 @@ function load(cluster: Cluster, machine: Machine, pauseMillis = 100): () => stri
 
 const termOf = ({ member }: Machine): number => member.replica.engine.term;
 const leads = ({ member }: Machine): boolean => member.replica.engine.isLeader;
-const refusalOf = ({ member }: Machine): unknown => member.replica.diversion.refusal;
+const refusalOf = ({ member }: Machine): unknown => member.replica.conditions.refusal;
 const logged = ({ lines }: Cluster, text: string): number =>
   lines.filter((line) => line.includes(text)).length;
 
@@ -196,9 +196,9 @@ for (const [name, inflict] of Object.entries(SICKNESSES)) {
     if (stays) await cluster.pass(10_000);
     else await cluster.until("another member leads", () => others(cluster, leader).some(leads), 5000);
     await cluster.pass(3000);
-    assert.deepEqual(leader.member.sickness.resources, [name.includes("disk") ? "disk" : "cpu"]);
+    assert.deepEqual(leader.member.health.degradation.resources, [name.includes("disk") ? "disk" : "cpu"]);
     heal();
-    await cluster.until("it is well", () => leader.member.sickness.resources.length === 0);
+    await cluster.until("it is well", () => leader.member.health.degradation.resources.length === 0);
     assert.deepEqual(
       [stops.flatMap((stop) => stop()), termOf(follower), logged(cluster, HIDING)],
       [[], stays ? term : term + 1, 1],
@@ -233,10 +233,10 @@ test("a sick member stays sick when another one stops", async () => {
   const { cluster, leader, follower, third } = await roles();
   const stop = load(cluster, leader, 300);
   follower.diskMillis.flush = 200;
-  await cluster.until("it is sick", () => follower.member.sickness.resources.length > 0);
+  await cluster.until("it is sick", () => follower.member.health.degradation.resources.length > 0);
   third.kill();
   await cluster.pass(8000);
-  assert.deepEqual([stop(), follower.member.sickness.resources], [[], ["disk"]]);
+  assert.deepEqual([stop(), follower.member.health.degradation.resources], [[], ["disk"]]);
 });
 
 for (const [leaderMillis, thirdMillis] of [
@@ -271,7 +271,7 @@ test("a leader with a frozen disk waits for the report of a distant voter if a n
   const cluster = await started(5);
   const leader = await cluster.leader();
   const [full, distant] = others(cluster, leader) as [Machine, Machine];
-  full.member.fullDevice.changed(true);
+  full.member.health.device.changed(true);
   cluster.network.distances.set(distant.id, 100);
   leader.diskMillis.flush = FROZEN_MILLIS;
   beginPut(leader, "k", "v");
@@ -343,7 +343,8 @@ test("a leader that stops does not hand over to a member with a frozen disk", as
     followers[which].diskMillis.flush = FROZEN_MILLIS;
     await cluster.put(leader, "k", "v");
     assert.equal(
-      others(cluster, leader).find(({ id }) => id === leader.member.successor())!.diskMillis.flush,
+      others(cluster, leader).find(({ id }) => id === leader.member.health.succession.best())!.diskMillis
+        .flush,
       0,
     );
   }

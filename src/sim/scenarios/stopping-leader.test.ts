@@ -10,7 +10,7 @@ const PROMPT_MILLIS = 4000;
 
 async function stopsPromptly(cluster: Cluster, leader: Machine): Promise<void> {
   const began = cluster.clock.now();
-  assert.notEqual(leader.member.successor(), undefined, "a peer looks connected");
+  assert.notEqual(leader.member.health.succession.best(), undefined, "a peer looks connected");
   assert.equal(await cluster.finish("it stops", leader.stop()), true);
   assert.ok(cluster.clock.now() - began < PROMPT_MILLIS, `${cluster.clock.now() - began} ms`);
 }
@@ -26,7 +26,7 @@ test("a leader whose successor has just exited stops promptly, and the others co
   const cluster = await started(5);
   const leader = await cluster.leader();
   await cluster.put(leader, "k", "v");
-  cluster.machines.find(({ id }) => id === leader.member.successor())!.kill();
+  cluster.machines.find(({ id }) => id === leader.member.health.succession.best())!.kill();
   await stopsPromptly(cluster, leader);
   assert.ok(cluster.lines.some((line) => line.includes("leadership transfer finished")));
   await cluster.put(await cluster.leader(), "k", "v");
@@ -36,7 +36,7 @@ test("a leader does not wait for a successor that no majority can elect", async 
   const cluster = await started(5);
   const leader = await cluster.leader();
   await cluster.put(leader, "k", "v");
-  const successor = leader.member.successor();
+  const successor = leader.member.health.succession.best();
   for (const other of others(cluster, leader)) if (other.id !== successor) other.kill();
   await stopsPromptly(cluster, leader);
 });

@@ -2,7 +2,7 @@
 // files lose their names. Method: the shortest history for each on the simulated disk, ending with a power loss.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { localProblems } from "../../member/observe/problems.ts";
+import { localProblems } from "../../member/health/problems.ts";
 import { encodePutRequest } from "../../wire/generated/etcdserverpb.ts";
 import { copiesOf } from "../check/damage.ts";
 import { putRequest } from "../client.ts";

@@ -62,7 +62,7 @@ async function prepared(settings: Partial<MemberOptions> = {}) {
 async function rebuilt(cluster: Cluster, reportsLoss = false): Promise<void> {
   await cluster.start();
   await cluster.until("the rebuild ends", () =>
-    cluster.machines.every(({ member }) => !member.replica.ownDamage.isRebuilding),
+    cluster.machines.every(({ member }) => !member.replica.conditions.has("rebuilding")),
   );
   assert.equal(new Set(await cluster.hashes()).size, 1);
   assert.equal(cluster.lines.join().includes("the cluster has lost writes"), reportsLoss);
@@ -194,7 +194,7 @@ test("a leader that ignores the loss, as etcd does, is asked for a new term", as
     await flipManifests(victim);
     await cluster.finish("a start", victim.start());
     if (!canTransfer) third.kill();
-    await cluster.until("the rebuild ends", () => !victim.member.replica.ownDamage.isRebuilding);
+    await cluster.until("the rebuild ends", () => !victim.member.replica.conditions.has("rebuilding"));
     assert.equal((canTransfer ? third : leader).leadsTerm, term + (canTransfer ? 1 : 2));
   }
 });
@@ -211,13 +211,13 @@ test("a power loss at any step of a rebuild loses neither the damaged log nor th
     await cluster.finish("a start", victim.start());
     await cluster.until(
       "a crash or the end",
-      () => !victim.up || !victim.member.replica.ownDamage.isRebuilding,
+      () => !victim.up || !victim.member.replica.conditions.has("rebuilding"),
     );
     victim.fault = undefined;
     hasCrashed = !victim.on;
     if (hasCrashed) await cluster.finish("a start", victim.start());
-    const { ownDamage, log } = victim.member.replica;
-    assert.ok(ownDamage.isRebuilding || log.raft.lastIndex() >= lastIndex, `step ${step}`);
+    const { conditions, log } = victim.member.replica;
+    assert.ok(conditions.has("rebuilding") || log.raft.lastIndex() >= lastIndex, `step ${step}`);
     await rebuilt(cluster);
     for (const [path, bytes] of volume)
       if (/segment|image|MANIFEST/.test(path))

@@ -624,7 +624,15 @@ export class Log {
     return new Promise((resolve, reject) => {
       this.#onFailure = reject;
       this.#onStuck = waitsForSpace ? undefined : reject;
-      appender.flush(resolve);
+      const { file, position } = appender.end;
+      appender.flush(() => {
+        const { safe } = appender;
+        assert(
+          safe.file.number > file.number || safe.position >= position,
+          "a checkpoint refers only to flushed records",
+        );
+        resolve();
+      });
     });
   }
 }

@@ -93,7 +93,7 @@ export function grade(value: number, limits: Limits): Severity | undefined {
 export function isCairn({ metrics, http }: MemberView): boolean {
   return (
     Object.keys(metrics?.last ?? {}).some((series) => series.startsWith("cairn_")) ||
-    (http?.["/readyz?verbose"]?.body.includes("device_room") ?? false)
+    (http?.["/readyz?verbose"]?.body.includes("disk_space") ?? false)
   );
 }
 

@@ -316,7 +316,7 @@ groups:
           runbook_url: docs/runbook.md#disk-fsync-stall
 
       - alert: CairnMemberSick
-        expr: cairn_member_sick{job=~".*(cairn|etcd).*"} > 0
+        expr: cairn_member_degraded{job=~".*(cairn|etcd).*"} > 0
         for: 2m
         labels:
           severity: warning

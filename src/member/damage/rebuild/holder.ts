@@ -61,7 +61,7 @@ export class Holder {
 
   /** Call for each request for copies. */
   asked({ wanted }: CopyRequest): void {
-    if (!this.#replica.ownDamage.isRebuilding) return;
+    if (!this.#replica.conditions.has("rebuilding")) return;
     if (this.#firstAsked.size >= REQUESTS_MAX) this.#firstAsked.clear();
     const [item, now] = [JSON.stringify(wanted[0]), this.#replica.clock.now()];
     const since = this.#firstAsked.get(item) ?? now;
@@ -99,12 +99,12 @@ export class Holder {
     const entries = aside && (await readEntries(aside.remains, range, WANTED_BYTES_MAX).catch(this.#failed));
     const inLog = () => (this.#replica.stopped ? [] : entriesOf(this.#replica.log.raft, range));
     const own = await repeatWhileCold(inLog);
-    const { log, options, ownDamage, stopped } = this.#replica;
+    const { log, options, conditions, stopped } = this.#replica;
     if (stopped) throw new EtcdFault(errors.stopped);
     const end = logEndOf(this.#replica);
     return {
       name: options.name,
-      isRebuilding: ownDamage.isRebuilding,
+      isRebuilding: conditions.has("rebuilding"),
       reach: aside !== undefined && compareEnds(aside.reach, end) > 0 ? aside.reach : end,
       command: salvageCommand(options),
       pieces: [...(aside?.remains.pieces ?? []), ...piecesOf(log.raft)]

@@ -27,7 +27,7 @@ const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, 
 
 type RebuiltMember = {
   readonly replica: Replica;
-  successor(): MemberId | undefined;
+  readonly health: { readonly succession: { best(): MemberId | undefined } };
   restored(): void;
   stop(): void;
 };
@@ -80,7 +80,7 @@ export class Rebuilder implements Job {
 
   /** Takes a copy, because the cluster's data fits into memory again, whereas the log that leads to it does not. */
   takeSmallerCopy(): void {
-    if (!this.#replica.ownDamage.isRebuilding)
+    if (!this.#replica.conditions.has("rebuilding"))
       this.takeCopy("the data of the other members fits into this member's memory again", true);
   }
 
@@ -106,14 +106,14 @@ export class Rebuilder implements Job {
     const replica = this.#replica;
     const { votes, history, disk } = this.#parts;
     if (replica.stopped) return;
-    if (!replica.ownDamage.isRebuilding) this.#recordMembers();
+    if (!replica.conditions.has("rebuilding")) this.#recordMembers();
     if (!hasOtherVoters(votes.record)) {
       throw new CannotContinueError(
         "the only voter cannot replace its damaged data with a copy",
         advice(why, ['run "cairn doctor" on each member to find the best copy']),
       );
     }
-    await transferBeforeStop(replica, () => this.#member.successor());
+    await transferBeforeStop(replica, () => this.#member.health.succession.best());
     if (replica.stopped) return;
     this.#member.stop();
     const mark = async (): Promise<Error> => {
@@ -161,7 +161,7 @@ export class Rebuilder implements Job {
     if (this.#probe === "applied") return true;
     const { appliedIndex, committedIndex } = this.#parts.engine;
     // The voting rule needs only the log, and a member that is out of memory serves no clients anyway.
-    const isApplied = appliedIndex >= committedIndex || this.#replica.isApplyingStopped;
+    const isApplied = appliedIndex >= committedIndex || this.#replica.engine.applyState === "awaitingMemory";
     return appliedIndex > 0 && isApplied && coversLostLog(logEndOf(this.#replica), lost);
   }
 
@@ -206,7 +206,7 @@ export class Rebuilder implements Job {
       else await cleanUpRebuild(disk, replica.options, (each) => each === slot);
       await votes.update({ lost: undefined });
       if (replica.stopped) return;
-      replica.ownDamage.isRebuilding = false;
+      replica.conditions.set("rebuilding", false);
       replica.logger.warn("rebuilt this member's data from the leader", {
         "applied-index": engine.appliedIndex,
         ...(isKept && { "damaged-log": path }),

@@ -39,10 +39,10 @@ export class DirectoryGuard implements FlushGate {
   }
 
   isOpen(): boolean {
-    const { ownDamage, log, stopped } = this.#replica;
+    const { conditions, log, stopped } = this.#replica;
     this.#hasFlushed = true;
     if (!log.repair.names.wereFlushedNamed() && !stopped) this.#lost();
-    return !ownDamage.hasLostFiles;
+    return !conditions.has("filesLost");
   }
 
   whenOpen(done: () => void): void {
@@ -66,7 +66,7 @@ export class DirectoryGuard implements FlushGate {
     if (now < this.#dueAt || this.#attempt !== undefined) return;
     const replica = this.#replica;
     this.#dueAt = now + CHECK_MILLIS;
-    this.#begin(replica.ownDamage.hasLostFiles ? this.#repair() : this.#check());
+    this.#begin(replica.conditions.has("filesLost") ? this.#repair() : this.#check());
   }
 
   #begin(work: Promise<void>): void {
@@ -91,20 +91,20 @@ export class DirectoryGuard implements FlushGate {
 
   /** Call it before the log is closed, which is the last chance for the data of a single member. */
   async close(wasRunning: boolean): Promise<void> {
-    const { log, ownDamage, membership } = this.#replica;
+    const { log, conditions, membership } = this.#replica;
     await this.#attempt;
     if (
       wasRunning &&
       membership.members().length === 1 &&
-      (ownDamage.hasLostFiles || !(await log.repair.names.areNamed()))
+      (conditions.has("filesLost") || !(await log.repair.names.areNamed()))
     )
       await this.#repair();
   }
 
   #lost(): void {
-    const { ownDamage, clock, logger, options } = this.#replica;
-    if (ownDamage.hasLostFiles) return;
-    ownDamage.hasLostFiles = true;
+    const { conditions, clock, logger, options } = this.#replica;
+    if (conditions.has("filesLost")) return;
+    conditions.set("filesLost", true);
     // A recursive deletion must be able to finish.
     this.#dueAt = clock.now() + CHECK_MILLIS;
     logger.warn("files of this member were deleted, moved or replaced; pausing writes", {
@@ -113,7 +113,7 @@ export class DirectoryGuard implements FlushGate {
   }
 
   async #repair(): Promise<void> {
-    const { log, logger, ownDamage, clock, options } = this.#replica;
+    const { log, logger, conditions, clock, options } = this.#replica;
     if (this.#parts.isRemoved()) return;
     try {
       const obstacle =
@@ -131,7 +131,7 @@ export class DirectoryGuard implements FlushGate {
       this.#dueAt = clock.now() + RETRY_MILLIS;
       return this.#report(`the deleted files cannot be written again: ${errorText(error)}`);
     }
-    ownDamage.hasLostFiles = false;
+    conditions.set("filesLost", false);
     this.#reported = "";
     logger.warn("the data directory is complete again, and nothing was lost; resuming writes", {
       "data-dir": options.dataDirectory,

@@ -222,7 +222,7 @@ export class Repairer implements Job {
     const verdict = verdictOf({
       missing,
       millis: now - (repair.failingSince ?? now),
-      isBlocked: replica.ownDamage.blocksApplying,
+      isBlocked: replica.conditions.has("applyBlocked"),
       hasOtherVoters: replica.membership
         .contacts()
         .some(({ id, isLearner }) => !isLearner && id !== replica.localId),

@@ -15,7 +15,7 @@ const AFTER_DAMAGE_MILLIS = 5000;
 /** About 4 MB per second, so 8 GB take 35 minutes. A pass reads faster if it would take longer than the interval. */
 const BYTES_PER_MILLISECOND = 4096;
 
-type Scrubbed = Pick<Replica, "log" | "clock" | "logger" | "fatal" | "ownDamage">;
+type Scrubbed = Pick<Replica, "log" | "clock" | "logger" | "fatal" | "conditions">;
 
 export class Scrubber implements Job {
   /** The wall clock time at which the last pass ended; 0 before the first. */
@@ -79,7 +79,7 @@ export class Scrubber implements Job {
 
   /** Returns the number of bytes read. */
   async #pass(): Promise<number> {
-    const { log, clock, ownDamage } = this.#replica;
+    const { log, clock, conditions } = this.#replica;
     const files = [...log.repair.files];
     const size = files.reduce((sum, { dataEnd }) => sum + dataEnd, 0);
     const rate = Math.max(BYTES_PER_MILLISECOND, size / this.#intervalMillis);
@@ -95,7 +95,7 @@ export class Scrubber implements Job {
       error !== undefined &&
       (await log.repair.names.isOwnDirectory()) &&
       !this.#stopped &&
-      !ownDamage.hasLostFiles
+      !conditions.has("filesLost")
     )
       this.#checkpointDamaged(error);
     for (const file of files) if (!this.#stopped) await log.repair.verify(file, pause);

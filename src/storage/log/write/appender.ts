@@ -123,6 +123,11 @@ export class Appender implements LogWriter {
     return this.#safe;
   }
 
+  /** The position after the last staged record. */
+  get end(): LogPlace {
+    return { file: this.#file, position: this.#position };
+  }
+
   get file(): LogFile {
     return this.#file;
   }

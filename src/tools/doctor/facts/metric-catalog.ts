@@ -79,7 +79,7 @@ const CATALOG = {
 
   cairn_build_info: { labels: ["release"], only: "cairn" },
   cairn_device_full: { only: "cairn" },
-  cairn_member_sick: { only: "cairn" },
+  cairn_member_degraded: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
   cairn_cold_read_wait_seconds: { only: "cairn", isHistogram: true },
   cairn_memory_limit_bytes: { only: "cairn" },

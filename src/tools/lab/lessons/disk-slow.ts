@@ -10,7 +10,7 @@ export const diskSlow: Lesson = {
   diagnose: [
     "cairn doctor",
     "Compare etcd_disk_wal_fsync_duration_seconds between the members: one of them is high.",
-    "On Cairn, cairn_member_sick is 1 there. Stop a healthy member, and see every write wait for the slow disk.",
+    "On Cairn, cairn_member_degraded is 1 there. Stop a healthy member, and see every write wait for the slow disk.",
   ],
   fix: [
     "Move the member to a dedicated local SSD, or give the volume more IOPS.",

@@ -9,7 +9,7 @@ export const starvedLeader: Lesson = {
   diagnose: [
     "cairn doctor",
     "The log says `leader failed to send out heartbeat on time`, and wrongly suspects the disk. Under a real CPU limit, cpu.stat of its cgroup counts nr_throttled.",
-    'On Cairn, cairn_member_sick{resource="cpu"} is 1 on that member.',
+    'On Cairn, cairn_member_degraded{resource="cpu"} is 1 on that member.',
   ],
   fix: [
     "Remove the CPU limit, or move other workloads off that host.",

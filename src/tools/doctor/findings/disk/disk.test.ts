@@ -43,7 +43,7 @@ const CASES: readonly (readonly [Finding, Observation, severities: string])[] = 
   [findingOf("disk.fsync-stall"), withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
   [
     findingOf("member.sick"),
-    withMetrics(healthy("cairn"), "b", { 'cairn_member_sick{resource="disk"}': 1 }),
+    withMetrics(healthy("cairn"), "b", { 'cairn_member_degraded{resource="disk"}': 1 }),
     "b warning",
   ],
   [findingOf("disk.commit-slow"), withTimes(healthy(), "c", COMMIT, 0.12), "c warning"],

@@ -44,7 +44,7 @@ export const diskFsyncSlow: Finding = {
             text: "stop or move what else uses the disk, or give etcd one of its own: a local SSD, or a cloud volume with more IOPS.",
           },
           // A slow disk never costs Cairn its leader.
-          ...(gauge(member.metrics, "cairn_member_sick") === undefined ? [LONGER_TIMEOUTS] : []),
+          ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
         ],
         verify: "cairn doctor",
       };

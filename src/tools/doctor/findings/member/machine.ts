@@ -21,7 +21,7 @@ import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
-const SICK = "cairn_member_sick";
+const SICK = "cairn_member_degraded";
 const DMESG = "dmesg -T | tail -50";
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
@@ -197,7 +197,7 @@ export const machineFindings: readonly Finding[] = [
     id: "member.sick",
     title: "The cluster is hiding a sick member",
     symptom:
-      "Clients of the other members notice nothing. One member logs `the cluster is hiding a sick member`, or refuses requests with `cannot keep up`.",
+      "Clients of the other members notice nothing. One member logs `this member is degraded`, or refuses requests with `cannot keep up`.",
     cause:
       "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time.",
     check: (observation) => eachMember(observation, (member) => sickness(observation, member)),

@@ -1,18 +1,7 @@
 // Measures how much this member's disk and CPU hold it up, and compares that with another member (decision 018). The
 // figures must not grow with the load, because the leader always has the most: a busy member is not a sick one.
 import type { Cpu } from "../../ports/cpu.ts";
-
-export type Slowness = {
-  /** The mean duration of the recent log flushes, or that of the running one if it is longer. */
-  readonly diskMillis: number;
-  /** The time spent waiting for a CPU, per CPU time used. */
-  readonly cpuWait: number;
-  /** The share of the time that was spent waiting for a CPU. */
-  readonly waitShare: number;
-  /** The CPU time that was used, and the limit, both in cores. */
-  readonly usedCores: number;
-  readonly cores: number;
-};
+import type { Slowness } from "../network/transport.ts";
 
 export type Resource = "disk" | "cpu";
 

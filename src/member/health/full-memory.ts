@@ -17,18 +17,13 @@ import { databaseBytes } from "../../core/apply/quota.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { entryTableBytes } from "../../storage/log/files/entry-table.ts";
+import type { MemoryPressure } from "../consensus/engine.ts";
+import { askTimeoutMillis, conditionsOf, type PeerReports, reachedOnlyByLeader, type Report } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
-import { type AlarmRaiser, QUOTA_CLEAR_SHARE, type Room } from "./alarm-raiser.ts";
-import {
-  ASK_INTERVAL_MILLIS,
-  askTimeoutMillis,
-  askVoters,
-  canLead,
-  type HandOver,
-  type Report,
-  ROUNDS_BEFORE_ALARM,
-  reachedOnlyByLeader,
-} from "./other-voters.ts";
+import type { AlarmRaiser, Room } from "../upkeep/alarm-raiser.ts";
+import { ASK_INTERVAL_MILLIS, ROUNDS_BEFORE_ALARM } from "./full-device.ts";
+import { FIRST_MEMORY_STATE, type MemoryFacts, nextMemoryState } from "./memory-state.ts";
+import { canLead, type Succession } from "./succession.ts";
 
 /**
  * Data that takes no more than this share of a memory quota leaves ample room. Above it, a member starts to ask the
@@ -62,11 +57,21 @@ export interface Recovery {
   remember(members: readonly ClusterMember[]): void;
 }
 
-/** It is the Raft engine's Restraint. */
-export class FullMemory {
+type Parts = {
+  readonly alarms: Pick<AlarmRaiser, "announce">;
+  readonly reports: PeerReports;
+  readonly succession: Succession;
+};
+
+/** Whether the member has neither run out of memory nor out of disk space. */
+function takesWrites(report: Report): boolean {
+  return !conditionsOf(report).some((name) => name === "outOfMemory" || name === "diskFull");
+}
+
+export class FullMemory implements MemoryPressure {
   readonly #replica: Replica;
-  readonly #alarms: Pick<AlarmRaiser, "announce">;
-  readonly #handOver: HandOver;
+  readonly #parts: Parts;
+  #state = FIRST_MEMORY_STATE;
   /** Undefined on a journal, whose replicas cannot stop applying, and always raise the alarm. */
   #recovery: Recovery | undefined;
   #room: Room = "unknown";
@@ -80,32 +85,41 @@ export class FullMemory {
   #roundsWithoutQuorum = 0;
   #roundsThatFit = 0;
   #announced = { what: "", rounds: 0 };
-  #hasRefusedSnapshot = false;
-  #isBacklogFull = false;
-  #hasServedWithRoom = false;
-  /** The newest index that was known to be committed at the previous check. */
-  #committed = 0;
   #loggedBytes = 0;
 
-  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "announce">, handOver: HandOver) {
-    this.#handOver = handOver;
+  constructor(replica: Replica, parts: Parts) {
     this.#replica = replica;
-    this.#alarms = alarms;
+    this.#parts = parts;
   }
 
   /** Call on a Raft member, before it starts. */
   enable(recovery: Recovery): void {
-    const { ownDamage, clock, options } = this.#replica;
+    const { conditions, clock, options } = this.#replica;
     if (options.memory !== undefined) this.#recovery = recovery;
-    if (ownDamage.isRebuilding) this.#copyAt = clock.now() + COPY_PAUSE_MILLIS;
+    if (conditions.has("rebuilding")) this.#copyAt = clock.now() + COPY_PAUSE_MILLIS;
   }
 
   get room(): Room {
     return this.#others.length === 0 ? "none" : this.#room;
   }
 
-  get isOut(): boolean {
-    return this.#replica.neededMemoryBytes > 0;
+  get isOutOfMemory(): boolean {
+    return this.#state.kind !== "serving";
+  }
+
+  get isHolding(): boolean {
+    return this.#state.kind === "holding" || this.isCutOff;
+  }
+
+  /** While this member is out of memory, the memory limit that it needs; otherwise 0. */
+  get neededBytes(): number {
+    return this.isOutOfMemory
+      ? Math.max(this.#replica.options.memory!.limitBytes, advisedLimitMib(this.#indexBytes) * MIB)
+      : 0;
+  }
+
+  get #indexBytes(): number {
+    return Math.max(memoryUseOf(this.#replica).indexBytes, this.#clusterUse?.indexBytes ?? 0);
   }
 
   get holdsEntries(): boolean {
@@ -113,15 +127,19 @@ export class FullMemory {
     if (used < APPLY_SHARE_MAX || this.#others.length === 0) return false;
     if (this.#room !== "none") return true;
     // If no member has more memory, all must go on, or they would never apply the deletes that end the alarm.
-    return used >= INDEXES_SHARE_MAX && this.#reports.some((each) => canLead(each) && this.#isLarger(each));
+    return (
+      used >= INDEXES_SHARE_MAX && this.#reports.some((each) => takesWrites(each) && this.#isLarger(each))
+    );
   }
 
   get isCutOff(): boolean {
-    return this.#isBacklogFull || this.#hasRefusedSnapshot;
+    return this.#state.kind === "cutOff";
   }
 
   standIn(leader: MemberId): MemberId | undefined {
-    return this.#candidates.find(({ id }) => id !== leader)?.id;
+    const others = this.#candidates.filter(({ id }) => id !== leader);
+    // Followers rarely exchange messages, so another one may not look connected.
+    return this.#parts.succession.best(others) ?? others[0]?.id;
   }
 
   /** Call after entries were applied, because a flood can fill much of a quota within one heartbeat. */
@@ -134,9 +152,8 @@ export class FullMemory {
     const replica = this.#replica;
     if (this.#recovery === undefined) return;
     const now = replica.clock.now();
-    const used = memoryQuotaUsed(replica);
-    this.#hasServedWithRoom ||= replica.settled && used < 1;
-    if (used < AMPLE_SHARE && !this.isOut) {
+    if (this.#state.kind === "serving" && memoryQuotaUsed(replica) < AMPLE_SHARE) {
+      if (!this.#state.isProven) this.#update();
       this.#room = "unknown";
       this.#roundsWithoutQuorum = 0;
       if (this.#asking === undefined) this.#askAt = 0;
@@ -144,9 +161,9 @@ export class FullMemory {
     }
     this.#askIfDue();
     this.#update();
-    if (!this.isOut || !replica.engine.isLeader || now < this.#handOverAt) return;
+    if (!this.isOutOfMemory || !replica.engine.isLeader || now < this.#handOverAt) return;
     this.#handOverAt = now + replica.options.electionMillis;
-    this.#handOver(this.#candidates, "this member is out of memory");
+    this.#parts.succession.handOver(this.#candidates, "this member is out of memory");
   }
 
   /** Rejects if the leader's snapshot would not fit beside the present index, and the cluster can do without it. */
@@ -154,13 +171,11 @@ export class FullMemory {
     const replica = this.#replica;
     const sender = this.#others.filter(({ id }) => id === from);
     // A snapshot that fits must not wait for a voter that hangs.
-    if (sender.length === 0 || this.#snapshotFits(await askVoters(replica, sender))) return;
+    if (sender.length === 0 || this.#snapshotFits(await this.#parts.reports.refresh(sender))) return;
     await this.#ask();
     const isDispensable = this.#room === "quorum" || this.#room === "absent" || this.holdsEntries;
     if (!isDispensable || replica.stopped) return;
-    this.#hasRefusedSnapshot = true;
-    this.#committed = Math.max(this.#committed, index);
-    this.#update();
+    this.#update("snapshot refused", index);
     throw new Error("the snapshot does not fit into the memory of this member");
   }
 
@@ -183,7 +198,7 @@ export class FullMemory {
   }
 
   get #candidates(): readonly Report[] {
-    const withRoom = this.#reports.filter((each) => this.#hasRoom(each));
+    const withRoom = this.#reports.filter((each) => canLead(each) && this.#hasRoom(each));
     return withRoom.length > 0 ? withRoom : this.#reports.filter(canLead);
   }
 
@@ -207,7 +222,7 @@ export class FullMemory {
   #hasRoom(report: Report): boolean {
     const memory = report.cairn?.memory;
     const isFilled = memory !== undefined && quotaShare(memory, memory) > AMPLE_SHARE;
-    return canLead(report) && !isFilled && this.#isLarger(report);
+    return takesWrites(report) && !isFilled && this.#isLarger(report);
   }
 
   #askIfDue(): void {
@@ -226,22 +241,21 @@ export class FullMemory {
 
   async #round(): Promise<void> {
     const replica = this.#replica;
-    if (replica.isApplyingStopped) await this.#learnMembers();
+    if (this.isHolding) await this.#learnMembers();
     const others = this.#others;
     let spare = others.length - quorumOf(this.#voters.length);
     // The alarm does not wait for a slow member whose report cannot change the outcome.
-    const reports = await askVoters(replica, others, (report) => {
+    const onReport = (report: Report): void => {
       if (this.#room === "unknown" && !this.#hasRoom(report) && --spare < 0) this.#room = "none";
-    });
+    };
+    const reports = await this.#parts.reports.refresh(others, { onReport });
     if (replica.stopped) return;
     this.#reports = reports;
     this.#room = this.#judge(others.length - reports.length);
     const reported = this.#largestUse(reports);
-    if (reported !== undefined || !replica.isApplyingStopped) this.#clusterUse = reported;
-    if (this.#hasRefusedSnapshot && (this.room === "none" || this.#snapshotFits(reports)))
-      this.#hasRefusedSnapshot = false;
-    this.#update();
-    if (replica.isApplyingStopped) await this.#whileStopped(reported);
+    if (reported !== undefined || !this.isHolding) this.#clusterUse = reported;
+    this.#update(this.room === "none" || this.#snapshotFits(reports) ? "snapshot is welcome" : undefined);
+    if (this.isHolding) await this.#whileStopped(reported);
     else this.#roundsThatFit = 0;
   }
 
@@ -254,16 +268,18 @@ export class FullMemory {
     if (hasQuorum) return "quorum";
     if (withRoom + silent < quorum) return "none";
     // A member that is cut off has learned nothing, and must not come back with an alarm.
-    if (this.#reports.length === 0 && (this.isOut || this.#replica.engine.leader === 0n)) {
+    if (this.#reports.length === 0 && (this.isOutOfMemory || this.#replica.engine.leader === 0n)) {
       this.#roundsWithoutQuorum = 0;
-      return this.isOut ? this.#room : "unknown";
+      return this.isOutOfMemory ? this.#room : "unknown";
     }
-    if (!this.isOut || withRoom === 0) return rounds < ROUNDS_BEFORE_ALARM ? this.#room : "none";
+    if (!this.isOutOfMemory || withRoom === 0) return rounds < ROUNDS_BEFORE_ALARM ? this.#room : "none";
     return rounds < ROUNDS_BEFORE_ABSENCE ? this.#room : "absent";
   }
 
   #largestUse(reports: readonly Report[]): MemoryUse | undefined {
-    const uses = reports.flatMap(({ cairn }) => (cairn?.memory?.isOut === false ? [cairn.memory] : []));
+    const uses = reports.flatMap((each) =>
+      conditionsOf(each).includes("outOfMemory") ? [] : (each.cairn?.memory ?? []),
+    );
     return uses.sort((a, b) => this.#shareOf(b) - this.#shareOf(a))[0];
   }
 
@@ -283,7 +299,7 @@ export class FullMemory {
   /** Membership changes are among the entries that are not applied, but a new member may become the leader. */
   async #learnMembers(): Promise<void> {
     const replica = this.#replica;
-    const source = this.#reports.find(canLead);
+    const source = this.#reports.find(takesWrites);
     if (source === undefined) return;
     const found = await replica.network.peers
       .members(source.peerUrls, askTimeoutMillis(replica))
@@ -313,70 +329,64 @@ export class FullMemory {
     const rounds = what === this.#announced.what ? this.#announced.rounds + 1 : 0;
     this.#announced = { what, rounds };
     if (rounds < ANNOUNCEMENTS.first || rounds % ANNOUNCEMENTS.everyRounds === 0)
-      this.#alarms.announce(isRaised);
+      this.#parts.alarms.announce(isRaised);
   }
 
   #checkBacklog(): void {
-    const { log, engine, options, logger, isApplyingStopped } = this.#replica;
-    if (this.#isBacklogFull || !isApplyingStopped) return;
+    const { log, engine, options, logger } = this.#replica;
+    if (this.#state.kind !== "holding") return;
     const [applied, last] = [engine.appliedIndex, log.raft.lastIndex()];
     const bytes = log.raft.bytesAfter(applied);
-    this.#isBacklogFull =
+    const isFull =
       bytes >= Math.min(options.quotaBytes, BACKLOG_BYTES_MAX) ||
       entryTableBytes(applied, last) >= BACKLOG_SHARE_MAX * memoryQuotaBytes(options.memory!.limitBytes);
-    if (this.#isBacklogFull)
-      logger.error(
-        "this member is out of memory and its log is full; it votes, but acknowledges no more writes",
-        {
-          "unapplied-entries": last - applied,
-          "unapplied-size": humanBytes(bytes),
-          advice: this.#advice,
-        },
-      );
+    if (!isFull) return;
+    this.#update("backlog is full");
+    logger.error(
+      "this member is out of memory and its log is full; it votes, but acknowledges no more writes",
+      {
+        "unapplied-entries": last - applied,
+        "unapplied-size": humanBytes(bytes),
+        advice: this.#advice,
+      },
+    );
   }
 
-  /** A restart must not turn a member that was out of memory into one whose alarm stops all writes. */
-  get #mayHaveBeenOut(): boolean {
-    return !this.#hasServedWithRoom && this.#reports.some((each) => this.#hasRoom(each));
-  }
-
-  #update(): void {
-    const replica = this.#replica;
-    const { engine, logger } = replica;
-    const [used, room] = [memoryQuotaUsed(replica), this.room];
-    const isStopped = this.#hasRefusedSnapshot || (this.holdsEntries && (room !== "unknown" || this.isOut));
-    const hasCaughtUp = engine.appliedIndex >= this.#committed;
-    this.#committed = Math.max(this.#committed, engine.committedIndex);
-    const isOut =
-      isStopped ||
-      (this.isOut
-        ? !hasCaughtUp || (used > QUOTA_CLEAR_SHARE && room !== "none")
-        : used >= 1 && (room === "quorum" || (room === "unknown" && this.#mayHaveBeenOut)));
-    if (isStopped && !replica.isApplyingStopped) this.#announced = { what: "", rounds: 0 };
-    if (!isStopped) this.#isBacklogFull = false;
-    replica.isApplyingStopped = isStopped;
-    if (isOut) this.#stayOut();
-    else if (this.isOut) {
-      replica.neededMemoryBytes = 0;
-      replica.diversion.set("memory", false);
+  #update(event?: MemoryFacts["event"], snapshotIndex = 0): void {
+    const { engine, logger, conditions } = this.#replica;
+    const [used, wasOut, wasHolding] = [memoryQuotaUsed(this.#replica), this.isOutOfMemory, this.isHolding];
+    this.#state = nextMemoryState(this.#state, {
+      used,
+      room: this.room,
+      hasPeerWithRoom: this.#reports.some((each) => this.#hasRoom(each)),
+      holdsEntries: this.holdsEntries,
+      isStarting: conditions.has("starting"),
+      applied: engine.appliedIndex,
+      committed: Math.max(engine.committedIndex, snapshotIndex),
+      event,
+    });
+    if (this.isHolding && !wasHolding) this.#announced = { what: "", rounds: 0 };
+    if (this.isOutOfMemory) this.#stayOut(wasOut);
+    else if (wasOut) {
+      conditions.set("outOfMemory", false);
       this.#loggedBytes = 0;
       logger.warn("this member serves clients again", { "memory-quota-used": used.toFixed(2) });
     }
   }
 
   /** Logs the limit that is needed, and again whenever the data has outgrown it. */
-  #stayOut(): void {
+  #stayOut(wasOut: boolean): void {
     const replica = this.#replica;
     const { limitBytes } = replica.options.memory!;
-    const bytes = Math.max(memoryUseOf(replica).indexBytes, this.#clusterUse?.indexBytes ?? 0);
-    const wasOut = this.isOut;
-    replica.neededMemoryBytes = Math.max(limitBytes, advisedLimitMib(bytes) * MIB);
-    replica.diversion.set("memory", true);
-    if (wasOut && memoryLimitFor(bytes) <= Math.max(this.#loggedBytes, limitBytes)) return;
-    this.#loggedBytes = replica.neededMemoryBytes;
+    replica.conditions.set(
+      "outOfMemory",
+      `this member is out of memory, and needs a memory limit of ${Math.ceil(this.neededBytes / MIB)} MiB`,
+    );
+    if (wasOut && memoryLimitFor(this.#indexBytes) <= Math.max(this.#loggedBytes, limitBytes)) return;
+    this.#loggedBytes = this.neededBytes;
     replica.logger.error("this member is out of memory and serves no clients; the other members continue", {
       "memory-limit": humanBytes(limitBytes),
-      "needed-memory-limit": humanBytes(replica.neededMemoryBytes),
+      "needed-memory-limit": humanBytes(this.neededBytes),
       advice: this.#advice,
     });
   }
@@ -386,6 +396,6 @@ export class FullMemory {
     const larger = isHeapBound(memoryUseOf(replica), replica.options.memory!)
       ? "a larger heap for its leases (NODE_OPTIONS=--max-old-space-size) and "
       : "";
-    return `restart this member with ${larger}a memory limit of at least ${Math.ceil(replica.neededMemoryBytes / MIB)} MiB; or delete keys, revoke leases and compact through the other members`;
+    return `restart this member with ${larger}a memory limit of at least ${Math.ceil(this.neededBytes / MIB)} MiB; or delete keys, revoke leases and compact through the other members`;
   }
 }

@@ -5,9 +5,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type MemberId, memberId } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { PeerReports } from "../network/peer-reports.ts";
 import { fakeReplica, pass } from "../testing/fake-replica.ts";
 import { FullDevice } from "./full-device.ts";
-import { handingOver } from "./other-voters.ts";
+import { Succession } from "./succession.ts";
 
 type State = "has space" | "full" | "silent";
 
@@ -21,9 +22,8 @@ function setup(peers: readonly State[], matches: readonly number[] = [5, 5]) {
   });
   const progress = new Map(matches.map((match, i) => [members[i + 1]?.id, { match, recentActive: true }]));
   const replica = fakeReplica({
-    deviceFull: false,
     log: { full: false },
-    membership: { voters: members },
+    membership: { voters: members, members: () => members },
     engine: {
       isLeader: true,
       progress: () => progress as never,
@@ -35,18 +35,15 @@ function setup(peers: readonly State[], matches: readonly number[] = [5, 5]) {
         versions: async (urls: readonly string[]) => {
           const state = states[Number(urls[0])];
           if (state === "silent") throw new Error("no answer");
-          return { server: "3.7.4", cairn: { deviceFull: state === "full" } };
+          return { server: "3.7.4", cairn: { conditions: state === "full" ? ["diskFull"] : [] } };
         },
       } as never,
     },
   });
   const alarms = { spaceChanged: (full: boolean) => void refusals.push(full) };
-  const job = new FullDevice(
-    replica,
-    alarms,
-    handingOver(replica, () => {}),
-  );
-  job.start();
+  const reports = new PeerReports(replica);
+  const succession = new Succession(replica, reports, { beforeTransfer() {} });
+  const job = new FullDevice(replica, { alarms, reports, succession });
   return { replica, job, states, refusals, transferees };
 }
 
@@ -54,7 +51,7 @@ test("a single member rejects writes immediately, until it has space again", () 
   const { replica, job, refusals } = setup([]);
   job.changed(true);
   assert.deepEqual(refusals, [true]);
-  assert.equal(replica.deviceFull, true);
+  assert.equal(replica.conditions.has("diskFull"), true);
   job.changed(false);
   assert.deepEqual(refusals, [true, false]);
 });

@@ -4,25 +4,21 @@
 // others is much faster.
 import type { Millis } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
-import { CANNOT_KEEP_UP } from "../../base/errors.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Cpu } from "../../ports/cpu.ts";
-import type { Metronome, PeriodicTimer } from "../../ports/metronome.ts";
-import type { Job } from "../job.ts";
-import type { HealthReport } from "../network/transport.ts";
-import { timeoutReason } from "../observe/problems.ts";
-import { type Resource, SlownessMeter, slowResources, worseResources } from "../observe/slowness.ts";
+import { type PeerReports, type Report, SHARED_MILLIS } from "../network/peer-reports.ts";
+import type { Slowness } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
-import { askVoters, canLead, type HandOver, type Report } from "../upkeep/other-voters.ts";
+import { type Resource, SlownessMeter, slowResources, worseResources } from "./slowness.ts";
+import { canLead, type Succession } from "./succession.ts";
 
 const ROUND_MILLIS = 1000;
 /** A member is sick after this many consecutive rounds, and well again after that many. One pause spans at most two. */
 const ROUNDS_UNTIL_SICK = 3;
 const ROUNDS_UNTIL_WELL = 5;
-/** A leader holds clients back if an fsync hangs for this many election timeouts, or it waits this much for a CPU. */
-const HUNG_TIMEOUTS = 2;
+/** A leader holds clients back if it waits for a CPU for this share of the time. */
 const STARVED_WAIT_SHARE = 0.25;
 /** If the work of leading is what starves a member, each successor is starved too. It keeps its role for this long. */
 const STARVED_TENURE_MILLIS = 20_000;
@@ -38,46 +34,39 @@ const ADVICE: Readonly<Record<Resource, string>> = {
   cpu: 'run "cairn doctor" on this node; check its CPU limit, and the processes that share its CPUs',
 };
 
-export class Sickness implements Job {
+type Parts = {
+  readonly cpu: Cpu | undefined;
+  readonly reports: PeerReports;
+  readonly succession: Succession;
+};
+
+export class Degradation {
   /** What this member lacks, from when a quorum of the others is much faster until none is; empty if it is not sick. */
   resources: readonly Resource[] = [];
   readonly #replica: Replica;
   readonly #meter: SlownessMeter;
-  #timer: PeriodicTimer | undefined;
   #roundAt = 0;
   #transferredAt = Number.NEGATIVE_INFINITY;
   #isAsking = false;
   /**
-   * Consecutive rounds in which a quorum was healthier (`hidden`) or no voter was (`well`), in which the others were no
+   * Consecutive rounds in which a quorum was healthier (`outpaced`) or no voter was (`well`), in which the others were no
    * healthy quorum, and in which this member's read was on time.
    */
-  readonly #rounds = { hidden: 0, well: 0, withoutQuorum: 0, timely: 0 };
+  readonly #rounds = { outpaced: 0, well: 0, withoutQuorum: 0, timely: 0 };
   /** The commit index at the previous round. */
   #committed = 0;
   /** The entry with which this leader has last tested the others' disks. */
   #testIndex: number | undefined;
   #isProbing = false;
-  #isDiverting = false;
-  readonly #handOver: HandOver;
+  readonly #parts: Parts;
 
-  constructor(replica: Replica, cpu: Cpu | undefined, handOver: HandOver) {
-    this.#handOver = handOver;
+  constructor(replica: Replica, parts: Parts) {
     this.#replica = replica;
-    this.#meter = new SlownessMeter(replica.clock.jumps === true ? undefined : cpu, replica.clock.now());
-  }
-
-  start(metronome: Metronome): void {
-    const replica = this.#replica;
-    if (replica.engine.standing === undefined) return;
-    this.#timer = metronome.every(
-      replica.options.heartbeatMillis,
-      () => this.#tick(),
-      (error) => replica.fatal(error),
+    this.#parts = parts;
+    this.#meter = new SlownessMeter(
+      replica.clock.jumps === true ? undefined : parts.cpu,
+      replica.clock.now(),
     );
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
   }
 
   /** Call after each flush of the log. */
@@ -85,15 +74,14 @@ export class Sickness implements Job {
     this.#meter.flushed(millis);
   }
 
-  /** Undefined on a journal. */
-  get report(): HealthReport | undefined {
-    if (this.#timer === undefined) return undefined;
-    return {
-      ...this.#meter.figures(this.#flushingMillis),
-      cores: this.#meter.cores,
-      followers: this.#replica.engine.standing!.followers,
-      isDiverting: this.#isDiverting,
-    };
+  /** Undefined on a journal, and until something has been measured. */
+  get slowness(): Slowness | undefined {
+    if (this.#roundAt === 0) return undefined;
+    return { ...this.#meter.figures(this.#flushingMillis), cores: this.#meter.cores };
+  }
+
+  get #isDiverting(): boolean {
+    return this.#replica.conditions.has("lagging");
   }
 
   get #flushingMillis(): number {
@@ -101,11 +89,12 @@ export class Sickness implements Job {
     return clock.now() - (engine.flushingSince ?? clock.now());
   }
 
-  #tick(): void {
+  /** Call once per heartbeat interval on a Raft member, with the time at which the call was due. */
+  tick(due: number): void {
     const replica = this.#replica;
     const { clock, membership, options } = replica;
     const now = clock.now();
-    if (clock.jumps !== true) this.#meter.ticked(now - this.#timer!.due);
+    if (clock.jumps !== true) this.#meter.ticked(now - due);
     if (replica.engine.isHandingOver === true) this.#transferredAt = now;
     if (now < this.#roundAt || this.#isAsking) return;
     this.#roundAt = now + ROUND_MILLIS - Math.min(options.heartbeatMillis, ROUND_MILLIS) / 2;
@@ -122,36 +111,36 @@ export class Sickness implements Job {
 
   async #round(): Promise<void> {
     const replica = this.#replica;
-    const { engine, membership, localId, options } = replica;
+    const { engine, membership, localId, options, conditions } = replica;
     this.#probe();
     const others = membership.voters.filter(({ id }) => id !== localId);
     const reports = await this.#ask(others);
     this.#isAsking = false;
     if (replica.stopped) return;
-    const standing = engine.standing!;
+    const replication = engine.replication!;
     const limit = Math.max(ROUND_MILLIS, options.electionMillis);
     const isStalled = this.#flushingMillis >= limit;
-    const isLagging = standing.lagMillis >= limit;
-    const own = this.report!;
+    const isLagging = replication.lagMillis >= limit;
+    const own = this.slowness!;
     // etcd reports no figures, but a quorum is much faster if it has long committed what this member still waits for.
-    const isOutrun = isLagging || (isStalled && this.#committed > standing.flushedIndex);
+    const isOutrun = isLagging || (isStalled && this.#committed > replication.flushedIndex);
     const worse = ({ cairn }: Report): Resource[] => {
-      if (cairn?.health === undefined) return isOutrun ? slowResources(own) : [];
-      const isWorseItself = !isStalled && worseResources(cairn.health, own).length > 0;
-      return isWorseItself ? [] : worseResources(own, cairn.health);
+      if (cairn?.slowness === undefined) return isOutrun ? slowResources(own) : [];
+      const isWorseItself = !isStalled && worseResources(cairn.slowness, own).length > 0;
+      return isWorseItself ? [] : worseResources(own, cairn.slowness);
     };
-    const able = reports.filter((each) => canLead(each) && each.cairn?.health?.isDiverting !== true);
+    const able = reports.filter(canLead);
     const healthier = able.filter((each) => worse(each).length > 0);
     this.#count(healthier, healthier.flatMap(worse));
-    const isBehind = isLagging || standing.isAtBound;
+    const isBehind = isLagging || replication.isAtBound;
     const isStarved =
       replica.clock.now() - this.#transferredAt >= STARVED_TENURE_MILLIS &&
       own.waitShare >= STARVED_WAIT_SHARE &&
-      healthier.filter((each) => worse(each).includes("cpu")).length >= this.#quorum;
-    const holdsClientsBack = isBehind || isStarved || this.#flushingMillis >= HUNG_TIMEOUTS * limit;
+      healthier.flatMap(worse).includes("cpu");
+    const holdsClientsBack = isBehind || isStarved || conditions.has("diskStalled") || conditions.has("filesLost");
     // Under an etcd leader, a member with a stalled disk could no longer serve its clients.
     const successors = healthier.filter(
-      ({ cairn }) => isBehind || (cairn?.health?.diskMillis ?? limit) <= QUICK_VOTE_SHARE * limit,
+      ({ cairn }) => isBehind || (cairn?.slowness?.diskMillis ?? limit) <= QUICK_VOTE_SHARE * limit,
     );
     if (engine.isLeader && holdsClientsBack && successors.length >= this.#quorum) this.#resign(successors);
     else this.#testIndex = undefined;
@@ -169,11 +158,12 @@ export class Sickness implements Job {
     const replica = this.#replica;
     const reports: Report[] = [];
     return new Promise((resolve, reject) => {
-      askVoters(replica, others, (report) => {
+      const onReport = (report: Report): void => {
         if (reports.push(report) === others.length) return;
         if (reports.filter((each) => canLead(each) && !isSlow(each)).length < this.#quorum) return;
         replica.clock.after(replica.options.heartbeatMillis as Millis, () => resolve([...reports]));
-      }).then(resolve, reject);
+      };
+      this.#parts.reports.refresh(others, { ageMillisMax: SHARED_MILLIS, onReport }).then(resolve, reject);
     });
   }
 
@@ -193,26 +183,28 @@ export class Sickness implements Job {
 
   #count(healthier: readonly Report[], resources: readonly Resource[]): void {
     const rounds = this.#rounds;
-    const isHidden = healthier.length > 0 && healthier.length >= this.#quorum;
-    if (!isHidden) this.#testIndex = undefined;
-    rounds.hidden = isHidden ? rounds.hidden + 1 : 0;
-    // A sick member that the quorum needs again is no longer hidden, but its alert must not end.
+    const isOutpaced = healthier.length > 0 && healthier.length >= this.#quorum;
+    if (!isOutpaced) this.#testIndex = undefined;
+    rounds.outpaced = isOutpaced ? rounds.outpaced + 1 : 0;
+    // A sick member that the quorum needs again no longer has a faster quorum beside it, but its alert must not end.
     rounds.well = healthier.length > 0 || this.#isDiverting ? 0 : rounds.well + 1;
-    if (rounds.hidden >= ROUNDS_UNTIL_SICK) this.#fallSick([...new Set(resources)]);
+    if (rounds.outpaced >= ROUNDS_UNTIL_SICK) this.#degrade([...new Set(resources)]);
     else if (rounds.well >= ROUNDS_UNTIL_WELL && this.resources.length > 0) {
       this.resources = [];
+      this.#replica.conditions.set("degraded", false);
       this.#replica.logger.info("this member is no longer much slower than the others");
     }
   }
 
-  #fallSick(resources: readonly Resource[]): void {
-    const { logger, deviceFull, ownDamage } = this.#replica;
+  #degrade(resources: readonly Resource[]): void {
+    const { logger, conditions } = this.#replica;
     const wasSick = this.resources.length > 0;
     this.resources = resources;
+    conditions.set("degraded", true);
     // A flush that waits for space or for lost files has its own log line, with better advice.
-    if (wasSick || deviceFull || ownDamage.hasLostFiles) return;
-    const { diskMillis, waitShare } = this.report!;
-    logger.warn("the cluster is hiding a sick member: this one is much slower than the others", {
+    if (wasSick || conditions.has("diskFull") || conditions.has("filesLost")) return;
+    const { diskMillis, waitShare } = this.slowness!;
+    logger.warn("this member is degraded: it is much slower than the others", {
       resource: resources.join(","),
       "fsync-duration": goDuration(Math.round(diskMillis)),
       "time-waiting-for-cpu": `${Math.min(100, Math.round(100 * waitShare))}%`,
@@ -230,31 +222,28 @@ export class Sickness implements Job {
     const proved = healthier.filter(({ id }) => (progress.get(id)?.match ?? 0) >= (tested ?? 0));
     if (proved.length < this.#quorum) return;
     this.#testIndex = undefined;
-    if (tested !== undefined && this.#rounds.hidden >= ROUNDS_UNTIL_SICK)
-      this.#handOver(proved, "this member is much slower than a quorum of the others");
+    if (tested !== undefined && this.#rounds.outpaced >= ROUNDS_UNTIL_SICK)
+      this.#parts.succession.handOver(proved, "this member is much slower than a quorum of the others");
     else if (engine.propose(EMPTY) === undefined) this.#testIndex = log.raft.lastIndex() + 1;
   }
 
   #divert(isDispensable: boolean, isBehind: boolean): void {
-    const { diversion, engine, logger, proposals } = this.#replica;
+    const { conditions, logger, proposals } = this.#replica;
     const rounds = this.#rounds;
     rounds.withoutQuorum = isDispensable ? 0 : rounds.withoutQuorum + 1;
     if (isBehind) rounds.timely = 0;
-    const isStarved = slowResources(this.report!).includes("cpu");
+    const isStarved = slowResources(this.slowness!).includes("cpu");
     const hasCaughtUp = rounds.timely >= ROUNDS_BEFORE_RETURN[isStarved ? "starved" : "otherwise"];
     const isDiverting = this.#isDiverting
       ? !hasCaughtUp && rounds.withoutQuorum <= ROUNDS_WITHOUT_QUORUM_MAX
-      : isBehind && isDispensable && rounds.hidden > 0;
+      : isBehind && isDispensable && rounds.outpaced > 0;
     // The outcome of the proposed writes stays unknown until the disk works again.
-    const stall = isDiverting && isDispensable ? timeoutReason(this.#replica) : undefined;
+    const stall = isDiverting && isDispensable ? conditions.timeoutError : undefined;
     if (stall !== undefined) proposals.failAll(stall);
     if (isDiverting === this.#isDiverting) return;
-    this.#isDiverting = isDiverting;
-    diversion.set("sickness", isDiverting);
-    if (isDiverting) {
-      engine.failReads?.(CANNOT_KEEP_UP);
-      logger.warn("this member cannot keep up, and sends its clients to the other members");
-    } else
+    conditions.set("lagging", isDiverting);
+    if (isDiverting) logger.warn("this member cannot keep up, and sends its clients to the other members");
+    else
       logger.warn("this member serves clients again", {
         reason: hasCaughtUp ? "it has caught up" : "no quorum of the other members is healthy",
       });
@@ -262,5 +251,5 @@ export class Sickness implements Job {
 }
 
 function isSlow({ cairn }: Report): boolean {
-  return cairn?.health !== undefined && slowResources(cairn.health).length > 0;
+  return cairn?.slowness !== undefined && slowResources(cairn.slowness).length > 0;
 }

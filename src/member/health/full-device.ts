@@ -5,41 +5,37 @@
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Timer } from "../../ports/clock.ts";
-import { type Job, nowAndEvery } from "../job.ts";
+import { nowAndEvery } from "../job.ts";
+import { conditionsOf, type PeerReports, reachedOnlyByLeader, type Report, SHARED_MILLIS } from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
-import type { AlarmRaiser } from "./alarm-raiser.ts";
-import {
-  ASK_INTERVAL_MILLIS,
-  askVoters,
-  canLead,
-  type HandOver,
-  type Report,
-  ROUNDS_BEFORE_ALARM,
-  reachedOnlyByLeader,
-} from "./other-voters.ts";
+import type { AlarmRaiser } from "../upkeep/alarm-raiser.ts";
+import { canLead, type Succession } from "./succession.ts";
 
-export class FullDevice implements Job {
+export const ASK_INTERVAL_MILLIS = 2000;
+/** A restarting member does not respond for a moment, so silence counts only after this many consecutive rounds. */
+export const ROUNDS_BEFORE_ALARM = 2;
+
+type Parts = {
+  readonly alarms: Pick<AlarmRaiser, "spaceChanged">;
+  readonly reports: PeerReports;
+  readonly succession: Succession;
+};
+
+export class FullDevice {
   readonly #replica: Replica;
-  readonly #alarms: Pick<AlarmRaiser, "spaceChanged">;
-  readonly #handOver: HandOver;
-  #full = false;
+  readonly #parts: Parts;
   #refusing = false;
   #checksWithoutQuorum = 0;
   #asking = false;
   #timer: Timer | undefined;
 
-  constructor(replica: Replica, alarms: Pick<AlarmRaiser, "spaceChanged">, handOver: HandOver) {
-    this.#handOver = handOver;
+  constructor(replica: Replica, parts: Parts) {
     this.#replica = replica;
-    this.#alarms = alarms;
+    this.#parts = parts;
   }
 
-  get full(): boolean {
-    return this.#full;
-  }
-
-  start(): void {
-    this.changed(this.#replica.log.full);
+  get #full(): boolean {
+    return this.#replica.conditions.has("diskFull");
   }
 
   stop(): void {
@@ -49,8 +45,7 @@ export class FullDevice implements Job {
   /** Called when the log runs out of space, or has space again. */
   changed(full: boolean): void {
     if (full === this.#full) return;
-    this.#full = full;
-    this.#replica.deviceFull = full;
+    this.#replica.conditions.set("diskFull", full);
     this.#checksWithoutQuorum = 0;
     this.#timer?.cancel();
     if (!full) this.#refuseWrites(false);
@@ -72,7 +67,7 @@ export class FullDevice implements Job {
 
   async #checkOthers(others: readonly ClusterMember[]): Promise<void> {
     this.#asking = true;
-    const reports = await askVoters(this.#replica, others);
+    const reports = await this.#parts.reports.refresh(others, { ageMillisMax: SHARED_MILLIS });
     this.#asking = false;
     if (!this.#full || this.#replica.stopped) return;
     this.#evaluate(reports, others.length - reports.length);
@@ -81,10 +76,10 @@ export class FullDevice implements Job {
   #evaluate(reports: readonly Report[], silent: number): void {
     const { engine, membership } = this.#replica;
     const isCutOff = !engine.isLeader && !reports.some(({ id }) => id === engine.leader);
-    const withSpace = reports.filter(({ cairn }) => cairn?.deviceFull !== true);
+    const withSpace = reports.filter((each) => !conditionsOf(each).includes("diskFull"));
     const quorum = engine.quorum ?? quorumOf(membership.voters.length);
     if (withSpace.length + reachedOnlyByLeader(reports) >= quorum) {
-      this.#handOver(withSpace.filter(canLead), "the device of this member is full");
+      this.#parts.succession.handOver(withSpace.filter(canLead), "the device of this member is full");
       this.#checksWithoutQuorum = 0;
       this.#refuseWrites(false);
     } else if (isCutOff && withSpace.length + silent >= quorum) {
@@ -96,6 +91,6 @@ export class FullDevice implements Job {
   #refuseWrites(refusing: boolean): void {
     if (refusing === this.#refusing) return;
     this.#refusing = refusing;
-    this.#alarms.spaceChanged(refusing);
+    this.#parts.alarms.spaceChanged(refusing);
   }
 }

@@ -1,0 +1,59 @@
+// Chooses the next leader, for a stop, a removal and an automatic transfer. It uses the reports that this member already
+// has, and never waits for a peer.
+import type { MemberId } from "../../base/brand.ts";
+import { CAIRN_RELEASE } from "../../base/version.ts";
+import { hexId } from "../../core/cluster/ids.ts";
+import type { ClusterMember } from "../../core/cluster/membership.ts";
+import { rankSuccessors } from "../../core/cluster/successor.ts";
+import { conditionsOf, type PeerReports, type Report } from "../network/peer-reports.ts";
+import type { Replica } from "../replica.ts";
+import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
+import { allow } from "./conditions.ts";
+
+/** Whether a leader that cannot go on may hand over to this member. A degraded one is only ranked last. */
+export function canLead(report: Report): boolean {
+  return allow(
+    conditionsOf(report).filter((name) => name !== "degraded"),
+    "isFitToLead",
+  );
+}
+
+type Leases = Pick<LeaseKeeper, "beforeTransfer">;
+
+export class Succession {
+  readonly #replica: Replica;
+  readonly #reports: PeerReports;
+  readonly #leases: Leases;
+
+  constructor(replica: Replica, reports: PeerReports, leases: Leases) {
+    this.#replica = replica;
+    this.#reports = reports;
+    this.#leases = leases;
+  }
+
+  /** The best of the connected `voters`. Where acknowledgements are unknown, the oldest connection wins, as in etcd. */
+  best(voters: readonly ClusterMember[] = this.#replica.membership.voters): MemberId | undefined {
+    const { engine, network, localId } = this.#replica;
+    const progress = engine.progress();
+    const candidates = voters.flatMap(({ id }) => {
+      const since = id === localId ? undefined : network.transport.activeSince(id);
+      if (since === undefined) return [];
+      const { match = 0, arrival = since } = progress.get(id) ?? {};
+      return { id, isFit: allow(conditionsOf(this.#reports.latest(id)), "isFitToLead"), match, arrival };
+    });
+    return rankSuccessors(candidates)[0]?.id;
+  }
+
+  /** On a leader, transfers leadership to the best candidate. Call it again to retry a failed attempt. */
+  handOver(candidates: readonly ClusterMember[], why: string): void {
+    const { engine, logger, membership, localId } = this.#replica;
+    const to = engine.isLeader ? this.best(candidates) : undefined;
+    if (to === undefined) return;
+    logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(to) });
+    const traitsOf = (id: MemberId) => this.#reports.latest(id)?.cairn;
+    if (membership.members().every(({ id }) => id === localId || traitsOf(id)?.version === CAIRN_RELEASE))
+      this.#leases.beforeTransfer();
+    // The last entry may wait for a running fsync, and then for its own.
+    engine.transferLeader(to, 2 * (traitsOf(to)?.slowness?.diskMillis ?? 0));
+  }
+}
