@@ -277,6 +277,7 @@ export class Member implements EngineEvents {
   leadershipProved(isProved: boolean): void {
     if (isProved) {
       this.leases.promote();
+      this.health.succession.promoted();
       this.#versions.firstCommit();
     } else this.leases.demote();
   }

@@ -155,7 +155,7 @@ test("the rest of a batch is not applied after an entry that stops the member", 
     const serving = await Serving.start();
     const { engine, store, localId } = serving.machine.member.replica;
     const entries = [first, newEntry(0, 0, EntryType.Normal, put)];
-    raftOf(engine).receive({ ...newMessage(MessageType.MsgProp, localId), entries });
+    raftOf(engine).inbox.receive({ ...newMessage(MessageType.MsgProp, localId), entries });
     await untilDead(serving);
     assert.equal(store.currentRevision, 1);
   }

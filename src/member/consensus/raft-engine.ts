@@ -12,7 +12,6 @@ import {
   type ConfState,
   EMPTY_CONF_STATE,
   EntryType,
-  isLocalMessage,
   LOCAL_APPEND_THREAD,
   LOCAL_APPLY_THREAD,
   type Message,
@@ -22,7 +21,6 @@ import {
 } from "../../core/raft/message.ts";
 import { StateType } from "../../core/raft/raft.ts";
 import { RawNode } from "../../core/raft/raw-node.ts";
-import { payloadsSize } from "../../core/raft/sizes.ts";
 import { describeStatus } from "../../core/raft/status.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
@@ -46,6 +44,7 @@ import type {
   ReplicationLag,
 } from "./engine.ts";
 import { HistoryGuard, type HistoryGuardOptions } from "./history-guard.ts";
+import { Inbox } from "./inbox.ts";
 import { LeaderLog } from "./leader-log.ts";
 import { type FlushGate, LogThread, type VoteStore } from "./log-thread.ts";
 import { removes } from "./own-removal.ts";
@@ -66,11 +65,6 @@ const TURN_MILLIS_MAX = 4;
 const INFLIGHT_MESSAGES_MAX = 512;
 /** Half of a stream's queue, whose overflow would make raft send everything in flight again. */
 const INFLIGHT_BYTES_MAX = 32 << 20;
-/**
- * The maximum size of MsgApp and MsgProp entries received since the last fsync. Further messages are dropped, which
- * raft tolerates.
- */
-const RECEIVED_BYTES_MAX = 64 << 20;
 /** The maximum size of appended but uncommitted entries on a leader. Further proposals are dropped. */
 const UNCOMMITTED_BYTES_MAX = 512 << 20;
 
@@ -116,6 +110,7 @@ export type RaftEngineOptions = {
 const DROPPED = etcdError(Code.Unknown, "raft proposal dropped");
 
 export class RaftEngine implements Engine {
+  readonly inbox: Inbox;
   readonly #applying: ApplyQueue;
   readonly #node: RawNode;
   readonly #options: RaftEngineOptions;
@@ -144,7 +139,6 @@ export class RaftEngine implements Engine {
   #readableTerm = 0;
   /** Messages to other members that are not sent yet. */
   #outgoing: Message[] = [];
-  #receivedBytes = 0;
   /** True once this leader has tried to hand over before its own removal. */
   #hasOfferedLeadership = false;
   readonly #run = (): void => this.#work({ isDue: true });
@@ -174,7 +168,7 @@ export class RaftEngine implements Engine {
       deliver: (responses) => this.#deliver(responses),
       install: (snapshot, done) => this.#install(snapshot, done),
       onDone: () => {
-        this.#receivedBytes = 0;
+        this.inbox.flushed();
         this.#work();
       },
       onFlushed: options.onFlushed,
@@ -243,6 +237,15 @@ export class RaftEngine implements Engine {
     this.#electionTimer = new ElectionTimer(this.#node, this.#log, options);
     this.#staleProgress = options.lost && new StaleProgress(this.#node, options.lost.voters, options);
     this.#history = new HistoryGuard(options.history, this.#node, options);
+    this.inbox = new Inbox({
+      node: this.#node,
+      history: this.#history,
+      electionTimer: this.#electionTimer,
+      memory: options.memory,
+      onLimit,
+      step: (message) => this.#step(message),
+      wake: () => this.#wake(),
+    });
     this.#history.restored(this.appliedIndex, this.appliedTerm);
   }
 
@@ -268,6 +271,7 @@ export class RaftEngine implements Engine {
 
   stop(): void {
     this.#stopped = true;
+    this.inbox.close();
     this.#applying.halt();
     this.#ticker.stop();
     this.#log.stop();
@@ -303,21 +307,7 @@ export class RaftEngine implements Engine {
     this.#responses.reset();
   }
 
-  /**
-   * Receives a message from another member. Never blocks: messages beyond the limit are dropped, and raft resends them.
-   */
-  receive(message: Message): void {
-    if (this.#stopped || isLocalMessage(message.type) || !this.#history.admits(message)) return;
-    if (!this.#electionTimer.admits(message)) return;
-    if (this.#options.memory.isOutOfMemory && this.#declines(message)) return;
-    if (message.entries.length > 0 && message.type !== MessageType.MsgReadIndexResp) {
-      const bytes = payloadsSize(message.entries);
-      if (this.#receivedBytes > 0 && this.#receivedBytes + bytes > RECEIVED_BYTES_MAX) {
-        this.#options.counters.onLimit("peer-entries");
-        return;
-      }
-      this.#receivedBytes += bytes;
-    }
+  #step(message: Message): void {
     this.#probes.received(message);
     this.#acknowledgements.received(message, this.committedIndex);
     this.#staleProgress?.received(message);
@@ -328,40 +318,6 @@ export class RaftEngine implements Engine {
     else if (this.isLeader && message.term === this.term)
       this.#node.step(this.#responses.received(message, this.#confState));
     else this.#node.step(message);
-    this.#wake();
-  }
-
-  #declines({ type, from, term }: Message): boolean {
-    const { memory } = this.#options;
-    if (type !== MessageType.MsgTimeoutNow) return type === MessageType.MsgApp && memory.isCutOff;
-    // The leader takes no proposals during its transfer, so it must not be left waiting.
-    const to = memory.standIn(from);
-    if (to !== undefined && term === this.term) this.transferLeader(to);
-    return true;
-  }
-
-  /**
-   * Called when another member becomes reachable. A leader sends a heartbeat immediately, to learn which entries that
-   * member is missing.
-   */
-  reportConnected(id: MemberId): void {
-    this.#history.forget(id);
-    if (this.#stopped || !this.isLeader) return;
-    this.#node.beat();
-    this.#wake();
-  }
-
-  reportUnreachable(id: MemberId): void {
-    if (this.#stopped) return;
-    this.#history.forget(id);
-    this.#node.reportUnreachable(id);
-    this.#wake();
-  }
-
-  reportSnapshot(id: MemberId, failed: boolean, sentIndex?: number): void {
-    if (this.#stopped) return;
-    this.#node.reportSnapshot(id, failed, sentIndex);
-    this.#wake();
   }
 
   /**
@@ -542,7 +498,7 @@ export class RaftEngine implements Engine {
     this.#applying.run(turnEnds);
     if (this.#node.hasReady() || this.#applying.hasWork) this.#wake();
     this.#send();
-    if (!this.#log.busy) this.#receivedBytes = 0;
+    if (!this.#log.busy) this.inbox.flushed();
     this.#working = false;
   }
 

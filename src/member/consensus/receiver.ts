@@ -15,11 +15,11 @@ import type { LineageCheck, TransportReceiver } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import type { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { Fork } from "./history-guard.ts";
-import type { RaftEngine } from "./raft-engine.ts";
+import type { Inbox } from "./inbox.ts";
 
 export function newReceiver(
   replica: Replica,
-  engine: RaftEngine,
+  inbox: Inbox,
   snapshots: PeerSnapshots,
   { lineage, tailLost }: { readonly lineage: LineageCheck | undefined; readonly tailLost: () => void },
 ): TransportReceiver {
@@ -33,12 +33,12 @@ export function newReceiver(
     receive: (message: Message) => {
       if (membership.isRemoved(message.from)) return "removed";
       // A snapshot message without its body is useless.
-      if (message.type !== MessageType.MsgSnap) receive(replica, engine, message, tailLost);
+      if (message.type !== MessageType.MsgSnap) receive(replica, inbox, message, tailLost);
       return undefined;
     },
     receiveSnapshot: (message, body) => snapshots.receive(message, body),
-    reportConnected: (id) => report(() => engine.reportConnected(id)),
-    reportUnreachable: (id) => report(() => engine.reportUnreachable(id)),
+    reportConnected: (id) => report(() => inbox.reportConnected(id)),
+    reportUnreachable: (id) => report(() => inbox.reportUnreachable(id)),
     reportSnapshot: (id, failed) => report(() => snapshots.reported(id, failed)),
   };
 }
@@ -60,9 +60,9 @@ function report(deliver: () => void): void {
  * etcd's message and recovery steps. But if the start has cleared a torn write of the same term, that write was
  * damage, and the member takes a copy (decision 304).
  */
-function receive(replica: Replica, engine: RaftEngine, message: Message, tailLost: () => void): void {
+function receive(replica: Replica, inbox: Inbox, message: Message, tailLost: () => void): void {
   try {
-    engine.receive(message);
+    inbox.receive(message);
   } catch (error) {
     if (!(error instanceof LostEntriesError)) throw brokenInvariant(error);
     if (message.term === replica.log.damageAtOpen.tornInTerm) {

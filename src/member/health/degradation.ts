@@ -11,6 +11,8 @@ import type { Cpu } from "../../ports/cpu.ts";
 import { type PeerReports, type Report, SHARED_MILLIS } from "../network/peer-reports.ts";
 import type { Slowness } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { EFFECTS } from "./conditions.ts";
+import { stalledMillis } from "./problems.ts";
 import { type Resource, SlownessMeter, slowResources, worseResources } from "./slowness.ts";
 import { canLead, type Succession } from "./succession.ts";
 
@@ -136,8 +138,9 @@ export class Degradation {
     const isStarved =
       replica.clock.now() - this.#transferredAt >= STARVED_TENURE_MILLIS &&
       own.waitShare >= STARVED_WAIT_SHARE &&
-      healthier.flatMap(worse).includes("cpu");
-    const holdsClientsBack = isBehind || isStarved || conditions.has("diskStalled") || conditions.has("filesLost");
+      healthier.filter((each) => worse(each).includes("cpu")).length >= this.#quorum;
+    const holdsClientsBack =
+      isBehind || isStarved || conditions.has("diskStalled") || conditions.has("filesLost");
     // Under an etcd leader, a member with a stalled disk could no longer serve its clients.
     const successors = healthier.filter(
       ({ cairn }) => isBehind || (cairn?.slowness?.diskMillis ?? limit) <= QUICK_VOTE_SHARE * limit,
@@ -238,8 +241,9 @@ export class Degradation {
       ? !hasCaughtUp && rounds.withoutQuorum <= ROUNDS_WITHOUT_QUORUM_MAX
       : isBehind && isDispensable && rounds.outpaced > 0;
     // The outcome of the proposed writes stays unknown until the disk works again.
-    const stall = isDiverting && isDispensable ? conditions.timeoutError : undefined;
-    if (stall !== undefined) proposals.failAll(stall);
+    const stall =
+      stalledMillis(this.#replica) > 0 ? EFFECTS.diskStalled.timeoutError : conditions.timeoutError;
+    if (isDiverting && isDispensable && stall !== undefined) proposals.failAll(stall);
     if (isDiverting === this.#isDiverting) return;
     conditions.set("lagging", isDiverting);
     if (isDiverting) logger.warn("this member cannot keep up, and sends its clients to the other members");

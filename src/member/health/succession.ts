@@ -24,11 +24,25 @@ export class Succession {
   readonly #replica: Replica;
   readonly #reports: PeerReports;
   readonly #leases: Leases;
+  /** The members for which an earlier leader has vouched that they run this release. */
+  #vouched: readonly MemberId[] = [];
 
   constructor(replica: Replica, reports: PeerReports, leases: Leases) {
     this.#replica = replica;
     this.#reports = reports;
     this.#leases = leases;
+  }
+
+  /** Call on a new leader. A predecessor that has left lease checkpoints vouches for the members that are down. */
+  promoted(): void {
+    const { lessor, membership } = this.#replica;
+    if (lessor.unsortedLeases().some(({ remainingTtl }) => remainingTtl > 0))
+      this.#vouched = membership.members().map(({ id }) => id);
+  }
+
+  #runsThisRelease(id: MemberId): boolean {
+    const report = this.#reports.latest(id);
+    return report === undefined ? this.#vouched.includes(id) : report.cairn?.version === CAIRN_RELEASE;
   }
 
   /** The best of the connected `voters`. Where acknowledgements are unknown, the oldest connection wins, as in etcd. */
@@ -50,10 +64,9 @@ export class Succession {
     const to = engine.isLeader ? this.best(candidates) : undefined;
     if (to === undefined) return;
     logger.warn(`transferring leadership; ${why}`, { "transferee-member-id": hexId(to) });
-    const traitsOf = (id: MemberId) => this.#reports.latest(id)?.cairn;
-    if (membership.members().every(({ id }) => id === localId || traitsOf(id)?.version === CAIRN_RELEASE))
+    if (membership.members().every(({ id }) => id === localId || this.#runsThisRelease(id)))
       this.#leases.beforeTransfer();
     // The last entry may wait for a running fsync, and then for its own.
-    engine.transferLeader(to, 2 * (traitsOf(to)?.slowness?.diskMillis ?? 0));
+    engine.transferLeader(to, 2 * (this.#reports.latest(to)?.cairn?.slowness?.diskMillis ?? 0));
   }
 }

@@ -96,13 +96,13 @@ export class Reconfiguration {
   add(member: ClusterMember, waiter: MembersWaiter): void {
     const refused = this.#mayAdd(member);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#configureIfSafe({ kind: "add", member }, waiter);
+    else this.#configure({ kind: "add", member }, waiter);
   }
 
   remove(id: MemberId, waiter: MembersWaiter): void {
     const refused = this.#mayRemove(id);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#configureIfSafe({ kind: "remove", id }, waiter);
+    else this.#removeIfSafe(id, waiter);
   }
 
   update(id: MemberId, peerUrls: readonly string[], waiter: MembersWaiter): void {
@@ -167,32 +167,26 @@ export class Reconfiguration {
     );
   }
 
-  /** A connected voter may be unable to store entries. The change is refused if the new quorum would depend on one. */
-  #configureIfSafe(change: Extract<MemberChange, { kind: "add" | "remove" }>, waiter: MembersWaiter): void {
+  /** A connected voter may be unable to store entries. The removal is refused if the new quorum would depend on one. */
+  #removeIfSafe(removed: MemberId, waiter: MembersWaiter): void {
+    const change = { kind: "remove", id: removed } as const;
     const { options, membership, network, localId, logger } = this.#host;
     const { voters } = membership;
     const connected = voters.filter(
       ({ id }) => id === localId || network.transport.activeSince(id) !== undefined,
     );
-    const needsMargin =
-      change.kind === "add" ? !change.member.isLearner : connected.some(({ id }) => id === change.id);
     if (
       !options.strictReconfigCheck ||
-      !needsMargin ||
-      voters.length === 1 ||
+      !connected.some(({ id }) => id === removed) ||
       this.#notCounting === undefined
     ) {
       this.#configure(change, waiter);
       return;
     }
     void this.#notCounting(connected).then((unfit) => {
-      const left = connected.length - unfit.length;
-      const isSafe =
-        change.kind === "add"
-          ? left >= quorumOf(voters.length + 1)
-          : unfit.includes(change.id) || left > quorumOf(voters.length - 1);
+      const isSafe = unfit.includes(removed) || connected.length - unfit.length > quorumOf(voters.length - 1);
       if (isSafe) return this.#configure(change, waiter);
-      logger.warn(`rejecting member ${change.kind} request; the quorum would depend on unhealthy members`, {
+      logger.warn("rejecting member remove request; the quorum would depend on unhealthy members", {
         "unhealthy-member-ids": unfit.map(hexId),
         advice: 'run "cairn member list", and repair or remove those members first',
       });

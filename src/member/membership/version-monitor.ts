@@ -73,10 +73,6 @@ export class VersionMonitor implements Job {
    * Called when the leader has applied the first entry of its term, so it can decide the cluster version immediately.
    */
   firstCommit(): void {
-    const { lessor, membership } = this.#replica;
-    // A leader that has left lease checkpoints vouches for the members that are down, which this one cannot ask.
-    if (lessor.unsortedLeases().some(({ remainingTtl }) => remainingTtl > 0))
-      for (const { id } of membership.members()) this.#sameRelease.set(id, this.#sameRelease.get(id) ?? true);
     this.#decide();
   }
 

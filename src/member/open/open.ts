@@ -196,7 +196,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   member.health.memory.enable(rebuilder);
   if (fresh && initial.kind === "new") bootstrap(engine, initial.members);
   const snapshots = newSnapshots(member, engine, directory, world);
-  const receiver = newReceiver(replica, engine, snapshots, {
+  const receiver = newReceiver(replica, engine.inbox, snapshots, {
     lineage: member.lineage,
     tailLost: () => rebuilder.tailLost(),
   });
@@ -341,12 +341,12 @@ function newSnapshots(
     raft: {
       step(message) {
         if (replica.membership.isRemoved(message.from)) return "removed";
-        engine.receive(message);
+        engine.inbox.receive(message);
         return undefined;
       },
       confState: () => engine.confState,
       pendingSnapshotIndex: () => engine.pendingSnapshotIndex,
-      reportSnapshot: (id, failed, sentIndex) => engine.reportSnapshot(id, failed, sentIndex),
+      reportSnapshot: (id, failed, sentIndex) => engine.inbox.reportSnapshot(id, failed, sentIndex),
     },
   });
 }

@@ -13,6 +13,7 @@ function setup() {
   const alarms = new Alarms();
   const store = { liveBytes: 0, rows: 0, keptTombstones: 0 };
   const replica = fakeReplica({
+    engine: { applyState: "running" },
     applyContext: { alarms },
     store,
     lessor: { size: 0 },

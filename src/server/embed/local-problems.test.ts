@@ -1,8 +1,10 @@
 // Goal: a member that cannot work reports the reason in the same places as etcd, and healthy members report nothing.
-// Each state in the table of docs/health.md has a test here. Method: real members on simulated disks, queried in
+// Method: real members on simulated disks, queried in
 // the same way as by etcdctl, probes and scrapers.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { errors as etcdErrors } from "../../base/errors.ts";
+import type { ConditionName } from "../../member/health/conditions.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { putRequest, rangeRequest } from "../../sim/client.ts";
@@ -12,6 +14,7 @@ import {
   decodeAlarmResponse,
   decodeStatusResponse,
   encodeAlarmRequest,
+  encodeMemberRemoveRequest,
   encodePutRequest,
   encodeRangeRequest,
 } from "../../wire/generated/etcdserverpb.ts";
@@ -141,4 +144,80 @@ test("only the member whose disk does not finish a write reports it", async () =
     40_000,
   );
   assert.ok(cluster.lines.some((line) => line.endsWith("slow fdatasync")));
+});
+
+const FROZEN_MILLIS = 600_000;
+const LIST_ALARMS = encodeAlarmRequest({ action: 0, memberId: 0n, alarm: 0 });
+
+function probe(cluster: Cluster, { member }: Machine, name: ConditionName): Promise<string | undefined> {
+  return cluster.finish("a probe", new Promise((resolve) => healthSource(member).condition(name, resolve)));
+}
+
+/** Makes the two calls of `etcdctl endpoint health`, and returns whether each has succeeded. */
+async function endpointHealth(cluster: Cluster, machine: Machine): Promise<boolean[]> {
+  const read = await cluster.errorOf(machine, "KV/Range", encodeRangeRequest(rangeRequest("health")));
+  return [
+    read === undefined,
+    (await cluster.errorOf(machine, "Maintenance/Alarm", LIST_ALARMS)) === undefined,
+  ];
+}
+
+async function idle(): Promise<[Cluster, Machine, Machine, Machine]> {
+  const cluster = await started();
+  await cluster.pass(6000);
+  const leader = await cluster.leader();
+  return [cluster, leader, ...(others(cluster, leader) as [Machine, Machine])];
+}
+
+test("a disk that has frozen in an idle cluster fails the first health check, and clients are still served", async () => {
+  const [cluster, leader, frozen] = await idle();
+  frozen.diskMillis.flush = FROZEN_MILLIS;
+  assert.deepEqual(await endpointHealth(cluster, frozen), [true, false]);
+  assert.deepEqual(await endpointHealth(cluster, frozen), [false, false]);
+  assert.deepEqual(await endpointHealth(cluster, leader), [true, true]);
+  await cluster.put(frozen, "k", "v");
+  assert.equal(await cluster.get(frozen, "k"), "v");
+});
+
+for (const [millis, passes] of [
+  [200, true],
+  [1500, true],
+  [4000, false],
+  [FROZEN_MILLIS, false],
+] as const)
+  test(`with fsyncs of ${millis} ms, a probe ${passes ? "passes" : "fails"} after every write`, async () => {
+    const [cluster, leader, slow] = await idle();
+    slow.diskMillis.flush = millis;
+    for (let n = 0; n < 12; n++) {
+      await cluster.put(leader, "k", "v");
+      await cluster.pass(n * 50 + 5);
+      assert.equal((await probe(cluster, slow, "diskStalled")) === undefined, passes);
+    }
+  });
+
+test("an idle leader that can commit nothing is not ready, until the quorum is back", async () => {
+  const [cluster, leader, frozen, third] = await idle();
+  frozen.diskMillis.flush = FROZEN_MILLIS;
+  await cluster.put(leader, "k", "v");
+  await cluster.pass(10_000);
+  assert.equal(await probe(cluster, leader, "commitStalled"), undefined);
+  third.kill();
+  await cluster.pass(3000);
+  assert.match(String(await probe(cluster, leader, "commitStalled")), /no quorum stores them/);
+  await cluster.finish("a start", third.start());
+  await cluster.pass(1000);
+  assert.equal(await probe(cluster, leader, "commitStalled"), undefined);
+});
+
+test("beside a member that cannot flush, only that member can be removed", async () => {
+  const [cluster, leader, frozen, third] = await idle();
+  frozen.diskMillis.flush = FROZEN_MILLIS;
+  await cluster.put(leader, "k", "v");
+  await cluster.pass(3000);
+  const remove = ({ id }: Machine) =>
+    cluster.errorOf(leader, "Cluster/MemberRemove", encodeMemberRemoveRequest({ id }));
+  assert.deepEqual(
+    [await remove(third), await remove(leader), await remove(frozen)],
+    [etcdErrors.unhealthy, etcdErrors.unhealthy, undefined],
+  );
 });

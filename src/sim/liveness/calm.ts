@@ -23,9 +23,11 @@ export async function awaitCalm(sim: SimContext, millis: number): Promise<boolea
 
 function isHealthy(machine: Machine, revision: number): boolean {
   if (!machine.up) return false;
-  const { store, diversion, engine } = machine.member.replica;
+  const { store, conditions, engine } = machine.member.replica;
   // A slow fsync can outlast its fault.
   return (
-    store.currentRevision >= revision && diversion.refusal === undefined && engine.flushingSince === undefined
+    store.currentRevision >= revision &&
+    conditions.refusal === undefined &&
+    engine.flushingSince === undefined
   );
 }

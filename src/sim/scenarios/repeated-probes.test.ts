@@ -22,11 +22,11 @@ test("heartbeat responses wait for an fsync only while an etcd leader probes", a
   const { term: oldTerm, committedIndex } = engine;
   const term = oldTerm + 1;
   const responses: (number | "ack")[] = [];
-  raftOf(leader.member.replica.engine).receive = (message) => {
+  raftOf(leader.member.replica.engine).inbox.receive = (message) => {
     if (message.term === term) responses.push(message.type === MsgAppResp ? "ack" : message.context[0]!);
   };
   const send = (type: MessageType, fields: Partial<Message>): void =>
-    engine.receive({ ...newMessage(type, follower.id), from: leader.id, term, ...fields });
+    engine.inbox.receive({ ...newMessage(type, follower.id), from: leader.id, term, ...fields });
   follower.diskMillis.flush = 100;
   /** Sends an entry and a numbered heartbeat for each offset, all during one fsync. */
   const responsesTo = async (...offsets: number[]) => {

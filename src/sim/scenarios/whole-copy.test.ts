@@ -188,8 +188,8 @@ test("a leader that ignores the loss, as etcd does, is asked for a new term", as
   for (const canTransfer of [true, false]) {
     const { cluster, leader, victim, third } = await prepared();
     const engine = raftOf(leader.member.replica.engine);
-    const [receive, term] = [engine.receive.bind(engine), engine.term];
-    engine.receive = (message) =>
+    const [receive, term] = [engine.inbox.receive.bind(engine.inbox), engine.term];
+    engine.inbox.receive = (message) =>
       receive(message.reject ? { ...message, context: new Uint8Array(0) } : message);
     await flipManifests(victim);
     await cluster.finish("a start", victim.start());

@@ -1,0 +1,32 @@
+// `npm run generate:docs`: writes the table at the end of docs/health.md from the member's table of conditions. With
+// --check nothing is written, and the exit code says whether the file is up to date.
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { CONDITION_NAMES, EFFECTS } from "../../src/member/health/conditions.ts";
+import { packageRoot } from "../../src/node/process/package-root.ts";
+
+const PAGE = join(packageRoot(), "docs/health.md");
+const HEAD =
+  "| Condition | Message | Serves clients | Counts for the quorum | `/health` | Check of `/readyz` | Becomes leader |";
+
+const rows = CONDITION_NAMES.map((name) => {
+  const { summary, refusal, countsForQuorum, check, isAlarm, isFitToLead } = EFFECTS[name];
+  const cells = [
+    `\`${name}\``,
+    summary,
+    refusal === undefined ? "yes" : "no",
+    countsForQuorum ? "yes" : "no",
+    isAlarm ? "`ALARM NOSPACE`" : check === undefined ? "passes" : "fails",
+    check === undefined ? "none" : `\`${check}\``,
+    isFitToLead ? "yes" : "as a last resort",
+  ];
+  return `| ${cells.join(" | ")} |\n`;
+});
+const old = readFileSync(PAGE, "utf8");
+const page = `${old.split("| Condition |")[0]}${HEAD}\n|---|---|---|---|---|---|---|\n${rows.join("")}`;
+
+if (!process.argv.includes("--check")) writeFileSync(PAGE, page);
+else if (old !== page) {
+  process.stderr.write("docs/health.md is not up to date. Run: npm run generate:docs\n");
+  process.exitCode = 3;
+}
