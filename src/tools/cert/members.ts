@@ -4,6 +4,8 @@ import { errorText } from "../../base/error-text.ts";
 import { fileCall } from "../../cli/exit.ts";
 import { connectSecurely, type TlsOptions } from "../../client/transport/secure-context.ts";
 import { type Certificate, parseCertificate } from "../../node/x509/certificate.ts";
+import type { Access } from "../host/cluster/ask.ts";
+import { withHealth } from "../host/cluster/ask-health.ts";
 import { atPeerHost, isLoopback, type Peer, sharesUrl } from "../host/cluster/peer.ts";
 import { survey } from "../host/cluster/survey.ts";
 import { listedOf } from "../host/procedure/caller.ts";
@@ -19,13 +21,12 @@ export function readFile(path: string): Buffer {
   return fileCall("open", path, () => readFileSync(path));
 }
 
-/** Returns the members in the order of their names, or the reason why the local member did not list them. */
-export async function clusterMembers({
+async function surveyFrom({
   name,
   settings,
   client,
   peer,
-}: LocalMember): Promise<ClusterMember[] | string> {
+}: LocalMember): Promise<{ peers: Peer[]; own: Peer | undefined; peerUrls: string[]; access: Access }> {
   const urls = ["initial-advertise-peer-urls", "listen-peer-urls"].flatMap((flag) =>
     urlsOf(settings.flags, flag),
   );
@@ -33,6 +34,18 @@ export async function clusterMembers({
   const access = { options: { tls: tlsOf(client) }, peerTls: tlsOf(peer), timeoutMillis: TIMEOUT_MILLIS };
   const peers = await survey([listedOf({ name, peerUrls, clientUrls: [] })], access);
   const own = peers.find((one) => sharesUrl(one.peerUrls, peerUrls));
+  return { peers, own, peerUrls, access };
+}
+
+/** The other members with their conditions, as far as the local member's certificates give access to them. */
+export async function healthOfOthers(local: LocalMember): Promise<Peer[]> {
+  const { peers, own, access } = await surveyFrom(local);
+  return await Promise.all(peers.filter((peer) => peer !== own).map((peer) => withHealth(peer, access)));
+}
+
+/** Returns the members in the order of their names, or the reason why the local member did not list them. */
+export async function clusterMembers(local: LocalMember): Promise<ClusterMember[] | string> {
+  const { peers, own, peerUrls } = await surveyFrom(local);
   if (peers.some(({ id }) => id !== ""))
     return membersOf(
       peers.filter(({ id }) => id !== ""),

@@ -4,6 +4,8 @@
 import { dirname } from "node:path";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
+import { healthWarnings } from "../host/cluster/health.ts";
+import { impairedVoters } from "../host/cluster/rules.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Next, printNext } from "../host/procedure/plan.ts";
 import { certificatesIn, readCertificates, realPath, type Stored } from "./files.ts";
@@ -17,7 +19,7 @@ import {
   SELECTING_FLAGS,
   trustedPaths,
 } from "./local-member.ts";
-import { type ClusterMember, clusterMembers } from "./members.ts";
+import { type ClusterMember, clusterMembers, healthOfOthers } from "./members.ts";
 import { type Change, commandOn, dateOf, givenFlags, nameOf, runChanges } from "./report.ts";
 import { type Laggard, laggards, type Phase, type Rotation } from "./rotation-checks.ts";
 import { isSignedBy, renewed, signerOf } from "./signing.ts";
@@ -59,6 +61,7 @@ export async function rotateCa(invocation: Invocation): Promise<void> {
   const previous = PREVIOUS[phase];
   if (previous !== undefined) await requireComplete(run, previous);
   const changes = CHANGES[phase](run);
+  if (changes.length > 0 && !flags.bool("offline")) await requireHealthyOthers(run);
   if (changes.length === 0) output.out(`The files of ${local.name} have completed the phase ${phase}.\n`);
   else if (phase !== "trust" && run.ports.includes("client")) output.out(CLIENTS_NEED[phase]);
   await runChanges(invocation, changes, nodeOf(local), async () => {
@@ -187,6 +190,18 @@ async function requireComplete(run: Run, phase: "trust" | "reissue"): Promise<vo
   const behind = (await laggards(run, phase, members))!;
   if (behind.length > 0) stop(run, catchUp(run, phase, behind));
   invocation.output.out(`All members have completed the phase ${phase}: ${namesOf(members)}.\n`);
+}
+
+/** A mistake in the new files can cut this member off, so the others must be able to do without it. */
+async function requireHealthyOthers(run: Run): Promise<void> {
+  const others = await healthOfOthers(run.local);
+  for (const line of healthWarnings(others)) run.invocation.output.out(`${line}\n`);
+  const names = impairedVoters(others).map(({ name, id }) => name || id);
+  if (names.length > 0)
+    stop(run, {
+      text: `These voters do not count for the quorum: ${names.join(", ")}. Repair them, and repeat this command. If the rotation cannot wait, add --offline.\n`,
+      next: names.map(doctorOn),
+    });
 }
 
 function stop({ invocation: { output } }: Run, { text, next }: Left): never {

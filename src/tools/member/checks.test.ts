@@ -114,6 +114,26 @@ test("a restart or a switch never costs the quorum", () => {
   ]);
 });
 
+test("no command relies on a member that serves but cannot write", () => {
+  const [stalled, degraded] = [
+    { ...c, conditions: ["diskStalled"] },
+    { ...c, conditions: ["degraded"] },
+  ];
+  const beside = (third: Peer, own = a) => ({ own, others: [b, third] });
+  const broken = { ...a, conditions: ["diskStalled"] };
+  const plan = { entries: [A], isRunning: true, corrupt: [], learnersMax: 1, version: "" };
+  judge([
+    ["a restart", checks.checkRestart(caller(), beside(stalled), CLUSTER, []), /healthy: c.*c: cairn doctor/],
+    ["a switch", checks.checkNoOutage(caller(), beside(stalled)), /no quorum/],
+    ["a join", checks.checkReplacement(caller(), beside(stalled), CLUSTER, plan), /no quorum/],
+    ["a stop", checks.checkStop(caller(), beside(stalled)), /c is stalled.*c: member stop/],
+    ["a restart beside a degraded one", checks.checkRestart(caller(), beside(degraded), CLUSTER, [])],
+    ["a restart of the stalled one", checks.checkRestart(caller(), beside(c, broken), CLUSTER, [])],
+    ["a stop without a quorum", checks.checkStop(caller(), beside(stalled, broken))],
+    ["a shutdown of the cluster", checks.checkStop(caller(), beside(peer("c", "stopped")))],
+  ]);
+});
+
 test("a voter that has never started is answered with its removal", () => {
   const members = [...MEMBERS, ABANDONED];
   const found = { own: { ...a, members }, others: [b, c, ABANDONED] };

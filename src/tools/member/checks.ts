@@ -1,8 +1,17 @@
 // The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
 import { quorumOf } from "../../core/cluster/quorum.ts";
+import { countsForQuorum, impairmentOf } from "../host/cluster/health.ts";
 import { type Listed, nameOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
-import { belongsTo, type Cluster, clusterOf, isUp, servingVoters, votersOf } from "../host/cluster/rules.ts";
+import {
+  belongsTo,
+  type Cluster,
+  clusterOf,
+  countingVoters,
+  impairedVoters,
+  isUp,
+  votersOf,
+} from "../host/cluster/rules.ts";
 import { minorOf } from "../host/cluster/versions.ts";
 import type { Contents, DirectoryFacts } from "../host/data-directory/facts.ts";
 import { type Caller, checkAccounted, doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
@@ -93,7 +102,7 @@ export function checkRestart(
   cluster: Cluster | undefined,
   corrupt: readonly string[],
 ): Refusal | undefined {
-  const healthy = cluster === undefined ? [] : servingVoters(others, cluster);
+  const healthy = cluster === undefined ? [] : countingVoters(others, cluster);
   const unhealthy = votersOf(cluster?.members ?? others).filter(
     (member) =>
       !isLocal(member, caller.local) &&
@@ -119,6 +128,25 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
     `without ${caller.local.name} there would be no quorum`,
     ...waysToHealth(caller, found.others),
     caller.again(),
+  );
+}
+
+/**
+ * Stopping the members one by one must be possible, so a stop may end the quorum. It refuses only if that would be a
+ * surprise, because a voter runs without counting. That voter itself can be stopped.
+ */
+export function checkStop({ local, there, again }: Caller, found: Surroundings): Refusal | undefined {
+  const cluster = found.own && countsForQuorum(found.own) ? clusterOf([found.own]) : undefined;
+  if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
+  const impaired = impairedVoters(found.others).filter((peer) =>
+    peer.status === undefined ? cluster.members.some(({ id }) => id === peer.id) : belongsTo(peer, cluster),
+  );
+  if (impaired.length === 0) return undefined;
+  const names = impaired.map(nameOf);
+  return new Refusal(
+    `without ${local.name} there would be no quorum: ${impaired.map(impairmentOf).join("; ")}. To keep the cluster serving, repair that first, with the help of "cairn doctor". To shut the cluster down, stop ${names.join(", ")} first`,
+    ...names.map((name) => there(name, "member stop --apply")),
+    again(),
   );
 }
 
@@ -156,13 +184,13 @@ export function checkReplacement(
       there(nameOf(cluster.via), `member remove ${namesake.id}`),
       again(),
     );
-  const healthy = servingVoters(others, cluster).filter(
+  const healthy = countingVoters(others, cluster).filter(
     (peer) => !corrupt.includes(peer.id) && !isReplaced(peer),
   );
   const needed = quorumOf(votersOf(cluster.members).length);
   if (healthy.length < needed)
     return new Refusal(
-      `without ${local.name} there would be no quorum. ${needed} other voters must serve and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
+      `without ${local.name} there would be no quorum. ${needed} other voters must serve, be able to write, and have no CORRUPT alarm; currently healthy: ${healthy.map(nameOf).join(", ") || "none"}`,
       ...waysToHealth(caller, others),
     );
   // A cluster raises its version to that of its oldest member, and an etcd that is older than its cluster exits.

@@ -9,6 +9,8 @@ import { readJoinMarker } from "../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { type Access, metricsAt, orProblem, releaseOf, withClient } from "../host/cluster/ask.ts";
+import { withHealth } from "../host/cluster/ask-health.ts";
+import { countsForQuorum, healthWarnings, successorAmong } from "../host/cluster/health.ts";
 import { describePeers, type Listed, nameOf, numericId, type Peer, sharesUrl } from "../host/cluster/peer.ts";
 import { type Cluster, clusterOf, ELECTION_MILLIS, isLeader, servingVoters } from "../host/cluster/rules.ts";
 import { membersBehind, probe } from "../host/cluster/survey.ts";
@@ -40,9 +42,10 @@ export async function lookAround(
   // After an interrupted join, only the marker file still knows the other members.
   const marker = await readJoinMarker(nodeDisk(), local.dataDirectory).catch(() => undefined);
   const behind = await membersBehind(marker?.others ?? [], access);
-  const peers = await surveyCluster(procedure, [...stored, ...behind]);
+  const surveyed = await surveyCluster(procedure, [...stored, ...behind]);
+  const peers = await Promise.all(surveyed.map((peer) => withHealth(peer, access)));
   const releases = showsReleases ? await Promise.all(peers.map((peer) => releaseOf(access, peer))) : [];
-  for (const line of describePeers(peers, releases)) print(line);
+  for (const line of [...describePeers(peers, releases), ...healthWarnings(peers)]) print(line);
   for (const fault of new Set(peers.flatMap(({ status }) => knownFault(status?.version ?? "") ?? [])))
     print(`Warning: ${fault}.`);
   // Such a member would otherwise count as one without a quorum.
@@ -78,6 +81,13 @@ export function servingCluster(
 
 /** The ids of the members that have a CORRUPT alarm. */
 export async function corruptMembers({ timeoutMillis }: Access, cluster: Serving): Promise<string[]> {
+  // An alarm list needs a flush. Status does not, but only names the alarms that this member has applied.
+  if (!countsForQuorum(cluster.via)) {
+    const status = await cluster.call((client) => client.maintenance.status({ timeoutMillis }));
+    return [...status.errors.join().matchAll(/memberID:(\d+)\s+alarm:CORRUPT/g)].map(([, id]) =>
+      hexId(BigInt(id!)),
+    );
+  }
   const { alarms } = await cluster.call((client) => client.maintenance.alarmList({ timeoutMillis }));
   return alarms.filter(({ alarm }) => alarm === AlarmType.CORRUPT).map((alarm) => hexId(alarm.memberId));
 }
@@ -152,20 +162,23 @@ export function removeStep({ timeoutMillis }: Access, cluster: Serving, member: 
 /** A leader that is simply stopped would cost the clients an election timeout. */
 export function handOverSteps({ access, local }: Reach, { own, others }: Surroundings): Step[] {
   if (own?.state !== "serving" || !isLeader(own)) return [];
-  const successor = others.find(
-    ({ state, isLearner, status }) =>
-      state === "serving" &&
-      !isLearner &&
-      status!.leader === own.id &&
-      status!.clusterId === own.status!.clusterId,
+  const successor = successorAmong(
+    others.filter(({ status }) => status?.leader === own.id && status.clusterId === own.status!.clusterId),
   );
   if (successor === undefined) return [];
-  const run = (): Promise<void> =>
+  const transfer = (): Promise<void> =>
     withClient(access, own.endpoint!, async ({ maintenance }) => {
       const { timeoutMillis } = access;
       if ((await maintenance.status({ timeoutMillis })).leader === numericId(own.id))
         await maintenance.moveLeader(numericId(successor.id), { timeoutMillis });
     });
+  const run: Step["run"] = async (report) => {
+    const result = await orProblem(transfer());
+    if (!(result instanceof RpcError)) return;
+    // It must remain possible to stop a broken leader.
+    if (countsForQuorum(own)) throw result;
+    report(`The transfer failed (${result.message}), so the others will elect a leader.`);
+  };
   return [{ text: `Transfer the leadership from ${local.name} to ${nameOf(successor)}.`, run }];
 }
 
@@ -175,12 +188,16 @@ const FOR_REPLICAS =
 /** An empty directory does not show whether the member is a replica, so the others are asked too. */
 export async function refuseJournal({ local, access }: Reach, peers: readonly Peer[] = []): Promise<void> {
   refuseReplica(local, FOR_REPLICAS);
-  const pages = await Promise.all(
-    peers.flatMap(({ endpoint }) => (endpoint === undefined ? [] : metricsAt(endpoint, access))),
-  );
-  if (pages.some((page) => /^cairn_journal_info/m.test(page)))
+  if (await areReplicas(access, peers))
     throw new Refusal(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}`, {
       on: local.name,
       command: "cairn journal status",
     });
+}
+
+export async function areReplicas(access: Access, peers: readonly Peer[]): Promise<boolean> {
+  const pages = await Promise.all(
+    peers.flatMap(({ endpoint }) => (endpoint === undefined ? [] : metricsAt(endpoint, access))),
+  );
+  return pages.some((page) => /^cairn_journal_info/m.test(page));
 }

@@ -1,15 +1,17 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
 import { setTimeout as pause } from "node:timers/promises";
+import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
 import { doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
+import { keepNewestData } from "../host/procedure/newest-data.ts";
 import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, startSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
-import { checkRestart } from "./checks.ts";
+import { checkRestart, checkStop } from "./checks.ts";
 import { corruptMembers, handOverSteps, lookAround, servingCluster } from "./cluster.ts";
 import { sameClusterSteps, start } from "./start.ts";
 import { allPeers, hasQuorumWithoutLocal } from "./surroundings.ts";
@@ -24,6 +26,8 @@ export async function stop(procedure: Procedure): Promise<void> {
       procedure.again(),
     );
   const found = await lookAround(procedure);
+  if (!isReplica(local)) enforce(checkStop(procedure, found));
+  if (mayBeAheadOfDisk(found.own?.conditions ?? [])) await keepNewestData(procedure, []);
   const cluster = found.own?.state === "serving" ? servingCluster(procedure, [found.own]) : undefined;
   if (cluster !== undefined && !isReplica(local) && !hasQuorumWithoutLocal(found, cluster))
     print(`Without ${local.name}, cluster ${cluster.id} has no quorum, and stops serving.`);

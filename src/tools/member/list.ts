@@ -1,19 +1,65 @@
 // `cairn member list`: shows the survey, and compares the data of the members that serve.
 import { errors } from "../../base/errors.ts";
+import type { Invocation } from "../../cli/command.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import { RpcError } from "../../client/errors.ts";
 import { type Access, orProblem, withClient } from "../host/cluster/ask.ts";
+import { describeTolerance, faultTolerance, impairmentOf } from "../host/cluster/health.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { countingVoters, isLeader, votersOf } from "../host/cluster/rules.ts";
+import { isReplica } from "../host/data-directory/inspect.ts";
 import { doctorOn } from "../host/procedure/caller.ts";
 import { type Print, Refusal } from "../host/procedure/plan.ts";
-import type { Procedure } from "../host/procedure/procedure.ts";
-import { lookAround, servingCluster } from "./cluster.ts";
+import { type Procedure, withLocalMember } from "../host/procedure/procedure.ts";
+import { areReplicas, lookAround, servingCluster } from "./cluster.ts";
 import { allPeers, NO_OTHER_IS_KNOWN } from "./surroundings.ts";
 
-/** Fails unless all members serve in one cluster, so that a script can use it as a check. */
-export async function list(procedure: Procedure): Promise<void> {
+export const LIST_FORMATS = ["text", "json"];
+
+/** With --output=json, the text goes to stderr. */
+export function list(invocation: Invocation): Promise<void> {
+  const { flags, output } = invocation;
+  const format = flags.string("output");
+  if (!LIST_FORMATS.includes(format)) fail(Exit.BadArgs, "--output must be text or json");
+  if (format === "text") return withLocalMember("list", checkMembers)(invocation);
+  const report = (json: object): void => output.out(`${JSON.stringify(json, undefined, 2)}\n`);
+  return withLocalMember("list", (procedure) => checkMembers(procedure, report))({
+    ...invocation,
+    output: { ...output, out: output.err },
+  });
+}
+
+/** A value that is unknown is null. */
+function memberJson(peer: Peer, counts: boolean): object {
+  const { id, name, peerUrls, clientUrls, isLearner, state, status, conditions, failure, flush } = peer;
+  return {
+    ...{ id, name, peerUrls, clientUrls, state, isLearner },
+    isLeader: isLeader(peer),
+    revision: status?.revision ?? null,
+    conditions: conditions ?? null,
+    countsForQuorum: counts,
+    problem: impairmentOf(peer) ?? (failure ?? flush?.failure)?.text ?? null,
+  };
+}
+
+/** Fails unless all members serve in one cluster and can write, so that a script can use it as a check. */
+async function checkMembers(procedure: Procedure, report?: (json: object) => void): Promise<void> {
   const found = await lookAround(procedure, undefined, { showsReleases: true });
   const peers = allPeers(found);
   const cluster = servingCluster(procedure, peers);
+  const counting = cluster === undefined ? [] : countingVoters(peers, cluster);
+  const voters = votersOf(cluster?.members ?? peers).length;
+  // Replicas on PostgreSQL need no quorum.
+  const hasTolerance =
+    cluster !== undefined &&
+    !isReplica(procedure.local) &&
+    !(await areReplicas(procedure.access, [cluster.via]));
+  if (hasTolerance) procedure.print(describeTolerance(counting.length, voters));
+  report?.({
+    clusterId: cluster?.id ?? null,
+    faultTolerance: hasTolerance ? faultTolerance(counting.length, voters) : null,
+    members: peers.map((peer) => memberJson(peer, counting.includes(peer))),
+  });
   const missing = peers.filter(({ state }) => state !== "serving").map(nameOf);
   const doctor = doctorOn(procedure.local.name);
   if (cluster === undefined && found.others.length === 0)
@@ -24,6 +70,9 @@ export async function list(procedure: Procedure): Promise<void> {
       `the cluster has a quorum, but these members do not serve: ${missing.join(", ")}`,
       doctor,
     );
+  const impaired = peers.filter((peer) => impairmentOf(peer) !== undefined).map(nameOf);
+  if (impaired.length > 0)
+    throw new Refusal(`these members serve reads, but cannot store writes: ${impaired.join(", ")}`, doctor);
   const difference = await differenceAmong(procedure.access, peers, procedure.print);
   if (difference !== undefined) throw new Refusal(difference, doctor);
   for (const learner of peers.filter(({ isLearner }) => isLearner))

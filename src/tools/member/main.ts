@@ -8,7 +8,7 @@ import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../h
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { join } from "./join.ts";
 import { restart, stop } from "./lifecycle.ts";
-import { list } from "./list.ts";
+import { LIST_FORMATS, list } from "./list.ts";
 import { remove } from "./remove.ts";
 import { setAddress } from "./set-address.ts";
 import { start } from "./start.ts";
@@ -24,10 +24,14 @@ const noName: ArgsCheck = (given) =>
 const COMMANDS: readonly CommandSpec[] = [
   {
     use: "list",
-    short: "Shows the members and the release that each runs, and exits with 1 unless all of them serve",
+    short: "Shows the members, their releases and conditions, and how many more may fail",
+    long: `
+Shows the members, their releases and conditions, and how many more may fail. It exits with 1 unless
+all of them serve and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
-    commonFlags: ["endpoints", "cacert", "cert", "key", "user"],
-    run: withLocalMember("list", list),
+    commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
+    flags: [{ ...string("output", "the format: text or json", "text"), short: "o", choices: LIST_FORMATS }],
+    run: list,
   },
   {
     use: "join",
@@ -82,8 +86,9 @@ Old files are kept. If all addresses have changed, run it on every node; it then
     use: "restart",
     short: "Restarts this node's member, if all other voters are healthy",
     long: `
-Transfers the leadership if this member has it, restarts the member, and waits until it has caught
-up. When the command has finished, the next member can be restarted.`,
+Transfers the leadership if this member has it, restarts the member, and waits until it counts for
+the quorum again. The next member can then be restarted. It refuses if another voter is down or
+cannot write, and warns if one is degraded.`,
     args: noName,
     commonFlags: ["apply", "stop-command", "start-command"],
     flags: [APPLY, GONE, NO_COPY],
@@ -92,9 +97,12 @@ up. When the command has finished, the next member can be restarted.`,
   {
     use: "stop",
     short: "Stops this node's member, and waits until it has exited",
+    long: `
+Stops this node's member, and waits until it has exited. It refuses if the quorum would then depend
+on a voter that runs but cannot write, or if the newest data may exist only in this member's memory.`,
     args: noName,
     commonFlags: ["apply"],
-    flags: [APPLY, { ...ACCEPT_LOSS, usage: "stop the member even if its files were deleted while it ran" }],
+    flags: [APPLY, { ...ACCEPT_LOSS, usage: "stop the member even if it has data that is not on its disk" }],
     run: withLocalMember("other", stop, { startsMember: false }),
   },
   {

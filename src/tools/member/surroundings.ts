@@ -1,8 +1,8 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
-import { type Cluster, servingVoters, votersOf } from "../host/cluster/rules.ts";
-import { type Caller, doctorOn, isLocal } from "../host/procedure/caller.ts";
+import { type Cluster, countingVoters, impairedVoters, votersOf } from "../host/cluster/rules.ts";
+import { type Caller, doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
 import type { Next } from "../host/procedure/plan.ts";
 
 export type Surroundings = {
@@ -18,7 +18,7 @@ export function allPeers({ own, others }: Surroundings): Peer[] {
 }
 
 export function hasQuorumWithoutLocal({ others }: Surroundings, cluster: Cluster): boolean {
-  return servingVoters(others, cluster).length >= quorumOf(votersOf(cluster.members).length);
+  return countingVoters(others, cluster).length >= quorumOf(votersOf(cluster.members).length);
 }
 
 export const IF_MOST_ARE_LOST =
@@ -43,8 +43,11 @@ export function isAbandoned({ id, name, state }: Peer): boolean {
  */
 export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
   const abandoned = others.filter((peer) => isAbandoned(peer) && !peer.isLearner);
-  if (abandoned.length === 0) return waysToQuorum(caller, others);
-  return abandoned.map(({ id }) => caller.here(`member remove ${id}`));
+  if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(`member remove ${id}`));
+  const impaired = impairedVoters(others);
+  if (impaired.length === 0 || others.some(({ state }) => state === "stopped"))
+    return waysToQuorum(caller, others);
+  return impaired.map((peer) => doctorOn(otherNode(nameOf(peer))));
 }
 
 /**
@@ -60,6 +63,8 @@ export function needsOf({ here, there, local }: Caller, others: readonly Peer[])
     if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
     return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
   });
-  const isUnexplained = current.some(({ state }) => state === "waiting" || state === "unreachable");
+  const isUnexplained =
+    current.some(({ state }) => state === "waiting" || state === "unreachable") ||
+    impairedVoters(current).length > 0;
   return known.length === 0 && isUnexplained ? [doctorOn(local.name)] : known;
 }

@@ -4,6 +4,7 @@
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { shellQuote } from "../../base/shell-quote.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Loss } from "../../member/damage/salvage/loss.ts";
 import { NoStateError } from "../../member/damage/salvage/newest-state.ts";
@@ -28,6 +29,7 @@ import {
 } from "../host/data-directory/salvage.ts";
 import { linksIn } from "../host/procedure/local-checks.ts";
 import { isUsable, withLocalCopy } from "../host/procedure/local-data.ts";
+import { keepNewestData, RESCUE_FILE } from "../host/procedure/newest-data.ts";
 import { type Print, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
 import { type Procedure, stopSteps } from "../host/procedure/procedure.ts";
 import { requireRoom, roomForMember } from "../host/procedure/room.ts";
@@ -38,9 +40,14 @@ import { finishEarlierRestore, lastSteps, nextAfterRestore, replaceStep } from "
 import { type Others, requireOthersStopped, rivalSteps } from "./others.ts";
 import { measure, withRaisedRevision } from "./raise.ts";
 import { readReceipt } from "./receipt.ts";
-import { type Snapshot, type Source, withOwnData, withStateFile } from "./source.ts";
+import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from "./source.ts";
 
 export async function restoreCluster(procedure: Procedure, source: Source): Promise<void> {
+  // This comes before the directory is read, because its disk may hang.
+  if (source === OWN_DATA) {
+    const gone = procedure.gone.length === 0 ? "" : ` --gone=${shellQuote(procedure.gone.join(","))}`;
+    await keepNewestData(procedure, [procedure.here(`restore ${RESCUE_FILE}${gone}`)]);
+  }
   const facts = await inspectDestination(procedure);
   if (await finishEarlierRestore(procedure, source, facts)) return;
   await source.open((snapshot) => new Restore(procedure, source, snapshot, facts).run());
@@ -81,6 +88,7 @@ class Restore {
     if (snapshot === undefined) await this.#describeOwnData();
     const revision =
       snapshot === undefined ? this.#facts.revision : await this.#describeSnapshot(snapshot.file);
+    if (snapshot !== undefined) await keepNewestData(procedure, [procedure.again()], revision);
     // A revision can never be lowered again, so its problems are reported before the member is stopped.
     for (const warning of this.#identity(revision ?? this.#highest, Date.now()).warnings)
       print(`Warning: ${warning}`);
@@ -117,7 +125,8 @@ class Restore {
       run: (report) => this.#build(others, report),
     };
     // A bare member may keep running during a dry run, so that the loss can be judged before the outage begins.
-    const stop = applies || local.service !== undefined ? await stopSteps(procedure) : [];
+    const stop =
+      applies || local.service !== undefined ? await stopSteps(procedure, { isDataKept: true }) : [];
     if (local.service === undefined && !applies && (await isRunning(local)))
       print(
         `${local.name} is running. Stop it before you add --apply: ${procedure.here("member stop --apply").command}`,

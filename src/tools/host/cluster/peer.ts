@@ -48,6 +48,10 @@ export type Peer = Listed & {
   readonly members?: readonly Listed[] | undefined;
   /** The member list from its peer port, which needs neither a quorum nor a login, or why there is none. */
   readonly peerPort?: PeerAnswer | undefined;
+  /** The names of its conditions, of which etcd has none. Undefined if they were not read (see ask-health.ts). */
+  readonly conditions?: readonly string[] | undefined;
+  /** The result of a test write. Only serving voters are tested. */
+  readonly flush?: { readonly millis: number; readonly failure?: Failure } | undefined;
 };
 
 /** What one URL has answered. `isOpen` is true if it accepted a connection. */
@@ -116,6 +120,7 @@ export function describePeers(
       : status !== undefined && status.leader === status.memberId && "leader";
     const details = [
       role,
+      ...(peer.conditions ?? []),
       status && `revision ${status.revision} of cluster ${status.clusterId}`,
       failure?.text,
     ];

@@ -1,5 +1,6 @@
 // The conclusions that may be drawn from a survey, as pure functions. What was not seen must never count as safe.
 import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { countsForQuorum, impairmentOf } from "./health.ts";
 import { type Listed, nameOf, type Peer, sharesUrl } from "./peer.ts";
 
 /** Longer than an election takes. A member that has found no leader by then needs other members. */
@@ -52,10 +53,13 @@ export function belongsTo({ status, members }: Peer, cluster: Cluster): boolean 
   );
 }
 
-/** The cluster that these peers serve, through its leader if possible, and the peers that serve another one. */
+/** The cluster that these peers serve, through a healthy leader if possible, and the peers that serve another one. */
 export function clusterOf(peers: readonly Peer[]): (Cluster & { strangers: Peer[] }) | undefined {
   const voters = peers.filter(({ state, members }) => state === "serving" && members !== undefined);
-  const [via] = voters.toSorted((a, b) => Number(isLeader(b)) - Number(isLeader(a)));
+  const [via] = voters.toSorted(
+    (a, b) =>
+      Number(countsForQuorum(b)) - Number(countsForQuorum(a)) || Number(isLeader(b)) - Number(isLeader(a)),
+  );
   if (via === undefined) return undefined;
   const cluster = { id: via.status!.clusterId, members: via.members!, via };
   const strangers = voters.filter(
@@ -67,6 +71,16 @@ export function clusterOf(peers: readonly Peer[]): (Cluster & { strangers: Peer[
 /** The voters among `peers` that serve in this cluster. */
 export function servingVoters(peers: readonly Peer[], cluster: Cluster): Peer[] {
   return peers.filter((peer) => peer.state === "serving" && !peer.isLearner && belongsTo(peer, cluster));
+}
+
+/** Those of them on which the quorum can rely. A member with a stalled disk serves, but stores nothing. */
+export function countingVoters(peers: readonly Peer[], cluster: Cluster): Peer[] {
+  return servingVoters(peers, cluster).filter(countsForQuorum);
+}
+
+/** The voters that run, and were seen not to count for the quorum. */
+export function impairedVoters(peers: readonly Peer[]): Peer[] {
+  return peers.filter((peer) => !peer.isLearner && impairmentOf(peer) !== undefined);
 }
 
 /** The voters of which nothing is known, apart from those that the operator has named as `gone`. */

@@ -1,5 +1,7 @@
 // The last step of a plan, which confirms its end with a new survey. A command must never print "Done" without it.
 import { setTimeout as pause } from "node:timers/promises";
+import { withHealth } from "../cluster/ask-health.ts";
+import { impairmentOf } from "../cluster/health.ts";
 import { nameOf, type Peer } from "../cluster/peer.ts";
 import { belongsTo, clusterOf, differenceFrom, type End, votersOf } from "../cluster/rules.ts";
 import { probe, survey } from "../cluster/survey.ts";
@@ -43,6 +45,9 @@ export async function endSteps({ local, access }: Reach, end: () => Ending): Pro
     if ((await useOf(local)).state !== "in-use") return `no process has ${dataDirectory} open`;
     const cluster = clusterOf([own]);
     if (cluster === undefined) return undefined;
+    // The next member may be stopped as soon as this command has ended.
+    const impairment = impairmentOf(await withHealth(own, access));
+    if (impairment !== undefined) return impairment;
     const peers = await survey(ending.others ?? [], access);
     const stranger = peers.find(
       (peer) => peer.state === "serving" && !peer.isLearner && !belongsTo(peer, cluster),

@@ -27,6 +27,7 @@ import { kubeadmEndpoints } from "./kubernetes.ts";
 import { requireSafeSettings, requireSameDirectory, runsOnDeletedFiles } from "./local-checks.ts";
 import { findLocalMember, LOCAL_MEMBER_FLAGS, type LocalMember } from "./local-member.ts";
 import { neighboursOf, selectingFlags } from "./neighbours.ts";
+import { keepNewestData, RESCUE_FILE, rescueCommand } from "./newest-data.ts";
 import { type Next, printNext, Refusal, type Run, type Step, waitUntil } from "./plan.ts";
 import { isRunning } from "./service.ts";
 
@@ -124,15 +125,10 @@ async function keepDeletedFiles(
   mayGiveUp: boolean,
 ): Promise<void> {
   if ((mayGiveUp && acceptsLoss) || !(await runsOnDeletedFiles(local))) return;
-  const files = Object.entries(clientFilesOf(local.settings, "")).filter(([, path]) => path !== "");
-  const { endpoint = local.clientUrls[0] } = await probe(listedOf(local), access);
-  const flags = [["endpoints", endpoint], ...files].map(
-    ([name, value]) => `--${name}=${shellQuote(value ?? "")}`,
-  );
   throw new Refusal(
     `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here("member join").command}". Otherwise save a snapshot now`,
-    { on: local.name, command: `etcdctl ${flags.join(" ")} snapshot save rescued.db` },
-    mayGiveUp ? again("--accept-loss") : here("restore rescued.db --accept-loss"),
+    rescueCommand(local, await probe(listedOf(local), access)),
+    mayGiveUp ? again("--accept-loss") : here(`restore ${RESCUE_FILE} --accept-loss`),
   );
 }
 
@@ -276,12 +272,13 @@ export function initialMembers({ settings }: LocalMember): Listed[] {
   );
 }
 
-/** Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. */
-export async function stopSteps({
-  local,
-  here,
-  again,
-}: Pick<Procedure, "local" | "here" | "again">): Promise<Step[]> {
+/**
+ * Returns no step for a bare member that is stopped, and throws a Refusal for one that runs. `isDataKept` means that the
+ * caller has called `keepNewestData` itself.
+ */
+export async function stopSteps(procedure: Procedure, { isDataKept = false } = {}): Promise<Step[]> {
+  const { local, here, again } = procedure;
+  if (!isDataKept) await keepNewestData(procedure, [again()]);
   const { service, name, dataDirectory } = local;
   if (service !== undefined) return [{ text: `Stop ${name}.`, run: (report) => service.stop(report) }];
   if (!(await isRunning(local))) return [];
