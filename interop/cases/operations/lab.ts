@@ -134,7 +134,7 @@ async function tour(page: string, title: string, failing: readonly string[], mor
 
 async function readmeTour(): Promise<void> {
   const stdout = await tour("README.md", "Try it in ten minutes", ["cairn lab shell a 'cairn doctor'"]);
-  match(stdout, /^The disk of a takes \d+ ms for an fsync\..*hiding a sick member on a/ms, "the verdict");
+  match(stdout, /^The disk of a takes \d+ ms for an fsync\..*member is degraded on a/ms, "the verdict");
   match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
   match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");
 }

@@ -2,6 +2,7 @@
 // errors, so no list of secrets can be complete. Instead a word stays only if the doctor's own tables have it, or if it is
 // a name, an address or a path that the doctor has read as such. A field that is not listed here is reduced.
 import { errors } from "../../base/errors.ts";
+import { EFFECTS } from "../../member/health/conditions.ts";
 import { ALLOWED } from "./attempt/command-line.ts";
 import type { Attempt } from "./attempt.ts";
 import { ERROR_ROWS, knownErrorOf } from "./errors/table.ts";
@@ -38,7 +39,7 @@ const SETTING_FLAG = new RegExp(
 /** The words of Node, Linux and the doctor's collectors that findings look for, beyond those of the tables. */
 const OTHER_WORDS = `kubectl etcdctl ok true false health readyz livez ping HTTP GET POST connect handshake stalled within
   ECONNREFUSED ENOENT EACCES EPERM EINVAL EAI AGAIN SSL routines preface defined kms withheld poststarthook readiness corruption non rtt
-  device room deleted moved replaced journal message`;
+  device deleted moved replaced journal message`;
 
 let vocabulary: ReadonlySet<string> | undefined;
 
@@ -106,6 +107,7 @@ function ownWords(): Set<string> {
     OTHER_WORDS,
     JSON.stringify(ALLOWED),
     ...Object.values(errors).map(({ message }) => message),
+    ...Object.values(EFFECTS).flatMap(({ summary, check = "" }) => [summary, check]),
     ...ERROR_ROWS.flatMap(({ pattern, meaning }) => [String(pattern), meaning]),
     ...[SIGNATURES, REASONS].flatMap((table) => Object.values(table).map(({ texts }) => String(texts))),
     ...allFindings().flatMap(({ title, symptom, cause }) => [title, symptom, cause]),

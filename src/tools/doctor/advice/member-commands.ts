@@ -1,8 +1,9 @@
 // Commands for one member that are ready to paste, and the steps that many findings advise.
 
 import { shellQuote } from "../../../base/shell-quote.ts";
+import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
-import { clientCommand } from "../facts/cluster-facts.ts";
+import { clientCommand, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
 import type { SeriesName } from "../facts/metric-catalog.ts";
 import { nodeOf } from "../facts/node-facts.ts";
 import type { Step } from "../finding.ts";
@@ -102,6 +103,13 @@ export function startStep(
 
 export function stopStep(observation: Observation, name: string, text = `stop ${name}.`): Step {
   return { text, command: supervise(observation, "stop", name), on: name, destructive: true };
+}
+
+/** Saves the data of a member that cannot flush. Its newest writes are lost when it stops, unless another member has them. */
+export function rescueSteps(observation: Observation, member: MemberView | undefined): Step[] {
+  if (member === undefined || !mayBeAheadOfDisk(impairmentsOf(member))) return [];
+  const text = `save a snapshot of ${nameOf(member)} to another disk before it stops: its newest writes may exist only in its memory.`;
+  return [{ text, command: etcdctl(observation, "snapshot save rescued.db", member) }];
 }
 
 /** For a member that does not serve. */

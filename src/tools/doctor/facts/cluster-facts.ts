@@ -2,7 +2,9 @@
 // reach the cluster.
 
 import { quorumOf } from "../../../core/cluster/quorum.ts";
+import { allow } from "../../../member/health/conditions.ts";
 import { type Failure, failureOf } from "../../host/cluster/failure.ts";
+import { conditionsIn } from "../../host/cluster/health.ts";
 import { type Listed, type Peer, sharesUrl } from "../../host/cluster/peer.ts";
 import { votersOf } from "../../host/cluster/rules.ts";
 import type { MemberView, Observation } from "../observation.ts";
@@ -122,4 +124,9 @@ export function clientCommand(
     else if (variables[variable] !== value) assignments.push(`${variable}=${value}`);
   }
   return [...assignments, program, ...flags, command].join(" ").trimEnd();
+}
+
+/** The conditions because of which a member does not count for the quorum, at the last reading of its metrics. */
+export function impairmentsOf({ metrics }: MemberView): string[] {
+  return conditionsIn(metrics?.last).filter((name) => !allow([name], "countsForQuorum"));
 }

@@ -79,6 +79,7 @@ const CATALOG = {
 
   cairn_build_info: { labels: ["release"], only: "cairn" },
   cairn_device_full: { only: "cairn" },
+  cairn_member_condition: { labels: ["name"], only: "cairn" },
   cairn_member_degraded: { only: "cairn" },
   cairn_disk_stalled_seconds: { only: "cairn" },
   cairn_cold_read_wait_seconds: { only: "cairn", isHistogram: true },

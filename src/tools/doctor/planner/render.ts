@@ -1,7 +1,14 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
 import { shellQuote } from "../../../base/shell-quote.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
-import { cairnCommand, goneFlag, isBareNode, startStep, stopStep } from "../advice/member-commands.ts";
+import {
+  cairnCommand,
+  goneFlag,
+  isBareNode,
+  rescueSteps,
+  startStep,
+  stopStep,
+} from "../advice/member-commands.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import type { Action, Copy, Loss, Situation } from "./plan.ts";
@@ -28,9 +35,12 @@ export function render(actions: readonly Action[], scene: Scene): Step[] {
     action.do !== "start" ||
     machine(action.on)?.node !== undefined ||
     !sharesUrl(taken, machine(action.on)?.peerUrls ?? []);
-  return actions
+  const steps = actions
     .filter(isPossible)
     .flatMap((action) => ("on" in action ? stepOf(action, scene) : question(action, scene)));
+  // A restore stops every member.
+  const stopping = actions.some((action) => action.do === "restore") ? scene.machines : [];
+  return [...stopping.flatMap(({ view }) => rescueSteps(scene.observation, view)), ...steps];
 }
 
 function stepOf(action: Extract<Action, { on: string }>, { observation, machines, situation }: Scene): Step {

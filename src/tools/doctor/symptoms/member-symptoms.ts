@@ -5,7 +5,14 @@ import { cluster, failureAt, nameOf } from "../facts/cluster-facts.ts";
 import { gauge, gaugeBefore, increase } from "../facts/metrics-view.ts";
 import { networkTime } from "../facts/network-time.ts";
 import type { MemberView, Observation } from "../observation.ts";
-import { clientWrites, fsyncSeconds, localPortions, quorumPortions, typicalSeconds } from "./member-time.ts";
+import {
+  clientWrites,
+  fsyncSeconds,
+  localPortions,
+  quorumFsync,
+  quorumPortions,
+  typicalSeconds,
+} from "./member-time.ts";
 import { type Aspect, ETCD_PARTS, type Symptom } from "./symptom.ts";
 
 /** From 100 ms on, etcd itself logs that a request took too long. */
@@ -72,12 +79,13 @@ function failed(member: MemberView, summary: string, more: readonly Aspect[]): S
   return { kind: "failed", subject: nameOf(member), summary, aspects: ["outage", ...more], portions: [] };
 }
 
-/** The doctor does not write, so it takes the time of the clients' writes. None is faster than its fsync. */
+/** The doctor does not write, so it takes the time of the clients' writes. None is faster than the fsync that it waits for. */
 function slowWrites(observation: Observation, member: MemberView): Symptom | undefined {
   const writes = clientWrites(member);
   const isTimed = writes.count >= WRITES_MIN;
   const fsyncs = increase(member.metrics, "etcd_disk_wal_fsync_duration_seconds_count") ?? 0;
-  const seconds = isTimed ? writes.seconds : fsyncs >= WRITES_MIN ? fsyncSeconds(observation, member) : 0;
+  const awaited = quorumFsync(observation, member)?.seconds ?? fsyncSeconds(observation, member);
+  const seconds = isTimed ? writes.seconds : fsyncs >= WRITES_MIN ? awaited : 0;
   if (seconds < SLOW_WRITE_SECONDS) return undefined;
   const subject = nameOf(member);
   const summary = `writes to ${subject} take ${isTimed ? "" : "at least "}${secondsText(seconds)}`;

@@ -1,10 +1,12 @@
 // Splits the time of a request to a member into network, CPU, fsync, apply and waiting. Each part has a measurement of
 // its own; what they leave over is waiting. docs/doctor.md describes the method.
-import { cluster, nameOf } from "../facts/cluster-facts.ts";
-import { increase, meanOf, quantile } from "../facts/metrics-view.ts";
+import { cluster, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
+import { durabilityOf } from "../facts/journal-facts.ts";
+import { gauge, increase, meanOf, quantile } from "../facts/metrics-view.ts";
 import { lossTo } from "../facts/network-facts.ts";
 import { networkTime } from "../facts/network-time.ts";
 import { nodesOf } from "../facts/node-facts.ts";
+import { isCairn } from "../judge.ts";
 import type { MemberView, Observation, Timed } from "../observation.ts";
 import type { Portion } from "./symptom.ts";
 
@@ -81,10 +83,29 @@ export function quorumPortions(
     { part: "network", subject, seconds: waySeconds + toQuorumSeconds },
     // A process handles such a request at least twice: when it arrives, and when the quorum has responded.
     slowest("cpu", (one) => 2 * cpuWaitSeconds(observation, one)),
-    slowest("fsync", (one) => fsyncSeconds(observation, one)),
+    quorumFsync(observation, member) ?? slowest("fsync", (one) => fsyncSeconds(observation, one)),
     { part: workPart(observation, member), subject: nameOf(member), seconds: meanSeconds(member, APPLY) },
     storeWait(observation, member),
   ]);
+}
+
+/**
+ * Under a Cairn leader, a write waits for the fastest disks that form a quorum, and only an etcd member also waits for its
+ * own (decision 381). Undefined under an etcd leader, and on a journal.
+ */
+export function quorumFsync(observation: Observation, member: MemberView): Portion | undefined {
+  const { up, leader, quorum } = cluster(observation);
+  if (leader === undefined || !isCairn(leader) || durabilityOf(leader) !== undefined) return undefined;
+  const portionOf = (one: MemberView): Portion => ({
+    part: "fsync",
+    subject: nameOf(one),
+    // An fsync that has not returned is missing from the histogram.
+    seconds: Math.max(fsyncSeconds(observation, one), gauge(one.metrics, "cairn_disk_stalled_seconds") ?? 0),
+  });
+  const byTime = (a: Portion, b: Portion): number => a.seconds - b.seconds;
+  const storing = up.filter((one) => impairmentsOf(one).length === 0);
+  const fastest = (storing.length >= quorum ? storing : up).map(portionOf).sort(byTime).slice(0, quorum);
+  return [...fastest, ...(isCairn(member) ? [] : [portionOf(member)])].sort(byTime).at(-1);
 }
 
 /** The member itself, the leader, and the fastest other voters that complete a quorum. */

@@ -2,6 +2,7 @@
 // Method: observations with timed requests, in which a louder finding competes with the real cause.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { CONDITION_NAMES } from "../../../member/health/conditions.ts";
 import { busiestClients } from "../collect/load-sample.ts";
 import { diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
@@ -225,4 +226,26 @@ test("the busiest client is named by its process if it is local, and otherwise b
     writers: { name: "kube-apiserver (PID 1)", share: 1 },
     readers: { name: "10.0.0.7", share: 1 },
   });
+});
+
+test("a write to Cairn is charged only with the fsyncs of the fastest quorum", () => {
+  const oneSlow = withTimes(withRequests(healthy("cairn"), "all"), "a", FSYNC, 0.3);
+  const charged = (from: Observation): number =>
+    totalSeconds(
+      judged(withWrites(from, "a", 0.6)).symptoms[0]!.portions.filter(({ part }) => part === "fsync"),
+    );
+  assert.deepEqual(judged(oneSlow).symptoms, []);
+  assert.ok(charged(oneSlow) < 0.05);
+  assert.ok(charged(withTimes(oneSlow, "b", FSYNC, 0.3)) > 0.2);
+});
+
+test("every condition of a member leads to a finding", () => {
+  for (const name of CONDITION_NAMES) {
+    const series =
+      name === "degraded"
+        ? 'cairn_member_degraded{resource="cpu"}'
+        : `cairn_member_condition{name="${name}"}`;
+    const expected = name === "commitStalled" ? "quorum.lost" : "member.sick b";
+    assert.equal(first(withMetrics(healthy("cairn"), "b", { [series]: 1 })), expected, name);
+  }
 });

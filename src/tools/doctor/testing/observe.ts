@@ -83,6 +83,7 @@ function build(kind: Kind): Observation {
       ? {
           cairn_device_full: 0,
           cairn_disk_stalled_seconds: 0,
+          'cairn_member_condition{name="degraded"}': 0,
           cairn_member_degraded: 0,
           cairn_memory_limit_bytes: 2 ** 34,
           cairn_memory_needed_bytes: 0,

@@ -6,7 +6,7 @@ import type { Lesson } from "../lesson.ts";
 export const diskStalled: Lesson = {
   name: "disk-stalled",
   title: "A member's disk stalls for seconds",
-  see: "On etcd, requests hang for a few seconds and then recover, often at the same minute of each hour. On Cairn, only the log and the metrics show it.",
+  see: "On etcd, requests hang for a few seconds and then recover, often at the same minute of each hour. On Cairn, clients are still served, but the health checks of that member wait or fail.",
   diagnose: ["cairn doctor", "The log says `slow fdatasync` with the time it took: cairn lab member logs a"],
   fix: [
     "Look at what else uses the disk at that time: snapshots of the virtual machine, backups, neighbours on the host.",

@@ -5,7 +5,7 @@ import type { Lesson } from "../lesson.ts";
 export const starvedLeader: Lesson = {
   name: "starved-leader",
   title: "A member gets too little CPU time",
-  see: "This member's responses, fsyncs and heartbeats are sometimes late. Disk and network are healthy. On Cairn, it hands over its leadership.",
+  see: "This member's responses, fsyncs and heartbeats are sometimes late. Disk and network are healthy. On Cairn, it hands over its leadership, because every request would wait for its CPU.",
   diagnose: [
     "cairn doctor",
     "The log says `leader failed to send out heartbeat on time`, and wrongly suspects the disk. Under a real CPU limit, cpu.stat of its cgroup counts nr_throttled.",

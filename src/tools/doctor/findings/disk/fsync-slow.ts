@@ -1,4 +1,4 @@
-// disk.fsync-slow: fsyncs of a member's log take long, and every write waits for one.
+// disk.fsync-slow: fsyncs of a member's log take long, which delays the writes that wait for that member.
 
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";

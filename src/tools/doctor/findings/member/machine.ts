@@ -1,8 +1,10 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
 
-import { logStep, showMetric, startStep, supervise } from "../../advice/member-commands.ts";
+import { describeCondition } from "../../../host/cluster/health.ts";
+import { logStep, rescueSteps, showMetric, startStep, supervise } from "../../advice/member-commands.ts";
 import { bytesText, evidence, overReadings, percentText, secondsText } from "../../evidence.ts";
-import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
+import { cluster, etcdctl, impairmentsOf, nameOf } from "../../facts/cluster-facts.ts";
+import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { isOutOfMemory } from "../../facts/space-facts.ts";
 import type { Finding } from "../../finding.ts";
@@ -13,6 +15,7 @@ import {
   logHit,
   memberHere,
   NO_LOG,
+  NO_MEMBER,
   uptimeSeconds,
   verdictOf,
 } from "../../judge.ts";
@@ -21,7 +24,8 @@ import type { MemberView, NodeView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
-const SICK = "cairn_member_degraded";
+const DEGRADED = "cairn_member_degraded";
+const CONDITION = "cairn_member_condition";
 const DMESG = "dmesg -T | tail -50";
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
@@ -195,12 +199,19 @@ export const machineFindings: readonly Finding[] = [
   },
   {
     id: "member.sick",
-    title: "The cluster is hiding a sick member",
+    title: "A member is degraded",
     symptom:
       "Clients of the other members notice nothing. One member logs `this member is degraded`, or refuses requests with `cannot keep up`.",
     cause:
-      "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time.",
-    check: (observation) => eachMember(observation, (member) => sickness(observation, member)),
+      "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time. Or it is in another condition in which it does not count for the quorum.",
+    check: (observation) => {
+      // A member that is rebuilding its data serves nothing but its metrics.
+      const running = observation.members.filter(({ reachable, metrics }) => reachable || metrics);
+      const judgements = running.map(
+        (member) => impairment(observation, member) ?? degradation(observation, member),
+      );
+      return verdictOf(running.length === 0 ? [NO_MEMBER] : judgements);
+    },
   },
 ];
 
@@ -217,9 +228,31 @@ function onNode(judge: (observation: Observation, node: NodeView) => Judgement):
     ]);
 }
 
-function sickness(observation: Observation, member: MemberView): Judgement {
+function impairment(observation: Observation, member: MemberView): Judgement {
+  const [name, conditions] = [nameOf(member), impairmentsOf(member)];
+  // Without a leader, no member can catch up. Replicas on PostgreSQL need no quorum.
+  if (
+    conditions.length === 0 ||
+    cluster(observation).leader === undefined ||
+    durabilityOf(member) !== undefined
+  )
+    return undefined;
+  return {
+    severity: "warning",
+    subject: name,
+    summary: `${name} does not count for the quorum: ${conditions.map((one) => describeCondition(one, name)).join("; ")}`,
+    evidence: conditions.map((one) => evidence(`${CONDITION}{name="${one}"}`, "1", "0")),
+    fix: [
+      { text: `restart no other member until ${name} has recovered: that could cost the quorum.` },
+      logStep(observation, name),
+    ],
+    verify: showMetric(observation, member, CONDITION),
+  };
+}
+
+function degradation(observation: Observation, member: MemberView): Judgement {
   if (member.metrics === undefined) return `no metrics of ${nameOf(member)}`;
-  const resources = ["disk", "cpu"].filter((resource) => gauge(member.metrics, SICK, { resource }) === 1);
+  const resources = ["disk", "cpu"].filter((resource) => gauge(member.metrics, DEGRADED, { resource }) === 1);
   if (resources.length === 0) return undefined;
   const name = nameOf(member);
   const what = resources.map((resource) =>
@@ -229,12 +262,12 @@ function sickness(observation: Observation, member: MemberView): Judgement {
     severity: "warning",
     subject: name,
     summary: `${name} has ${what.join(" and ")} than the others, which work without it`,
-    evidence: resources.map((resource) => evidence(`${SICK}{resource="${resource}"}`, "1", "0")),
+    evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
-      { text: `restart no other member until ${name} is well: writes would then wait for it.` },
+      { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },
       { text: "find what slows it down.", command: "cairn doctor", on: name },
     ],
-    verify: showMetric(observation, member, SICK),
+    verify: showMetric(observation, member, DEGRADED),
   };
 }
 
@@ -259,6 +292,7 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
         : (logged?.evidence ?? evidence("fsyncs of more than 1 s", `${count}`, "0", overReadings(member))),
     ],
     fix: [
+      ...(member.status?.leader === "0" ? rescueSteps(observation, member) : []),
       {
         text: "look for errors of the device.",
         command: DMESG,

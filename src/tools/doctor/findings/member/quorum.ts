@@ -1,5 +1,6 @@
 // Findings about the quorum and the fault tolerance: members that are down, have not started or have no vote.
 
+import { EFFECTS } from "../../../../member/health/conditions.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
 import { logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence, percentText } from "../../evidence.ts";
@@ -8,6 +9,7 @@ import {
   cluster,
   etcdctl,
   failureAt,
+  impairmentsOf,
   isPortClosed,
   nameOf,
   peerAt,
@@ -46,8 +48,12 @@ export const quorumFindings: readonly Finding[] = [
     title: "The cluster has lost its quorum",
     symptom:
       "Writes and linearizable reads hang; `etcdserver: no leader`; kubectl says that the etcd cluster is unavailable.",
-    cause: "A majority of the members is down, or cut off from the others.",
-    check: quorumLost,
+    cause: "A majority of the members is down, cut off from the others, or unable to write.",
+    check: (observation) => {
+      const verdict = quorumLost(observation);
+      const stall = verdict.occurrences.length === 0 ? commitStall(observation) : undefined;
+      return stall === undefined ? verdict : verdictOf([stall]);
+    },
   },
   {
     id: "member.down",
@@ -58,7 +64,10 @@ export const quorumFindings: readonly Finding[] = [
       [...facts.voters, ...facts.learners]
         .filter(
           ({ id, name }) =>
-            name !== "" && !observation.members.some((view) => view.id === id && view.reachable),
+            name !== "" &&
+            !observation.members.some(
+              (view) => view.id === id && (view.reachable || impairmentsOf(view).length > 0),
+            ),
         )
         .filter(
           (member) =>
@@ -402,5 +411,27 @@ function memberDown(
       ? recoverySteps(observation, { kind: "remove", member: id })
       : [...restart, logStep(observation, name, ifGone)],
     verify: etcdctl(observation, STATUS),
+  };
+}
+
+/** Members that cannot flush still respond to heartbeats and reads, so the cluster keeps its leader. */
+function commitStall(observation: Observation): Judgement {
+  const { members } = observation;
+  const reporter = members.find(({ metrics }) =>
+    gauge(metrics, "cairn_member_condition", { name: "commitStalled" }),
+  );
+  if (reporter === undefined) return undefined;
+  const impaired = members.filter((member) => impairmentsOf(member).length > 0).map(nameOf);
+  const names = [...new Set([...downVoters(cluster(observation)), ...impaired])].join(", ");
+  return {
+    severity: "critical",
+    summary: EFFECTS.commitStalled.summary,
+    evidence: [evidence(`condition of ${nameOf(reporter)}`, "commitStalled", "none")],
+    fix: [
+      {
+        text: `repair ${names || "the members' disks"}, and stop no other member. Writes then resume by themselves.`,
+      },
+    ],
+    verify: etcdctl(observation, HEALTH),
   };
 }
