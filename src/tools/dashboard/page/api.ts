@@ -42,6 +42,7 @@ export type MemberRow = {
   endpoint: string;
   role: "leader" | "follower" | "learner" | "no leader" | "unreachable" | "unknown";
   note: string;
+  conditions: { name: string; text: string; tone: "warning" | "critical" }[];
   /** Null if the metrics are unavailable, because the status response does not identify the server. */
   program: "Cairn" | "etcd" | null;
   /** Of Cairn; empty for etcd. */
@@ -103,6 +104,8 @@ export type Sample = {
   clusterId: string;
   spanSeconds: number;
   members: MemberRow[];
+  /** Says how many more members may fail. Empty with a journal, which needs no quorum. */
+  tolerance: string;
   /** Shares of the requests over `spanSeconds`, busiest method first. */
   methods: { name: string; share: number }[];
   alarms: string[] | null;

@@ -309,7 +309,7 @@ function States(props: { name: string; state: string; isWell: boolean; figures: 
   );
 }
 
-function Members({ members, spanSeconds, words }: Sample & Worded) {
+function Members({ members, tolerance, spanSeconds, words }: Sample & Worded) {
   return (
     <Card
       title={`${words.member}s`}
@@ -333,6 +333,7 @@ function Members({ members, spanSeconds, words }: Sample & Worded) {
           ))}
         </tbody>
       </table>
+      {tolerance && <p class="advice quiet">{tolerance}</p>}
     </Card>
   );
 }
@@ -349,6 +350,11 @@ function Member(props: MemberRow & Worded) {
             : `${program ?? ""} ${version}`}
         </span>
         <p class="quiet">{endpoint}</p>
+        {props.conditions.map((condition) => (
+          <span key={condition.name} class={`pill condition ${condition.tone}`} title={condition.text}>
+            {condition.name}
+          </span>
+        ))}
       </td>
       <td>
         <span class={`pill ${TONES[role]}`}>{role}</span>

@@ -80,3 +80,22 @@ etcd_disk_wal_write_bytes_total ${30e6 * seconds}
   assert.match(text, /b has not yet applied 4990 committed entries/);
   assert.doesNotMatch(text, /find the client|behind/);
 });
+
+test("the members' conditions decide how many more may fail", () => {
+  const view = (name: string, value: number): MemberView => {
+    const last = keptSeries(`etcd_server_has_leader 1\ncairn_member_condition{name="${name}"} ${value}\n`);
+    return { id: name, name, endpoint: name, reachable: true, metrics: { first: last, last, seconds: 1 } };
+  };
+  const beside = (third: MemberView) => sampleOf("1", [view("lagging", 0), view("degraded", 1), third]);
+  const { members, tolerance } = beside(view("diskStalled", 1));
+  assert.deepEqual(
+    members.map(({ conditions }) => conditions[0]?.tone),
+    [undefined, "warning", "critical"],
+  );
+  assert.match(tolerance, /2 of 3. No more members may fail/);
+  assert.match(beside(view("diskStalled", 0)).tolerance, /1 more member may fail/);
+  assert.match(
+    beside({ id: "c", name: "c", endpoint: "c", reachable: true }).tolerance,
+    /of c, it is unknown/,
+  );
+});

@@ -1,6 +1,7 @@
 // Turns the members' status and metrics into the values of the overview. If a member's status requires authentication,
 // the same values are taken from its metrics.
 
+import { allow } from "../../../member/health/conditions.ts";
 import { durabilityOf, troubleOf } from "../../doctor/facts/journal-facts.ts";
 import { writeRate } from "../../doctor/facts/load-facts.ts";
 import type { Metric } from "../../doctor/facts/metric-catalog.ts";
@@ -8,6 +9,7 @@ import { gauge, quantile, rate } from "../../doctor/facts/metrics-view.ts";
 import { slowTimes } from "../../doctor/facts/slow-times.ts";
 import { cairnReleaseOf, isCairn } from "../../doctor/judge.ts";
 import type { MemberView } from "../../doctor/observation.ts";
+import { conditionsIn, describeCondition, describeTolerance } from "../../host/cluster/health.ts";
 import {
   type Figure,
   type JournalMetrics,
@@ -35,9 +37,11 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
   const alarms = views.flatMap(({ alarms = [] }) =>
     alarms.map(({ alarm, memberId }) => `${alarm} on ${nameOf(memberId)}`),
   );
+  const journal = journalOf(views);
   return {
     clusterId,
-    journal: journalOf(views),
+    journal,
+    tolerance: journal === null ? toleranceOf(views) : "",
     spanSeconds: Math.round(highest(views.map(({ metrics }) => metrics?.seconds)) ?? 0),
     members,
     methods: methodsOf(views),
@@ -53,6 +57,23 @@ export function sampleOf(clusterId: string, views: readonly MemberView[]): Sampl
       watchers: sum(all("etcd_debugging_mvcc_watcher_total")),
     },
   };
+}
+
+function toleranceOf(views: readonly MemberView[]): string {
+  const list = views.find(({ memberList }) => memberList)?.memberList ?? [];
+  const voters = views.filter((view) => !list.some(({ id, isLearner }) => isLearner && id === view.id));
+  const hidden = voters.filter(({ reachable, metrics }) => reachable && metrics === undefined);
+  if (hidden.length > 0)
+    return `Without the metrics of ${hidden.map(({ name, id }) => name || id).join(", ")}, it is unknown how many more members may fail.`;
+  const counting = voters.filter(
+    (view) =>
+      ["leader", "follower"].includes(roleOf(view)) &&
+      allow(conditionsIn(view.metrics?.last), "countsForQuorum"),
+  );
+  const text = describeTolerance(counting.length, voters.length);
+  return counting.every(isCairn)
+    ? text
+    : `${text} etcd does not report a stalled disk: cairn member list tests for one.`;
 }
 
 /** Requests per method are the only load information that etcd exposes. */
@@ -142,6 +163,11 @@ function rowOf(view: MemberView, ofLeader: Figure): MemberRow {
     endpoint,
     role: roleOf(view),
     note: troubleOf(view)?.text ?? error,
+    conditions: conditionsIn(metrics?.last).map((condition) => ({
+      name: condition,
+      text: describeCondition(condition, name || id),
+      tone: allow([condition], "countsForQuorum") ? "warning" : "critical",
+    })),
     program: metrics === undefined ? null : isCairn(view) ? "Cairn" : "etcd",
     release: cairnReleaseOf(view) ?? "",
     version:
