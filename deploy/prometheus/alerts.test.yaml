@@ -475,7 +475,24 @@ tests:
         exp_samples:
           - { labels: '{job="cairn", instance="a", severity="critical"}', value: 1 }
 
-  - name: one member stays sick, and another recovers within a minute
+  - name: one member keeps lagging, one restarts, and one is only degraded
+    interval: 1m
+    input_series:
+      - series: cairn_member_condition{job="cairn", instance="a", name="lagging"}
+        values: 0x9 1x50
+      - series: cairn_member_condition{job="cairn", instance="b", name="starting"}
+        values: 0x7 1 1 0x40
+      - series: cairn_member_condition{job="cairn", instance="c", name="degraded"}
+        values: 1x60
+    alert_rule_test:
+      - { eval_time: 9m, alertname: CairnMemberUnhealthy, exp_alerts: [] }
+    promql_expr_test:
+      - eval_time: 16m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberUnhealthy", alertstate="firing"})
+        exp_samples:
+          - { labels: '{job="cairn", instance="a", name="lagging", severity="critical"}', value: 1 }
+
+  - name: one member stays degraded, and another recovers within a minute
     interval: 1m
     input_series:
       - series: cairn_member_degraded{job="cairn", instance="a", resource="disk"}
@@ -483,10 +500,10 @@ tests:
       - series: cairn_member_degraded{job="cairn", instance="b", resource="cpu"}
         values: 0x4 1 0x6 1 0x40
     alert_rule_test:
-      - { eval_time: 9m, alertname: CairnMemberSick, exp_alerts: [] }
+      - { eval_time: 9m, alertname: CairnMemberDegraded, exp_alerts: [] }
     promql_expr_test:
       - eval_time: 13m
-        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberSick", alertstate="firing"})
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="CairnMemberDegraded", alertstate="firing"})
         exp_samples:
           - { labels: '{job="cairn", instance="a", resource="disk", severity="warning"}', value: 1 }
 

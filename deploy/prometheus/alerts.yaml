@@ -315,14 +315,25 @@ groups:
           description: The member cannot acknowledge writes. Check the device and the kernel log.
           runbook_url: docs/runbook.md#disk-fsync-stall
 
-      - alert: CairnMemberSick
+      # The conditions that are left out have their own alerts.
+      - alert: CairnMemberUnhealthy
+        expr: cairn_member_condition{job=~".*(cairn|etcd).*", name!~"degraded|diskFull|diskStalled|outOfMemory"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The member {{ $labels.instance }} of {{ $labels.job }} is in the condition {{ $labels.name }}.
+          description: The member runs, but cannot complete writes. Restart no other member, and run cairn doctor.
+          runbook_url: docs/runbook.md#member-sick
+
+      - alert: CairnMemberDegraded
         expr: cairn_member_degraded{job=~".*(cairn|etcd).*"} > 0
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: >-
-            The cluster {{ $labels.job }} is hiding that {{ $labels.instance }} is much slower than the others
+            The member {{ $labels.instance }} of {{ $labels.job }} is much slower than the others
             ({{ $labels.resource }}).
           description: >-
             The cluster has lost its margin: if another member stops, every write waits for this one. Repair it before you
