@@ -35,6 +35,7 @@ import { otherClientCases } from "./cases/clients/other-clients.ts";
 import { bodyCases } from "./cases/cluster/bodies.ts";
 import { clusterCases } from "./cases/cluster/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster/cluster-tls.ts";
+import { conditionCases } from "./cases/cluster/conditions.ts";
 import { discoveryCases } from "./cases/cluster/discovery.ts";
 import { failoverCases } from "./cases/cluster/failover.ts";
 import { memberRecoveryCases } from "./cases/cluster/member-recovery.ts";
@@ -192,6 +193,7 @@ const all: readonly Case[] = [
   ...memoryCases,
   ...memoryQuotaCases,
   ...smallMemberCases,
+  ...conditionCases,
   ...quotaCases,
   ...overloadCases,
   ...labCases,

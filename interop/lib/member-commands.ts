@@ -36,12 +36,14 @@ export type MemberCommands = {
 export async function withMemberCommands(
   cluster: Pick<Cluster, "member">,
   body: (commands: MemberCommands) => Promise<void>,
+  afterStop?: (name: string) => Promise<void>,
 ): Promise<void> {
   const supervisor = createServer(async (request, response) => {
     const [, action, name] = request.url!.split("/");
     const { server } = cluster.member(name!);
     // A server that has exited by itself must be stopped before it can be started.
     if (action === "stop" || !server.running) await server.stop();
+    if (action === "stop") await afterStop?.(name!);
     if (action === "start" && !server.running) server.spawn();
     response.end();
   });

@@ -15,7 +15,7 @@ import { until } from "../../lib/until.ts";
 
 const MIB = 2 ** 20;
 /** Its memory quota is 29 MiB. */
-const LIMIT_BYTES = 160 * MIB;
+export const LIMIT_BYTES = 160 * MIB;
 const KEYS_PER_TXN = 10;
 /** Keys of this length fill a quota with few writes. */
 const KEY_BYTES = 1000;
@@ -26,7 +26,7 @@ const WAIT_MS = 240_000;
 const OPTIONS = { extra: ["--heartbeat-interval=200", "--election-timeout=4000", "--snapshot-count=1000"] };
 
 /** Rejects if a write fails. `from` and `to` are shares of the memory quota. */
-async function fill({ server }: ClusterMember, from: number, to: number): Promise<void> {
+export async function fill({ server }: ClusterMember, from: number, to: number): Promise<void> {
   const key = (n: number): Buffer => Buffer.from(`/big/${n % 10}/${n}/`.padEnd(KEY_BYTES, "k"));
   const first = Math.round(from * TXNS_PER_QUOTA);
   await fixedCount({

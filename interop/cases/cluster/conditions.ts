@@ -1,0 +1,451 @@
+// Puts the member m3 into each condition with a real fault, and compares what clients, probes and tools see with one table.
+// Two rolling restarts then run beside it, and neither may take the quorum away. The expectations are written out, and
+// must never be computed from the member's own table.
+import { readdirSync, renameSync, statfsSync, truncateSync } from "node:fs";
+import { connect, createServer, type Server as Listener } from "node:net";
+import { dirname, join } from "node:path";
+import { pipeline } from "node:stream";
+import type { ConditionName } from "../../../src/member/health/conditions.ts";
+import { flipValue } from "../../../src/tools/lab/engine/data-faults.ts";
+import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
+import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
+import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
+import { doctor, type Finding } from "../../lib/doctor.ts";
+import { noResponse, request } from "../../lib/http.ts";
+import { describing, withMemberCommands } from "../../lib/member-commands.ts";
+import { withMemoryLimit } from "../../lib/memory-limit.ts";
+import { freePort } from "../../lib/ports.ts";
+import { runCommand } from "../../lib/process/command.ts";
+import { ownProgram } from "../../lib/process/own-programs.ts";
+import { realEtcd, type ServerCommand } from "../../lib/server.ts";
+import { delayFsyncs, withSickDisk } from "../../lib/sick-disk.ts";
+import { until } from "../../lib/until.ts";
+import { withVolume } from "../../lib/volume.ts";
+import { fill, LIMIT_BYTES } from "./small-member.ts";
+
+type Scene = { readonly cluster: Cluster } & Readonly<Record<"m1" | "m2" | "m3", ClusterMember>>;
+type Body = (scene: Scene) => Promise<void>;
+type Observer = "get" | "put" | "/health" | "/readyz" | "/livez" | "endpoint health" | "member list";
+
+type Row = {
+  readonly setup: (command: ServerCommand, body: Body) => Promise<void>;
+  readonly fault: Body;
+  /** What succeeds at m3. Everything else must fail or time out. */
+  readonly passes: readonly Observer[];
+  /** The same in a cluster of etcd, if that can be in this state. */
+  readonly passesOnEtcd?: readonly Observer[];
+  /** Each of these fails as /readyz/NAME, and /readyz passes if they are excluded. */
+  readonly checks: readonly string[];
+  /** How many more members may fail, according to `cairn member list`. */
+  readonly tolerance: number;
+  /** The id of the doctor's first finding. */
+  readonly finding: string;
+  readonly allowsRestarts?: true;
+};
+
+const MIB = 2 ** 20;
+const ALL: readonly Observer[] = [
+  "get",
+  "put",
+  "/health",
+  "/readyz",
+  "/livez",
+  "endpoint health",
+  "member list",
+];
+
+const ROWS: Readonly<Record<ConditionName, Row>> = {
+  outOfMemory: {
+    setup: (command, body) =>
+      withMemoryLimit(command, LIMIT_BYTES, (small) => withScene([command, command, small], body)),
+    fault: ({ m1 }) => fill(m1, 0, 2),
+    passes: ["/livez"],
+    checks: ["memory", "linearizable_read"],
+    tolerance: 0,
+    finding: "mem.out",
+  },
+  rebuilding: {
+    setup: withoutCopies,
+    fault: (scene) =>
+      restartBehind(scene, (dataDir) => {
+        const directory = join(dataDir, "member", "cairn");
+        for (const name of readdirSync(directory))
+          if (/manifest$/i.test(name)) truncateSync(join(directory, name), 100);
+      }),
+    passes: ["/livez"],
+    checks: ["rebuild", "linearizable_read"],
+    tolerance: 0,
+    finding: "member.sick",
+  },
+  filesLost: {
+    setup: (command, body) => withScene(times(3, command), body),
+    async fault({ m1, m3 }) {
+      const { dataDir } = m3.server.options;
+      renameSync(dataDir, `${dataDir}.moved`);
+      await write(m1, 1);
+    },
+    passes: ["get", "put", "/livez"],
+    checks: ["data_files"],
+    tolerance: 0,
+    finding: "data.directory-lost",
+  },
+  diskFull: {
+    setup: (command, body) =>
+      withVolume(200, (volume) =>
+        withScene(times(3, command), body, {
+          dataDir: (name) => (name === "m3" ? join(volume, name) : undefined),
+        }),
+      ),
+    async fault({ m1, m3 }) {
+      const volume = dirname(m3.server.options.dataDir);
+      // The member frees its reserve first.
+      for (let n = 0; n < 200 && !(await has(m3, "diskFull")); n++) {
+        const { bavail, bsize } = statfsSync(volume);
+        await runCommand(["fallocate", "-l", `${bavail * bsize}`, join(volume, `ballast${n}`)]);
+        await write(m1, 1, MIB);
+      }
+    },
+    passes: ["get", "put", "/livez"],
+    checks: ["disk_space"],
+    tolerance: 0,
+    finding: "disk.full",
+  },
+  diskStalled: {
+    setup: withDelayedDisk,
+    async fault({ cluster, m3 }) {
+      delayFsyncs(m3.server, "stall");
+      // Nothing has been written since the disk froze, so the command must find it by itself.
+      equal((await memberList(cluster)).code, 1, "cairn member list in an idle cluster");
+    },
+    passes: ["get", "put", "/livez"],
+    passesOnEtcd: ["/livez"],
+    checks: ["disk_write"],
+    tolerance: 0,
+    finding: "disk.fsync-stall",
+  },
+  lagging: {
+    setup: withDelayedDisk,
+    async fault({ m1, m3 }) {
+      delayFsyncs(m3.server, "stall");
+      await write(m1, 34, MIB);
+      await until(() => has(m3, "diskStalled"), "the stall", 30_000, 200);
+    },
+    passes: ["/livez"],
+    checks: ["lag", "disk_write", "linearizable_read"],
+    tolerance: 0,
+    finding: "disk.fsync-stall",
+  },
+  applyBlocked: {
+    setup: withoutCopies,
+    async fault({ cluster, m1, m3 }) {
+      const [key, value] = [btoa("damaged"), btoa(`${"x".repeat(8192)}marker${"x".repeat(1 << 17)}`)];
+      await call(m1, "put", { key, value });
+      await cluster.equalHashes();
+      await m3.server.stop();
+      flipValue(m3.server.options.dataDir, "marker");
+      await m3.server.restart();
+      await call(m1, "txn", {
+        compare: [{ key, target: "VALUE", value }],
+        success: [{ request_put: { key: btoa("k") } }],
+      });
+    },
+    passes: ["/livez"],
+    checks: ["apply", "linearizable_read"],
+    tolerance: 0,
+    finding: "data.damaged",
+  },
+  commitStalled: {
+    setup: async (command, body) => withScene([...times(2, await withSickDisk(command)), command], body),
+    async fault({ cluster, m1, m2, m3 }) {
+      await lead(cluster, m3);
+      for (const member of [m1, m2]) await write(member, 1);
+      for (const { server } of [m1, m2]) delayFsyncs(server, "stall");
+      await call(m3, "put", { key: btoa("k") });
+    },
+    passes: ["get", "/livez"],
+    passesOnEtcd: ["/livez"],
+    checks: ["commit"],
+    tolerance: -2,
+    finding: "disk.fsync-stall",
+  },
+  degraded: {
+    setup: (command, body) =>
+      withDelayedDisk(command, (scene) =>
+        underLoad(scene.cluster, ["--clients", "2", "--think", "50ms"], () => body(scene)),
+      ),
+    fault: async ({ m3 }) => delayFsyncs(m3.server, 150),
+    passes: ALL,
+    passesOnEtcd: ALL,
+    checks: [],
+    tolerance: 1,
+    finding: "disk.fsync-slow",
+    allowsRestarts: true,
+  },
+  starting: {
+    setup: withoutCopies,
+    fault: (scene) => restartBehind(scene),
+    passes: ["/livez"],
+    passesOnEtcd: [],
+    checks: ["linearizable_read"],
+    tolerance: 0,
+    finding: "member.sick",
+  },
+};
+
+/** m1 leads. */
+function withScene(
+  commands: readonly ServerCommand[],
+  body: Body,
+  options: ClusterOptions = {},
+): Promise<void> {
+  const run = async (cluster: Cluster): Promise<void> => {
+    const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    await lead(cluster, m1);
+    await body({ cluster, m1, m2, m3 });
+  };
+  return withCluster(commands, run, options);
+}
+
+async function lead(cluster: Cluster, member: ClusterMember): Promise<void> {
+  if ((await cluster.leader()) !== member)
+    await cluster.etcdctl(["move-leader", await cluster.idOf(member.name)]);
+}
+
+async function withDelayedDisk(command: ServerCommand, body: Body): Promise<void> {
+  await withScene([command, command, await withSickDisk(command)], body);
+}
+
+/** Proxies at the peer ports pass Raft's messages, but neither snapshots nor the requests of a repair. */
+async function withoutCopies(command: ServerCommand, body: Body): Promise<void> {
+  const proxies: Listener[] = [];
+  const peerProxy = async (port: number): Promise<number> => {
+    const target = await freePort();
+    const proxy = createServer({ noDelay: true }, (from) => {
+      const to = connect({ port: target, host: "127.0.0.1", noDelay: true });
+      from.on("data", (bytes) => {
+        if (/^\w+ \/(raft\/snapshot|cairn)/.test(bytes.toString("latin1", 0, 30))) to.destroy();
+      });
+      pipeline(from, to, from, () => {});
+    });
+    proxies.push(proxy.listen(port, "127.0.0.1"));
+    return target;
+  };
+  try {
+    const extra = ["--snapshot-count=30", "--snapshot-catchup-entries=5"];
+    await withScene(times(3, command), body, { peerProxy, extra });
+  } finally {
+    for (const proxy of proxies) proxy.close();
+  }
+}
+
+/** Restarts m3 so far behind the others that it needs a snapshot. */
+async function restartBehind(
+  { m1, m3: { server } }: Scene,
+  damage?: (dataDir: string) => void,
+): Promise<void> {
+  await server.stop();
+  await write(m1, 250);
+  damage?.(server.options.dataDir);
+  server.spawn();
+}
+
+/** Uses the JSON gateway, because clientv3 would retry. */
+async function call(
+  { server }: ClusterMember,
+  method: string,
+  message: object,
+  timeout = 5000,
+): Promise<boolean> {
+  const options = { method: "POST", body: JSON.stringify(message), timeout };
+  return (await request(`${server.clientUrl}/v3/kv/${method}`, options).catch(noResponse)).status === 200;
+}
+
+async function write(member: ClusterMember, count: number, bytes = 1): Promise<void> {
+  const value = Buffer.alloc(bytes).toString("base64");
+  for (let n = 0; n < count; n++)
+    check(
+      await call(member, "put", { key: btoa(`key${n}`), value }, 30_000),
+      `a put through ${member.name} failed`,
+    );
+}
+
+async function has({ server }: ClusterMember, name: ConditionName): Promise<boolean> {
+  return (await server.metrics())[`cairn_member_condition{name="${name}"}`] === 1;
+}
+
+type Listing = { faultTolerance: number | null; members: { name: string; conditions: string[] | null }[] };
+
+async function memberList(cluster: Cluster): Promise<Listing & { code: number }> {
+  const argv = [
+    ownProgram("cairn"),
+    "member",
+    "list",
+    "--output=json",
+    ...describing(cluster.member("m1").server),
+  ];
+  const { code, stdout, stderr } = await runCommand(argv);
+  check(stdout !== "", `cairn member list: ${stderr}`);
+  return { ...JSON.parse(stdout), code };
+}
+
+async function passing({ cluster, m3 }: Scene, listed: Promise<{ code: number }>): Promise<Observer[]> {
+  const passes = async (observer: Observer): Promise<boolean> => {
+    if (observer === "member list") return (await listed).code === 0;
+    if (observer === "endpoint health")
+      return (await cluster.etcdctlAt(m3, ["endpoint", "health"])).code === 0;
+    if (observer.startsWith("/")) return (await m3.server.httpStatus(observer)) === 200;
+    return await call(m3, observer === "get" ? "range" : "put", { key: btoa("k") });
+  };
+  const results = await Promise.all(ALL.map(passes));
+  return ALL.filter((_, at) => results[at]);
+}
+
+/** Whether a write commits while this member is stopped. An election may fail the first attempts. */
+async function hasQuorumWithout({ members }: Cluster, stopped: string): Promise<boolean> {
+  const other = members.find(({ name }) => name !== stopped)!;
+  return await until(() => call(other, "put", { key: btoa("k") }), "a write", 20_000, 200).catch(() => false);
+}
+
+/** Like an upgrade script. Returns the number of members that it has restarted before its check failed. */
+async function rollByEtcdctl(cluster: Cluster, members: readonly ClusterMember[]): Promise<number> {
+  const isHealthy = async () =>
+    (await cluster.etcdctlAt(members[0]!, ["endpoint", "health", "--cluster"])).code === 0;
+  if (!(await isHealthy())) return 0;
+  for (const { name, server } of members) {
+    await server.stop();
+    check(await hasQuorumWithout(cluster, name), `the script has taken the quorum away with ${name}`);
+    server.spawn();
+    await until(isHealthy, `health after the restart of ${name}`, 90_000, 200);
+  }
+  return members.length;
+}
+
+/** Returns the number of members that `cairn member restart` has restarted before it refused. */
+async function rollByCairn(cluster: Cluster, members: readonly ClusterMember[]): Promise<number> {
+  const quorums: boolean[] = [];
+  await withMemberCommands(
+    cluster,
+    async ({ run }) => {
+      for (const member of members) {
+        const { code, text } = await run(member, "member restart --apply --command-timeout=5s");
+        if (code !== 0) return void match(text, /could cost the quorum.*Nothing was changed/, "the refusal");
+      }
+    },
+    async (name) => void quorums.push(await hasQuorumWithout(cluster, name)),
+  );
+  check(!quorums.includes(false), "cairn member restart has taken the quorum away");
+  return quorums.length;
+}
+
+async function checkRestarts({ cluster, m1, m2 }: Scene, { allowsRestarts }: Row): Promise<void> {
+  for (const roll of [rollByEtcdctl, rollByCairn])
+    equal(await roll(cluster, [m1, m2]), allowsRestarts ? 2 : 0, `restarts of ${roll.name}`);
+}
+
+function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<void> {
+  return row.setup(subject, async (scene) => {
+    const { cluster, m3 } = scene;
+    await row.fault(scene);
+    await until(() => has(m3, name), `the condition ${name}`, 60_000, 200);
+    const listed = memberList(cluster);
+    const excluding = `/readyz?${row.checks.map((one) => `exclude=${one}`).join("&")}`;
+    const [passes, { faultTolerance, members }, excluded, ...codes] = await Promise.all([
+      passing(scene, listed),
+      listed,
+      ...[excluding, ...row.checks.map((one) => `/readyz/${one}`)].map((path) => m3.server.httpStatus(path)),
+    ]);
+    const { stdout } = await doctor([...cluster.clientFlags, "--output=json"]);
+    const { findings } = JSON.parse(stdout) as { findings: Finding[] };
+    const faults = findings.filter(({ severity }) => severity !== "info");
+    const seen = {
+      passes: passes as readonly Observer[],
+      checks: row.checks.filter((_, at) => codes[at] !== 200) as readonly string[],
+      excluded,
+      isListed: members.find((one) => one.name === "m3")?.conditions?.includes(name),
+      tolerance: faultTolerance,
+      finding: faults[0]?.id,
+    };
+    const { checks, tolerance, finding } = row;
+    const report = faults.map(({ id, summary }) => `${id}: ${summary}\n`).join("");
+    equal(
+      seen,
+      { passes: row.passes, checks, excluded: 200, isListed: true, tolerance, finding },
+      `${report}what is seen`,
+    );
+    await checkRestarts(scene, row);
+  });
+}
+
+async function onEtcd(row: Row): Promise<void> {
+  await row.setup(await realEtcd(), async (scene) => {
+    await row.fault(scene);
+    equal<Row["passesOnEtcd"]>(
+      await passing(scene, memberList(scene.cluster)),
+      row.passesOnEtcd,
+      "what passes",
+    );
+    await checkRestarts(scene, row);
+  });
+}
+
+function restartsUnderLoad({ subject }: Settings): Promise<void> {
+  return withCluster(times(3, subject), (cluster) =>
+    underLoad(cluster, ["--clients", "128"], async (load) => {
+      for (const roll of [rollByEtcdctl, rollByCairn])
+        equal(await roll(cluster, cluster.members), 3, `restarts of ${roll.name}`);
+      console.log(`        no writes for at most ${(await load.report()).longestGapMillis} ms`);
+    }),
+  );
+}
+
+function rescue({ subject }: Settings): Promise<void> {
+  return withDelayedDisk(subject, ({ cluster, m1, m2, m3 }) =>
+    withMemberCommands(cluster, async ({ apply, refuses, run }) => {
+      delayFsyncs(m3.server, "stall");
+      await write(m3, 100);
+      await refuses(m2, "member stop", /no quorum: a disk write of m3 is stalled/);
+      await refuses(m2, "member switch etcd", /without m2 there would be no quorum/);
+      for (const words of ["member stop", "member restart"])
+        match((await run(m3, words)).text, /^Plan:/m, words);
+      for (const { server } of [m1, m2]) await server.kill();
+      for (const words of ["member stop", "restore --from-member"])
+        match(await refuses(m3, words, /up to revision 101/), /snapshot save/, words);
+      const file = `${m1.server.options.dataDir}.db`;
+      equal((await cluster.etcdctlAt(m3, ["snapshot", "save", file])).code, 0, "the snapshot");
+      await apply(m3, "member stop --accept-loss");
+      delayFsyncs(m3.server, 0);
+      await apply(m3, `restore ${file}`);
+      match(
+        (await cluster.etcdctlAt(m3, ["get", "key", "--prefix", "-w", "json"])).stdout,
+        /"count":100\b/,
+        "the keys",
+      );
+    }),
+  );
+}
+
+const LONG = { repeats: true, limitMs: 300_000 };
+
+export const conditionCases: readonly Case[] = [
+  ...Object.entries(ROWS).flatMap(([name, row]): Case[] => [
+    {
+      ...LONG,
+      name: `conditions: ${name} on Cairn, for clients, probes, tools and rolling restarts`,
+      repeats: name !== "diskStalled",
+      run: (settings) => onCairn(settings, name as ConditionName, row),
+    },
+    ...(row.passesOnEtcd
+      ? [{ ...LONG, name: `conditions: ${name} on etcd, for comparison`, run: () => onEtcd(row) }]
+      : []),
+  ]),
+  {
+    ...LONG,
+    name: "conditions: rolling restarts of a healthy cluster finish under heavy load",
+    run: restartsUnderLoad,
+  },
+  {
+    ...LONG,
+    name: "conditions: a survivor with a stalled disk is not stopped before its snapshot",
+    run: rescue,
+  },
+];
