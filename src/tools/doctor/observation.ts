@@ -169,6 +169,8 @@ export type MemberView = {
   /** The fastest of some reads that the member answered without asking the others. */
   readonly localReadMillis?: number;
   readonly readError?: string;
+  /** From its peer port, if it served no metrics. A member that is rebuilding responds only there. */
+  readonly conditions?: readonly string[];
   /** Authentication is on: a call without a user is refused. */
   readonly wantsUser?: boolean;
   /** How far the member's clock is ahead of that of the doctor's machine, and the measurement error. */

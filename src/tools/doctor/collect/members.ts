@@ -3,7 +3,8 @@
 // refuses is a result, not a failure.
 
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
-import { askPeerPort } from "../../host/cluster/ask.ts";
+import { type Access, askPeerPort } from "../../host/cluster/ask.ts";
+import { conditionsAtPeerPort } from "../../host/cluster/ask-health.ts";
 import { dial } from "../../host/cluster/dial.ts";
 import { type Failure, failureOf } from "../../host/cluster/failure.ts";
 import {
@@ -95,7 +96,10 @@ export async function collectMembers(
   for (const timer of timers) clearTimeout(timer);
   const views = await Promise.all([...visits.values()].map(({ view }) => view));
   const survey = withoutWrongHints(peers, given);
-  const members = viewsOf(survey, views);
+  const access = { options: {}, peerTls, timeoutMillis: Math.max(LATE_MILLIS, deadline.left(CALL_MILLIS)) };
+  const members = await Promise.all(
+    viewsOf(survey, views).map((view) => withPeerReport(view, survey, access)),
+  );
   const gaps = members.flatMap(({ endpoint }) => visit(endpoint).gaps);
   const hashed = await withHashes(members, connection, deadline, gaps);
   return { members: hashed, survey, gaps: [...gaps, ...unreachableGaps(hashed)] };
@@ -122,6 +126,13 @@ async function askPeer(
       timeoutMillis: Math.max(millis, timeoutMillis),
     }),
   );
+}
+
+async function withPeerReport(view: MemberView, peers: readonly Peer[], access: Access): Promise<MemberView> {
+  const peer = peers.find(({ id, peerPort }) => id === view.id && peerPort?.members !== undefined);
+  if (peer === undefined || view.metrics !== undefined) return view;
+  const conditions = await conditionsAtPeerPort(peer, access);
+  return conditions?.length ? { ...view, conditions } : view;
 }
 
 /** A silent node that no running member lists was a wrong hint, or has been removed since. */

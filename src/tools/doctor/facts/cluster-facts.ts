@@ -126,7 +126,7 @@ export function clientCommand(
   return [...assignments, program, ...flags, command].join(" ").trimEnd();
 }
 
-/** The conditions because of which a member does not count for the quorum, at the last reading of its metrics. */
-export function impairmentsOf({ metrics }: MemberView): string[] {
-  return conditionsIn(metrics?.last).filter((name) => !allow([name], "countsForQuorum"));
+/** The conditions because of which a member does not count for the quorum. */
+export function impairmentsOf({ metrics, conditions = conditionsIn(metrics?.last) }: MemberView): string[] {
+  return conditions.filter((name) => !allow([name], "countsForQuorum"));
 }

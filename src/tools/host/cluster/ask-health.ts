@@ -16,7 +16,7 @@ export async function withHealth(peer: Peer, access: Access): Promise<Peer> {
 
 /** Only reads. */
 export async function withConditions(peer: Peer, access: Access): Promise<Peer> {
-  const conditions = (await fromPeerPort(peer, access)) ?? (await fromClientPort(peer, access));
+  const conditions = (await conditionsAtPeerPort(peer, access)) ?? (await fromClientPort(peer, access));
   return { ...peer, conditions };
 }
 
@@ -36,7 +36,10 @@ function testFlush({ endpoint }: Peer, access: Access): Promise<Peer["flush"]> {
 }
 
 /** The peer port needs no login, and also responds while the member refuses its clients. */
-async function fromPeerPort({ peerUrls, peerPort }: Peer, access: Access): Promise<string[] | undefined> {
+export async function conditionsAtPeerPort(
+  { peerUrls, peerPort }: Peer,
+  access: Access,
+): Promise<string[] | undefined> {
   if (!peerPort?.isOpen || (peerPort.failure?.kind ?? "error") !== "error") return undefined;
   for (const url of peerUrls) {
     const page = await httpGet(`${url.replace(/\/$/, "")}/version`, access.timeoutMillis, access.peerTls);

@@ -25,7 +25,6 @@ import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 const DEGRADED = "cairn_member_degraded";
-const CONDITION = "cairn_member_condition";
 const DMESG = "dmesg -T | tail -50";
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
@@ -205,8 +204,10 @@ export const machineFindings: readonly Finding[] = [
     cause:
       "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time. Or it is in another condition in which it does not count for the quorum.",
     check: (observation) => {
-      // A member that is rebuilding its data serves nothing but its metrics.
-      const running = observation.members.filter(({ reachable, metrics }) => reachable || metrics);
+      // A member that is rebuilding its data does not respond to clients.
+      const running = observation.members.filter(
+        (member) => member.reachable || impairmentsOf(member).length > 0,
+      );
       const judgements = running.map(
         (member) => impairment(observation, member) ?? degradation(observation, member),
       );
@@ -241,12 +242,12 @@ function impairment(observation: Observation, member: MemberView): Judgement {
     severity: "warning",
     subject: name,
     summary: `${name} does not count for the quorum: ${conditions.map((one) => describeCondition(one, name)).join("; ")}`,
-    evidence: conditions.map((one) => evidence(`${CONDITION}{name="${one}"}`, "1", "0")),
+    evidence: conditions.map((one) => evidence("condition", one, "none")),
     fix: [
       { text: `restart no other member until ${name} has recovered: that could cost the quorum.` },
       logStep(observation, name),
     ],
-    verify: showMetric(observation, member, CONDITION),
+    verify: etcdctl(observation, "endpoint health", member),
   };
 }
 

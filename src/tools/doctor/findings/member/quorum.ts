@@ -66,7 +66,7 @@ export const quorumFindings: readonly Finding[] = [
           ({ id, name }) =>
             name !== "" &&
             !observation.members.some(
-              (view) => view.id === id && (view.reachable || impairmentsOf(view).length > 0),
+              (view) => view.id === id && (view.reachable || isExplained(view, facts)),
             ),
         )
         .filter(
@@ -344,6 +344,11 @@ function allRefuse(observation: Observation): Judgement {
     fix: recoverySteps(observation, { kind: "quorum" }),
     verify: etcdctl(observation, "endpoint health"),
   };
+}
+
+/** Beside a leader, another finding names the condition that keeps this member from responding. */
+function isExplained(view: MemberView, { leader }: ClusterFacts): boolean {
+  return leader !== undefined && impairmentsOf(view).length > 0;
 }
 
 function memberDown(
