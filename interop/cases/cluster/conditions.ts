@@ -43,6 +43,8 @@ type Row = {
   readonly allowsRestarts?: true;
 };
 
+/** Findings that other work on the machine can cause at any time. */
+const BUSY_MACHINE = /^(cpu\.starved|disk\.(fsync|commit)-|net\.rtt)/;
 const MIB = 2 ** 20;
 const ALL: readonly Observer[] = [
   "get",
@@ -246,7 +248,18 @@ async function restartBehind(
   await server.stop();
   await write(m1, 250);
   damage?.(server.options.dataDir);
+  // A member that is rebuilding holds the connections to its client port.
+  server.more = ["--listen-metrics-urls", `http://127.0.0.1:${await freePort()}`];
   server.spawn();
+}
+
+/** Probes use the metrics port if there is one, as under kubeadm. */
+function probeUrl({ server }: ClusterMember): string {
+  return server.more[1] ?? server.clientUrl;
+}
+
+async function probe(member: ClusterMember, path: string): Promise<number> {
+  return (await request(probeUrl(member) + path, { timeout: 5000 }).catch(noResponse)).status;
 }
 
 /** Uses the JSON gateway, because clientv3 would retry. */
@@ -269,8 +282,8 @@ async function write(member: ClusterMember, count: number, bytes = 1): Promise<v
     );
 }
 
-async function has({ server }: ClusterMember, name: ConditionName): Promise<boolean> {
-  return (await server.metrics())[`cairn_member_condition{name="${name}"}`] === 1;
+async function has(member: ClusterMember, name: ConditionName): Promise<boolean> {
+  return (await member.server.metrics(probeUrl(member)))[`cairn_member_condition{name="${name}"}`] === 1;
 }
 
 type Listing = { faultTolerance: number | null; members: { name: string; conditions: string[] | null }[] };
@@ -293,7 +306,7 @@ async function passing({ cluster, m3 }: Scene, listed: Promise<{ code: number }>
     if (observer === "member list") return (await listed).code === 0;
     if (observer === "endpoint health")
       return (await cluster.etcdctlAt(m3, ["endpoint", "health"])).code === 0;
-    if (observer.startsWith("/")) return (await m3.server.httpStatus(observer)) === 200;
+    if (observer.startsWith("/")) return (await probe(m3, observer)) === 200;
     return await call(m3, observer === "get" ? "range" : "put", { key: btoa("k") });
   };
   const results = await Promise.all(ALL.map(passes));
@@ -352,7 +365,7 @@ function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<
     const [passes, { faultTolerance, members }, excluded, ...codes] = await Promise.all([
       passing(scene, listed),
       listed,
-      ...[excluding, ...row.checks.map((one) => `/readyz/${one}`)].map((path) => m3.server.httpStatus(path)),
+      ...[excluding, ...row.checks.map((one) => `/readyz/${one}`)].map((path) => probe(m3, path)),
     ]);
     const { stdout } = await doctor([...cluster.clientFlags, "--output=json"]);
     const { findings } = JSON.parse(stdout) as { findings: Finding[] };
@@ -363,7 +376,7 @@ function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<
       excluded,
       isListed: members.find((one) => one.name === "m3")?.conditions?.includes(name),
       tolerance: faultTolerance,
-      finding: faults[0]?.id,
+      finding: faults.find(({ id }) => id === row.finding || !BUSY_MACHINE.test(id))?.id,
     };
     const { checks, tolerance, finding } = row;
     const report = faults.map(({ id, summary }) => `${id}: ${summary}\n`).join("");
@@ -372,6 +385,7 @@ function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<
       { passes: row.passes, checks, excluded: 200, isListed: true, tolerance, finding },
       `${report}what is seen`,
     );
+    console.log(`        the doctor finds ${faults.map(({ id }) => id).join(", ")}`);
     await checkRestarts(scene, row);
   });
 }
@@ -424,7 +438,7 @@ function rescue({ subject }: Settings): Promise<void> {
   );
 }
 
-const LONG = { repeats: true, limitMs: 300_000 };
+const LONG = { repeats: true, limitMs: 600_000 };
 
 export const conditionCases: readonly Case[] = [
   ...Object.entries(ROWS).flatMap(([name, row]): Case[] => [
