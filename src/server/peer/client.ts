@@ -7,7 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { parseBool, strconvError } from "../../base/go/values.ts";
-import { CAIRN_VERSION_HEADER } from "../../base/version.ts";
+import { CAIRN_CONDITIONS_HEADER, CAIRN_VERSION_HEADER } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
@@ -34,7 +34,6 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../wire/generated/leasepb.ts";
 import {
-  CAIRN_CONDITIONS_HEADER,
   CAIRN_COPY_HEADER,
   CAIRN_FOLLOWERS_HEADER,
   CAIRN_HEALTH_HEADER,
@@ -407,7 +406,16 @@ function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> 
   const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0] = numbers;
   const isValid = numbers.length >= 4 && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
   const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes };
-  return { cairn: { version, conditions, copyFormat, ...(isValid && { memory }), ...(followers > 0 && { followers }), ...slownessOf(headers) } };
+  return {
+    cairn: {
+      version,
+      conditions,
+      copyFormat,
+      ...(isValid && { memory }),
+      ...(followers > 0 && { followers }),
+      ...slownessOf(headers),
+    },
+  };
 }
 
 function slownessOf(headers: IncomingHttpHeaders): { slowness?: Slowness } {

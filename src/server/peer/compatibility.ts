@@ -124,19 +124,11 @@ export function incompatibility(
 // Only members of Cairn exchange these headers; etcd ignores them.
 /** On requests to /raft and their responses: the sender's lineage. */
 export const CAIRN_LINEAGE_HEADER = "x-cairn-lineage";
-/** The names of the member's active conditions, separated by spaces. */
-export const CAIRN_CONDITIONS_HEADER = "x-cairn-conditions";
 /** The member's memory: its limit, its heap's limit, and the bytes used of each. */
 export const CAIRN_MEMORY_HEADER = "x-cairn-memory";
 /** The member's Slowness: the numbers of HEALTH_FIGURES. */
 export const CAIRN_HEALTH_HEADER = "x-cairn-health";
-export const HEALTH_FIGURES = [
-  "diskMillis",
-  "cpuWait",
-  "waitShare",
-  "usedCores",
-  "cores",
-] as const;
+export const HEALTH_FIGURES = ["diskMillis", "cpuWait", "waitShare", "usedCores", "cores"] as const;
 /** On a leader: the number of other voters that respond to it. */
 export const CAIRN_FOLLOWERS_HEADER = "x-cairn-followers";
 /** On a stream response: the maximum interval of its heartbeats, in milliseconds. */

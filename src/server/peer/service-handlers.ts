@@ -6,7 +6,7 @@ import { type LeaseId, memberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../../base/go/json.ts";
-import { CAIRN_VERSION_HEADER } from "../../base/version.ts";
+import { CAIRN_CONDITIONS_HEADER, CAIRN_VERSION_HEADER } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { etcdErrorOf } from "../../member/requests/fault.ts";
@@ -23,7 +23,6 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
 import {
-  CAIRN_CONDITIONS_HEADER,
   CAIRN_COPY_HEADER,
   CAIRN_FOLLOWERS_HEADER,
   CAIRN_HEALTH_HEADER,

@@ -1,9 +1,10 @@
 // Adds to a survey what a read cannot show: each member's conditions, and whether it can flush. The test appends an entry
 // to the log, as `etcdctl endpoint health` does, but changes no data. It never rejects because of a member.
+
+import { CAIRN_CONDITIONS_HEADER } from "../../../base/version.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { httpGet } from "../../../client/transport/http-get.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../../member/health/conditions.ts";
-import { CAIRN_CONDITIONS_HEADER } from "../../../server/peer/compatibility.ts";
 import { type Access, metricsAt, orProblem, withClient } from "./ask.ts";
 import { failureOf } from "./failure.ts";
 import type { Peer } from "./peer.ts";
