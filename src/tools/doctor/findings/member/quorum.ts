@@ -16,6 +16,7 @@ import {
   runsAtPeerPort,
   standInOf,
 } from "../../facts/cluster-facts.ts";
+import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge } from "../../facts/metrics-view.ts";
 import { areOthersSilent, isBehindBadPath, ownName } from "../../facts/network-facts.ts";
 import { hasLostData, nodeOf } from "../../facts/node-facts.ts";
@@ -348,7 +349,7 @@ function allRefuse(observation: Observation): Judgement {
 
 /** Beside a leader, another finding names the condition that keeps this member from responding. */
 function isExplained(view: MemberView, { leader }: ClusterFacts): boolean {
-  return leader !== undefined && impairmentsOf(view).length > 0;
+  return leader !== undefined && durabilityOf(view) === undefined && impairmentsOf(view).length > 0;
 }
 
 function memberDown(
