@@ -120,11 +120,12 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
 }
 
 /**
- * Of two pre-candidates, the one with the lower id withdraws its own pre-vote for this round. Otherwise both would win
- * it and split the election, which costs an fsync on every voter.
+ * Of two pre-candidates, one withdraws its own pre-vote for this round: the one that still waits although the other has
+ * responded, or else the one with the lower id. Otherwise both would win it and split the election, which costs an fsync
+ * on every voter.
  */
 function yieldsTo(raft: Raft, { from }: Message): boolean {
-  return raft.retriesSplitElectionSoon && raft.state === StateType.PreCandidate && from > raft.id;
+  return raft.retriesSplitElectionSoon && raft.state === StateType.PreCandidate && (raft.tracker.hasVoted(from) || from > raft.id);
 }
 
 function hasAllEntries(raft: Raft, { index, logTerm: term }: Message): boolean {

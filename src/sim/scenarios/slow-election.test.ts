@@ -41,3 +41,23 @@ for (const slow of [700, 1500, 4000])
       assert.ok(millis < 4000 + 10 * slow, `${millis} ms`);
     });
   }
+
+for (const which of [0, 1])
+  test(`pre-votes that wait for a running fsync of follower ${which} do not split the election`, async () => {
+    const cluster = await started();
+    const old = await cluster.leader();
+    await cluster.pass(500);
+    const survivors = others(cluster, old);
+    const [slow, fast] = [survivors[which]!, survivors[1 - which]!];
+    // The second fsync begins late, so the slow member campaigns during it, and before the other one.
+    slow.diskMillis.flush = 900;
+    for (const value of ["first", "second"]) await cluster.put(old, "k", value);
+    await cluster.pass(5);
+    slow.diskMillis.flush = 2500;
+    const term = old.leadsTerm;
+    old.kill();
+    fast.pause();
+    await cluster.pass(150);
+    fast.resume();
+    assert.equal((await cluster.leader()).leadsTerm, term + 1);
+  });
