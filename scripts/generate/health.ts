@@ -7,7 +7,7 @@ import { packageRoot } from "../../src/node/process/package-root.ts";
 
 const PAGE = join(packageRoot(), "docs/health.md");
 const HEAD =
-  "| Condition | Message | Serves clients | Counts for the quorum | `/health` | Check of `/readyz` | Becomes leader |";
+  "| Condition | Message | Accepts requests | Counts for the quorum | `/health` | Check of `/readyz` | Becomes leader |";
 
 const rows = CONDITION_NAMES.map((name) => {
   const { summary, refusal, countsForQuorum, check, isAlarm, isFitToLead } = EFFECTS[name];
@@ -16,7 +16,7 @@ const rows = CONDITION_NAMES.map((name) => {
     summary,
     refusal === undefined ? "yes" : "no",
     countsForQuorum ? "yes" : "no",
-    isAlarm ? "`ALARM NOSPACE`" : check === undefined ? "passes" : "fails",
+    isAlarm ? "`ALARM NOSPACE`" : check === undefined ? "not affected" : "fails",
     check === undefined ? "none" : `\`${check}\``,
     isFitToLead ? "yes" : "as a last resort",
   ];

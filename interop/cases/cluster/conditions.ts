@@ -248,7 +248,7 @@ async function restartBehind(
   await server.stop();
   await write(m1, 250);
   damage?.(server.options.dataDir);
-  // A member that is rebuilding holds the connections to its client port.
+  // A member that is rebuilding answers only /livez on its client port.
   server.more = ["--listen-metrics-urls", `http://127.0.0.1:${await freePort()}`];
   server.spawn();
 }
@@ -259,7 +259,8 @@ function probeUrl({ server }: ClusterMember): string {
 }
 
 async function probe(member: ClusterMember, path: string): Promise<number> {
-  return (await request(probeUrl(member) + path, { timeout: 5000 }).catch(noResponse)).status;
+  const url = path === "/livez" ? member.server.clientUrl : probeUrl(member);
+  return (await request(url + path, { timeout: 5000 }).catch(noResponse)).status;
 }
 
 /** Uses the JSON gateway, because clientv3 would retry. */

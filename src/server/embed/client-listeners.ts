@@ -27,6 +27,8 @@ export type ListenerParts = {
   readonly onConnection?: ((socket: Socket) => void) | undefined;
 };
 
+const HELD_MILLIS_MAX = 120_000;
+
 type Endpoint = "client" | "metrics";
 export type Handlers = Record<Endpoint, RequestHandler> & { grpc(socket: Socket, head: Buffer): void };
 
@@ -51,6 +53,7 @@ export class ClientListeners {
   #handlers: Handlers | undefined;
   #opened: Promise<void> | undefined;
   #isHeld = false;
+  #answersOnlyLiveness = false;
 
   /** Like etcd, throws a StartError if the file descriptor limit leaves no descriptors for connections. */
   constructor(parts: ListenerParts) {
@@ -73,23 +76,38 @@ export class ClientListeners {
     return this.#opened;
   }
 
-  /** With `isHeld`, clients get no response, not even a handshake, until `release`. */
-  serve(handlers: Handlers, isHeld: boolean): void {
+  /** Until `release`, what is held on the client ports gets no response, not even an HTTP/2 handshake. */
+  serve(handlers: Handlers, holds: "nothing" | "all" | "all but liveness probes"): void {
+    const isHeld = holds === "all";
+    this.#answersOnlyLiveness = holds === "all but liveness probes";
     this.#handlers = handlers;
     this.#isHeld = isHeld;
     if (isHeld) {
       for (const { listener } of this.clients) listener.hold();
       this.#http.client.closeAllConnections();
     }
-    for (const { socket, endpoint, serve } of this.#early) {
-      if (isHeld && endpoint === "client") socket.destroy();
-      else if (!socket.destroyed) contain(socket, () => serve(handlers));
-    }
-    this.#early.clear();
+    this.#serveEarly();
   }
 
   release(): void {
     for (const { listener } of this.clients) listener.release();
+    this.#answersOnlyLiveness = false;
+    this.#serveEarly();
+  }
+
+  #serveEarly(): void {
+    for (const early of this.#early) {
+      const { socket, endpoint, serve } = early;
+      const handlers = this.#handlersOf(endpoint);
+      if (handlers === undefined) continue;
+      this.#early.delete(early);
+      if (this.#isHeld && endpoint === "client") socket.destroy();
+      else if (!socket.destroyed) contain(socket, () => serve(handlers));
+    }
+  }
+
+  #handlersOf(endpoint: Endpoint): Handlers | undefined {
+    return endpoint === "client" && this.#answersOnlyLiveness ? undefined : this.#handlers;
   }
 
   /** Stops listening, and closes the connections that wait for the member. */
@@ -140,12 +158,16 @@ export class ClientListeners {
   }
 
   #grpc(socket: Socket, head: Buffer): void {
-    if (this.#handlers !== undefined) {
-      this.#handlers.grpc(socket, head);
+    const handlers = this.#handlersOf("client");
+    if (handlers !== undefined) {
+      handlers.grpc(socket, head);
       return;
     }
     socket.pause().on("error", () => socket.destroy());
+    // A paused socket does not notice that its client has left.
+    const timer = setTimeout(() => socket.destroy(), HELD_MILLIS_MAX).unref();
     const serve = ({ grpc }: Handlers): void => {
+      clearTimeout(timer);
       grpc(socket, head);
       socket.resume();
     };
@@ -153,7 +175,8 @@ export class ClientListeners {
   }
 
   #request(endpoint: Endpoint, request: IncomingMessage, response: ServerResponse): void {
-    if (this.#handlers !== undefined) this.#handlers[endpoint](request, response);
+    const handlers = this.#handlersOf(endpoint);
+    if (handlers !== undefined) handlers[endpoint](request, response);
     else if (!answerWhileStarting(request, response))
       this.#wait({ socket: request.socket, endpoint, serve: (to) => to[endpoint](request, response) });
   }
