@@ -36,6 +36,7 @@ import { bodyCases } from "./cases/cluster/bodies.ts";
 import { clusterCases } from "./cases/cluster/cluster.ts";
 import { clusterTlsCases } from "./cases/cluster/cluster-tls.ts";
 import { conditionCases } from "./cases/cluster/conditions.ts";
+import { degradedMemberCases } from "./cases/cluster/degraded-member.ts";
 import { discoveryCases } from "./cases/cluster/discovery.ts";
 import { failoverCases } from "./cases/cluster/failover.ts";
 import { memberRecoveryCases } from "./cases/cluster/member-recovery.ts";
@@ -44,7 +45,6 @@ import { peerCases } from "./cases/cluster/peer.ts";
 import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { realNetworkCases } from "./cases/cluster/real-networks.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
-import { sickMemberCases } from "./cases/cluster/sick-member.ts";
 import { smallMemberCases } from "./cases/cluster/small-member.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
@@ -171,7 +171,7 @@ const all: readonly Case[] = [
   ...certificateKindsCases,
   ...discoveryCases,
   ...failoverCases,
-  ...sickMemberCases,
+  ...degradedMemberCases,
   ...postgresFailoverCases,
   ...patroniCases,
   ...inspectCases,
@@ -354,9 +354,9 @@ function count(option: "jobs" | "nodes" | "churn" | "minutes" | "kill-seconds"):
 
 async function main(): Promise<void> {
   const allowed = all.filter(({ name }) => values.except === undefined || !name.includes(values.except));
-  const chosen = allowed.filter(({ name, repeats }) =>
+  const chosen = allowed.filter(({ name, longOnly }) =>
     positionals.length === 0
-      ? !(values.quick && repeats === true)
+      ? !(values.quick && longOnly === true)
       : positionals.some((word) => name.includes(word)),
   );
   if (values.list) {

@@ -2,9 +2,9 @@
 // the server under test.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
+import { delayFsyncs } from "../../interop/lib/degraded-disk.ts";
 import { mustRun } from "../../interop/lib/process/command.ts";
 import type { Server } from "../../interop/lib/server.ts";
-import { delayFsyncs } from "../../interop/lib/sick-disk.ts";
 import { readText } from "../../src/node/read-text.ts";
 import type { Degree, Resource } from "./cells.ts";
 import type { Cgroup } from "./cgroup.ts";

@@ -5,13 +5,13 @@ import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+import { withDegradedDisk } from "../../interop/lib/degraded-disk.ts";
 import { makeRunDir, outputDir } from "../../interop/lib/paths.ts";
 import { needsRootAnd } from "../../interop/lib/process/client-program.ts";
 import { ownProgram } from "../../interop/lib/process/own-programs.ts";
 import { runProgram } from "../../interop/lib/process/run-program.ts";
 import { runTask } from "../../interop/lib/process/sandbox.ts";
 import { realEtcd, type ServerCommand } from "../../interop/lib/server.ts";
-import { withSickDisk } from "../../interop/lib/sick-disk.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import {
   type Cell,
@@ -141,7 +141,7 @@ function compare(cell: Cell): Comparison {
 
 async function commandOf(cell: Cell, side: Side): Promise<ServerCommand> {
   const command = side === "etcd" ? await realEtcd() : { label: side, argv: [cairnProgram] };
-  return cell.resource === "fsync" ? withSickDisk(command) : command;
+  return cell.resource === "fsync" ? withDegradedDisk(command) : command;
 }
 
 async function measure(cell: Cell, side: Side): Promise<void> {

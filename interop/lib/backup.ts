@@ -97,7 +97,7 @@ export async function joinOthers(
 /** Returns the case, and a copy of it that runs on a real etcd. */
 export function alsoOnEtcd(one: Case): Case[] {
   const run: Case["run"] = async (settings) => one.run({ ...settings, subject: await realEtcd() });
-  return [one, { ...one, name: one.name.replace(":", " of etcd:"), repeats: true, run }];
+  return [one, { ...one, name: one.name.replace(":", " of etcd:"), longOnly: true, run }];
 }
 
 /** The backup store is a new directory, unless `storeFlags` specify another location. */

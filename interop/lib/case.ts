@@ -32,7 +32,7 @@ export interface Case {
   /** The case measures time or memory, so no other case may run concurrently. */
   readonly alone?: boolean;
   /** `--quick` skips the case, because it is slow or a similar case covers most of it. */
-  readonly repeats?: boolean;
+  readonly longOnly?: boolean;
   /**
    * Returns the reason why the case cannot run on this host, if any. The case then counts as not run, or in CI as
    * failed.

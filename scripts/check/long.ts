@@ -15,7 +15,7 @@ const STEPS = [
   `node dist/scripts/check/sim.js --minutes 20 --seed ${randomInt(1, 1e9)}`,
   "node dist/scripts/check/sim.js --damage --seeds 2000",
   "node dist/scripts/check/sim.js --damage --together --seeds 200",
-  "node dist/scripts/check/sim.js --sick --seeds 200",
+  "node dist/scripts/check/sim.js --degraded --seeds 200",
   "node dist/scripts/check/sim.js --liveness --seeds 3000",
   "node dist/scripts/check/planted.js",
   "node dist/scripts/fuzz/edge.js --minutes 10",

@@ -16,7 +16,7 @@ type Task = {
   readonly journal: boolean;
   readonly damage: boolean;
   readonly together: boolean;
-  readonly sick: boolean;
+  readonly degraded: boolean;
   readonly liveness: boolean;
   readonly log: boolean;
 };
@@ -39,7 +39,7 @@ const PROGRESS_MILLIS = 10_000;
 const MEMBERS_BY_TURNS = [1, 3, 1, 5, 1, 3, 1, 3] as const;
 /** On a journal the seed chooses the number of replicas. */
 const REPLICAS_BY_SEED = [1, 2, 3, 2, 1, 2, 3, 4] as const;
-/** The same for damaged files, sick members and liveness. Unless --members is given, every fifth seed runs on a journal. */
+/** The same for damaged files, degraded members and liveness. Unless --members is given, every fifth seed runs on a journal. */
 const DAMAGED_MEMBERS_BY_SEED = [3, 3, 3, 3, 3, 3, 5] as const;
 const DAMAGED_JOURNAL_EVERY = 5;
 
@@ -90,7 +90,7 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
   --damage      flipped bits, zeroed blocks and bad sectors in all files, with crashes and partitions; by default
                 on three or five members, and for every fifth seed on a journal
   --together    with --damage: all members lose power at once, and each loses a sector of its log
-  --sick        slow and frozen disks, little CPU time and shared pauses, and the death of a member that is ahead of
+  --degraded        slow and frozen disks, little CPU time and shared pauses, and the death of a member that is ahead of
                 its disk, beside the other faults; by default on three or five members
   --liveness    a short history, and then faults that stay or return periodically; while a quorum can work, clients
                 must be served within bounds that follow from the faults; by default on three or five members
@@ -105,7 +105,7 @@ const OPTIONS = {
   journal: { type: "boolean" },
   damage: { type: "boolean" },
   together: { type: "boolean" },
-  sick: { type: "boolean" },
+  degraded: { type: "boolean" },
   liveness: { type: "boolean" },
   log: { type: "boolean" },
   jobs: { type: "string" },
@@ -114,7 +114,7 @@ const OPTIONS = {
 function main(): void {
   const { values } = readCommandLine(USAGE, { options: OPTIONS });
   const numberOption = (
-    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "together" | "sick" | "liveness" | "log">,
+    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "together" | "degraded" | "liveness" | "log">,
   ): number | undefined => {
     const text = values[name];
     if (text === undefined) return undefined;
@@ -128,8 +128,8 @@ function main(): void {
     ? 1
     : (numberOption("seeds") ?? (minutes === undefined ? SEEDS : Number.POSITIVE_INFINITY));
   const members = numberOption("members");
-  const { damage = false, together = false, sick = false, liveness = false, log = false } = values;
-  if (liveness && (damage || sick || values.journal || (members ?? 3) < 2))
+  const { damage = false, together = false, degraded = false, liveness = false, log = false } = values;
+  if (liveness && (damage || degraded || values.journal || (members ?? 3) < 2))
     refuse(USAGE, "--liveness needs several members, and cannot be combined with another mode");
   const deadline = minutes === undefined ? Number.POSITIVE_INFINITY : Date.now() + minutes * 60_000;
   const tally = new Tally(count);
@@ -147,7 +147,7 @@ function main(): void {
     const journal = values.journal ?? (damage && members === undefined && seed % DAMAGED_JOURNAL_EVERY === 0);
     const sizes = journal
       ? REPLICAS_BY_SEED
-      : damage || sick || liveness
+      : damage || degraded || liveness
         ? DAMAGED_MEMBERS_BY_SEED
         : [byTurns];
     const task = {
@@ -156,7 +156,7 @@ function main(): void {
       journal,
       damage,
       together,
-      sick,
+      degraded,
       liveness,
       log,
     };
@@ -220,7 +220,7 @@ class Tally {
       return;
     }
     this.#failed++;
-    const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.sick ? "--sick " : ""}${report.liveness ? "--liveness " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
+    const cluster = `${report.damage ? "--damage " : ""}${report.together ? "--together " : ""}${report.degraded ? "--degraded " : ""}${report.liveness ? "--liveness " : ""}${report.journal ? "--journal " : ""}--members ${report.members} `;
     console.log(`FAILED: seed ${report.seed}\n  replay: npm run sim -- ${cluster}--seed ${report.seed}`);
     for (const violation of report.violations.slice(0, verbose ? 20 : 3))
       console.log(`  ${violation.slice(0, 2000)}`);

@@ -64,7 +64,7 @@ export function stages(seed) {
         "node dist/scripts/check/sim.js --damage --seeds 12",
         [
           "node dist/scripts/check/sim.js --liveness --seeds 12 --jobs 1",
-          "node dist/scripts/check/sim.js --sick --seeds 2 --jobs 1",
+          "node dist/scripts/check/sim.js --degraded --seeds 2 --jobs 1",
           "node dist/scripts/check/sim.js --damage --together --seeds 2 --jobs 1",
         ],
         `node dist/scripts/fuzz/calls.js --seed ${seed}`,

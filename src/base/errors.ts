@@ -147,7 +147,7 @@ export const errors = {
 
 /** The refusal of a member that is out of memory. etcd has no such state. */
 export const OUT_OF_MEMORY: EtcdError = unavailable("this member is out of memory; use another endpoint");
-/** The refusal of a sick member that has fallen behind. */
+/** The refusal of a degraded member that has fallen behind. */
 export const CANNOT_KEEP_UP: EtcdError = unavailable("this member cannot keep up; use another endpoint");
 /** Their refusal of a write, because clientv3 retries a write elsewhere only after this text (client/v3/retry.go). */
 export const NO_CONNECTION: EtcdError = etcdError(Code.Unavailable, "there is no connection available");

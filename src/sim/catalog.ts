@@ -12,6 +12,7 @@ import {
   lostStandby,
   outage,
 } from "./fault/database.ts";
+import { deathAhead, degradedDisk, littleCpu, sharedPause } from "./fault/degradation.ts";
 import { coldCache, diskFull, failedFlush, slowFlush } from "./fault/disk.ts";
 import { lateKeepAlive } from "./fault/late-keep-alive.ts";
 import { leaveBehind } from "./fault/leave-behind.ts";
@@ -20,7 +21,6 @@ import { memoryLimit } from "./fault/memory.ts";
 import { killMany, onSomeMember, partition, pause, restartAll, splitVote, storm } from "./fault/network.ts";
 import { crash, crashInRecovery, kill, wallJump } from "./fault/power.ts";
 import { restart } from "./fault/restart.ts";
-import { deathAhead, littleCpu, sharedPause, sickDisk } from "./fault/sickness.ts";
 import { coldValues } from "./workload/cold-values.ts";
 import { compactor } from "./workload/compactor.ts";
 import { leaderHunt } from "./workload/leader-hunt.ts";
@@ -53,9 +53,9 @@ export const CLUSTER_WORKLOADS: readonly Workload[] = [
   leaderHunt,
 ];
 
-/** Faults of a member that is sick rather than dead. */
-export const SICKNESS_FAULTS: readonly FaultKind[] = [
-  ...[sickDisk, deathAhead, deathAhead, littleCpu].map(onSomeMember),
+/** Faults of a member that is degraded rather than dead. */
+export const DEGRADATION_FAULTS: readonly FaultKind[] = [
+  ...[degradedDisk, deathAhead, deathAhead, littleCpu].map(onSomeMember),
   sharedPause,
 ];
 
@@ -77,7 +77,7 @@ export const CLUSTER_FAULTS: readonly FaultKind[] = [
   splitVote,
   storm,
   onSomeMember(memoryLimit),
-  ...SICKNESS_FAULTS,
+  ...DEGRADATION_FAULTS,
 ];
 
 /** What precedes the lasting faults of a liveness history, whose oracle needs a fixed membership. */

@@ -19,13 +19,13 @@ import {
   DAMAGE_FAULTS,
   DAMAGE_WORKLOADS,
   DATABASE_FAULTS,
+  DEGRADATION_FAULTS,
   FAULTS,
   FAULTS_BESIDE_DAMAGE,
   JOURNAL_WORKLOADS,
   LIVENESS_FAULTS,
   LIVENESS_WORKLOADS,
   REPLICA_FAULTS,
-  SICKNESS_FAULTS,
   WORKLOADS,
 } from "./catalog.ts";
 import { CommittedCheck } from "./check/committed.ts";
@@ -70,8 +70,8 @@ export type SimulationOptions = {
   readonly damage?: boolean;
   /** With `damage`: each time, all members lose power, and a sector of their logs. */
   readonly together?: boolean;
-  /** In a cluster on Raft, some member is always sick, beside the other faults. */
-  readonly sick?: boolean;
+  /** In a cluster on Raft, some member is always degraded, beside the other faults. */
+  readonly degraded?: boolean;
   /** In a cluster on Raft, a short history is followed by faults that stay, under which the cluster must work. */
   readonly liveness?: boolean;
   /** Receives the members' log lines and the injected damage. */
@@ -115,7 +115,7 @@ const TIMEOUT_MILLIS = [200, 800, Number.POSITIVE_INFINITY] as const;
 const SLOW_READER_MILLIS = 3000;
 /** Longer than any workload's lease can live after a restart. */
 const QUIET_MILLIS = 12_000;
-/** How long a member that was sick may take to serve again. The last fsync of its fault can take half of that. */
+/** How long a member that was degraded may take to serve again. The last fsync of its fault can take half of that. */
 const RETURN_MILLIS = 12_000;
 /** Far more than any history needs. Exceeding it means that something loops without time passing. */
 const STEPS_MAX = 150_000;
@@ -138,14 +138,14 @@ const DAMAGE_SECONDS = [2, 3] as const;
 const DAMAGE_ROUNDS_MAX = 3;
 /** How long a cluster without faults may take to find and repair all damage. */
 const REPAIR_MILLIS_MAX = 45_000;
-/** The log lines that are counted as repairs, or as responses to sickness. */
+/** The log lines that are counted as repairs, or as responses to degradation. */
 const REPAIR_LINES: ReadonlyMap<string, string> = new Map([
   ["repaired a damaged file", "repairs: files"],
   ["rebuilt this member's data from the leader", "repairs: copies from the leader"],
   ["reassembled the damaged log with the other members", "repairs: reassembled logs"],
   ["moved the local data aside; rebuilding from the journal", "repairs: copies from the journal"],
-  ["transferring leadership; this member is much slower than a quorum of the others", "sick: hand-overs"],
-  ["this member cannot keep up, and sends its clients to the other members", "sick: clients sent away"],
+  ["transferring leadership; this member is much slower than a quorum of the others", "degraded: hand-overs"],
+  ["this member cannot keep up, and sends its clients to the other members", "degraded: clients sent away"],
 ]);
 
 /** The fatal errors that injected disk faults cause. */
@@ -452,7 +452,7 @@ class Simulation {
       return {
         seconds: CLUSTER_SECONDS,
         workloads: CLUSTER_WORKLOADS,
-        faults: [this.#options.sick ? SICKNESS_FAULTS : CLUSTER_FAULTS, CLUSTER_FAULTS],
+        faults: [this.#options.degraded ? DEGRADATION_FAULTS : CLUSTER_FAULTS, CLUSTER_FAULTS],
       };
     return { seconds: SECONDS, workloads: WORKLOADS, faults: [FAULTS] };
   }
@@ -471,7 +471,7 @@ class Simulation {
   async #nemesis(usual: readonly FaultKind[], random: SeededRandom): Promise<void> {
     const sim = this.#sim;
     const faults = (this.#options.faults ?? usual).filter(
-      () => this.#options.faults !== undefined || usual === SICKNESS_FAULTS || random.once(2),
+      () => this.#options.faults !== undefined || usual === DEGRADATION_FAULTS || random.once(2),
     );
     const pace =
       random.pick(sim.damage === undefined ? [0.1, 0.5, 2] : [1, 2, 4]) * this.#settings.electionMillis;

@@ -196,7 +196,7 @@ const options = { extra: ["--max-txn-ops=10000"] };
 export const acceptedCases: readonly Case[] = [
   {
     name: "accepted: deeply nested requests are applied and replayed by three members",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), nestedRequests, options),
   },
   {
@@ -205,7 +205,7 @@ export const acceptedCases: readonly Case[] = [
   },
   {
     name: "accepted: a transaction with a huge response crashes none of three members",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), (cluster) => endlessResponse(cluster, subject)),
   },
   {
@@ -222,7 +222,7 @@ export const acceptedCases: readonly Case[] = [
   },
   ...FATAL.map((entry) => ({
     name: `accepted: ${entry[0]} in the log: all members of a mixed cluster exit, and those under test continue without it`,
-    repeats: entry[0] !== "malformed bytes",
+    longOnly: entry[0] !== "malformed bytes",
     run: async ({ subject }: Parameters<Case["run"]>[0]) =>
       withCluster([subject, await realEtcd(), subject], (cluster) => fatalEntry(cluster, entry)),
   })),

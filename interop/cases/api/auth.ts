@@ -357,7 +357,7 @@ export const authCases: readonly Case[] = [
   },
   {
     name: "auth: every call with a signed token has the same result as in etcd",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     run: compareSigned,
   },
@@ -368,7 +368,7 @@ export const authCases: readonly Case[] = [
   },
   {
     name: "auth: two etcd members and one member under test keep equal users, roles and keys",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     run: async ({ subject }) => mixedCluster([await realEtcd(), subject, await realEtcd()]),
   },

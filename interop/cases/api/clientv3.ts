@@ -8,7 +8,7 @@ import { peer } from "../../peers.ts";
 function suite(tls: boolean, isRestored = false): Case {
   return {
     name: `clientv3: etcd's Go client and its packages${tls ? " under TLS" : ""}${isRestored ? " on a restored cluster" : ""}`,
-    repeats: isRestored || !tls,
+    longOnly: isRestored || !tls,
     run: ({ subject, replica }) =>
       withServer(subject, { tls, name: "tested" }, async (server) => {
         if (isRestored) await restoreInPlace(server);

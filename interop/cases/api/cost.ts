@@ -139,7 +139,7 @@ export const costCases: readonly Case[] = [
     name: "cost: three members serve kube-apiserver without an election while the leader gets expensive inputs",
     limitMs: 30 * 60_000,
     alone: true,
-    repeats: true,
+    longOnly: true,
     run: serveUnderAttack,
   },
 ];

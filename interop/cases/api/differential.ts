@@ -59,7 +59,7 @@ function mixedCase(version: keyof typeof OTHER_MEMBERS, hasAuth: boolean): Case 
   return {
     name: `differential: requests in any encoding keep a cluster with etcd ${version} equal, auth ${hasAuth ? "on" : "off"}`,
     limitMs: 1_600_000,
-    repeats: version !== "3.5.16" || !hasAuth,
+    longOnly: version !== "3.5.16" || !hasAuth,
     async run({ subject, seed, operations }) {
       const [program, etcd] = [await peer("differential"), await realEtcd(OTHER_MEMBERS[version])];
       const dir = makeRunDir("mixed");

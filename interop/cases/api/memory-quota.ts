@@ -172,14 +172,14 @@ export const memoryQuotaCases: readonly Case[] = [
     ([name, mib, load], index): Case => ({
       name: `memory quota: ${name} in ${mib} MiB end in NOSPACE, and the member restarts and recovers`,
       limitMs: 600_000,
-      repeats: index > 0,
+      longOnly: index > 0,
       run: (settings) => flood(settings, mib * MIB, load()),
     }),
   ),
   {
     name: "memory quota: a restored member takes 20 million revisions and starts again",
     limitMs: 2_400_000,
-    repeats: true,
+    longOnly: true,
     run: restoredMember,
   },
   {

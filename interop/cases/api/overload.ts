@@ -229,7 +229,7 @@ export const overloadCases: readonly Case[] = [
   },
   {
     name: "overload: no write fails during 5,000 events per second",
-    repeats: true,
+    longOnly: true,
     alone: true,
     run: eventFlood,
   },

@@ -244,7 +244,7 @@ export const backupRestoreCases: readonly Case[] = [
   ...alsoOnEtcd({
     name: "backup: after a killed restore the member never starts on mixed data, and the same command finishes it",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: async ({ subject }) => {
       for (const hasWal of [false, true])
         await withBackup([], async (backup) => {

@@ -129,7 +129,7 @@ export const backupS3Cases: readonly Case[] = [
   },
   {
     name: "backup: the S3 store survives each fault at each request, in a bucket with Object Lock",
-    repeats: true,
+    longOnly: true,
     cannotRun: s3CannotRun,
     run: () =>
       withS3(async (s3) => {

@@ -304,7 +304,7 @@ export const backupCases: readonly Case[] = [
   },
   ...alsoOnEtcd({
     name: "backup: continues with password authentication after a restore",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) =>
       withCluster([subject], (cluster) => withBackup([], (backup) => outlivesToken(cluster, backup)), {
         extra: ["--bcrypt-cost=4"],
@@ -324,7 +324,7 @@ export const backupCases: readonly Case[] = [
   }),
   {
     name: "backup: a full or read-only directory raises an alarm, and nothing is lost",
-    repeats: true,
+    longOnly: true,
     cannotRun: async () => (process.getuid?.() === 0 ? undefined : "mounting a volume needs root"),
     run: ({ subject, seed }) =>
       withVolume(128, (volume) =>
@@ -340,7 +340,7 @@ export const backupCases: readonly Case[] = [
   },
   ...alsoOnEtcd({
     name: "backup: with TLS, authentication and encryption; users are restored",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) =>
       withBackup([], async (backup) => {
         const tls = await makeCertificates(join(backup.dir, "tls"));

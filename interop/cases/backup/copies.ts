@@ -101,7 +101,7 @@ export const copiesCases: Case[] = [
   },
   {
     name: "copies: the same holds for the directories and clusters of etcd",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     run: async (settings) => run({ ...settings, subject: await realEtcd() }),
   },

@@ -278,13 +278,13 @@ export const certCommandCases: readonly Case[] = [
   {
     name: "cairn cert: the CA of three members is rotated under load, without a restart",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => rotation(times(3, subject), true),
   },
   {
     name: "cairn cert: the CA of three etcd members is rotated under load",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: async () => rotation(times(3, await realEtcd()), true),
   },
 ];

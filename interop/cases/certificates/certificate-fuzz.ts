@@ -187,13 +187,13 @@ export const certificateFuzzCases: readonly Case[] = [
   {
     name: "certificates: random chains crash no member, and none that Go rejects is accepted",
     limitMs: 3 * 3600_000,
-    repeats: true,
+    longOnly: true,
     run: randomChains,
   },
   { name: "certificates: NIST's PKITS gets Go's verdicts", run: pkits },
   {
     name: "certificates: a member on a terminal serves kube-apiserver while both ports are fuzzed",
-    repeats: true,
+    longOnly: true,
     run: besideKubernetes,
   },
 ];

@@ -69,23 +69,23 @@ async function simulatedHour({ seed }: Settings): Promise<void> {
 export const ownClientCases: readonly Case[] = [
   {
     name: "client: one simulated hour of restarts, partitions and compactions",
-    repeats: true,
+    longOnly: true,
     run: simulatedHour,
   },
   { name: "client: all behaviours on etcd 3.7", run: async () => behaves(await realEtcd()) },
   {
     name: "client: all behaviours on etcd 3.6",
-    repeats: true,
+    longOnly: true,
     run: async () => behaves(await realEtcd("etcd-3.6")),
   },
   {
     name: "client: all behaviours on etcd 3.5",
-    repeats: true,
+    longOnly: true,
     run: async () => behaves(await realEtcd("etcd-3.5")),
   },
   {
     name: "client: all behaviours on etcd 3.4",
-    repeats: true,
+    longOnly: true,
     cannotRun: needsDebianEtcd,
     run: async () => behaves(await debianEtcd()),
   },

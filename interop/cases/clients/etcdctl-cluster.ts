@@ -238,7 +238,7 @@ async function moves({ cluster, refused }: Session): Promise<void> {
 function through(kind: "leader" | "follower"): Case {
   return {
     name: `etcdctl on three members, through ${kind === "leader" ? "the leader" : "a follower"}: endpoints, members, leases, downgrade, copies`,
-    repeats: kind === "leader",
+    longOnly: kind === "leader",
     limitMs: 300_000,
     run: ({ subject }) =>
       withCluster(times(3, subject), async (cluster) => {

@@ -92,7 +92,7 @@ async function transcript(server: ServerCommand, etcdctl: string, isTerminal: bo
 
 export const etcdctlInputCases: readonly Case[] = [false, true].map((isTerminal) => ({
   name: `input: etcdctl reads ${isTerminal ? "a terminal" : "an open pipe"} like the real one`,
-  repeats: !isTerminal,
+  longOnly: !isTerminal,
   cannotRun: () => missingTool({ needs: [["script", "--version"]] }),
   run: async ({ subject }) => {
     const real = await transcript(subject, await realPeer("etcdctl"), isTerminal);

@@ -17,7 +17,7 @@ async function etcdctlFor(server: Server): Promise<Etcdctl> {
 function both(name: string, body: (etcdctl: Etcdctl, server: Server) => Promise<void>): Case[] {
   return [false, true].map((tls) => ({
     name: `etcdctl${tls ? " under TLS" : ""}: ${name}`,
-    repeats: !tls,
+    longOnly: !tls,
     run: ({ subject }) =>
       withServer(subject, { tls }, async (server) => body(await etcdctlFor(server), server)),
   }));

@@ -41,10 +41,10 @@ async function cannotBuild(program: ClientProgram): Promise<string | undefined> 
   return tool === undefined ? undefined : `"${tool}" does not work here`;
 }
 
-function suite(library: string, program: ClientProgram, { repeats = false, isRestored = false } = {}): Case {
+function suite(library: string, program: ClientProgram, { longOnly = false, isRestored = false } = {}): Case {
   return {
     name: `other clients: ${library} logs in, locks and elects${isRestored ? " on a restored cluster" : ""}`,
-    repeats: repeats || isRestored,
+    longOnly: longOnly || isRestored,
     limitMs: 1_000_000,
     cannotRun: () => cannotBuild(program),
     run: async ({ subject }) => {
@@ -135,7 +135,7 @@ const luaWatch: Case = {
 export const otherClientCases: readonly Case[] = [
   ...[false, true].flatMap((isRestored) => [
     suite("jetcd (Java)", jetcd, { isRestored }),
-    suite("etcd-client (Rust)", etcdClient, { isRestored, repeats: true }),
+    suite("etcd-client (Rust)", etcdClient, { isRestored, longOnly: true }),
     suite("etcd3 (npm)", npmEtcd3, { isRestored }),
     suite("etcd3 (Python)", pythonEtcd3, { isRestored }),
   ]),

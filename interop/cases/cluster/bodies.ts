@@ -227,12 +227,12 @@ const PAIRS = [
 export const bodyCases: readonly Case[] = [
   ...PAIRS.map(([first, third]) => ({
     name: `bodies: ${first} sends us a snapshot, and we send one to ${third === first ? "another" : third}`,
-    repeats: third === first,
+    longOnly: third === first,
     run: async () => bothWays(await realEtcd(first), await realEtcd(third)),
   })),
   ...(["etcd", "etcd-3.6"] as const).map((version) => ({
     name: `bodies: learners receive snapshots from ${version} and from Cairn, and are promoted`,
-    repeats: version !== "etcd",
+    longOnly: version !== "etcd",
     run: async () => bothWays(await realEtcd(version), await realEtcd(version), true),
   })),
   {
@@ -241,7 +241,7 @@ export const bodyCases: readonly Case[] = [
   },
   {
     name: "bodies: two Cairn members and a real etcd start a cluster that the real etcdutl restored",
-    repeats: true,
+    longOnly: true,
     run: async () => restoredThree(await peer("etcdutl")),
   },
 ];

@@ -180,7 +180,7 @@ async function servesBoth(command: ServerCommand, tls: Certificates, dataDir: st
 export const clusterTlsCases: readonly Case[] = [
   {
     name: "cluster: one Cairn member and two etcd members use peer TLS and reject unknown certificates",
-    repeats: true,
+    longOnly: true,
     run: async ({ subject }) => withCertificates([subject, ...times(2, await realEtcd())]),
   },
   {
@@ -193,12 +193,12 @@ export const clusterTlsCases: readonly Case[] = [
   },
   {
     name: "cluster: Cairn members and one etcd member work together with --peer-auto-tls",
-    repeats: true,
+    longOnly: true,
     run: withOwnCertificates,
   },
   {
     name: "cluster: certificates and CAs of three members can be replaced without a restart",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => rotating(times(3, subject)),
   },
   {

@@ -145,7 +145,7 @@ async function mixedKills(settings: Settings, seconds: number): Promise<void> {
 export const clusterCases: readonly Case[] = [
   {
     name: "cluster: three members lose no write while each is killed in turn",
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), survivesEach),
   },
   {
@@ -158,7 +158,7 @@ export const clusterCases: readonly Case[] = [
   },
   {
     name: "cluster: three members of etcd 3.7 are replaced by Cairn and back, under load",
-    repeats: true,
+    longOnly: true,
     limitMs: 400_000,
     run: async (settings) => thereAndBack(times(3, await realEtcd()), settings),
   },

@@ -10,6 +10,7 @@ import { flipValue } from "../../../src/tools/lab/engine/data-faults.ts";
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
 import type { Cluster, ClusterMember, ClusterOptions } from "../../lib/cluster.ts";
 import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
+import { delayFsyncs, withDegradedDisk } from "../../lib/degraded-disk.ts";
 import { doctor, type Finding } from "../../lib/doctor.ts";
 import { noResponse, request } from "../../lib/http.ts";
 import { describing, withMemberCommands } from "../../lib/member-commands.ts";
@@ -18,7 +19,6 @@ import { freePort } from "../../lib/ports.ts";
 import { runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { realEtcd, type ServerCommand } from "../../lib/server.ts";
-import { delayFsyncs, withSickDisk } from "../../lib/sick-disk.ts";
 import { until } from "../../lib/until.ts";
 import { withVolume } from "../../lib/volume.ts";
 import { fill, LIMIT_BYTES } from "./small-member.ts";
@@ -77,7 +77,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     passes: ["/livez"],
     checks: ["rebuild", "linearizable_read"],
     tolerance: 0,
-    finding: "member.sick",
+    finding: "member.degraded",
   },
   filesLost: {
     setup: (command, body) => withScene(times(3, command), body),
@@ -157,7 +157,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     finding: "data.damaged",
   },
   commitStalled: {
-    setup: async (command, body) => withScene([...times(2, await withSickDisk(command)), command], body),
+    setup: async (command, body) => withScene([...times(2, await withDegradedDisk(command)), command], body),
     async fault({ cluster, m1, m2, m3 }) {
       await lead(cluster, m3);
       for (const member of [m1, m2]) await write(member, 1);
@@ -190,7 +190,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     passesOnEtcd: [],
     checks: ["linearizable_read"],
     tolerance: 0,
-    finding: "member.sick",
+    finding: "member.degraded",
   },
 };
 
@@ -214,7 +214,7 @@ async function lead(cluster: Cluster, member: ClusterMember): Promise<void> {
 }
 
 async function withDelayedDisk(command: ServerCommand, body: Body): Promise<void> {
-  await withScene([command, command, await withSickDisk(command)], body);
+  await withScene([command, command, await withDegradedDisk(command)], body);
 }
 
 /** Proxies at the peer ports pass Raft's messages, but neither snapshots nor the requests of a repair. */
@@ -439,14 +439,14 @@ function rescue({ subject }: Settings): Promise<void> {
   );
 }
 
-const LONG = { repeats: true, limitMs: 600_000 };
+const LONG = { longOnly: true, limitMs: 600_000 };
 
 export const conditionCases: readonly Case[] = [
   ...Object.entries(ROWS).flatMap(([name, row]): Case[] => [
     {
       ...LONG,
       name: `conditions: ${name} on Cairn, for clients, probes, tools and rolling restarts`,
-      repeats: name !== "diskStalled",
+      longOnly: name !== "diskStalled",
       run: (settings) => onCairn(settings, name as ConditionName, row),
     },
     ...(row.passesOnEtcd

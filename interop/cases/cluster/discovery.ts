@@ -75,7 +75,7 @@ async function rejectsOneMore(
 export const discoveryCases: readonly Case[] = [
   {
     name: "discovery: three members under test find each other through a registry on etcd",
-    repeats: true,
+    longOnly: true,
     run: async (settings) => discovering(await realEtcd(), times(3, settings.subject), settings),
   },
   {

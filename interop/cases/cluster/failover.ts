@@ -251,7 +251,7 @@ export const failoverCases: readonly Case[] = [
   },
   {
     name: "failover: a frozen leader interrupts writes briefly and loses nothing",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     alone: true,
     run: freezing,
@@ -264,7 +264,7 @@ export const failoverCases: readonly Case[] = [
   },
   {
     name: "failover: a follower with a full volume does not stop writes, and catches up when it has space",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     alone: true,
     run: (settings) => fullVolume(settings, "follower"),

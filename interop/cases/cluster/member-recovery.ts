@@ -232,7 +232,7 @@ function findsDifference({ subject }: Settings): Promise<void> {
 export const memberRecoveryCases: readonly Case[] = [
   {
     name: "member recovery: --force-new-cluster starts a new cluster from one member's data, and it can grow again",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     run: survivors,
   },
@@ -248,7 +248,7 @@ export const memberRecoveryCases: readonly Case[] = [
   },
   {
     name: "member recovery: a member stops and keeps its data when a majority of etcd members was rolled back",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     run: async ({ subject }) => rolledBackMajority(subject, await realEtcd()),
   },

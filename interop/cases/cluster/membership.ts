@@ -481,7 +481,7 @@ function onBoth(name: string, scenario: Scenario, ...quickly: readonly string[])
   return ["Cairn", "etcd"].map((server) => ({
     name: `membership: on ${server}, ${name}`,
     limitMs: LIMIT_MILLIS,
-    repeats: !quickly.includes(server),
+    longOnly: !quickly.includes(server),
     run: async (settings) => scenario(server === "etcd" ? await realEtcd() : settings.subject, settings),
   }));
 }
@@ -500,19 +500,19 @@ export const membershipCases: readonly Case[] = [
   {
     name: "membership: a busy etcd is not taken for a damaged one by inspect, restore or set-address",
     limitMs: LIMIT_MILLIS,
-    repeats: true,
+    longOnly: true,
     run: readsBusyEtcd,
   },
   {
     name: "membership: a cluster under load switches to Cairn and back to etcd",
     limitMs: LIMIT_MILLIS,
-    repeats: true,
+    longOnly: true,
     run: switchesWithQuorum,
   },
   {
     name: "membership: a cluster without a quorum switches to etcd and back to Cairn",
     limitMs: LIMIT_MILLIS,
-    repeats: true,
+    longOnly: true,
     run: switchesWithoutQuorum,
   },
   {

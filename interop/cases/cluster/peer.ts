@@ -286,22 +286,22 @@ export const peerCases: readonly Case[] = VERSIONS.flatMap((version): Case[] => 
   return [
     {
       name: `peer: Cairn elects a leader and replicates with ${name}, each leading in turn`,
-      repeats: version === "etcd",
+      longOnly: version === "etcd",
       run: async () => withPair(await realEtcd(version), false, replicate),
     },
     {
       name: `peer: Cairn elects a leader and replicates with ${name} over TLS`,
-      repeats: version !== "etcd",
+      longOnly: version !== "etcd",
       run: async () => withPair(await realEtcd(version), true, replicate),
     },
     {
       name: `peer: requests between members get the correct responses from ${name}`,
-      repeats: version !== "etcd",
+      longOnly: version !== "etcd",
       run: async () => withPair(await realEtcd(version), false, queryEtcd),
     },
     {
       name: `peer: valid and invalid requests get the same responses as from ${name}, including headers`,
-      repeats: version !== "etcd",
+      longOnly: version !== "etcd",
       run: async () => withPair(await realEtcd(version), false, compareResponses),
     },
   ];

@@ -181,25 +181,25 @@ export const smallMemberCases: readonly Case[] = [
   {
     name: "small member: a live move under a memory limit that is too small fails no write on the other members",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: liveMove,
   },
   {
     name: "small member: it fails no write of two etcd members, and returns after a compaction",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: async (settings) => outgrown(settings, await realEtcd()),
   },
   {
     name: "small member: it fails no write of two larger members, and returns after a compaction",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: (settings) => outgrown(settings, settings.subject),
   },
   {
     name: "small member: with equal limits a flood ends in NOSPACE, and the quorum survives the leader's death",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: equalLimits,
   },
 ];

@@ -45,7 +45,7 @@ function takesCopy(subject: ServerCommand, peer: ServerCommand): Promise<void> {
 export const wholeCopyCases: readonly Case[] = [
   {
     name: "whole copy: a member replaces a damaged checkpoint or log by itself",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     run: ({ subject }) => takesCopy(subject, subject),
   },

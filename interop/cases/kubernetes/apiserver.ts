@@ -334,7 +334,7 @@ export const apiserverCases: readonly Case[] = [
   },
   {
     name: "kube-apiserver: kill -9 of the server under load loses no acknowledged write",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     run: (settings) =>
       withKubernetes(settings, false, (kubernetes, server) => killRounds(settings, kubernetes, server)),
@@ -343,7 +343,7 @@ export const apiserverCases: readonly Case[] = [
 
 export const restoredApiserverCase: Case = {
   name: "kube-apiserver: everyday commands work on a restored cluster",
-  repeats: true,
+  longOnly: true,
   limitMs: 900_000,
   run: (settings) =>
     withKubernetes(settings, true, async (kubernetes, server) => {

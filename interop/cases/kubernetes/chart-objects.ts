@@ -182,7 +182,7 @@ async function upgradeAndUninstall(release: Release): Promise<void> {
 export const chartObjectCases: readonly Case[] = [
   {
     name: "chart: a real API server accepts each variant, and upgrades keep members, certificates and volumes",
-    repeats: true,
+    longOnly: true,
     limitMs: 600_000,
     cannotRun: needsHelm,
     run: () =>

@@ -324,7 +324,7 @@ export const chartPodCases: readonly Case[] = [
   },
   {
     name: "chart: a member without its volume rejoins, a majority without volumes forms no cluster, and restores work",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     cannotRun: needsNamespaces,
     run: () =>
@@ -372,14 +372,14 @@ export const chartPodCases: readonly Case[] = [
   },
   {
     name: "chart: a second restore from one file gives up data only on request, and never lowers the revision",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     cannotRun: needsNamespaces,
     run: () => withPods(restoreTwice),
   },
   {
     name: "chart: replicas on PostgreSQL with a backup in S3 come back after all were stopped, also without volumes",
-    repeats: true,
+    longOnly: true,
     limitMs: 900_000,
     cannotRun: async () => (await needsNamespaces()) ?? (await needsPostgres()) ?? (await s3CannotRun()),
     run: () =>
@@ -392,7 +392,7 @@ export const chartPodCases: readonly Case[] = [
   },
   {
     name: "chart: a replica takes a new password from its Secret or its sidecar, without a restart",
-    repeats: true,
+    longOnly: true,
     limitMs: 600_000,
     cannotRun: async () => (await needsNamespaces()) ?? (await needsPostgres()),
     run: () =>

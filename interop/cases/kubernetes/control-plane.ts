@@ -211,7 +211,7 @@ function planeCase(name: string, body: Body): Case {
   return {
     name,
     alone: true,
-    repeats: true,
+    longOnly: true,
     // --minutes sets the duration, and every wait has its own limit.
     limitMs: 7 * 24 * 60 * MINUTE_MS,
     cannotRun: async () => (await missingTool(kubernetesRelease)) && "micromamba is missing",

@@ -86,7 +86,7 @@ export const rigCases: readonly Case[] = [
     name: "nodes: the rig leaves the host unchanged, also when its runner is killed",
     limitMs: 1_800_000,
     alone: true,
-    repeats: true,
+    longOnly: true,
     cannotRun: needsNodes,
     run: killRunner,
   },

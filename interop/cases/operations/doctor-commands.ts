@@ -200,7 +200,7 @@ export const doctorCommandCases: readonly Case[] = [
   {
     name: "doctor: its printed commands run, and the API server has the metrics that it reads",
     limitMs: 900_000,
-    repeats: true,
+    longOnly: true,
     run,
   },
 ];

@@ -154,7 +154,7 @@ export const doctorMembersCases: readonly Case[] = [
   ...KINDS.map(
     ([name, command]): Case => ({
       name: `doctor: nothing is wrong with healthy members of ${name}`,
-      repeats: name !== "Cairn",
+      longOnly: name !== "Cairn",
       limitMs: LIMIT_MILLIS,
       alone: true,
       run: async (settings) => {
@@ -167,14 +167,14 @@ export const doctorMembersCases: readonly Case[] = [
   ...KINDS.slice(0, 2).flatMap(([name, command]): Case[] => [
     {
       name: `doctor: it changes nothing in a cluster of ${name}`,
-      repeats: true,
+      longOnly: true,
       limitMs: LIMIT_MILLIS,
       alone: true,
       run: async (settings) => readsOnly(times(3, await command(settings)), {}),
     },
     {
       name: `doctor: it changes nothing in a cluster of ${name} that requires client certificates`,
-      repeats: name !== "Cairn",
+      longOnly: name !== "Cairn",
       limitMs: LIMIT_MILLIS,
       alone: true,
       run: async (settings) => withClientCertificate(times(3, await command(settings))),

@@ -228,14 +228,14 @@ export const doctorCases: readonly Case[] = [
     name: "doctor: a dead etcd, a slow etcd and a slow API server are told apart through kube-apiserver",
     limitMs: LIMIT_MILLIS,
     alone: true,
-    repeats: true,
+    longOnly: true,
     run: (settings) => run(settings, distinguishesCauses),
   },
   {
     name: "doctor: with a tenth of a core, it finds a healthy cluster healthy in 20 of 20 runs, and a slow webhook slow",
     limitMs: LIMIT_MILLIS,
     alone: true,
-    repeats: true,
+    longOnly: true,
     run: (settings) => run(settings, excludesOwnDelay),
   },
 ];

@@ -179,7 +179,7 @@ export const labCases: readonly Case[] = [
   },
   {
     name: "lab: the doctor finds and fixes faults of a real etcd cluster",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: async (settings) => run(settings, [`--etcd=${await peer("etcd")}`]),
@@ -193,27 +193,27 @@ export const labCases: readonly Case[] = [
   { name: "lab: the audit log's walk runs as printed", limitMs: LIMIT_MILLIS, run: auditTour },
   {
     name: "lab: after a power cut, the doctor's commands restore the longest log",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     run: (settings) => run(settings, [], ["after-the-power-cut"]),
   },
   {
     name: "lab: replicas survive a failover of their database",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     cannotRun: needsPostgres,
     run: (settings) => run(settings, [], ["database-failover"]),
   },
   {
     name: "lab: the doctor finds packet loss and a wrong MTU",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: (settings) => run(settings, [], ["packet-loss", "wrong-mtu"]),
   },
   {
     name: "lab: the doctor finds a dead webhook and a list flood",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: async (settings) => {
@@ -226,7 +226,7 @@ export const labCases: readonly Case[] = [
   },
   {
     name: "lab: the audit log names who deleted a namespace's keys under kube-apiserver, and its command restores them",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
     run: async (settings) =>
@@ -234,7 +234,7 @@ export const labCases: readonly Case[] = [
   },
   {
     name: "lab: the nodes start with a Node that loads libnode.so from its own prefix",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     cannotRun: async () =>
       (await missingTool(SHARED_NODE)) && "micromamba, which installs that Node, is missing",

@@ -168,7 +168,7 @@ export const monitoringCases: readonly Case[] = [
   },
   {
     name: "monitoring: each query of alerts and Grafana returns data from Prometheus, and real faults raise alerts",
-    repeats: true,
+    longOnly: true,
     limitMs: 600_000,
     cannotRun: async () => (await needsPrometheus()) ?? (await needsPostgres()),
     async run() {

@@ -51,7 +51,7 @@ export const operatorErrorCases: readonly Case[] = [
   },
   {
     name: "operator errors: the commands of docs/recovery.md work as printed on etcd",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     run: ({ quick }) => asPrinted("etcd", quick),
   },
@@ -64,7 +64,7 @@ export const operatorErrorCases: readonly Case[] = [
   },
   {
     name: "operator errors: starting etcd's old members instead of a restore does not leave two histories in service",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     async run() {
       // A trial throws as soon as linearizable reads differ. Most of these did, depending on the terms of the elections.

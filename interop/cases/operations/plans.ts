@@ -175,7 +175,7 @@ function recover(plan: string, beginsOnEtcd: boolean, hasWal: boolean): Promise<
 export const planCases: readonly Case[] = PLANS.flatMap((plan, at) =>
   ["etcd", "Cairn"].map((server) => ({
     name: `plans: ${String(at + 1).padStart(2, "0")} on ${server}: ${plan}`,
-    repeats: !QUICK.includes(`${server}: ${plan}`),
+    longOnly: !QUICK.includes(`${server}: ${plan}`),
     run: () => recover(plan, server === "etcd", at % 3 === 2),
   })),
 );

@@ -398,18 +398,18 @@ const cases: readonly Case[] = [
     run: crashes,
   },
   { name: "without a standby, no write is acknowledged and no lease expires", run: withoutStandby },
-  { name: "a full database stops writes until it has space", repeats: true, run: fullDatabase },
-  { name: "a long wait for the standby does not exhaust connections", repeats: true, run: abandonedCommits },
-  { name: "the leases of a single replica survive an outage", repeats: true, run: idleOutage },
+  { name: "a full database stops writes until it has space", longOnly: true, run: fullDatabase },
+  { name: "a long wait for the standby does not exhaust connections", longOnly: true, run: abandonedCommits },
+  { name: "the leases of a single replica survive an outage", longOnly: true, run: idleOutage },
   {
     name: "a former primary that is first in the URL misleads no replica",
-    repeats: true,
+    longOnly: true,
     run: formerPrimary,
   },
   {
     name: "the watches of Kubernetes survive a failover of 30 s",
     limitMs: 900_000,
-    repeats: true,
+    longOnly: true,
     run: kubernetesWatches,
   },
 ];

@@ -195,7 +195,7 @@ export const journalMoveCases: readonly Case[] = [
   },
   {
     name: "journal moves: an export under load, from a replica's snapshot, has every acknowledged write",
-    repeats: true,
+    longOnly: true,
     limitMs: 300_000,
     cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => exportUnderLoad(settings, postgres)),
@@ -215,7 +215,7 @@ export const journalMoveCases: readonly Case[] = [
   },
   {
     name: "journal moves: after a lagging standby is promoted, recover --accept-loss repeats no revision",
-    repeats: true,
+    longOnly: true,
     cannotRun: needsPostgres,
     run: (settings) =>
       laggingStandby(

@@ -304,8 +304,11 @@ function onPair(name: string, body: (pair: PostgresPair, open: Open) => Promise<
 export const journalProofCases: readonly Case[] = [
   onPair("nothing is acknowledged without a standby", absentStandby),
   // These wait for the driver's deadline, which takes too long for --quick.
-  { ...onPair("only the named standbys count, and all that the quorum needs", wrongStandbys), repeats: true },
-  { ...onPair("a standby that is connected but stalled does not count", stalledStandby), repeats: true },
+  {
+    ...onPair("only the named standbys count, and all that the quorum needs", wrongStandbys),
+    longOnly: true,
+  },
+  { ...onPair("a standby that is connected but stalled does not count", stalledStandby), longOnly: true },
   {
     name: "journal driver: a logical subscriber or a WAL archiver does not count as a standby",
     cannotRun: needsPostgres,

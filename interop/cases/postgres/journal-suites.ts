@@ -14,7 +14,7 @@ function onReplica(role: "leader" | "follower", one: Case): Case {
   return {
     ...one,
     name,
-    repeats: !QUICK.test(name),
+    longOnly: !QUICK.test(name),
     cannotRun: needsPostgres,
     run: (settings) =>
       withPostgres(async (postgres) => {

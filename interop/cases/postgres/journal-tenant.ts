@@ -176,14 +176,14 @@ export const journalTenantCases: readonly Case[] = [
   },
   {
     name: "journal: two sidecars without peer flags form a cluster in one pod, and a directory may move",
-    repeats: true,
+    longOnly: true,
     cannotRun: needsNamespaces,
     run: ({ subject }) => withPods(subject, inOnePod),
   },
   ...[false, true].map(
     (isPortTaken): Case => ({
       name: `journal: in a rolling update the newer sidecar takes over and the older stands by, ${isPortTaken ? "beside an etcd" : "on the default port"}`,
-      repeats: true,
+      longOnly: true,
       cannotRun: needsNamespaces,
       run: ({ subject }) => withPods(subject, (pods) => rollingUpdate(pods, isPortTaken)),
     }),

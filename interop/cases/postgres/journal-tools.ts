@@ -266,7 +266,7 @@ export const journalToolCases: readonly Case[] = [
   {
     ...COMMON,
     name: "journal tools: probes, metrics and the doctor follow a failover",
-    repeats: true,
+    longOnly: true,
     run: () => withPostgresPair((pair) => withTwo(pair, (a, b) => outage(pair, a, b))),
   },
   {
@@ -282,13 +282,13 @@ export const journalToolCases: readonly Case[] = [
   {
     ...COMMON,
     name: "journal tools: the doctor reports rejected writes and lost rows",
-    repeats: true,
+    longOnly: true,
     run: () => withPostgres((postgres) => withTwo(postgres, (a, b) => refusals(postgres, a, b))),
   },
   {
     ...COMMON,
     name: "journal tools: the dashboard shows the database",
-    repeats: true,
+    longOnly: true,
     cannotRun: async () => (await needsPostgres()) ?? needsChromium(),
     run: () =>
       withPostgresPair((pair) =>

@@ -147,7 +147,7 @@ export const kineCases: readonly Case[] = (["SQLite", "PostgreSQL"] as const).fl
   {
     name: `from kine on ${backend}: kube-apiserver finds every object and resourceVersion on Cairn`,
     limitMs: 400_000,
-    repeats: backend === "PostgreSQL",
+    longOnly: backend === "PostgreSQL",
     cannotRun: needsPostgres,
     run: (settings) => withPostgres((postgres) => moveKubernetes(settings, backend, postgres)),
   },

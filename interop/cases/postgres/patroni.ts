@@ -224,7 +224,7 @@ export const patroniCases: readonly Case[] = (["asynchronous", "synchronous", "q
   (mode) => ({
     name: `patroni: ${mode} mode loses no write of Kubernetes, and needs no operator`,
     limitMs: LIMIT_MS,
-    repeats: true,
+    longOnly: true,
     cannotRun: needsPatroni,
     run: (settings) => failovers(mode, settings),
   }),

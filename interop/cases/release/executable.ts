@@ -64,21 +64,21 @@ export const executableCases: readonly Case[] = [
   {
     name: "executable: its lab injects faults that its doctor finds and repairs",
     limitMs,
-    repeats: true,
+    longOnly: true,
     run: lab,
   },
   {
     name: "executable: it saves to a bucket and restores from it",
     limitMs,
-    repeats: true,
+    longOnly: true,
     cannotRun: s3CannotRun,
     run: backup,
   },
-  { name: "executable: envtest runs on it", limitMs, repeats: true, run: envtest },
+  { name: "executable: envtest runs on it", limitMs, longOnly: true, run: envtest },
   {
     name: "executable: the arm64 build works under QEMU",
     limitMs,
-    repeats: true,
+    longOnly: true,
     async cannotRun() {
       const missing = await missingTool({ needs: [["qemu-aarch64", "--version"]] });
       const works = missing === undefined && existsSync(`${ARM_LIBRARIES}/lib/libstdc++.so.6`);

@@ -223,7 +223,7 @@ export const packageCases: readonly Case[] = [
     },
   },
   { name: "package: works in Jest without configuration", run: (settings) => withReadme(settings, jest) },
-  { name: "package: works in Vitest", repeats: true, run: (settings) => withReadme(settings, vitest) },
+  { name: "package: works in Vitest", longOnly: true, run: (settings) => withReadme(settings, vitest) },
   { name: "package: strict TypeScript accepts it with every moduleResolution", run: types },
   ...(
     [

@@ -191,6 +191,6 @@ const cases: readonly Case[] = [
 
 export const platformCases: readonly Case[] = cases.map((one) => ({
   ...one,
-  repeats: true,
+  longOnly: true,
   limitMs: 900_000,
 }));

@@ -176,7 +176,7 @@ export const releaseCases: readonly Case[] = [
   {
     name: "release: a second run gives the same bytes for both architectures, and keeps other files",
     limitMs: 2 * limitMs,
-    repeats: true,
+    longOnly: true,
     cannotRun: () => needsRootAnd("apt-get"),
     run: reproducible,
   },

@@ -69,7 +69,7 @@ async function library(): Promise<void> {
 export const shippedCases: readonly Case[] = [
   {
     name: "shipped: every dynamic import works in the bundle",
-    repeats: true,
+    longOnly: true,
     limitMs,
     run: () => loadsEverything(programsIn(join(projectRoot, "bin"))),
   },

@@ -112,7 +112,7 @@ async function checkPages(page: Page, home: string): Promise<void> {
 export const siteCases: readonly Case[] = [
   {
     name: "site: the search finds each repair on a desktop and a phone, and no link is dead",
-    repeats: true,
+    longOnly: true,
     limitMs: LIMIT_MILLIS,
     cannotRun: needsChromium,
     async run() {

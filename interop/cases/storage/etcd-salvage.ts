@@ -170,7 +170,7 @@ export const etcdSalvageCases: readonly Case[] = [
     (name): Case => ({
       name: `salvage: a directory of ${name} survives damage to each page`,
       limitMs: 300_000,
-      repeats: true,
+      longOnly: true,
       run: async () => salvages(await realEtcd(name), true),
     }),
   ),

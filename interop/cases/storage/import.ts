@@ -178,19 +178,19 @@ export const importCases: readonly Case[] = [
   },
   {
     name: "import: a data directory of etcd 3.6 is imported",
-    repeats: true,
+    longOnly: true,
     run: async ({ subject }) => importDirectory(await realEtcd("etcd-3.6"), subject, "stop"),
   },
   {
     name: "import: a cluster of etcd 3.5.16 keeps its member list, one member at a time",
     limitMs: 300_000,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => moveFromOldEtcd(subject),
   },
   {
     name: "import: a dry run names the memory limit, and the import refuses a smaller one without harm",
     limitMs: 600_000,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => moveWithinLimit(subject),
   },
   {

@@ -84,7 +84,7 @@ export const inspectCases: readonly Case[] = (["etcd", "etcd-3.6", "etcd-3.5"] a
   [false, true].map((isShort) => ({
     name: `inspect: a damaged member of ${name} is read and replaced, with a ${isShort ? "short" : "whole"} log`,
     limitMs: 300_000,
-    ...(name === "etcd" && isShort ? {} : { repeats: true }),
+    ...(name === "etcd" && isShort ? {} : { longOnly: true }),
     run: async () =>
       inspectsAndJoins(await realEtcd(name), isShort ? SHORT_LOG.slice(0, name === "etcd-3.5" ? 1 : 2) : []),
   })),

@@ -73,7 +73,7 @@ export const printedSalvageCases: readonly Case[] = [
   {
     name: "salvage: the commands for three members on one machine work as printed",
     limitMs: LIMIT_MILLIS,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), salvage),
   },
 ];

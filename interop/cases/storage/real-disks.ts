@@ -16,7 +16,7 @@ function diskCase(
 ): Case {
   return {
     name: `real disks: ${name}`,
-    repeats: true,
+    longOnly: true,
     cannotRun: whyNoSandbox,
     async run({ subject, quick }) {
       for (const kind of quick ? kinds.slice(0, 1) : kinds)
@@ -52,7 +52,7 @@ async function killedSandbox({ subject }: Settings): Promise<void> {
 export const realDiskCases: readonly Case[] = [
   {
     ...diskCase("a restart after a failed fsync and then a power cut lose no write", "failedFsync"),
-    repeats: false,
+    longOnly: false,
   },
   diskCase("a saved snapshot survives a power cut", "savedSnapshot"),
   diskCase("a member whose directory is deleted loses no acknowledged write", "deletedDirectory", ["ext4"]),
@@ -71,7 +71,7 @@ export const realDiskCases: readonly Case[] = [
   diskCase("the rig loses a write whose flush it has ignored, and no earlier one", "ignoredFlush"),
   {
     name: "real disks: the rig leaves no mount or loop device when it is killed",
-    repeats: true,
+    longOnly: true,
     cannotRun: whyNoSandbox,
     run: killedSandbox,
   },

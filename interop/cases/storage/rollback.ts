@@ -199,7 +199,7 @@ async function bySnapshot(subject: ServerCommand, how: "save" | "export"): Promi
 export const rollbackCases: readonly Case[] = [
   ...(["etcd", "etcd-3.6"] as const).map((version) => ({
     name: `rollback: ${version} and Cairn each reject a directory with newer data from the other`,
-    repeats: version !== "etcd",
+    longOnly: version !== "etcd",
     run: async ({ subject }: Settings) => inTurns(subject, await realEtcd(version)),
   })),
   {
@@ -212,14 +212,14 @@ export const rollbackCases: readonly Case[] = [
   },
   {
     name: "rollback: a cluster of version 3.7 is downgraded and replaced by etcd 3.6, under load",
-    repeats: true,
+    longOnly: true,
     limitMs: 400_000,
     run: ({ subject }) => downgrade(subject),
   },
   ...[3, 1].map((count) => ({
     name: `rollback: a cluster of ${count} moves from etcd 3.5.16 to Cairn and back`,
     limitMs: 900_000,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }: Settings) => backToOldEtcd(subject, count),
   })),
 ];

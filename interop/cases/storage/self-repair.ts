@@ -311,12 +311,12 @@ export const selfRepairCases: readonly Case[] = [
   },
   {
     name: "self-repair: the scrubber finds flips in a segment, a run, the image and the manifest",
-    repeats: true,
+    longOnly: true,
     run: scrubs,
   },
   {
     name: "self-repair: values are fetched from members of etcd",
-    repeats: true,
+    longOnly: true,
     run: async ({ subject }) => repairsFromPeers([subject, ...times(2, await realEtcd())]),
   },
   {
@@ -325,24 +325,24 @@ export const selfRepairCases: readonly Case[] = [
   },
   {
     name: "self-repair: a replica on PostgreSQL fetches values from the other replicas",
-    repeats: true,
+    longOnly: true,
     cannotRun: needsPostgres,
     run: threeReplicas,
   },
   {
     name: "self-repair: the only replica on PostgreSQL loads the journal again",
-    repeats: true,
+    longOnly: true,
     cannotRun: needsPostgres,
     run: loneReplica,
   },
   {
     name: "self-repair: a single member names a lost key, and the printed commands restore it",
-    repeats: true,
+    longOnly: true,
     run: restoresLostValue,
   },
   {
     name: "self-repair: a restore does not give up a value whose last sound copy is on a stopped member",
-    repeats: true,
+    longOnly: true,
     run: keepsLastCopy,
   },
 ];

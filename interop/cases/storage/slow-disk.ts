@@ -123,7 +123,7 @@ export const slowDiskCases: readonly Case[] = [
     name: "slow disk: with every disk operation delayed by a second, a follower's main thread waits at most once",
     limitMs: 300_000,
     alone: true,
-    repeats: true,
+    longOnly: true,
     run: ({ subject }) => withCluster(times(3, subject), followerWithSlowDisk),
   },
 ];

@@ -61,7 +61,7 @@ export const snapshotCases: readonly Case[] = [
   },
   {
     name: "snapshot: the server under test serves a snapshot of etcd 3.6 that the real etcdutl restored",
-    repeats: true,
+    longOnly: true,
     run: async ({ subject }) => carryOver(await realEtcd("etcd-3.6"), subject),
   },
 ];

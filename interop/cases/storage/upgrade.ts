@@ -398,7 +398,7 @@ async function journal(): Promise<void> {
 }
 
 // These cases build an earlier commit, which takes too long for --quick.
-const withEarlier = { limitMs: LIMIT_MILLIS, repeats: true, cannotRun: needsHistory };
+const withEarlier = { limitMs: LIMIT_MILLIS, longOnly: true, cannotRun: needsHistory };
 
 export const upgradeCases: readonly Case[] = [
   {

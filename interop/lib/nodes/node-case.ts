@@ -34,7 +34,7 @@ export function nodeCase({ name, count = 3, diskGib, quick = false, run }: NodeC
     limitMs: LIMIT_MS,
     // Three control planes would starve another case, and Kubernetes' own timeouts do not tolerate being starved.
     alone: true,
-    repeats: !quick,
+    longOnly: !quick,
     cannotRun: async () => (await needsNodes()) ?? needsSpace(count * (diskGib ?? 0)),
     // The rig removes its directory, after its nodes have stopped.
     run: async () =>

@@ -28,7 +28,7 @@ import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts"
 import { AlarmType, STOP_GROWTH_ACTION } from "../cluster/alarms.ts";
 import { clearSlots } from "../mvcc/slot-list.ts";
 import { type AuthResponse, applyAuth } from "./auth.ts";
-import type { ApplyContext, EntryAtHand } from "./context.ts";
+import type { ApplyContext, CurrentEntry } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteLeased, deleteRange, put } from "./key-space.ts";
 import { type Reads, withLater } from "./later-range.ts";
@@ -81,7 +81,7 @@ export class Applier {
    * Applies one normal entry. context.changed contains the changed rows until the next call. Throws an
    * InapplicableError, without having changed anything, when this version does not support the request.
    */
-  apply(entry: EntryAtHand): Applied {
+  apply(entry: CurrentEntry): Applied {
     const { context } = this;
     context.entry = entry;
     clearSlots(context.changed);
@@ -277,6 +277,6 @@ function applied(id: bigint, op: string, outcome: Outcome, lateError?: EtcdError
 }
 
 /** A placeholder for the time before the first entry. */
-export function noEntry(now: number): EntryAtHand {
+export function noEntry(now: number): CurrentEntry {
   return { term: 0 as never, index: 0 as never, data: EMPTY, file: 0 as never, offset: 0, now: now as never };
 }

@@ -34,7 +34,7 @@ export type ApplyContext = {
   /** Scratch list for rows read while applying an entry. */
   readonly scratch: SlotList;
   /** The entry being applied. The file offsets of its values are derived from its position in the log. */
-  entry: EntryAtHand;
+  entry: CurrentEntry;
   /** How far the compares of an entry have come, while it waits for a value. The key space cannot change meanwhile. */
   compared?: Compared | undefined;
   /** What the most recently executed txn did, for the audit log. */
@@ -44,7 +44,7 @@ export type ApplyContext = {
 /** `rows` is the number of keys that satisfy the compare after those in `results`. */
 export type Compared = { readonly entry: number | undefined; readonly results: boolean[]; rows: number };
 
-export type EntryAtHand = {
+export type CurrentEntry = {
   readonly term: Term;
   readonly index: Index;
   readonly data: Uint8Array;
@@ -58,6 +58,6 @@ export type EntryAtHand = {
 };
 
 /** Returns the offset in the log file of `bytes`, which must be a view of the entry's data. */
-export function offsetInFile(entry: EntryAtHand, bytes: Uint8Array): number {
+export function offsetInFile(entry: CurrentEntry, bytes: Uint8Array): number {
   return entry.offset + (bytes.byteOffset - entry.data.byteOffset);
 }

@@ -34,7 +34,7 @@ export type Config = {
   /** Returns the end of the log that this member has lost, until it has regained it; see lost-log.ts. */
   readonly lostLog?: (() => LogEnd | undefined) | undefined;
   /** Returns true while this member should lead only if no other member can; see tick.ts. */
-  readonly isReluctant?: (() => boolean) | undefined;
+  readonly avoidsLeadership?: (() => boolean) | undefined;
   /** Storage work is sent as MsgStorageAppend and MsgStorageApply in Ready.messages, without advance(). */
   readonly asyncStorageWrites?: boolean;
   /**

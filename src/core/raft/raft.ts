@@ -34,7 +34,7 @@ export class Raft {
   lead: MemberId = NONE;
   isLearner = false;
   readonly lostLog: () => LogEnd | undefined;
-  readonly isReluctant: () => boolean;
+  readonly avoidsLeadership: () => boolean;
   readonly log: RaftLog;
   readonly tracker: ProgressTracker;
 
@@ -94,7 +94,7 @@ export class Raft {
     this.logger = config.logger;
     this.reads = new ReadQueue(config.id);
     this.lostLog = config.lostLog ?? (() => undefined);
-    this.isReluctant = config.isReluctant ?? (() => false);
+    this.avoidsLeadership = config.avoidsLeadership ?? (() => false);
     this.random = config.random;
     this.log = new RaftLog(
       config.storage,

@@ -7,15 +7,15 @@ import { abortLeaderTransfer } from "./role.ts";
 import { checkQuorum } from "./step-leader/check-quorum.ts";
 
 /**
- * A reluctant member lets the others campaign first, for this many election timeouts. It must campaign in the end,
+ * A member that avoids leadership lets the others campaign first, for this many election timeouts. It must campaign in the end,
  * because it may have the only log that can win.
  */
-const RELUCTANT_TIMEOUTS = 2;
+const AVOIDING_TIMEOUTS = 2;
 
 export function tick(raft: Raft): void {
   raft.log.retryUnreadable();
   const leads = raft.state === StateType.Leader;
-  const delay = raft.isReluctant() ? RELUCTANT_TIMEOUTS * raft.electionTimeout : 0;
+  const delay = raft.avoidsLeadership() ? AVOIDING_TIMEOUTS * raft.electionTimeout : 0;
   const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout + delay;
   if (++raft.electionElapsed >= timeout && (leads || promotable(raft))) {
     raft.electionElapsed = 0;

@@ -10,7 +10,7 @@ import { RoundRobin } from "../../base/round-robin.ts";
 import { addRow } from "../mvcc/cold-rows.ts";
 import { NO_SLOT, type ReadView, type Slot, type SlotList } from "../mvcc/contract.ts";
 import { clearSlots } from "../mvcc/slot-list.ts";
-import { Shelter } from "./shelter.ts";
+import { CompactionHold } from "./compaction-hold.ts";
 import { Slice, type SliceResult } from "./slice.ts";
 import { type Group, WatcherGroups, type WatchRange } from "./watcher-group.ts";
 
@@ -171,7 +171,7 @@ export class WatchHub {
    * that were written meanwhile, it would meet the next cold value, and deliver nothing for as long as writes continue.
    */
   readonly #retryUntil = new Map<Watcher, number>();
-  #shelter: Shelter<Watcher>;
+  #compactionHold: CompactionHold<Watcher>;
   /** True from when an event was cold until no watcher is behind. */
   #hasMetCold = false;
   #slices = 0;
@@ -189,7 +189,7 @@ export class WatchHub {
     this.#view = view;
     this.#encode = encode;
     this.#rows = scratch;
-    this.#shelter = new Shelter(view);
+    this.#compactionHold = new CompactionHold(view);
   }
 
   get watcherCount(): number {
@@ -241,7 +241,7 @@ export class WatchHub {
     else this.#dequeue(watcher);
     watcher.state = "gone";
     this.#retryUntil.delete(watcher);
-    this.#shelter.remove(watcher);
+    this.#compactionHold.remove(watcher);
   }
 
   /** Whether a change of this key would make a synced watcher read its previous value. */
@@ -329,11 +329,11 @@ export class WatchHub {
     this.#refillBudgets();
     this.#queuedFrom = 0;
     if (!this.#hasMetCold) {
-      this.#shelter.update(nobody);
+      this.#compactionHold.update(nobody);
       return;
     }
-    this.#shelter.update(() => this.#unsynced.peek(Number.POSITIVE_INFINITY, isReading));
-    this.#shelter.removeStalled(({ sink }) => !isReading(sink));
+    this.#compactionHold.update(() => this.#unsynced.peek(Number.POSITIVE_INFINITY, isReading));
+    this.#compactionHold.removeStalled(({ sink }) => !isReading(sink));
     this.#hasMetCold = this.#unsynced.size > 0 || this.hasBacklog;
   }
 
@@ -397,8 +397,8 @@ export class WatchHub {
     this.#unfinished = undefined;
     this.#view = view;
     this.#encode = encode;
-    this.#shelter.removeStalled(() => true);
-    this.#shelter = new Shelter(view);
+    this.#compactionHold.removeStalled(() => true);
+    this.#compactionHold = new CompactionHold(view);
     this.#shortenBacklog(Number.POSITIVE_INFINITY);
     // A synced watcher is up to date even if none of the events matched it.
     for (const watcher of this.#synced.watchers()) this.#unsync(watcher, Math.max(watcher.minRevision, next));
@@ -504,7 +504,7 @@ export class WatchHub {
   #choose(): Watcher[] {
     const chosen: Watcher[] = [];
     for (const watcher of this.#unsynced.peek(WATCHERS_PER_SLICE, hasRoom)) {
-      if (watcher.minRevision < this.#view.compactedRevision && !this.#shelter.has(watcher)) {
+      if (watcher.minRevision < this.#view.compactedRevision && !this.#compactionHold.has(watcher)) {
         this.remove(watcher);
         watcher.sink.compacted(watcher, this.#view.compactedRevision);
         continue;
@@ -661,7 +661,7 @@ export class WatchHub {
 
   /** All watchers of a short slice wait for the same read. */
   #encodePast(slot: Slot, withPrevious: boolean, slice: Slice<Watcher>): Uint8Array | Error {
-    const part = this.#encode(slot, withPrevious, this.#shelter.floor);
+    const part = this.#encode(slot, withPrevious, this.#compactionHold.floor);
     if (!(part instanceof ColdDataError)) return part;
     this.#hasMetCold = true;
     if (slice.isLong) return part;
@@ -674,7 +674,7 @@ export class WatchHub {
     this.#dequeue(watcher);
     watcher.minRevision = until;
     if (until >= (this.#retryUntil.get(watcher) ?? 0)) this.#retryUntil.delete(watcher);
-    this.#shelter.advanced(watcher);
+    this.#compactionHold.advanced(watcher);
     if (until > this.#view.currentRevision) {
       watcher.state = "synced";
       this.#synced.add(watcher);

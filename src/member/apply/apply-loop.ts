@@ -6,7 +6,7 @@ import { ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { InapplicableError } from "../../base/inapplicable.ts";
 import { type Applied, Applier } from "../../core/apply/applier.ts";
-import type { EntryAtHand } from "../../core/apply/context.ts";
+import type { CurrentEntry } from "../../core/apply/context.ts";
 import { mayBeAppliedByOlder, mayHaveOlderMembers } from "../../core/apply/older-versions.ts";
 import { AlarmType } from "../../core/cluster/alarms.ts";
 import type { MemberChange } from "../../core/cluster/membership.ts";
@@ -105,8 +105,15 @@ export class ApplyLoop {
     if (!isPut(entry)) this.#timer.separate();
     const replica = this.#replica;
     const { file, offset } = replica.log.writer.placeOf(entry.index);
-    const atHand: EntryAtHand = { term: entry.term, index: entry.index, data: entry.data, file, offset, now };
-    const result = this.#tryEntry(entry, atHand);
+    const current: CurrentEntry = {
+      term: entry.term,
+      index: entry.index,
+      data: entry.data,
+      file,
+      offset,
+      now,
+    };
+    const result = this.#tryEntry(entry, current);
     if (result === undefined || result === "later") return result === undefined;
     const { changed, budget } = replica.applyContext;
     if (changed.length > 0) replica.hub.notify(changed);
@@ -154,14 +161,14 @@ export class ApplyLoop {
   }
 
   /** Returns undefined if the entry cannot be applied: either it is skipped, or the process is exiting. */
-  #tryEntry(entry: Entry, atHand: EntryAtHand): Applied | "later" | undefined {
+  #tryEntry(entry: Entry, current: CurrentEntry): Applied | "later" | undefined {
     try {
-      return this.#applier.apply(atHand);
+      return this.#applier.apply(current);
     } catch (error) {
-      if (error instanceof ColdDataError) return this.#awaitValue(error, entry, atHand);
+      if (error instanceof ColdDataError) return this.#awaitValue(error, entry, current);
       if (!(error instanceof InapplicableError) && !(error instanceof CorruptionError)) throw error;
       const { ownDamage } = this.#replica;
-      if (error instanceof CorruptionError && this.#control && ownDamage.outlookOf(error) !== "lost") {
+      if (error instanceof CorruptionError && this.#control && ownDamage.statusOf(error) !== "lost") {
         this.#control.awaitRepair();
         return "later";
       }
@@ -170,9 +177,9 @@ export class ApplyLoop {
     }
   }
 
-  #awaitValue(cold: ColdDataError, entry: Entry, atHand: EntryAtHand): Applied | "later" | undefined {
+  #awaitValue(cold: ColdDataError, entry: Entry, current: CurrentEntry): Applied | "later" | undefined {
     if (this.#control === undefined)
-      return this.#replica.log.values.blocking(() => this.#tryEntry(entry, atHand));
+      return this.#replica.log.values.blocking(() => this.#tryEntry(entry, current));
     this.#control.awaitRead(cold);
     return "later";
   }

@@ -224,7 +224,7 @@ export class RaftEngine implements Engine {
       random: options.random,
       applied: options.applied,
       lostLog: options.lost?.end,
-      isReluctant: () => options.memory.isOutOfMemory,
+      avoidsLeadership: () => options.memory.isOutOfMemory,
       asyncStorageWrites: true,
       aheadBytesMax: options.aheadBytesMax,
       readIndexCountsAsAck: true,

@@ -1,5 +1,5 @@
 // Keeps a member with a slow disk or too little CPU time from hurting its cluster (decisions 018 and 381). While it is
-// slow, it compares itself with the other voters once a second. If it is much slower, it is sick: it sends its clients
+// slow, it compares itself with the other voters once a second. If it is much slower, it is degraded: it sends its clients
 // away when it falls behind, and gives up its leadership if it holds them back. Nothing happens unless a quorum of the
 // others is much faster.
 import type { Millis } from "../../base/brand.ts";
@@ -17,8 +17,8 @@ import { type Resource, SlownessMeter, slowResources, worseResources } from "./s
 import { canLead, type Succession } from "./succession.ts";
 
 const ROUND_MILLIS = 1000;
-/** A member is sick after this many consecutive rounds, and well again after that many. One pause spans at most two. */
-const ROUNDS_UNTIL_SICK = 3;
+/** A member is degraded after this many consecutive rounds, and well again after that many. One pause spans at most two. */
+const ROUNDS_UNTIL_DEGRADED = 3;
 const ROUNDS_UNTIL_WELL = 5;
 /** A leader holds clients back if it waits for a CPU for this share of the time. */
 const STARVED_WAIT_SHARE = 0.25;
@@ -43,7 +43,7 @@ type Parts = {
 };
 
 export class Degradation {
-  /** What this member lacks, from when a quorum of the others is much faster until none is; empty if it is not sick. */
+  /** What this member lacks, from when a quorum of the others is much faster until none is; empty if it is not degraded. */
   resources: readonly Resource[] = [];
   readonly #replica: Replica;
   readonly #meter: SlownessMeter;
@@ -189,9 +189,9 @@ export class Degradation {
     const isOutpaced = healthier.length > 0 && healthier.length >= this.#quorum;
     if (!isOutpaced) this.#testIndex = undefined;
     rounds.outpaced = isOutpaced ? rounds.outpaced + 1 : 0;
-    // A sick member that the quorum needs again no longer has a faster quorum beside it, but its alert must not end.
+    // A degraded member that the quorum needs again no longer has a faster quorum beside it, but its alert must not end.
     rounds.well = healthier.length > 0 || this.#isDiverting ? 0 : rounds.well + 1;
-    if (rounds.outpaced >= ROUNDS_UNTIL_SICK) this.#degrade([...new Set(resources)]);
+    if (rounds.outpaced >= ROUNDS_UNTIL_DEGRADED) this.#degrade([...new Set(resources)]);
     else if (rounds.well >= ROUNDS_UNTIL_WELL && this.resources.length > 0) {
       this.resources = [];
       this.#replica.conditions.set("degraded", false);
@@ -201,11 +201,11 @@ export class Degradation {
 
   #degrade(resources: readonly Resource[]): void {
     const { logger, conditions } = this.#replica;
-    const wasSick = this.resources.length > 0;
+    const wasDegraded = this.resources.length > 0;
     this.resources = resources;
     conditions.set("degraded", true);
     // A flush that waits for space or for lost files has its own log line, with better advice.
-    if (wasSick || conditions.has("diskFull") || conditions.has("filesLost")) return;
+    if (wasDegraded || conditions.has("diskFull") || conditions.has("filesLost")) return;
     const { diskMillis, waitShare } = this.slowness!;
     logger.warn("this member is degraded: it is much slower than the others", {
       resource: resources.join(","),
@@ -225,7 +225,7 @@ export class Degradation {
     const proved = healthier.filter(({ id }) => (progress.get(id)?.match ?? 0) >= (tested ?? 0));
     if (proved.length < this.#quorum) return;
     this.#testIndex = undefined;
-    if (tested !== undefined && this.#rounds.outpaced >= ROUNDS_UNTIL_SICK)
+    if (tested !== undefined && this.#rounds.outpaced >= ROUNDS_UNTIL_DEGRADED)
       this.#parts.succession.handOver(proved, "this member is much slower than a quorum of the others");
     else if (engine.propose(EMPTY) === undefined) this.#testIndex = log.raft.lastIndex() + 1;
   }

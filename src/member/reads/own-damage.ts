@@ -12,9 +12,9 @@ import type { LogFile } from "../../storage/log/files/log-file.ts";
  * - compacted: the other members no longer keep them
  * - lost: no member has a sound copy
  */
-export type Outlook = "pending" | "unreachable" | "compacted" | "lost";
+export type RepairStatus = "pending" | "unreachable" | "compacted" | "lost";
 
-const REFUSALS: Readonly<Record<Outlook, EtcdError | undefined>> = {
+const REFUSALS: Readonly<Record<RepairStatus, EtcdError | undefined>> = {
   pending: undefined,
   unreachable: errors.corrupt,
   // A repeated request reads a newer revision, so it gets an error that clients retry.
@@ -28,7 +28,7 @@ const RETRIES_PER_TURN = 16;
 export class OwnDamage {
   readonly #clock: Pick<Clock, "endOfTurn">;
   readonly #files: () => readonly LogFile[];
-  readonly #outlooks = new WeakMap<LogFile, Outlook>();
+  readonly #statuses = new WeakMap<LogFile, RepairStatus>();
   /** Bounded by the limit on concurrent calls, because a retry whose call has ended does not wait again. */
   readonly #waiting = new Set<() => void>();
   #stopped = false;
@@ -44,22 +44,22 @@ export class OwnDamage {
    */
   retryLater(error: unknown, retry: () => void): EtcdError | undefined {
     if (!(error instanceof CorruptionError)) throw error;
-    const refusal = this.#stopped ? errors.stopped : REFUSALS[this.outlookOf(error)];
+    const refusal = this.#stopped ? errors.stopped : REFUSALS[this.statusOf(error)];
     if (refusal === undefined) this.#waiting.add(retry);
     return refusal;
   }
 
-  outlookOf({ path }: CorruptionError): Outlook {
+  statusOf({ path }: CorruptionError): RepairStatus {
     const file = this.#files().find(({ disk }) => disk.path === path);
     // A long read may still use a file that a snapshot has replaced.
     if (file === undefined) return "compacted";
     // The index refers to bytes that the file never had, so there is nothing to fetch.
     if (file.damage === undefined) return "lost";
-    return file.damage.isSurveyed ? (this.#outlooks.get(file) ?? "pending") : "pending";
+    return file.damage.isSurveyed ? (this.#statuses.get(file) ?? "pending") : "pending";
   }
 
-  setOutlook(file: LogFile, outlook: Outlook): void {
-    this.#outlooks.set(file, outlook);
+  setStatus(file: LogFile, status: RepairStatus): void {
+    this.#statuses.set(file, status);
   }
 
   /** Repeats all work that is waiting. */

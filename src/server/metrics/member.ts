@@ -94,10 +94,10 @@ function registerDevice(metrics: MetricsRegistry, member: Member): void {
       () => Number(member.replica.conditions.has(name)),
       { name },
     );
-  const sick = "Whether this member is much slower than the others in this resource.";
+  const degraded = "Whether this member is much slower than the others in this resource.";
   for (const resource of ["disk", "cpu"] as const) {
-    const isSick = (): number => Number(member.health.degradation.resources.includes(resource));
-    metrics.observed("gauge", "cairn_member_degraded", sick, isSick, { resource });
+    const isDegraded = (): number => Number(member.health.degradation.resources.includes(resource));
+    metrics.observed("gauge", "cairn_member_degraded", degraded, isDegraded, { resource });
   }
 }
 

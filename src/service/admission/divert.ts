@@ -55,7 +55,7 @@ export class Divert implements Stage {
     };
   }
 
-  /** A sick member still forwards renewals to the leader, or clients without another endpoint would lose their leases. */
+  /** A degraded member still forwards renewals to the leader, or clients without another endpoint would lose their leases. */
   #streamRefusal(path: string): EtcdError | undefined {
     const { refusal } = this.#replica.conditions;
     return path === KEEP_ALIVE && refusal === CANNOT_KEEP_UP ? undefined : refusal;

@@ -146,7 +146,7 @@ export const ORDER: readonly Row[] = [
   { stage: "slowness", ids: "api.kubeconfig", when: about(/ takes /) },
   { stage: "slowness", ids: "load.shedding api.rejecting eks.throttled", link: any(at("queue"), says(/too many requests/)) },
   { stage: "slowness", ids: "watch.slow api.slow eks.seats eks.webhook-slow" },
-  { stage: "slowness", ids: "member.sick net.timeouts leader.flapping load.apply-lag load.apply-slow load.heartbeat-late read.index-slow load.proposals-failed load.grpc-errors", isSign: true },
+  { stage: "slowness", ids: "member.degraded net.timeouts leader.flapping load.apply-lag load.apply-slow load.heartbeat-late read.index-slow load.proposals-failed load.grpc-errors", isSign: true },
   { stage: "slowness", ids: "eks.log-storage api.storage-slow api.unready api.errors eks.errors eks.latency eks.log-clients eks.metric-gap", isSign: true },
   // Risks. A database that fills up comes first, its causes before its size, and then the rest by severity.
   { stage: "risk", ids: "mem.quota db.fragmented db.compaction-missing db.quota eks.db-size db.full-soon db.quota-default" },

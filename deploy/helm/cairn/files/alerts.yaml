@@ -324,7 +324,7 @@ groups:
         annotations:
           summary: The member {{ $labels.instance }} of {{ $labels.job }} is in the condition {{ $labels.name }}.
           description: The member runs, but cannot complete writes. Restart no other member, and run cairn doctor.
-          runbook_url: docs/runbook.md#member-sick
+          runbook_url: docs/runbook.md#member-degraded
 
       - alert: CairnMemberDegraded
         expr: cairn_member_degraded{job=~".*(cairn|etcd).*"} > 0
@@ -338,7 +338,7 @@ groups:
           description: >-
             The cluster has lost its margin: if another member stops, every write waits for this one. Repair it before you
             restart another.
-          runbook_url: docs/runbook.md#member-sick
+          runbook_url: docs/runbook.md#member-degraded
 
       - alert: CairnDiskSlow
         expr: |

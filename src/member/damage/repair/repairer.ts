@@ -180,7 +180,7 @@ export class Repairer implements Job {
     if (!damage.isSurveyed) {
       damage.isSurveyed = true;
       repair.dueAt = 0;
-      ownDamage.setOutlook(file, "pending");
+      ownDamage.setStatus(file, "pending");
       await log.repair.verify(file, async () => !this.#ended);
     }
     const held = this.#damaged().reduce((sum, each) => sum + each.damage!.patchBytes, 0);
@@ -233,7 +233,7 @@ export class Repairer implements Job {
       this.takeCopy(`${path} is corrupt at offset ${offset}: ${reason}`);
       return;
     }
-    replica.ownDamage.setOutlook(file, verdict);
+    replica.ownDamage.setStatus(file, verdict);
     const { min, max } = HOPELESS_PAUSE_MILLIS;
     const isAwaited = verdict === "pending" && missing.length > 0;
     repair.dueAt = now + (isAwaited ? 0 : Math.min(max, Math.max(min, (now - began) / HOPELESS_SHARE)));

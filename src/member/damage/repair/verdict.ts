@@ -1,6 +1,6 @@
 // Decides what follows when an attempt at a repair leaves bytes missing. A member that has not replied may still have a
 // sound copy, so its silence never makes a value lost.
-import type { Outlook } from "../../reads/own-damage.ts";
+import type { RepairStatus } from "../../reads/own-damage.ts";
 import type { Missing } from "./patch-file.ts";
 
 /** The other members get this long to catch up, or to repair their own copy. */
@@ -26,7 +26,7 @@ export function verdictOf({
   isBlocked,
   hasJournal,
   hasOtherVoters,
-}: Situation): Outlook | "copy" {
+}: Situation): RepairStatus | "copy" {
   if (missing.length === 0) return "pending";
   const any = (state: Missing["states"][number]): boolean =>
     missing.some(({ states }) => states.includes(state));

@@ -6,7 +6,7 @@ import type { Agent } from "node:http";
 import type { Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { SocketProgress, watchStall } from "../../../node/net/stall.ts";
-import { isPassing, storeErrorOf } from "./s3-errors.ts";
+import { isTransient, storeErrorOf } from "./s3-errors.ts";
 import { StoreError } from "./store.ts";
 
 export type Request = {
@@ -43,7 +43,7 @@ export class Attempts {
         this.#responseMillis = Math.min(Math.max(2 * took, RESPONSE_MILLIS_MIN), RESPONSE_MILLIS_MAX);
         return result;
       } catch (error) {
-        if (failed + 1 === ATTEMPTS_MAX || !isPassing(error)) throw storeErrorOf(error, action);
+        if (failed + 1 === ATTEMPTS_MAX || !isTransient(error)) throw storeErrorOf(error, action);
       }
       await delay(PAUSE_MILLIS * 2 ** failed * (0.5 + Math.random() / 2));
     }

@@ -68,7 +68,7 @@ export function ignoreGone(error: unknown): undefined {
 }
 
 /** Whether the same request may succeed a moment later. */
-export function isPassing(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   if (error instanceof StoreError || isNotImplemented(error)) return false;
   // The SDK has corrected its clock skew from this response, so a retry is signed with the server's time.
   if ((error as SdkError).$metadata?.clockSkewCorrected === true) return true;

@@ -245,7 +245,7 @@ test("every condition of a member leads to a finding", () => {
       name === "degraded"
         ? 'cairn_member_degraded{resource="cpu"}'
         : `cairn_member_condition{name="${name}"}`;
-    const expected = name === "commitStalled" ? "quorum.lost" : "member.sick b";
+    const expected = name === "commitStalled" ? "quorum.lost" : "member.degraded b";
     assert.equal(first(withMetrics(healthy("cairn"), "b", { [series]: 1 })), expected, name);
   }
 });

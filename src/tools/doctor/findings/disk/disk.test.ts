@@ -42,7 +42,7 @@ const CASES: readonly (readonly [Finding, Observation, severities: string])[] = 
   ],
   [findingOf("disk.fsync-stall"), withLog(healthy(), { "fsync-slow": 1 }), "a warning"],
   [
-    findingOf("member.sick"),
+    findingOf("member.degraded"),
     withMetrics(healthy("cairn"), "b", { 'cairn_member_degraded{resource="disk"}': 1 }),
     "b warning",
   ],

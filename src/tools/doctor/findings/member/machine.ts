@@ -197,7 +197,7 @@ export const machineFindings: readonly Finding[] = [
     check: (observation) => eachMember(observation, (member) => fsyncStall(observation, member)),
   },
   {
-    id: "member.sick",
+    id: "member.degraded",
     title: "A member is degraded",
     symptom:
       "Clients of the other members notice nothing. One member logs `this member is degraded`, or refuses requests with `cannot keep up`.",

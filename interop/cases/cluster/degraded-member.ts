@@ -1,10 +1,10 @@
-// One sick member: leadership transfers under load, and a member whose fsyncs stall, among Cairn members and beside etcd.
+// One degraded member: leadership transfers under load, and a member whose fsyncs stall, among Cairn members and beside etcd.
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
+import { delayFsyncs, withDegradedDisk } from "../../lib/degraded-disk.ts";
 import { request } from "../../lib/http.ts";
 import { realEtcd } from "../../lib/server.ts";
-import { delayFsyncs, withSickDisk } from "../../lib/sick-disk.ts";
 import { until } from "../../lib/until.ts";
 
 const CLIENTS = ["--clients", "6", "--think", "2ms", "--attempt", "5s"];
@@ -59,26 +59,29 @@ function handOvers({ subject, rounds }: Settings): Promise<void> {
 
 /** m1 is Cairn, and leads when its fsyncs stall. */
 async function stalled({ subject }: Settings, others: "cairn" | "etcd"): Promise<void> {
-  const commands = [await withSickDisk(subject), ...times(2, others === "etcd" ? await realEtcd() : subject)];
+  const commands = [
+    await withDegradedDisk(subject),
+    ...times(2, others === "etcd" ? await realEtcd() : subject),
+  ];
   await withCluster(commands, async (cluster) => {
-    const sick = cluster.member("m1");
-    const { server } = sick;
+    const degraded = cluster.member("m1");
+    const { server } = degraded;
     const healthy = cluster.members.slice(1).map((member) => member.server);
-    const put = () => cluster.etcdctlAt(sick, ["--command-timeout=2s", "put", "k", "v"]);
+    const put = () => cluster.etcdctlAt(degraded, ["--command-timeout=2s", "put", "k", "v"]);
     const endpoints = healthy.map(({ endpoint }) => endpoint).join(",");
     await underLoad({ exec: [], endpoints }, CLIENTS, async (load) => {
-      await moveTo(cluster, sick);
+      await moveTo(cluster, degraded);
       delayFsyncs(server, "stall");
       equal((await put()).code, 0, "a put through the member");
       await until(
-        async () => (await server.httpText("/metrics")).includes('sick{resource="disk"} 1'),
+        async () => (await server.httpText("/metrics")).includes('degraded{resource="disk"} 1'),
         "the metric",
       );
       const body = JSON.stringify({ key: "bGFyZ2U=", value: Buffer.alloc(1 << 20).toString("base64") });
       for (let n = 0; n < 33; n++)
         await request(`${healthy[0]!.clientUrl}/v3/kv/put`, { method: "POST", body });
       await until(async () => /cannot keep up/.test(await server.httpText("/readyz")), "/readyz");
-      await until(async () => (await cluster.leader()) !== sick, "another leader");
+      await until(async () => (await cluster.leader()) !== degraded, "another leader");
       equal(await server.httpStatus("/livez"), 200, "/livez");
       const refused = await request(`${server.clientUrl}/v3/kv/range`, {
         method: "POST",
@@ -94,11 +97,11 @@ async function stalled({ subject }: Settings, others: "cairn" | "etcd"): Promise
   });
 }
 
-export const sickMemberCases: readonly Case[] = [
-  { name: "sick member: hand-overs under load fail no request", limitMs: 900_000, run: handOvers },
+export const degradedMemberCases: readonly Case[] = [
+  { name: "degraded member: hand-overs under load fail no request", limitMs: 900_000, run: handOvers },
   ...(["cairn", "etcd"] as const).map((others) => ({
-    name: `sick member: among ${others} members, a stalled leader hands over, sends its clients away, and returns`,
-    repeats: true,
+    name: `degraded member: among ${others} members, a stalled leader hands over, sends its clients away, and returns`,
+    longOnly: true,
     run: (settings: Settings) => stalled(settings, others),
   })),
 ];

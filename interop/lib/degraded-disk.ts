@@ -7,7 +7,7 @@ import type { Server, ServerCommand } from "./server.ts";
 
 const delayFile = (dataDir: string): string => `${dataDir}.fsync-delay`;
 
-export async function withSickDisk({ label, argv }: ServerCommand): Promise<ServerCommand> {
+export async function withDegradedDisk({ label, argv }: ServerCommand): Promise<ServerCommand> {
   return { label, argv: [await realPeer("incident"), "fsync", ...argv] };
 }
 

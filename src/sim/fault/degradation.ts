@@ -1,4 +1,4 @@
-// Members that are sick rather than dead: a slow or frozen disk, too little CPU time, and a pause of all at once.
+// Members that are degraded rather than dead: a slow or frozen disk, too little CPU time, and a pause of all at once.
 
 import { sleep } from "../../ports/clock.ts";
 import { countFault, type FaultKind, type SimContext } from "../context.ts";
@@ -6,12 +6,12 @@ import type { Machine } from "../machine.ts";
 
 const SLOW_FLUSH_MILLIS = [200, 200, 1500, 5000] as const;
 
-export const sickDisk: FaultKind = {
-  name: "sick-disk",
+export const degradedDisk: FaultKind = {
+  name: "degraded-disk",
   inject: async (sim, random) => {
     const { diskMillis, leadsTerm } = sim.machine;
     diskMillis.flush = random.pick(SLOW_FLUSH_MILLIS);
-    countFault(sim, leadsTerm > 0 ? "sick-disk (leader)" : "sick-disk");
+    countFault(sim, leadsTerm > 0 ? "degraded-disk (leader)" : "degraded-disk");
     await sleep(sim.clock, random.between(1000, 6000));
     diskMillis.flush = 0;
   },

@@ -5,7 +5,7 @@ import type { Pin } from "../mvcc/pins.ts";
 
 type Behind = { readonly minRevision: number };
 
-export class Shelter<W extends Behind> {
+export class CompactionHold<W extends Behind> {
   /** The compacted revision as the sheltered watchers see it. */
   floor: number;
   readonly #view: ReadView;

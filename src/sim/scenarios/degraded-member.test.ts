@@ -1,4 +1,4 @@
-// Goal: one sick member does not hurt the cluster (decisions 018 and 381). Method: simulated members with slow or frozen
+// Goal: one degraded member does not hurt the cluster (decisions 018 and 381). Method: simulated members with slow or frozen
 // disks, or with a tenth of the CPU time, under a steady load.
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -18,7 +18,7 @@ import {
 import { decodeHealthCheckResponse, ServingStatus } from "../../wire/generated/health.ts";
 import { encodeCampaignRequest } from "../../wire/generated/v3electionpb.ts";
 import { encodeLockRequest } from "../../wire/generated/v3lockpb.ts";
-import { starve } from "../fault/sickness.ts";
+import { starve } from "../fault/degradation.ts";
 import type { Machine } from "../machine.ts";
 import { type Cluster, others, started } from "../testing/cluster.ts";
 import { beginGet, beginPut, watch } from "../testing/replicas.ts";
@@ -60,11 +60,11 @@ const logged = ({ lines }: Cluster, text: string): number =>
   lines.filter((line) => line.includes(text)).length;
 
 /** Writes until the member has reached the bound of running ahead, and has noticed it. */
-async function overrun(cluster: Cluster, sick: Machine, through: Machine): Promise<LocalCall> {
-  sick.diskMillis.flush = FROZEN_MILLIS;
+async function overrun(cluster: Cluster, degraded: Machine, through: Machine): Promise<LocalCall> {
+  degraded.diskMillis.flush = FROZEN_MILLIS;
   for (let n = 0; n < 40; n++) await cluster.put(through, "large", "v".repeat(4096));
-  const proposed = beginPut(sick, "proposed", "");
-  await cluster.until("it sends its clients away", () => refusalOf(sick) === CANNOT_KEEP_UP, 4000);
+  const proposed = beginPut(degraded, "proposed", "");
+  await cluster.until("it sends its clients away", () => refusalOf(degraded) === CANNOT_KEEP_UP, 4000);
   return proposed;
 }
 
@@ -171,7 +171,7 @@ test("a member takes its clients back when the others are no healthy quorum any 
   await cluster.until("it serves again", () => refusalOf(follower) === undefined, 5000);
 });
 
-const SICKNESSES: Readonly<Record<string, (cluster: Cluster, machine: Machine) => () => void>> = {
+const DEGRADATIONS: Readonly<Record<string, (cluster: Cluster, machine: Machine) => () => void>> = {
   "a slow disk": (_, { diskMillis }) => {
     diskMillis.flush = 200;
     return () => Object.assign(diskMillis, { flush: 0 });
@@ -181,13 +181,13 @@ const SICKNESSES: Readonly<Record<string, (cluster: Cluster, machine: Machine) =
     return () => Object.assign(diskMillis, { flush: 0 });
   },
   "little CPU time": (cluster, machine) => {
-    const state = { isSick: true };
-    void starve(cluster, machine, () => state.isSick);
-    return () => Object.assign(state, { isSick: false });
+    const state = { isDegraded: true };
+    void starve(cluster, machine, () => state.isDegraded);
+    return () => Object.assign(state, { isDegraded: false });
   },
 };
 
-for (const [name, inflict] of Object.entries(SICKNESSES)) {
+for (const [name, inflict] of Object.entries(DEGRADATIONS)) {
   const stays = name === "a slow disk";
   test(`a leader with ${name} ${stays ? "stays" : "hands over within five seconds"}, fails no request, and says so once`, async () => {
     const { cluster, leader, follower } = await roles();
@@ -229,11 +229,11 @@ test("a leader stays when the disks freeze one after another, although the last 
   assert.deepEqual([termOf(leader), await cluster.get(third, "k")], [term, "first"]);
 });
 
-test("a sick member stays sick when another one stops", async () => {
+test("a degraded member stays degraded when another one stops", async () => {
   const { cluster, leader, follower, third } = await roles();
   const stop = load(cluster, leader, 300);
   follower.diskMillis.flush = 200;
-  await cluster.until("it is sick", () => follower.member.health.degradation.resources.length > 0);
+  await cluster.until("it is degraded", () => follower.member.health.degradation.resources.length > 0);
   third.kill();
   await cluster.pass(8000);
   assert.deepEqual([stop(), follower.member.health.degradation.resources], [[], ["disk"]]);
@@ -281,7 +281,7 @@ test("a leader with a frozen disk waits for the report of a distant voter if a n
 test("a starved leader stays if a follower is as starved, and has only a faster disk", async () => {
   const { cluster, leader, follower, third } = await roles();
   const [term, stop] = [termOf(leader), load(cluster, follower, 300)];
-  const heals = [leader, third].map((machine) => SICKNESSES["little CPU time"]!(cluster, machine));
+  const heals = [leader, third].map((machine) => DEGRADATIONS["little CPU time"]!(cluster, machine));
   leader.diskMillis.flush = 600;
   await cluster.pass(10_000);
   for (const end of [stop, ...heals]) end();
