@@ -18,14 +18,15 @@ export type Member = {
   readonly device: string | undefined;
 };
 
-/** Describes the effect of a fault so far, and throws if the fault was not in effect. */
-export type Evidence = () => string;
+/** Describes the effect of a fault so far, and throws if the fault was not in effect, unless that `isOptional`. */
+export type Evidence = (isOptional?: boolean) => string;
 
 /** The store is small, so the usual read-ahead of 128 KiB would cache all of it within a few dozen reads. */
 const READ_AHEAD_KIB = 16;
 /** The page cache is evicted again and again, as beside a neighbour that needs the memory. */
 const EVICTION_MILLIS = 5000;
 const HUNG_MILLIS = 500;
+export const NOT_BLOCKED = "nothing was seen blocked";
 
 /** Mounts a new ext4 file system on a loop device, which disappears with the sandbox. Returns MAJOR:MINOR. */
 export async function mountDisk(dir: string): Promise<string> {
@@ -70,7 +71,8 @@ function observeBlocking(
   observe().catch(() => {
     // The member has been killed.
   });
-  return () => {
+  return (isOptional) => {
+    if (!wasBlocked && isOptional) return NOT_BLOCKED;
     if (!wasBlocked) throw new Error(`the fault had no effect: no ${what} was blocked for ${millis} ms`);
     return `one ${what} was seen blocked for ${millis} ms`;
   };

@@ -13,7 +13,7 @@ import { until } from "../../interop/lib/until.ts";
 import { errorText } from "../../src/base/error-text.ts";
 import { type Cell, type Measurement, type Outcome, PLACES, type Settings, type Victim } from "./cells.ts";
 import { Cgroup } from "./cgroup.ts";
-import { FAULTS, type Member, makeCold, mountDisk } from "./faults.ts";
+import { FAULTS, type Member, makeCold, mountDisk, NOT_BLOCKED } from "./faults.ts";
 import { Load } from "./load.ts";
 import { longestLag } from "./progress.ts";
 
@@ -116,11 +116,15 @@ async function degrade(
 
   await delay(1000 * settings.killAfterSeconds);
   const victim = cell.kills ? chooseVictim(settings.victim, members, degraded, load) : undefined;
-  const victimEvidence = victim && effects[degraded.indexOf(victim)]?.();
+  // Once the leader hangs, the other members may have nothing left to read.
+  const isHung = cell.degree === "hung";
+  const victimEvidence = victim && effects[degraded.indexOf(victim)]?.(isHung);
   if (victim !== undefined) await kill(victim);
   await delay(Math.max(0, end - performance.now()));
   const terms = highestTerm(members) - firstTerm;
-  const evidence = degraded.map((member, n) => (member === victim ? victimEvidence! : effects[n]!()));
+  const evidence = degraded.map((member, n) => (member === victim ? victimEvidence! : effects[n]!(isHung)));
+  if (evidence.every((each) => each === NOT_BLOCKED))
+    throw new Error(`the fault had no effect: ${NOT_BLOCKED}`);
 
   // A gap that is cut off at the end could not reach twice the length of a long gap of the other server.
   while (load.writes.at(-1)! < end && performance.now() < end + 1000 * settings.seconds) await delay(100);
