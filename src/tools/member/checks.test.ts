@@ -123,10 +123,14 @@ test("no command relies on a member that serves but cannot write", () => {
   const broken = { ...a, conditions: ["diskStalled"] };
   const plan = { entries: [A], isRunning: true, corrupt: [], learnersMax: 1, version: "" };
   judge([
-    ["a restart", checks.checkRestart(caller(), beside(stalled), CLUSTER, []), /healthy: c.*c: cairn doctor/],
+    [
+      "a restart",
+      checks.checkRestart(caller(), beside(stalled), CLUSTER, []),
+      /healthy: c\. Repair.*c: cairn doctor/,
+    ],
     ["a switch", checks.checkNoOutage(caller(), beside(stalled)), /no quorum/],
     ["a join", checks.checkReplacement(caller(), beside(stalled), CLUSTER, plan), /no quorum/],
-    ["a stop", checks.checkStop(caller(), beside(stalled)), /c is stalled.*c: member stop/],
+    ["a stop", checks.checkStop(caller(), beside(stalled)), /c is stalled.*c: cairn doctor/],
     ["a restart beside a degraded one", checks.checkRestart(caller(), beside(degraded), CLUSTER, [])],
     ["a restart of the stalled one", checks.checkRestart(caller(), beside(c, broken), CLUSTER, [])],
     ["a stop without a quorum", checks.checkStop(caller(), beside(stalled, broken))],

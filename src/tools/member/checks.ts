@@ -98,10 +98,11 @@ export function checkOthersAreKnown(caller: Caller, others: readonly Peer[]): Re
 /** `corrupt` has the ids of the members with a CORRUPT alarm. */
 export function checkRestart(
   caller: Caller,
-  { own, others }: Surroundings,
+  found: Surroundings,
   cluster: Cluster | undefined,
   corrupt: readonly string[],
 ): Refusal | undefined {
+  const { own, others } = found;
   const healthy = cluster === undefined ? [] : countingVoters(others, cluster);
   const unhealthy = votersOf(cluster?.members ?? others).filter(
     (member) =>
@@ -110,8 +111,12 @@ export function checkRestart(
       (!healthy.some(({ id }) => id === member.id) || corrupt.includes(member.id)),
   );
   if (unhealthy.length === 0) return undefined;
+  const way =
+    checkStop(caller, found) === undefined
+      ? 'To restart anyway, use "cairn member stop" and "cairn member start"'
+      : "Repair or replace them first";
   return new Refusal(
-    `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. To restart anyway, use "cairn member stop" and "cairn member start"`,
+    `a restart now could cost the quorum, because these voters are not healthy: ${unhealthy.map(nameOf).join(", ")}. ${way}`,
     ...(cluster === undefined ? waysToQuorum(caller, others) : waysToHealth(caller, others)),
     caller.again(),
   );
@@ -135,7 +140,7 @@ export function checkNoOutage(caller: Caller, found: Surroundings): Refusal | un
  * Stopping the members one by one must be possible, so a stop may end the quorum. It refuses only if that would be a
  * surprise, because a voter runs without counting. That voter itself can be stopped.
  */
-export function checkStop({ local, there, again }: Caller, found: Surroundings): Refusal | undefined {
+export function checkStop({ local, again }: Caller, found: Surroundings): Refusal | undefined {
   const cluster = found.own && countsForQuorum(found.own) ? clusterOf([found.own]) : undefined;
   if (cluster === undefined || hasQuorumWithoutLocal(found, cluster)) return undefined;
   const impaired = impairedVoters(found.others).filter((peer) =>
@@ -144,8 +149,8 @@ export function checkStop({ local, there, again }: Caller, found: Surroundings):
   if (impaired.length === 0) return undefined;
   const names = impaired.map(nameOf);
   return new Refusal(
-    `without ${local.name} there would be no quorum: ${impaired.map(impairmentOf).join("; ")}. To keep the cluster serving, repair that first, with the help of "cairn doctor". To shut the cluster down, stop ${names.join(", ")} first`,
-    ...names.map((name) => there(name, "member stop --apply")),
+    `without ${local.name} there would be no quorum: ${impaired.map(impairmentOf).join("; ")}. To keep the cluster serving, repair that first. To shut the cluster down, run "cairn member stop" on ${names.join(", ")} first`,
+    ...names.map((name) => doctorOn(otherNode(name))),
     again(),
   );
 }

@@ -112,12 +112,20 @@ export async function isRunning(place: DataPlace): Promise<boolean> {
   return (await processesOf(place)).isRunning;
 }
 
+/** A graceful stop waits for a transfer and for the last checkpoint. */
+const USUAL_STOP_MILLIS = 15_000;
+
 export function waitForExit(place: DataPlace, report: Print): Promise<void> {
+  const began = performance.now();
   return waitUntil(
     async () => {
       const { isRunning: isInUse, pids } = await processesOf(place);
       const who = pids.length === 0 ? "another process" : `process ${pids.join(", ")}`;
-      return isInUse ? `${who} still uses ${place.dataDirectory}` : undefined;
+      const isOverdue = pids.length > 0 && performance.now() - began > USUAL_STOP_MILLIS;
+      const advice = isOverdue
+        ? `. If its disk hangs, end it with "kill -9 ${pids.join(" ")}", or else reboot its machine`
+        : "";
+      return isInUse ? `${who} still uses ${place.dataDirectory}${advice}` : undefined;
     },
     STOP_SECONDS,
     report,

@@ -13,7 +13,7 @@ export const starvedLeader: Lesson = {
   ],
   fix: [
     "Remove the CPU limit, or move other workloads off that host.",
-    "Only in the lab, which pauses the process periodically, a restart on a ends that: cairn member restart --apply",
+    "The lab imitates the limit by pausing the process, so here it is enough to restart that member, on its node: cairn member restart --apply",
   ],
   verify: "cairn doctor   # no late heartbeats",
   takeaway:

@@ -301,7 +301,10 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
         look: { at: "errors of the kernel in the last hour" },
       },
       {
-        text: "stop snapshots of this virtual machine while etcd runs on it, and ask the operator of the storage.",
+        text:
+          stalled > 0
+            ? "restart no other member. If the write does not finish, repair or replace the disk, or ask the operator of the storage."
+            : "stop snapshots of this virtual machine while etcd runs on it, and ask the operator of the storage.",
       },
     ],
     verify: showMetric(observation, member, FSYNC),
