@@ -125,7 +125,11 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
  * on every voter.
  */
 function yieldsTo(raft: Raft, { from }: Message): boolean {
-  return raft.retriesSplitElectionSoon && raft.state === StateType.PreCandidate && (raft.tracker.hasVoted(from) || from > raft.id);
+  return (
+    raft.retriesSplitElectionSoon &&
+    raft.state === StateType.PreCandidate &&
+    (raft.tracker.hasVoted(from) || from > raft.id)
+  );
 }
 
 function hasAllEntries(raft: Raft, { index, logTerm: term }: Message): boolean {

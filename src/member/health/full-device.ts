@@ -6,7 +6,13 @@ import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import type { Timer } from "../../ports/clock.ts";
 import { nowAndEvery } from "../job.ts";
-import { conditionsOf, type PeerReports, reachedOnlyByLeader, type Report, SHARED_MILLIS } from "../network/peer-reports.ts";
+import {
+  conditionsOf,
+  type PeerReports,
+  type Report,
+  reachedOnlyByLeader,
+  SHARED_MILLIS,
+} from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
 import type { AlarmRaiser } from "../upkeep/alarm-raiser.ts";
 import { canLead, type Succession } from "./succession.ts";

@@ -18,7 +18,13 @@ import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { entryTableBytes } from "../../storage/log/files/entry-table.ts";
 import type { MemoryPressure } from "../consensus/engine.ts";
-import { askTimeoutMillis, conditionsOf, type PeerReports, reachedOnlyByLeader, type Report } from "../network/peer-reports.ts";
+import {
+  askTimeoutMillis,
+  conditionsOf,
+  type PeerReports,
+  type Report,
+  reachedOnlyByLeader,
+} from "../network/peer-reports.ts";
 import type { Replica } from "../replica.ts";
 import type { AlarmRaiser, Room } from "../upkeep/alarm-raiser.ts";
 import { ASK_INTERVAL_MILLIS, ROUNDS_BEFORE_ALARM } from "./full-device.ts";

@@ -43,7 +43,9 @@ export async function replicas(
   });
   await cluster.start();
   await cluster.until("all are registered", () =>
-    cluster.machines.every((each) => names(each).length === count && !each.member.replica.conditions.has("starting")),
+    cluster.machines.every(
+      (each) => names(each).length === count && !each.member.replica.conditions.has("starting"),
+    ),
   );
   const leader = await cluster.leader();
   await cluster.put(leader, "k", "old");

@@ -202,7 +202,7 @@ export const machineFindings: readonly Finding[] = [
     symptom:
       "Clients of the other members notice nothing. One member logs `this member is degraded`, or refuses requests with `cannot keep up`.",
     cause:
-      "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time. Or it is in another condition in which it does not count for the quorum.",
+      "The disk of one Cairn member is much slower than those of the others, or it gets much less CPU time. Or it reports another condition in which the others cannot rely on it.",
     check: (observation) => {
       // A member that is rebuilding its data does not respond to clients.
       const running = observation.members.filter(
