@@ -244,7 +244,7 @@ export class Lessor {
     for (const lease of this.#leases.values()) {
       this.#refresh(lease, now, extendMillis);
       // A leader that was behind with applying may have checkpointed an earlier lease with the same id.
-      if (!this.#checkpointing && lease.grantedSecond !== undefined)
+      if (!this.#checkpointing && lease.remainingTtl > 0 && lease.grantedSecond !== undefined)
         lease.expiry = Math.max(lease.expiry, (lease.grantedSecond + lease.ttl) * 1000 + extendMillis);
       this.#scheduleCheckpoint(lease, now);
     }
