@@ -1,7 +1,7 @@
 // Derives from the faults alone whether a cluster must work, and how fast. It must never look at a member: its bounds
 // are what Raft needs on these disks, CPUs and links. A periodic fault counts as if it never ended.
 import { quorumOf } from "../../core/cluster/quorum.ts";
-import type { MemberOptions } from "../../member/options.ts";
+import { type MemberOptions, requestTimeoutMillis } from "../../member/options.ts";
 import type { LastingFault } from "./plan.ts";
 
 export type Expectation = {
@@ -34,7 +34,7 @@ const FSYNCS_PER_REQUEST = 4;
 const HOPS_PER_REQUEST = 6;
 /** A request may need several blocks, and each may wait for the reads of other clients. */
 const READS_PER_REQUEST = 10;
-/** With slower fsyncs a write can exceed the request timeout of seven seconds. */
+/** With slower fsyncs many writes exceed the request timeout of seven seconds. */
 const FSYNC_MILLIS_MAX = 2000;
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -144,7 +144,9 @@ class ImpairedCluster {
         const own =
           FSYNCS_PER_REQUEST * this.#millis(id, "fsync") + HOPS_PER_REQUEST * this.#hopMillis(leader, id);
         const reads = READS_PER_REQUEST * Math.max(this.#millis(id, "reads"), this.#millis(leader, "reads"));
-        return BASE_MILLIS + Math.max(commit, own) + reads;
+        // A write that outlasts the request timeout fails, as on etcd, and its client repeats it.
+        const timeout = requestTimeoutMillis(this.#timing);
+        return BASE_MILLIS + Math.max(commit, own) + reads + (commit > timeout ? timeout : 0);
       });
     return Math.max(...bounds);
   }
