@@ -49,6 +49,9 @@ for (const revision of [2, 2 ** 32 - 1000, 9e13, 1.8e15])
     assert.deepEqual([store.createRevisionOf(slot), store.versionOf(slot)], [2, updates + 1]);
   });
 
+/** V8 can hold a finished test's objects for a while. If it freed them during the next one, that would measure too little. */
+const measured: unknown[] = [];
+
 for (const [leases, keys] of [
   [33_000, 0],
   [33_000, 1],
@@ -57,6 +60,7 @@ for (const [leases, keys] of [
 ] as const)
   test(`the heap of ${leases} leases with ${keys} keys each is estimated within a factor of 1.5`, () => {
     const [store, lessor] = [new Store({ seed: 1 }), new Lessor(1)];
+    measured.push(store, lessor);
     lessor.promote(0 as Millis, 0);
     const heap = heapGrowth(() => {
       for (let n = 0; n < leases; n++) {
