@@ -76,7 +76,8 @@ export function memoryLimits(memoryBytes: number, messageBytesMax = 0): MemoryLi
 }
 
 export class HeldMemory {
-  readonly limits: MemoryLimits;
+  /** Replaced when the memory limit changes, so read a limit at each use. */
+  limits: MemoryLimits;
   /** Called whenever this server reaches one of its limits. */
   readonly onLimit: OnLimit;
   readonly unfinished: InputAccount;
@@ -93,6 +94,9 @@ export class HeldMemory {
   constructor(limits: Partial<MemoryLimits> = {}, onLimit: OnLimit = () => {}) {
     this.onLimit = onLimit;
     this.limits = { ...MEMORY_LIMITS, ...limits };
-    this.unfinished = new InputAccount(this.limits.unfinishedBytesMax, () => onLimit("unfinished-input"));
+    this.unfinished = new InputAccount(
+      () => this.limits.unfinishedBytesMax,
+      () => onLimit("unfinished-input"),
+    );
   }
 }

@@ -6,7 +6,10 @@ import { InputAccount, newCharge } from "./input-account.ts";
 
 test("a dropped charge frees its memory, is reported once, and cannot grow again", () => {
   const events: string[] = [];
-  const account = new InputAccount(100, () => events.push("reported"));
+  const account = new InputAccount(
+    () => 100,
+    () => events.push("reported"),
+  );
   const [long, short, last] = ["long", "short", "last"].map((name) => newCharge(() => events.push(name)));
   assert(account.set(long!, 60) && account.set(short!, 30) && account.set(last!, 20));
   assert.deepEqual(events, ["reported", "long"]);
@@ -19,7 +22,7 @@ test("a dropped charge frees its memory, is reported once, and cannot grow again
 });
 
 test("many small stalled requests do not lock out a larger new one", () => {
-  const account = new InputAccount(100_000);
+  const account = new InputAccount(() => 100_000);
   const stalled = Array.from({ length: 1000 }, () => newCharge(() => {}));
   for (const charge of stalled) account.set(charge, 100);
   assert(account.set(newCharge(assert.fail), 2000));

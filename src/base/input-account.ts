@@ -24,7 +24,7 @@ export function newCharge(drop: () => void): Charge {
 export class InputAccount {
   /** Raises the limit, for input that is incomplete only because the server has stopped reading it. */
   extraBytes = 0;
-  readonly #bytesMax: number;
+  readonly #bytesMax: () => number;
   readonly #onDropped: () => void;
   readonly #charges = new Set<Charge>();
   #bytes = 0;
@@ -33,7 +33,7 @@ export class InputAccount {
    */
   #turnover = 0;
 
-  constructor(bytesMax: number, onDropped: () => void = () => {}) {
+  constructor(bytesMax: () => number, onDropped: () => void = () => {}) {
     this.#bytesMax = bytesMax;
     this.#onDropped = onDropped;
   }
@@ -50,7 +50,7 @@ export class InputAccount {
     if (charge.isDropped) return false;
     if (bytes === charge.bytes) return true;
     this.#change(charge, bytes);
-    if (this.#bytes > this.#bytesMax + this.extraBytes) this.#makeRoom(charge);
+    if (this.#bytes > this.#bytesMax() + this.extraBytes) this.#makeRoom(charge);
     return !charge.isDropped;
   }
 
@@ -73,7 +73,7 @@ export class InputAccount {
     const weight = ({ bytes, since }: Charge): number => bytes * (this.#turnover - since);
     const dropped: Charge[] = [];
     for (const charge of [...this.#charges].sort((a, b) => weight(b) - weight(a))) {
-      if (this.#bytes <= this.#bytesMax * (1 - FREED_FRACTION) + this.extraBytes) break;
+      if (this.#bytes <= this.#bytesMax() * (1 - FREED_FRACTION) + this.extraBytes) break;
       this.#change(charge, 0);
       charge.isDropped = true;
       dropped.push(charge);

@@ -348,7 +348,7 @@ class MemberRanges implements Ranges {
 
   #newCache(): RowBlockCache {
     const { store, reader, clock } = this.replica;
-    const cache = new RowBlockCache(store, reader, clock, this.memory.limits.rowCacheBytesMax);
+    const cache = new RowBlockCache(store, reader, clock, () => this.memory.limits.rowCacheBytesMax);
     this.memory.rowCache = cache;
     return cache;
   }

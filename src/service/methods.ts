@@ -81,7 +81,9 @@ export function methodTable(
     rejectsLate: true,
     // Stays below half of the request memory limit. Above half, the transport delays and rejects requests per
     // connection, without regard to flows.
-    bytesMax: (memory.limits.requestBytesMax * 3) / 8,
+    get bytesMax() {
+      return (memory.limits.requestBytesMax * 3) / 8;
+    },
     admitsWrites: () => !isBacklogged(replica),
     onLimit: memory.onLimit,
   });

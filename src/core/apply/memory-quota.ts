@@ -6,7 +6,7 @@ import type { Store } from "../mvcc/store.ts";
 
 /** The limits of the process, in bytes. */
 export type ProcessMemory = {
-  /** That of its cgroup, or else the host's memory. */
+  /** That of its cgroup, or else the host's memory. It can change at any time. */
   readonly limitBytes: number;
   readonly heapLimitBytes: number;
 };

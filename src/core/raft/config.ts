@@ -41,7 +41,7 @@ export type Config = {
    * With asynchronous storage, committed entries are applied before they are stored, as long as the unstored ones take
    * less than this many bytes (decision 381). If 0 or absent, applying waits for the storage.
    */
-  readonly aheadBytesMax?: number;
+  readonly aheadBytesMax?: () => number;
   /** Maximum encoded bytes of entries per MsgApp. 0 sends one entry per message, Infinity means no limit. */
   readonly maxSizePerMsg: number;
   /** Maximum encoded bytes of committed entries being applied. If 0 or absent, maxSizePerMsg is used. */

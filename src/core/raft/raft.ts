@@ -102,7 +102,7 @@ export class Raft {
       config.maxCommittedSizePerReady === undefined || config.maxCommittedSizePerReady === 0
         ? config.maxSizePerMsg
         : config.maxCommittedSizePerReady,
-      () => (this.lostLog() === undefined ? (config.aheadBytesMax ?? 0) : 0),
+      () => (this.lostLog() === undefined ? (config.aheadBytesMax?.() ?? 0) : 0),
     );
     this.tracker = new ProgressTracker(config.maxInflightMsgs, orNoLimit(config.maxInflightBytes));
     this.electionTimeout = config.electionTick;

@@ -87,7 +87,7 @@ export type RaftEngineOptions = {
   /** The best target of a leadership transfer; undefined if no voter is connected. */
   readonly successor: () => MemberId | undefined;
   /** See raft's Config. */
-  readonly aheadBytesMax: number;
+  readonly aheadBytesMax: () => number;
   /** Set during a rebuild: raft's Config.lostLog, and the voters at the time of the loss. */
   readonly lost?:
     | { readonly end: () => LogEnd | undefined; readonly voters: readonly MemberId[] }

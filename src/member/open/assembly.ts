@@ -3,7 +3,7 @@
 
 import { type Index, index } from "../../base/brand.ts";
 import { FormatError } from "../../base/format-error.ts";
-import { HeldMemory } from "../../base/held-memory.ts";
+import { HeldMemory, memoryShare } from "../../base/held-memory.ts";
 import { keyFromBytes } from "../../base/key.ts";
 import { noEntry } from "../../core/apply/applier.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";
@@ -48,10 +48,7 @@ export async function openOnLog(
   const handlers = { spaceChanged: (_full: boolean): void => {}, fatal: world.onFatal };
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
   const limits = world.logLimits ?? LOG_LIMITS;
-  const coldBytesMax = Math.min(
-    limits.coldBytesMax,
-    (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY) * COLD_MEMORY_SHARE,
-  );
+  const memoryBytes = (): number => options.memory?.limitBytes ?? Number.POSITIVE_INFINITY;
   const logOptions: LogOptions = {
     directory,
     disk: world.disk,
@@ -61,7 +58,16 @@ export async function openOnLog(
     expected: undefined,
     tolerates,
     cpu: world.cpu,
-    limits: { ...limits, ...entryLimits(options), coldBytesMax },
+    limits: {
+      ...limits,
+      ...entryLimits(options),
+      get cacheBytesMax() {
+        return Math.min(limits.cacheBytesMax, LOG_LIMITS.cacheBytesMax * memoryShare(memoryBytes()));
+      },
+      get coldBytesMax() {
+        return Math.min(limits.coldBytesMax, COLD_MEMORY_SHARE * memoryBytes());
+      },
+    },
     onFatal: (error) => handlers.fatal(error),
     onSpace: (full) => handlers.spaceChanged(full),
   };

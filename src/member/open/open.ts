@@ -289,10 +289,11 @@ function newEngine(
       conditions: replica.conditions,
       counters,
       successor: () => member.health.succession.best(),
-      aheadBytesMax: Math.min(
-        (world.logLimits ?? LOG_LIMITS).aheadBytesMax,
-        AHEAD_MEMORY_SHARE * (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY),
-      ),
+      aheadBytesMax: () =>
+        Math.min(
+          (world.logLimits ?? LOG_LIMITS).aheadBytesMax,
+          AHEAD_MEMORY_SHARE * (options.memory?.limitBytes ?? Number.POSITIVE_INFINITY),
+        ),
       clock: world.clock,
       random: (bound) => world.random.below(bound),
       logger: world.raftLogger ?? world.logger,

@@ -187,7 +187,7 @@ export class AlarmRaiser {
       keys: store.keysAlive,
       revisions: store.rows,
       leases: lessor.size,
-      advice: "delete keys or revoke leases, and compact; or restart this member with more memory",
+      advice: "delete keys or revoke leases, and compact; or raise this member's memory limit",
     });
     this.#clearAtBytes = Number.POSITIVE_INFINITY;
     this.#raising = true;

@@ -1,9 +1,9 @@
 // The Cpu port on Node. Only Linux counts how long a thread has waited for a CPU, and has CPU limits.
-import { existsSync, openSync, readSync } from "node:fs";
+import { openSync, readSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import type { Cpu } from "../../ports/cpu.ts";
-import { readText } from "../read-text.ts";
-import { cgroupDirectory } from "./load.ts";
+import { Cgroup } from "./cgroup.ts";
+import { unlessRefused } from "./unless-refused.ts";
 
 const SCHEDULER_STATISTICS = "/proc/self/schedstat";
 /** A limit can change at any time, but anybody who reaches the peer port can ask for it. */
@@ -14,17 +14,17 @@ const buffer = Buffer.alloc(96);
 let descriptor: number | undefined;
 
 export function nodeCpu(): Cpu {
-  let limit = { cores: 0, readAt: Number.NEGATIVE_INFINITY };
+  let used = { user: 0, system: 0 };
+  let limit = { cores: Number.POSITIVE_INFINITY, readAt: Number.NEGATIVE_INFINITY };
   return {
     times: () => {
-      const { user, system } = process.cpuUsage();
-      return { ranMillis: (user + system) / 1000, waitedMillis: waitedNanos() / 1e6 };
+      used = unlessRefused(process.cpuUsage) ?? used;
+      return { ranMillis: (used.user + used.system) / 1000, waitedMillis: waitedNanos() / 1e6 };
     },
     cores: () => {
       const now = performance.now();
       if (now - limit.readAt >= LIMIT_MILLIS) {
-        const directory = cgroupDirectory("self", "cpu");
-        const quota = directory === undefined ? Number.POSITIVE_INFINITY : cgroupCores(directory);
+        const quota = new Cgroup("self").cpuLimit() ?? limit.cores;
         limit = { cores: Math.min(availableParallelism(), quota), readAt: now };
       }
       return limit.cores;
@@ -42,17 +42,4 @@ function waitedNanos(): number {
     descriptor ??= -1;
     return 0;
   }
-}
-
-/** The lowest CPU limit of a cgroup and its parents, in cores; Infinity if there is none. */
-export function cgroupCores(directory: string): number {
-  let lowest = Number.POSITIVE_INFINITY;
-  for (let path = directory; existsSync(`${path}/cpu.stat`); path += "/..") {
-    const text =
-      readText(`${path}/cpu.max`) ||
-      `${readText(`${path}/cpu.cfs_quota_us`)} ${readText(`${path}/cpu.cfs_period_us`)}`;
-    const [quota = 0, period = 0] = text.split(/\s+/).map(Number);
-    if (quota > 0 && period > 0) lowest = Math.min(lowest, quota / period);
-  }
-  return lowest;
 }

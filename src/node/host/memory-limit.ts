@@ -1,18 +1,20 @@
-// How much memory this process may use: its container's limit, or the host's memory.
+// How much memory this process may use: its cgroup's limit, or the host's memory.
 import { totalmem } from "node:os";
-import { cgroupDirectory, cgroupMemoryLimit } from "./load.ts";
+import { getHeapStatistics } from "node:v8";
+import type { ProcessMemory } from "../../core/apply/memory-quota.ts";
+import { Cgroup } from "./cgroup.ts";
+
+let memory: { limitBytes: number; readonly heapLimitBytes: number } | undefined;
 
 /**
- * In bytes. Node's own figure is only a fallback: it misses the limit of a parent cgroup, such as a systemd slice, and
- * includes the soft limit of cgroup v1, which a process may exceed.
+ * Reads the limit again, and keeps the last one if that fails. All calls return the same object, so everything that holds
+ * it sees the new limit.
  */
-export function memoryLimit(): number {
-  const limit = memoryLimitOf("self") || process.constrainedMemory();
-  return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
-}
-
-/** The limit of a process's cgroup, in bytes. Without one, it is undefined or impossibly large. */
-export function memoryLimitOf(pid: number | "self"): number | undefined {
-  const directory = cgroupDirectory(pid, "memory");
-  return directory === undefined ? undefined : cgroupMemoryLimit(directory);
+export function readProcessMemory(): ProcessMemory {
+  // Node's own figure misses the limit of a parent, and includes the soft limit of cgroup v1, which may be exceeded.
+  const limit = new Cgroup("self").memoryLimit() ?? memory?.limitBytes ?? process.constrainedMemory();
+  const limitBytes = Math.min(...[limit, totalmem()].filter((bytes) => bytes > 0), Number.MAX_SAFE_INTEGER);
+  memory ??= { limitBytes, heapLimitBytes: getHeapStatistics().heap_size_limit };
+  memory.limitBytes = limitBytes;
+  return memory;
 }

@@ -23,7 +23,7 @@ const echo: RequestHandler = (request, response) => {
 async function serve(
   t: TestContext,
   handler = echo,
-  account = new InputAccount(8 << 20),
+  account = new InputAccount(() => 8 << 20),
 ): Promise<() => Socket> {
   const server = createHttpServer(handler, { account, lingerMillis: 1e9 });
   const port = await listenOnLoopback(server);
@@ -150,7 +150,7 @@ test("a client that half-closes gets its responses, but a stream is canceled", a
 });
 
 test("unfinished heads and waiting requests count against the memory limit, and stalled ones are dropped", async (t) => {
-  const account = new InputAccount(1 << 20);
+  const account = new InputAccount(() => 1 << 20);
   const dial = await serve(
     t,
     (request, response) => request.url === "/last" && response.end("<ok>"),

@@ -26,7 +26,7 @@ export function createHttpServer(
   given: Partial<Omit<ConnectionParts, "queue">> = {},
 ): HttpServer {
   const parts: ConnectionParts = {
-    account: new InputAccount(MEMORY_LIMITS.unfinishedBytesMax),
+    account: new InputAccount(() => MEMORY_LIMITS.unfinishedBytesMax),
     onLimit: () => {},
     headerTimeoutMillis: HEADER_TIMEOUT_MILLIS,
     lingerMillis: LINGER_MILLIS,

@@ -110,7 +110,7 @@ test("a client that disconnected while queued costs no key exchange", async (t) 
 });
 
 test("stalled handshakes are charged for their memory, and are closed to admit a new one", async (t) => {
-  const account = new InputAccount(180 << 10);
+  const account = new InputAccount(() => 180 << 10);
   const { acceptor, outcomes, received } = listen(t, "", account);
   acceptor.accept((await connection("10.0.0.1")).far);
   for (let count = 1; count <= 2; count++) {

@@ -2,7 +2,6 @@
 // member's data before it may serve. Does not listen for clients.
 
 import { resolve } from "node:path";
-import { getHeapStatistics } from "node:v8";
 import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
 import type { Config } from "../../config/config.ts";
@@ -24,7 +23,7 @@ import { refuseNewerFormats } from "../../member/open/formats.ts";
 import { NoDataError, openMember } from "../../member/open/open.ts";
 import type { MemberOptions } from "../../member/options.ts";
 import type { World } from "../../member/world.ts";
-import { memoryLimit } from "../../node/host/memory-limit.ts";
+import { readProcessMemory } from "../../node/host/memory-limit.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import { urlTexts } from "../../node/net/urls.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -169,7 +168,7 @@ async function checkCorruption(member: Member, config: Config, logger: NodeLogge
 export function memberOptions(config: Config, cluster: InitialCluster | undefined): MemberOptions {
   return {
     ...config.member,
-    memory: { limitBytes: memoryLimit(), heapLimitBytes: getHeapStatistics().heap_size_limit },
+    memory: readProcessMemory(),
     name: config.name,
     dataDirectory: config.dataDir,
     walDirectory: config.walDir,

@@ -38,6 +38,7 @@ import { type AuditLog, auditExpiries, openAuditLog, registerAudit } from "./aud
 import { ClientEdge, type ClientEdgeOptions, probeAddresses } from "./client-edge.ts";
 import { ClientListeners } from "./client-listeners.ts";
 import { withJournal } from "./journal.ts";
+import { followMemoryLimit } from "./memory-limit.ts";
 import { finishJoinIfMarked, openNetworkedMember } from "./networked-member.ts";
 import { openPeers } from "./peers.ts";
 import { keepOpen, type OpenServer } from "./reopening.ts";
@@ -139,6 +140,7 @@ async function startParts(
   const edge = await openEdge({ ...parts, listeners, memory: world.clientMemory }, peers);
   registerTransport(metrics, edge.grpc.stats);
   const stopVolumes = await registerVolumes(metrics, { data: config.dataDir, wal: config.walDir });
+  const following = followMemoryLimit(member.replica, world.clientMemory, metronome);
   processMetrics.serving();
   if (journal === undefined)
     void finishJoinIfMarked(member, world).catch((error: unknown) => member.replica.fatal(error));
@@ -161,6 +163,7 @@ async function startParts(
     await audit?.file.close();
     processMetrics.stop();
     stopVolumes();
+    following.cancel();
     logger.info("closed etcd server", fields);
   };
   let closing: Promise<void> | undefined;

@@ -1,6 +1,6 @@
 // Implements the member's ports for production: disk, clock, digests, randomness and passwords. Exits on fatal errors.
 
-import { HeldMemory, memoryLimits, memoryShare } from "../../base/held-memory.ts";
+import { HeldMemory } from "../../base/held-memory.ts";
 import type { Config } from "../../config/config.ts";
 import { advice, CannotContinueError } from "../../member/membership/advice.ts";
 import type { World } from "../../member/world.ts";
@@ -11,7 +11,7 @@ import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { hashThread } from "../../node/hash-thread.ts";
 import { nodeCpu } from "../../node/host/cpu.ts";
-import { memoryLimit } from "../../node/host/memory-limit.ts";
+import { readProcessMemory } from "../../node/host/memory-limit.ts";
 import type { NodeLogger } from "../../node/logger/logger.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { limitReporter } from "../../node/net/limit-reporter.ts";
@@ -19,9 +19,8 @@ import { nodeRandom } from "../../node/random.ts";
 import type { SignedTokens } from "../../ports/credentials.ts";
 import { DiskError } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
-import { MESSAGE_OVERHEAD_BYTES } from "../../service/watch.ts";
-import { LOG_LIMITS } from "../../storage/log/disk-budget.ts";
 import { diskStep } from "../../storage/log/errors.ts";
+import { clientLimits } from "./memory-limit.ts";
 
 /** The exit code of a Go panic. */
 const PANIC_EXIT_CODE = 2;
@@ -39,14 +38,13 @@ export function nodeWorld(
     cpu: nodeCpu(),
     digest: { ...nodeDigest(), sha256Stream: hashThread() },
     random: nodeRandom(),
-    logLimits: { ...LOG_LIMITS, cacheBytesMax: LOG_LIMITS.cacheBytesMax * memoryShare(memoryLimit()) },
     passwords: passwordThread(),
     signedTokens,
     logger: logger.named("member/member.ts"),
     raftLogger: logger.named("core/raft/raft.ts", "raft"),
     metrics,
     clientMemory: new HeldMemory(
-      memoryLimits(memoryLimit(), config.member.requestBytesMax + MESSAGE_OVERHEAD_BYTES),
+      clientLimits(readProcessMemory().limitBytes, config.member),
       limitReporter(logger.named("node/net/limit-reporter.ts"), metrics),
     ),
     lockDatabase: async (path) => tryLockDatabase(path, "shared"),

@@ -293,7 +293,7 @@ test("a stream takes no more requests while its client does not read the respons
 test("when unfinished input needs too much memory, the stalled body is dropped", () => {
   const dropped: string[] = [];
   const limits = {
-    account: new InputAccount(100),
+    account: new InputAccount(() => 100),
     queue: new InputQueue(nodeClock()),
     maxReceiveBytes: 1000,
   };

@@ -38,7 +38,10 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     const { methods, clock, memory, maxReceiveBytes, methodStats = uncounted } = options;
-    const unread = new InputAccount(memory.limits.responseBytesMax, () => memory.onLimit("unread-answers"));
+    const unread = new InputAccount(
+      () => memory.limits.responseBytesMax,
+      () => memory.onLimit("unread-answers"),
+    );
     this.#parts = {
       clock,
       memory,

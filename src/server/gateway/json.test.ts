@@ -28,7 +28,7 @@ const seed = Number(process.env["FUZZ_SEED"] ?? 1);
 /** Decodes a body with a queue that grants one slice at a time, and counts the slices. */
 function decodeInSlices(typeName: string, body: Buffer): { result: Uint8Array | EtcdError; slices: number } {
   const queue = { admits: () => false, add: () => {} };
-  const limits = { account: new InputAccount(1 << 30), queue, maxReceiveBytes: 4 << 20 };
+  const limits = { account: new InputAccount(() => 1 << 30), queue, maxReceiveBytes: 4 << 20 };
   const messages = new RequestMessages(typeName, limits, { dropped: assert.fail, proceed: () => {} });
   messages.add(body);
   messages.end();

@@ -46,10 +46,15 @@ export class Uploads {
     this.#memory = memory;
     // A JSON message does not announce its length, so each counts as one of the largest size. All share one queue,
     // because an HTTP/1.1 connection has only one request at a time.
-    const sizeMax = Math.max(2, Math.floor((SHARE * memory.limits.unfinishedBytesMax) / messageBytesMax));
+    const sizeMax = (): number =>
+      Math.max(2, Math.floor((SHARE * memory.limits.unfinishedBytesMax) / messageBytesMax));
     this.#admission = new UploadAdmission({
-      sizeMax,
-      ownerSizeMax: sizeMax,
+      get sizeMax() {
+        return sizeMax();
+      },
+      get ownerSizeMax() {
+        return sizeMax();
+      },
       sizeOf: () => 1,
       ownerOf: () => undefined,
       onAdmitted: (upload) => {

@@ -37,8 +37,12 @@ export class UploadQueue {
     this.#memory = memory;
     this.#wantsWork = wantsWork;
     this.#admission = new UploadAdmission({
-      sizeMax: memory.limits.uploadBytesMax,
-      ownerSizeMax: memory.limits.connectionUploadBytesMax,
+      get sizeMax() {
+        return memory.limits.uploadBytesMax;
+      },
+      get ownerSizeMax() {
+        return memory.limits.connectionUploadBytesMax;
+      },
       sizeOf: (upload) => upload.uploadBytes,
       ownerOf: (upload) => upload.connection,
       onAdmitted: (upload) => {

@@ -112,7 +112,7 @@ function registerMemory(
     block_cache: replica.log.values.bytes + replica.log.values.cold.bytes,
     list_cache: clients?.rowCache.bytes ?? 0,
   }));
-  const limit = "The memory limit of this member's cgroup at its start, or else the memory of its host.";
+  const limit = "The memory limit of this member's cgroup, or else the memory of its host.";
   metrics.observed("gauge", "cairn_memory_limit_bytes", limit, () => replica.options.memory?.limitBytes ?? 0);
   const used = "The used share of the memory for keys, revisions and leases. At 1 the quota is reached.";
   metrics.observed("gauge", "cairn_memory_quota_used_ratio", used, () => memoryQuotaUsed(replica));

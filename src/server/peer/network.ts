@@ -82,7 +82,10 @@ export class PeerNetwork {
   readonly #server: HttpServer;
   readonly #onLimit: OnLimit;
   /** Separate from the clients' memory account, so that clients cannot displace the messages of members. */
-  readonly #account = new InputAccount(BODIES_BYTES_MAX, () => this.#onLimit("peer-bodies"));
+  readonly #account = new InputAccount(
+    () => BODIES_BYTES_MAX,
+    () => this.#onLimit("peer-bodies"),
+  );
   #handler: RequestHandler = notStarted;
   #access: PeerAccess | undefined = undefined;
   #auditor: PeerAuditor | undefined = undefined;

@@ -45,7 +45,7 @@ const CACHE_BYTES_MAX = 16 << 20;
 class Listed {
   readonly store = new Store({ seed: 5 });
   readonly clock = new SimClock();
-  readonly rowBlocks = new RowBlockCache(this.store, values, this.clock, CACHE_BYTES_MAX);
+  readonly rowBlocks = new RowBlockCache(this.store, values, this.clock, () => CACHE_BYTES_MAX);
   readonly plan = new BlockPlan();
   offset = 0;
 

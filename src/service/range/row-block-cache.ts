@@ -44,7 +44,7 @@ export class RowBlockCache {
    * chance.
    */
   readonly #blocks = new Map<number, RowBlock>();
-  readonly #bytesMax: number;
+  readonly #bytesMax: () => number;
   /** The first slots of blocks that were encoded recently but not cached, and the total length of these blocks. */
   readonly #seen = new Set<number>();
   #seenBytes = 0;
@@ -55,7 +55,7 @@ export class RowBlockCache {
   /** Total length of the cached blocks. */
   bytes = 0;
 
-  constructor(store: Store, reader: ValueReader, clock: Clock, bytesMax: number) {
+  constructor(store: Store, reader: ValueReader, clock: Clock, bytesMax: () => number) {
     this.#bytesMax = bytesMax;
     this.#store = store;
     this.#reader = reader;
@@ -143,7 +143,7 @@ export class RowBlockCache {
   #admits(first: number, bytes: number): boolean {
     if (!this.#checkScheduled) this.#scheduleCheck();
     if (this.#blocks.has(first) || this.#seen.has(first)) return true;
-    if (this.#seenBytes + bytes > this.#bytesMax) this.#clearSeen();
+    if (this.#seenBytes + bytes > this.#bytesMax()) this.#clearSeen();
     this.#seen.add(first);
     this.#seenBytes += bytes;
     return false;
@@ -160,13 +160,13 @@ export class RowBlockCache {
     if (before !== undefined) this.bytes -= before.bytes.length;
     this.#blocks.set(slots[0]!, { slots, bytes, used: true });
     this.bytes += bytes.length;
-    if (this.bytes > this.#bytesMax) this.#evict();
+    if (this.bytes > this.#bytesMax()) this.#evict();
   }
 
   /** Second-chance eviction, in the order of the map. */
   #evict(): void {
     for (const [first, block] of this.#blocks) {
-      if (this.bytes <= this.#bytesMax) return;
+      if (this.bytes <= this.#bytesMax()) return;
       this.#blocks.delete(first);
       if (block.used) {
         block.used = false;

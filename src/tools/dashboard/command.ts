@@ -104,7 +104,7 @@ function secureServer(keyPair: KeyPair, http: Server): Server {
       screen: () => undefined,
     },
     protocols: ["http/1.1"],
-    account: new InputAccount(MEMORY_LIMITS.unfinishedBytesMax),
+    account: new InputAccount(() => MEMORY_LIMITS.unfinishedBytesMax),
     onSecure: (socket) => http.emit("connection", socket),
     onFailure: () => {},
   });

@@ -285,6 +285,7 @@ export type CertificateView = {
 /** What a running process uses of its limits. */
 export type Usage = {
   readonly cgroup?: {
+    /** Without the caches that the kernel would reclaim. */
     readonly memoryBytes: number;
     /** 0 = no limit. */
     readonly memoryMax: number;

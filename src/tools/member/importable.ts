@@ -8,7 +8,7 @@ import { checkedSnapshot } from "../../client/snapshot.ts";
 import { advisedLimitMib, memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
 import { indexBytesOf } from "../../member/snapshot/import-etcd.ts";
 import { smallTables } from "../../member/snapshot/small-tables.ts";
-import { memoryLimitOf } from "../../node/host/memory-limit.ts";
+import { Cgroup } from "../../node/host/cgroup.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
 import { readTables } from "../../storage/etcdfile/backend.ts";
 import { KeyCursor } from "../../storage/etcdfile/key-cursor.ts";
@@ -90,7 +90,7 @@ function limitOf(
 ): number | undefined {
   const running = pid ?? user;
   if (running === undefined && kind !== "unit" && kind !== "static-pod") return undefined;
-  return Math.min(totalmem(), (running && memoryLimitOf(running)) ?? memoryLimitBytes ?? Infinity);
+  return Math.min(totalmem(), (running && new Cgroup(running).memoryLimit()) ?? memoryLimitBytes ?? Infinity);
 }
 
 /** A busy etcd rewrites its database while it is read, so its snapshot is read instead. Returns the size of the index. */

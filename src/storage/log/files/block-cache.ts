@@ -75,18 +75,26 @@ export class BlockCache implements ValueReader {
   constructor(options: BlockCacheOptions) {
     const { digest, clock, limits, disk } = options;
     this.#digest = digest;
-    this.#size = new CacheSize(limits.cacheBytesMax, clock, () => this.#trim());
+    this.#size = new CacheSize(
+      () => limits.cacheBytesMax,
+      clock,
+      () => this.#trim(),
+    );
     this.#pace = new ReadPace(clock, clock.jumps === true ? undefined : options.cpu);
     const parallelReads = disk.parallelReads ?? 2;
     this.cold = new ColdReads({
       clock,
       digest,
       pace: this.#pace,
-      bytesMax: limits.coldBytesMax,
+      get bytesMax() {
+        return limits.coldBytesMax;
+      },
       parallelReads,
     });
     this.#fetcher = {
-      windowBytes: limits.coldBytesMax / 2,
+      get windowBytes() {
+        return limits.coldBytesMax / 2;
+      },
       placeOf: (file, offset, length) => this.#missingPlace(file, offset, length),
       fetch: (places, retry, call) => this.cold.fetch(places, retry, call),
     };

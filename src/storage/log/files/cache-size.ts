@@ -21,7 +21,7 @@ export class CacheSize {
   blocks: number = BLOCKS_MIN;
   /** Reads since the last check. The cache counts them. */
   reads = 0;
-  readonly #blocksMax: number;
+  readonly #bytesMax: () => number;
   readonly #clock: Clock;
   readonly #trim: () => void;
   /** Recently evicted blocks, by a hash of their id. A collision only makes the estimate less exact. */
@@ -37,11 +37,15 @@ export class CacheSize {
   #timer: Timer | undefined;
 
   /** `trim` frees the blocks beyond `blocks`. */
-  constructor(bytesMax: number, clock: Clock, trim: () => void) {
-    this.#blocksMax = Math.max(BLOCKS_MIN, Math.floor(bytesMax / BLOCK_BYTES));
+  constructor(bytesMax: () => number, clock: Clock, trim: () => void) {
+    this.#bytesMax = bytesMax;
     this.#evicted = new Int32Array(this.#blocksMax).fill(-1);
     this.#clock = clock;
     this.#trim = trim;
+  }
+
+  get #blocksMax(): number {
+    return Math.max(BLOCKS_MIN, Math.floor(this.#bytesMax() / BLOCK_BYTES));
   }
 
   /** Records that the appender starts another block. */
@@ -58,12 +62,12 @@ export class CacheSize {
 
   noteEviction(file: LogFile, block: number): void {
     const id = idOf(file, block);
-    this.#evicted[id % this.#blocksMax] = id;
+    this.#evicted[id % this.#evicted.length] = id;
   }
 
   noteMiss(file: LogFile, block: number): void {
     const id = idOf(file, block);
-    if (this.#evicted[id % this.#blocksMax] === id) this.#avoidable++;
+    if (this.#evicted[id % this.#evicted.length] === id) this.#avoidable++;
     if (this.#misses++ === 0) this.#sampleBegan = this.#clock.now();
     if (this.#misses < SAMPLE_MISSES) return;
     if (2 * this.#avoidable >= SAMPLE_MISSES && this.#clock.now() - this.#sampleBegan <= SAMPLE_MILLIS_MAX)
@@ -81,7 +85,10 @@ export class CacheSize {
     this.reads = 0;
     this.#timer = this.#clock.after(CHECK_INTERVAL, () => {
       this.#timer = undefined;
-      if (this.reads < BUSY_READS_MIN) this.blocks = this.#blocksForWrites;
+      this.blocks = Math.min(
+        this.#blocksMax,
+        this.reads < BUSY_READS_MIN ? this.#blocksForWrites : this.blocks,
+      );
       this.#blocksForWrites = BLOCKS_MIN;
       this.#trim();
     });

@@ -1,5 +1,7 @@
 // Measures what a process uses of its limits, between the construction of a meter and its reading.
-import { type ControlGroup, controlGroup, type RunTime, runTime } from "../../../node/host/load.ts";
+
+import { Cgroup, type CgroupUsage } from "../../../node/host/cgroup.ts";
+import { type RunTime, runTime } from "../../../node/host/load.ts";
 import { descriptors } from "../../../node/host/processes.ts";
 import type { Usage } from "../observation.ts";
 import { known } from "./known.ts";
@@ -7,17 +9,17 @@ import { known } from "./known.ts";
 export class UsageMeter {
   readonly #pid: number;
   readonly #began = performance.now();
-  readonly #group: ControlGroup | undefined;
+  readonly #group: CgroupUsage | undefined;
   readonly #run: RunTime | undefined;
 
   constructor(pid: number) {
     this.#pid = pid;
-    this.#group = controlGroup(pid);
+    this.#group = new Cgroup(pid).usage();
     this.#run = runTime(pid);
   }
 
   read(): Usage {
-    const [group, run] = [controlGroup(this.#pid), runTime(this.#pid)];
+    const [group, run] = [new Cgroup(this.#pid).usage(), runTime(this.#pid)];
     const micros = (performance.now() - this.#began) * 1000;
     const share = (of: keyof RunTime): number => Math.max(0, run![of] - this.#run![of]) / 1000 / micros;
     return known<Usage>({
