@@ -2,6 +2,7 @@
 // with it. `etcd gateway` and `etcd grpc-proxy` start a proxy instead.
 
 import { configureProcess } from "./config/process.ts";
+import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
@@ -52,7 +53,7 @@ async function serve(args: readonly string[]): Promise<void> {
       await logger.flush();
       // A closed pipe on stdout must not crash the server.
       process.stdout.on("error", () => undefined);
-      process.stdout.write(welcomeText(config, process.cwd()));
+      process.stdout.write(welcomeText(config, unlessRefused(process.cwd) ?? "/"));
     }
   } catch (error) {
     if (!(error instanceof StartError)) throw error;

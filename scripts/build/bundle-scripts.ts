@@ -57,6 +57,15 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
     entryPoints: ["dist/src/node/process/cached-script.js"],
     banner: { js: '"use strict"; const __url = require("node:url").pathToFileURL(__filename).href;' },
   });
+  // A member reads these at its start, and runs them as text; see node/process/thread.ts.
+  const threads = await build({
+    ...options,
+    entryPoints: {
+      "hash-worker": "dist/src/node/hash-worker.js",
+      "password-worker": "dist/src/node/auth/password-worker.js",
+    },
+    sourcemap: false,
+  });
   const wrapped = {
     ...options,
     banner: { js: '(function (module, require, lazily_, $import, __url) { "use strict";' },
@@ -75,6 +84,7 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
   });
   const files = [
     ...loader.outputFiles,
+    ...threads.outputFiles,
     // Defers the named imports of Node's modules; `lazily_` is as long as `require`, so the source map stays true. The
     // server must not do that, because it needs them before it sets V8's flags.
     ...replacing(tools.outputFiles, '= require("node:', '= lazily_("node:'),
@@ -82,7 +92,7 @@ export async function bundleScripts(root: string): Promise<{ inputs: string[]; o
     ...replacing(server.outputFiles, "await import(", "await $import("),
   ];
   writeBundles(files);
-  const inputs = Object.keys({ ...tools.metafile.inputs, ...server.metafile.inputs });
+  const inputs = [threads, tools, server].flatMap(({ metafile }) => Object.keys(metafile.inputs));
   return { inputs, outputs: files.map(({ path }) => path) };
 }
 

@@ -71,9 +71,6 @@ const { metafile, outputFiles } = await build({
     lab: "dist/src/tools/lab/main.js",
     // Loaded by the scripts in bin/, before their command.
     "process-one": "dist/src/node/process/process-one.js",
-    // Started by file name from the same directory, see node/hash-thread.ts and node/auth/password-thread.ts.
-    "hash-worker": "dist/src/node/hash-worker.js",
-    "password-worker": "dist/src/node/auth/password-worker.js",
     // Loaded into the members of a lab, see tools/lab/engine/disk-faults.ts.
     "slow-disk": "dist/src/tools/lab/engine/slow-disk.js",
   },

@@ -1,8 +1,7 @@
-// The main script of the single executable and of its worker threads. It lets Node load modules from the executable's
+// The main script of the single executable. It lets Node load modules from the executable's
 // assets, then runs the script in bin/ that has the same name as the executable. It must never write a file or load
 // code from the disk.
 import { basename } from "node:path";
-import { isMainThread } from "node:worker_threads";
 import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "../../src/node/process/executable-layout.ts";
 import { DISK_DELAY_VARIABLE } from "../../src/tools/lab/engine/disk-delay.ts";
 
@@ -82,7 +81,6 @@ async function start(): Promise<unknown> {
   registerHooks({ resolve, load });
   // import() in an executable's main script can load only Node's built-in modules.
   const importAsset = requireAsset("./import.cjs") as (url: string) => Promise<unknown>;
-  if (!isMainThread) return await importAsset(process.argv.at(-1)!);
   // Does what the shell preamble of the scripts in bin/ does (decision 035).
   delete process.env["NODE_EXTRA_CA_CERTS"];
   if (process.env[DISK_DELAY_VARIABLE] !== undefined) await importAsset("./dist/bin/slow-disk.js");

@@ -57,7 +57,7 @@ test("only a replica without peer URLs may choose its peer port", () => {
 
 test("replicas without a name get different ones, which survive a restart", () => {
   const name = (host: string, ...args: string[]): string =>
-    replicaName(configOf(run(["--journal-url=postgres://db/a", ...args])), host);
+    replicaName(configOf(run(["--journal-url=postgres://db/a", ...args])), () => host);
   const clients = ["--listen-client-urls=http://localhost:1", "--advertise-client-urls=http://localhost:1"];
   assert.match(name("pod"), /^pod-[0-9a-f]{8}$/);
   assert.equal(name("pod"), name("pod", `--data-dir=${process.cwd()}/default.etcd/`));
@@ -66,7 +66,7 @@ test("replicas without a name get different ones, which survive a restart", () =
     assert.notEqual(other, name("pod"));
   assert.equal(name("pod", "--initial-advertise-peer-urls=http://192.0.2.1:2380"), "192.0.2.1:2380");
   assert.equal(name("pod", "--name=a"), "a");
-  assert.equal(replicaName(configOf(run([])), "pod"), "default");
+  assert.equal(replicaName(configOf(run([])), () => "pod"), "default");
 });
 
 test("flags that contradict each other are rejected, and Raft's bootstrap flags are ignored", () => {

@@ -29,12 +29,12 @@ export function mayChoosePeerPort(values: FlagValues): boolean {
  * loopback address is the same in every pod, so the name then comes from the host name and the data directory. The
  * client URLs count too, because the containers of a pod share the host name and may each have the same path.
  */
-export function replicaName(config: Config, hostName: string): string {
+export function replicaName(config: Config, hostName: () => string): string {
   if (config.journal === undefined || config.name !== "default") return config.name;
   const url = config.advertisePeerUrls[0]!;
   if (!/^(localhost|127\.[\d.]+|::1)$/.test(url.hostname)) return url.text.replace(/^\w+:\/\//, "");
   const place = [resolve(config.dataDir), ...urlTexts(config.listenClientUrls)].join("\n");
-  return `${hostName}-${createHash("sha256").update(place).digest("hex").slice(0, 8)}`;
+  return `${hostName()}-${createHash("sha256").update(place).digest("hex").slice(0, 8)}`;
 }
 
 export function checkJournal(values: FlagValues, warn: (message: string) => void): string | undefined {

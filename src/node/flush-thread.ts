@@ -3,8 +3,7 @@
 // The thread starts when a member has flushed a few times, and exits after a minute without a flush. Whenever it is not
 // available, the caller uses the pool.
 import type * as Fs from "node:fs";
-import type * as Threads from "node:worker_threads";
-import { startThreadFrom } from "./process/own-files.ts";
+import { startThread, type Thread } from "./process/thread.ts";
 
 export const FLUSH_THREAD_NAME = "flush";
 /** A larger flush takes so long that the pool's cost does not matter. */
@@ -97,7 +96,7 @@ type WaitAsync = (
 
 export class FlushThread {
   readonly #idleMillis: number;
-  #running: { readonly worker: Threads.Worker; readonly memory: Memory } | undefined;
+  #running: { readonly worker: Thread; readonly memory: Memory } | undefined;
   /** Flushes without the thread, since the last attempt to start it. */
   #flushes = 0;
   #startsAfter = FLUSHES_BEFORE_START;
@@ -190,15 +189,19 @@ export class FlushThread {
         data: new Uint8Array(new SharedArrayBuffer(FLUSH_BYTES_MAX)),
         path: new Uint8Array(new SharedArrayBuffer(PATH_BYTES_MAX)),
       };
-      const worker = startWorker(memory, { phase: Phase, at: At, idleMillis: this.#idleMillis });
-      // An error is followed by the exit.
-      worker
-        .on("error", () => {})
-        .on("exit", () => this.#exited(memory))
-        .unref();
+      const settings: Settings = { phase: Phase, at: At, idleMillis: this.#idleMillis };
+      const worker = startThread(
+        `(${serve})(require("node:fs"), ...require("node:worker_threads").workerData)`,
+        {
+          name: FLUSH_THREAD_NAME,
+          data: [memory, settings],
+          onEnd: () => this.#exited(memory),
+        },
+      );
+      worker.unref();
       this.#running = { worker, memory };
     } catch {
-      // The pool does the same work.
+      // There is no shared memory, and the pool does the same work.
     }
   }
 
@@ -214,16 +217,4 @@ export class FlushThread {
     } as const;
     this.#end({ writeMillis: 0, inode: Number.NaN, device: 0, failure });
   }
-}
-
-function startWorker(memory: Memory, settings: Settings): Threads.Worker {
-  return startThreadFrom(`(${serve})(require("node:fs"), ...require("node:worker_threads").workerData)`, {
-    name: FLUSH_THREAD_NAME,
-    workerData: [memory, settings],
-    env: {},
-    execArgv: [],
-    // Otherwise Node would open the process's standard streams, to pass on the thread's output.
-    stdout: true,
-    stderr: true,
-  });
 }

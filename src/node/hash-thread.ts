@@ -2,39 +2,32 @@
 // streams of a server share one thread, which starts with the first stream and exits after the last. Chunks are in
 // shared memory and not copied. If the thread fails, each of its streams gets one error, and the next stream starts a
 // new thread.
-import type { Worker } from "node:worker_threads";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import type { HashCommand, HashResult } from "./hash-worker.ts";
-import { moduleUrl } from "./process/module-url.ts";
-import { startThread } from "./process/own-files.ts";
-
-const WORKER = moduleUrl("./hash-worker.ts", import.meta.url);
+import { startThread, type Thread, type ThreadProgram, threadProgram } from "./process/thread.ts";
 
 /** Returns the sha256Stream function of the Digest port. Tests pass a `worker` script that fails. */
-export function hashThread(worker: URL = WORKER): Digest["sha256Stream"] {
+export function hashThread(
+  worker: ThreadProgram = threadProgram("./hash-worker.ts", import.meta.url),
+): Digest["sha256Stream"] {
   const thread = new HashThread(worker);
   return (onFailure) => thread.open(onFailure);
 }
 
 class HashThread {
-  readonly #program: URL;
+  readonly #program: ThreadProgram;
   readonly #streams = new Map<number, ThreadStream>();
-  #worker: Worker | undefined;
+  #worker: Thread | undefined;
   #lastStream = 0;
 
-  constructor(program: URL) {
+  constructor(program: ThreadProgram) {
     this.#program = program;
   }
 
   open(onFailure: (error: Error) => void): ThreadStream {
     const id = ++this.#lastStream;
     const stream = new ThreadStream(this, id, onFailure);
-    try {
-      this.#worker ??= this.#start();
-    } catch (error) {
-      queueMicrotask(() => onFailure(error as Error));
-      return stream;
-    }
+    this.#worker ??= this.#start();
     this.#streams.set(id, stream);
     this.send({ kind: "open", stream: id, counter: stream.counter });
     return stream;
@@ -50,23 +43,19 @@ class HashThread {
 
   close(id: number): void {
     if (!this.#streams.delete(id) || this.#streams.size > 0) return;
-    const worker = this.#worker;
+    this.#worker?.stop();
     this.#worker = undefined;
-    void worker?.terminate();
   }
 
-  #start(): Worker {
-    const worker = startThread(this.#program);
-    worker.on("message", ({ stream, digest }: HashResult) => {
-      if (worker === this.#worker) this.#streams.get(stream)?.finished(digest);
+  #start(): Thread {
+    return startThread(this.#program, {
+      name: "hashing",
+      onMessage: ({ stream, digest }: HashResult) => this.#streams.get(stream)?.finished(digest),
+      onEnd: (error) => this.#fail(error),
     });
-    worker.on("error", (error) => this.#fail(worker, error));
-    worker.on("exit", (code) => this.#fail(worker, new Error(`the hashing thread exited with code ${code}`)));
-    return worker;
   }
 
-  #fail(worker: Worker, error: Error): void {
-    if (worker !== this.#worker) return;
+  #fail(error: Error): void {
     this.#worker = undefined;
     const streams = [...this.#streams.values()];
     this.#streams.clear();

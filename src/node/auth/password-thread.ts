@@ -1,14 +1,11 @@
 // Implements the Passwords port. One thread computes all hashes sequentially, so that a flood of logins has little
 // effect on other requests. A password that has matched once is cached until it changes.
 import { createHmac, randomBytes } from "node:crypto";
-import type { Worker } from "node:worker_threads";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { Passwords, Withdraw } from "../../ports/credentials.ts";
-import { moduleUrl } from "../process/module-url.ts";
-import { startThread } from "../process/own-files.ts";
+import { startThread, type Thread, type ThreadProgram, threadProgram } from "../process/thread.ts";
 import type { PasswordJob, PasswordResult } from "./password-worker.ts";
 
-const WORKER = moduleUrl("./password-worker.ts", import.meta.url);
 /** Many users may log in at once after a restart. A hash takes about 100 ms, so few clients would wait for more. */
 const WAITING_MAX = 1024;
 /** Maximum number of users whose last password is cached. */
@@ -23,7 +20,9 @@ type Waiting = { readonly job: PasswordJob; readonly done: Done };
 type Check = { readonly callers: Set<Done>; readonly dequeue: () => boolean };
 
 /** Tests pass a `worker` script that fails. */
-export function passwordThread(worker: URL = WORKER): Passwords {
+export function passwordThread(
+  worker: ThreadProgram = threadProgram("./password-worker.ts", import.meta.url),
+): Passwords {
   const thread = new PasswordThread(worker);
   const recognized = new RecognizedPasswords();
   /** The callers that wait for each running password check. Identical concurrent logins share one hash computation. */
@@ -82,14 +81,14 @@ class RecognizedPasswords {
 }
 
 class PasswordThread {
-  readonly #program: URL;
+  readonly #program: ThreadProgram;
   /** The waiting jobs of each client host, in round-robin order. No list is empty. */
   readonly #queues = new Map<string, Waiting[]>();
   #running: Waiting | undefined;
-  #worker: Worker | undefined;
+  #worker: Thread | undefined;
   #idle: NodeJS.Timeout | undefined;
 
-  constructor(program: URL) {
+  constructor(program: ThreadProgram) {
     this.#program = program;
   }
 
@@ -143,28 +142,25 @@ class PasswordThread {
     this.#worker.postMessage(this.#running.job);
   }
 
-  #start(): Worker {
-    const worker = startThread(this.#program);
-    worker.on("message", (result: PasswordResult) => {
-      // Ignore a late result from a failed thread, which would be mistaken for the result of another job.
-      if (worker !== this.#worker) return;
-      const finished = this.#running;
-      this.#next();
-      finished?.done(result);
+  #start(): Thread {
+    return startThread(this.#program, {
+      name: "password",
+      onMessage: (result: PasswordResult) => {
+        const finished = this.#running;
+        this.#next();
+        finished?.done(result);
+      },
+      onEnd: (error) => this.#fail(error),
     });
-    worker.on("error", (error) => this.#fail(worker, error));
-    worker.on("exit", (code) => this.#fail(worker, new Error(`the thread exited with code ${code}`)));
-    return worker;
   }
 
   #end(): void {
-    void this.#worker?.terminate();
+    this.#worker?.stop();
     this.#worker = undefined;
   }
 
   /** The next request starts another thread. */
-  #fail(worker: Worker, error: Error): void {
-    if (worker !== this.#worker) return;
+  #fail(error: Error): void {
     const failed = [this.#running, ...this.#queues.values()].flat();
     this.#worker = undefined;
     this.#running = undefined;

@@ -4,6 +4,7 @@ import { readFileSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import { hostname } from "node:os";
 import { canonicalIp } from "../../base/ip-address.ts";
+import { unlessRefused } from "../host/unless-refused.ts";
 import { isDomainName } from "./question.ts";
 
 export type NameServer = { readonly host: string; readonly port: number };
@@ -39,7 +40,7 @@ export function followSettings(paths: readonly string[] = FILES): () => Settings
       const [hosts = "", resolv = "", nsswitch = ""] = paths.map((path) =>
         orEmpty(() => readFileSync(path, "latin1")),
       );
-      last = { version, settings: parseSettings({ hosts, resolv, nsswitch }, hostname()) };
+      last = { version, settings: parseSettings({ hosts, resolv, nsswitch }, unlessRefused(hostname) ?? "") };
     }
     return last.settings;
   };

@@ -10,7 +10,7 @@ const SCHEDULER_STATISTICS = "/proc/self/schedstat";
 const LIMIT_MILLIS = 1000;
 
 const buffer = Buffer.alloc(96);
-/** Stays open, so that a reading costs one system call. It is -1 if the file cannot be opened. */
+/** Stays open, so that a reading costs one system call. It is -1 if the file does not exist. */
 let descriptor: number | undefined;
 
 export function nodeCpu(): Cpu {
@@ -38,8 +38,8 @@ function waitedNanos(): number {
     if (descriptor < 0) return 0;
     const length = readSync(descriptor, buffer, 0, buffer.length, 0);
     return Number(buffer.toString("latin1", 0, length).split(" ")[1]) || 0;
-  } catch {
-    descriptor ??= -1;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") descriptor ??= -1;
     return 0;
   }
 }

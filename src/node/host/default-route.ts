@@ -2,6 +2,7 @@
 // etcd's.
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
+import { unlessRefused } from "./unless-refused.ts";
 
 export type DefaultHost = { readonly host: string } | { readonly problem: string };
 
@@ -16,7 +17,7 @@ export function findDefaultHost(): DefaultHost {
   const row = routes.split("\n").find((line) => line.split("\t")[1] === "00000000");
   const device = row?.split("\t")[0];
   if (device === undefined) return { problem: "could not find default route" };
-  const addresses = networkInterfaces()[device] ?? [];
+  const addresses = unlessRefused(networkInterfaces)?.[device] ?? [];
   const address = addresses.find((one) => one.family === "IPv4") ?? addresses[0];
   return address === undefined ? { problem: "could not find default interface" } : { host: address.address };
 }

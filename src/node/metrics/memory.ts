@@ -3,7 +3,7 @@
 // Node's figure for external memory is not a part: it includes Node's own source text, which is in the executable's pages.
 import { getHeapSpaceStatistics } from "node:v8";
 import { byteOrder, formatFloat } from "./format.ts";
-import { statusBytes } from "./process.ts";
+import { memoryUsage, statusBytes } from "./process.ts";
 import type { MetricDefinition, MetricsRegistry } from "./registry.ts";
 
 const MEMORY: MetricDefinition = {
@@ -35,7 +35,7 @@ export function registerMemoryParts(metrics: MetricsRegistry, buffers: () => Par
 
 /** Only Linux tells private memory from mapped files, such as the executable. Elsewhere both are counted. */
 function readMemory(): MemoryReading {
-  const { rss, arrayBuffers } = process.memoryUsage();
+  const { rss, arrayBuffers } = memoryUsage();
   return {
     resident: statusBytes("RssAnon") || rss,
     arrayBuffers,

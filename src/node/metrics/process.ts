@@ -9,6 +9,7 @@ import { getHeapStatistics } from "node:v8";
 import type { Worker } from "node:worker_threads";
 import { Metronome } from "../../ports/metronome.ts";
 import { nodeClock } from "../clock.ts";
+import { unlessRefused } from "../host/unless-refused.ts";
 import { readText } from "../read-text.ts";
 import { GO_GC_SECONDS, GO_METRICS, PROCESS_METRICS, PROXY_METRICS } from "./catalog.ts";
 import { registerEventLoop } from "./event-loop.ts";
@@ -81,10 +82,10 @@ function registerOs(observe: Observe): void {
   const limits = readLimits();
   const started = Date.now() / 1000 - process.uptime();
   observe("process_cpu_seconds_total", () => {
-    const used = process.cpuUsage();
+    const used = unlessRefused(process.cpuUsage) ?? { user: 0, system: 0 };
     return (used.user + used.system) / 1e6;
   });
-  observe("process_resident_memory_bytes", () => process.memoryUsage.rss());
+  observe("process_resident_memory_bytes", () => unlessRefused(process.memoryUsage.rss) ?? 0);
   observe("process_virtual_memory_bytes", () => statusBytes("VmSize"));
   observe("process_virtual_memory_max_bytes", () => limits.addressBytes);
   observe("process_start_time_seconds", () => started);
@@ -98,7 +99,7 @@ function registerOs(observe: Observe): void {
 
 /** All JavaScript runs on one thread, which counts as one goroutine. V8's heap is reported as Go's heap. */
 function registerGo(observe: Observe): void {
-  const external = (): number => process.memoryUsage().external;
+  const external = (): number => memoryUsage().external;
   observe("go_goroutines", () => 1);
   observe("go_threads", threads);
   observe("go_sched_gomaxprocs_threads", () => availableParallelism());
@@ -117,12 +118,13 @@ function registerGo(observe: Observe): void {
   observe("go_memstats_next_gc_bytes", () => getHeapStatistics().heap_size_limit);
 }
 
+/** In bytes. All are 0 if /proc cannot be read, because Node then reports none of them. */
+export function memoryUsage(): Pick<NodeJS.MemoryUsage, "rss" | "external" | "arrayBuffers"> {
+  return unlessRefused(process.memoryUsage) ?? { rss: 0, external: 0, arrayBuffers: 0 };
+}
+
 function openFiles(): number {
-  try {
-    return readdirSync("/proc/self/fd").length;
-  } catch {
-    return 0;
-  }
+  return unlessRefused(() => readdirSync("/proc/self/fd").length) ?? 0;
 }
 
 /** The process's limit of open files. */

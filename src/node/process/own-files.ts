@@ -3,8 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import type * as Threads from "node:worker_threads";
-import { EXECUTABLE_ROOT, LAUNCHER_ASSET, PROGRAM_FLAG } from "./executable-layout.ts";
+import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "./executable-layout.ts";
 import { packageRoot } from "./package-root.ts";
 
 /** True in Cairn's single executable, false in another program's executable that embeds Cairn. */
@@ -17,20 +16,6 @@ export function readOwnFile(url: URL): Buffer {
   if (!IS_EXECUTABLE) return readFileSync(url);
   const { getAsset } = builtin("node:sea") as { getAsset(key: string): ArrayBuffer };
   return Buffer.from(getAsset(url.href.slice(EXECUTABLE_ROOT.length)));
-}
-
-/** Starts a module of dist/bin as a worker thread. */
-export function startThread(module: URL): Threads.Worker {
-  const { Worker } = builtin("node:worker_threads") as typeof Threads;
-  if (!IS_EXECUTABLE) return new Worker(module);
-  const launcher = readOwnFile(new URL(LAUNCHER_ASSET, EXECUTABLE_ROOT)).toString();
-  return new Worker(launcher, { eval: true, argv: [module.href] });
-}
-
-/** Starts a worker thread from source text. Unlike a module, an upgrade cannot replace that while the process runs. */
-export function startThreadFrom(source: string, options: Threads.WorkerOptions): Threads.Worker {
-  const { Worker } = builtin("node:worker_threads") as typeof Threads;
-  return new Worker(source, { ...options, eval: true });
 }
 
 /** Returns the first two arguments of a command line that runs `etcd`, `etcdctl`, `etcdutl` or `cairn`. */

@@ -15,20 +15,17 @@ export function notifySystemd(logger: Logger, environment: NodeJS.ProcessEnv = p
     logger.info("successfully notified init daemon");
     return;
   }
-  const child = spawn("systemd-notify", ["--ready"], {
-    env: environment,
-    stdio: "ignore",
-    timeout: TOOL_MILLIS_MAX,
-  });
-  child.on("error", (error) =>
-    logger.error("failed to notify systemd for readiness", { error: error.message }),
-  );
-  child.on("exit", (code, signal) => {
-    if (code === 0) logger.info("successfully notified init daemon");
-    else
-      logger.error("failed to notify systemd for readiness", {
-        error: `systemd-notify: ${signal ?? `exit code ${code}`}`,
-      });
-  });
-  child.unref();
+  const failed = (error: string): void => logger.error("failed to notify systemd for readiness", { error });
+  try {
+    spawn("systemd-notify", ["--ready"], { env: environment, stdio: "ignore", timeout: TOOL_MILLIS_MAX })
+      .on("error", (error) => failed(error.message))
+      .on("exit", (code, signal) => {
+        if (code === 0) logger.info("successfully notified init daemon");
+        else failed(`systemd-notify: ${signal ?? `exit code ${code}`}`);
+      })
+      .unref();
+  } catch (error) {
+    // Node throws some errors of a spawn, such as a sandbox's EPERM, and emits the others.
+    failed((error as Error).message);
+  }
 }

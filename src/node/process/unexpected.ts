@@ -28,6 +28,8 @@ export function endUnexpected(program: string, error: unknown): never {
 export function unexpectedText(program: string, error: unknown, isDebug: boolean): string {
   const text = errorText(error).replace(/(?<!\s)\s*\n\s*/g, "; ");
   if (isDebug) return `${program}: unexpected error: ${(error instanceof Error && error.stack) || text}\n`;
+  if (error instanceof Error && "syscall" in error)
+    return `${program}: a call to the operating system failed: ${text}. Check this process's permissions, limits and sandbox.\n`;
   return (
     `${program}: unexpected error: ${text}. This is a bug in ${program}: ` +
     "please report the command line, this message, and the output with CAIRN_DEBUG=1.\n"

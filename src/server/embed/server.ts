@@ -52,7 +52,7 @@ const EARLY_LISTEN_MILLIS = 400;
 
 /** Rejects with a StartError if the server cannot start. */
 export function startServer(config: Config, logger: NodeLogger, args: readonly string[]): Promise<Server> {
-  const named = { ...config, name: replicaName(config, hostname()) };
+  const named = { ...config, name: replicaName(config, hostname) };
   // --force-new-cluster has had its effect at the first start.
   const again = { ...named, member: { ...named.member, forceNewCluster: false } };
   return keepOpen(

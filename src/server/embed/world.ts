@@ -19,7 +19,7 @@ import { nodeRandom } from "../../node/random.ts";
 import type { SignedTokens } from "../../ports/credentials.ts";
 import { DiskError } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
-import { diskStep } from "../../storage/log/errors.ts";
+import { CorruptionError, diskStep } from "../../storage/log/errors.ts";
 import { clientLimits } from "./memory-limit.ts";
 
 /** The exit code of a Go panic. */
@@ -50,12 +50,19 @@ export function nodeWorld(
     lockDatabase: async (path) => tryLockDatabase(path, "shared"),
     onFatal: (error) => {
       if (error instanceof CannotContinueError) cannotContinue(logger, error);
-      const fields = { error: error.message, ...(error instanceof DiskError ? adviceFor(error) : {}) };
-      logger.write("fatal", "the log can no longer be trusted; exiting", fields);
+      logger.write("fatal", ...fatalLine(error));
       logger.flushSync();
       process.exit(1);
     },
   };
+}
+
+/** The message and fields of the last log line. Only a fault of the log may send the operator to the disk. */
+export function fatalLine(error: Error): readonly [string, Fields] {
+  if (!(error instanceof DiskError || error instanceof CorruptionError))
+    return ["this member cannot continue; exiting", { error: error.message, stacktrace: error.stack }];
+  const fields = { error: error.message, ...(error instanceof DiskError ? adviceFor(error) : {}) };
+  return ["the log can no longer be trusted; exiting", fields];
 }
 
 /** A failed write or fsync may or may not have reached the disk, so none of the affected requests was acknowledged. */

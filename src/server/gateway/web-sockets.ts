@@ -48,7 +48,11 @@ export class WebSockets {
   accept(request: IncomingMessage, response: ServerResponse, accepted: (exchange: Exchange) => void): void {
     const { socket } = request;
     response.detachSocket(socket);
-    this.#server ??= this.#load();
+    this.#server ??= this.#load().catch((error: unknown) => {
+      // The package's files are missing for a moment during an upgrade, so the next request tries again.
+      this.#server = undefined;
+      throw error;
+    });
     this.#server
       .then((server) =>
         server.handleUpgrade(request, socket, Buffer.alloc(0), (webSocket) => {

@@ -2,7 +2,7 @@
 // memory values use the closest Go names.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { getHeapStatistics } from "node:v8";
-import { fileDescriptorLimit } from "../../node/metrics/process.ts";
+import { fileDescriptorLimit, memoryUsage } from "../../node/metrics/process.ts";
 import { allowGet, type Handler, send } from "../../node/net/http-reply.ts";
 import type { HealthSource } from "./health-source.ts";
 
@@ -22,7 +22,7 @@ export function debugVarsHandler(source: HealthSource, args: readonly string[]):
 
 function memoryStatistics(): Readonly<Record<string, number | boolean>> {
   const heap = getHeapStatistics();
-  const memory = process.memoryUsage();
+  const memory = memoryUsage();
   return {
     Alloc: heap.used_heap_size,
     Sys: memory.rss,
