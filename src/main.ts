@@ -1,12 +1,14 @@
 // The server's entry point: builds a configuration from flags, environment and configuration file, and starts a server
 // with it. `etcd gateway` and `etcd grpc-proxy` start a proxy instead.
 
+import { isAbsolute } from "node:path";
 import { configureProcess } from "./config/process.ts";
 import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
 import { notifySystemd } from "./node/process/sd-notify.ts";
 import { handleSignals, handleUncaught, ignoreDebuggerSignal } from "./node/process/signals.ts";
+import { allowLeavingDeletedDirectory } from "./node/process/thread.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { tuneEngine, tuneEngineForClients } from "./node/process/v8-flags.ts";
 import type { Server } from "./server/embed/running-server.ts";
@@ -34,6 +36,7 @@ async function serve(args: readonly string[]): Promise<void> {
   const { config, logger } = configureProcess(args);
   nameProcess(args);
   handleUncaught(logger);
+  if ([config.dataDir, config.walDir || "/"].every(isAbsolute)) allowLeavingDeletedDirectory();
   // Debug logging is toggled by a signal, not over HTTP, so that a client cannot fill the disk with log lines.
   process.on("SIGUSR2", () => logger.toggleDebug());
   try {

@@ -1,7 +1,9 @@
 // The one way to start a thread. The host may refuse one at any moment, and an upgrade may have replaced the installation's
 // files by then. Neither may cost more than the work that was meant for that thread.
+import { realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import type * as Threads from "node:worker_threads";
+import { unlessRefused } from "../host/unless-refused.ts";
 import { moduleUrl } from "./module-url.ts";
 import { readOwnFile } from "./own-files.ts";
 
@@ -19,6 +21,16 @@ type ThreadOptions<Message> = {
   /** Called once if the thread cannot start, throws or exits, and never before startThread has returned. */
   readonly onEnd: (error: Error) => void;
 };
+
+let mayLeaveDirectory = false;
+
+/**
+ * Node cannot start a thread in a working directory that was deleted, as an upgrade may do. From now on the process moves
+ * to /proc in that case, where a relative path cannot create a file either. A program that embeds Cairn stays where it is.
+ */
+export function allowLeavingDeletedDirectory(): void {
+  mayLeaveDirectory = true;
+}
 
 /** Reads the bundled script of a thread. Call it while the member starts. The arguments are those of moduleUrl. */
 export function threadProgram(path: `${string}.ts`, base: string): ThreadProgram {
@@ -40,6 +52,7 @@ export function startThread<Message>(program: ThreadProgram, options: ThreadOpti
     onEnd(error);
   };
   try {
+    if (mayLeaveDirectory && isDirectoryDeleted()) unlessRefused(() => process.chdir("/proc"));
     const { Worker } = createRequire(import.meta.url)("node:worker_threads") as typeof Threads;
     worker = new Worker(program, {
       eval: typeof program === "string",
@@ -68,4 +81,14 @@ export function startThread<Message>(program: ThreadProgram, options: ThreadOpti
       void worker?.terminate();
     },
   };
+}
+
+/** process.cwd() would return its cached result. */
+function isDirectoryDeleted(): boolean {
+  try {
+    realpathSync.native(".");
+    return false;
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === "ENOENT";
+  }
 }
