@@ -11,6 +11,7 @@ import type { Logger } from "../ports/logger.ts";
 import type { Metrics } from "../ports/metrics.ts";
 import type { Metronome } from "../ports/metronome.ts";
 import type { Random } from "../ports/random.ts";
+import type { DatabaseLock } from "../storage/etcdfile/import.ts";
 import type { LogLimits } from "../storage/log/disk-budget.ts";
 import type { Connect } from "./network/network.ts";
 import type { PeerClient } from "./network/transport.ts";
@@ -47,7 +48,7 @@ export type World = {
   /** Connects the expiry of leases to the audit log. */
   readonly auditExpiries?: ((replica: Replica) => ObserveExpiry) | undefined;
   /** Takes bbolt's lock on an etcd database. Resolves to undefined if another process holds it. */
-  readonly lockDatabase: (path: string) => Promise<{ unlock(): Promise<void> } | undefined>;
+  readonly lockDatabase: (path: string) => Promise<DatabaseLock | undefined>;
   /** Sizes of the log's files and caches, instead of the defaults. Simulations use small ones. */
   readonly logLimits?: LogLimits;
   /** Exits the process, because continuing could break a guarantee. */

@@ -5,6 +5,7 @@
 // etcd is running. The file is never written to.
 import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
+import { unlessRefused } from "./host/unless-refused.ts";
 import { type LockMode, openLocking, openUnlessHeld } from "./locking-open.ts";
 import { readText } from "./read-text.ts";
 
@@ -13,6 +14,8 @@ export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Pro
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
 const RETRY_MILLIS = 50;
+/** PROC_PID_INIT_INO in Linux. */
+const HOST_PID_NAMESPACE = "pid:[4026531836]";
 
 /**
  * Tries once to lock the file. Returns undefined if another process holds a conflicting lock. Several processes can
@@ -36,12 +39,26 @@ export function tryLockDatabase(path: string, mode: LockMode): DatabaseLock | un
 
 /** Whether Linux lists an exclusive flock on the open file. It lists only the locks of this PID namespace. */
 export function isFlocked(fd: number): boolean {
-  const { dev, ino } = fs.fstatSync(fd, { bigint: true });
-  const [major, minor] = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
-  const file = ` ${[major, minor].map((part) => part.toString(16).padStart(2, "0")).join(":")}:${ino} `;
+  // On Btrfs and overlays, the list has the device of the mount, and stat has another.
+  const mount = /^mnt_id:\s(\d+)/m.exec(readText(`/proc/self/fdinfo/${fd}`))?.[1];
+  const device = new RegExp(`^${mount} \\d+ (\\d+):(\\d+) `, "m").exec(readText("/proc/self/mountinfo"));
+  const prefix =
+    device
+      ?.slice(1)
+      .map((part) => Number(part).toString(16).padStart(2, "0"))
+      .join(":") ?? "";
+  const file = `${prefix}:${fs.fstatSync(fd, { bigint: true }).ino} `;
   return readText("/proc/locks")
     .split("\n")
     .some((line) => /^\d+: FLOCK +ADVISORY +WRITE /.test(line) && line.includes(file));
+}
+
+/** Whether isFlocked sees the locks of every process on this host. */
+export function seesAllFlocks(): boolean {
+  const namespace = unlessRefused(() => fs.readlinkSync("/proc/self/ns/pid"));
+  return (
+    namespace === HOST_PID_NAMESPACE && unlessRefused(() => fs.readFileSync("/proc/locks")) !== undefined
+  );
 }
 
 /** Node can neither take nor see bbolt's lock on Windows, but it sees the lock of a Cairn member. */

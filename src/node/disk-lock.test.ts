@@ -3,14 +3,15 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, openSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync } from "node:fs";
 import { Server } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { Worker } from "node:worker_threads";
-import { tryLockDatabase } from "./database-lock.ts";
+import { seesAllFlocks, tryLockDatabase } from "./database-lock.ts";
 import { lockFile } from "./disk-lock.ts";
 import { moduleUrl } from "./process/module-url.ts";
+import { hasSocketLock } from "./socket-lock.ts";
 import { errno, IMITATION, imitate, type System } from "./testing/other-systems.ts";
 import { temporaryDirectory } from "./testing/temporary-directory.ts";
 
@@ -111,27 +112,60 @@ test(
   },
 );
 
-test("on Linux, a process without flock(1) and one with it exclude each other", IMITATION, async () => {
+async function withoutFlock<T>(use: () => T): Promise<Awaited<T>> {
   const { PATH } = process.env;
-  const withoutFlock = async <T>(use: () => T): Promise<Awaited<T>> => {
-    process.env["PATH"] = "/nonexistent";
-    try {
-      return await use();
-    } finally {
-      process.env["PATH"] = PATH;
-    }
-  };
+  process.env["PATH"] = "/nonexistent";
+  try {
+    return await use();
+  } finally {
+    process.env["PATH"] = PATH;
+  }
+}
+
+test("on Linux, a process without flock(1) and one with it exclude each other", IMITATION, async () => {
   const path = join(temporaryDirectory(), "LOCK");
-  // etcd holds the same kind of lock on its database.
-  const flocked = await lockFile(path);
-  assert.equal(await withoutFlock(() => tryLockDatabase(path, "shared")), undefined);
+  const ways = [() => withoutFlock(() => lockFile(path)), () => lockFile(path)];
+  for (const first of ways)
+    for (const second of ways) {
+      const lock = await first();
+      await assert.rejects(second(), HELD);
+      await lock.unlock();
+    }
+  assert.deepEqual(readdirSync(dirname(path)), ["LOCK"]);
+});
+
+test("without flock(1), a directory that is held with a flock alone is refused", IMITATION, async () => {
+  const path = join(temporaryDirectory(), "LOCK");
+  const lock = await lockFile(path);
   await assert.rejects(
     withoutFlock(() => lockFile(path)),
-    HELD,
+    { code: /EAGAIN|ENOLCK/ },
   );
-  await flocked.unlock();
-  const socket = await withoutFlock(() => lockFile(path));
-  await assert.rejects(lockFile(path), HELD);
-  await socket.unlock();
-  await (await lockFile(path)).unlock();
+  // etcd holds the same kind of lock on its database.
+  if (seesAllFlocks()) assert.equal(await withoutFlock(() => tryLockDatabase(path, "shared")), undefined);
+  await lock.unlock();
 });
+
+test(
+  "without flock(1), a crash frees a directory with a long path, for only one of many callers",
+  IMITATION,
+  async (context) => {
+    const directory = join(temporaryDirectory(), "d".repeat(200));
+    mkdirSync(directory);
+    const path = join(directory, "LOCK");
+    const child = spawn(process.execPath, ["-e", holder(path, undefined)], {
+      env: { PATH: "/nonexistent" },
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    context.after(() => child.kill("SIGKILL"));
+    await once(child.stdout, "data");
+    assert.ok(await hasSocketLock(directory));
+    child.kill("SIGKILL");
+    await once(child, "exit");
+    const tries = await withoutFlock(() => Promise.allSettled([1, 2, 3].map(() => lockFile(path))));
+    const locks = tries.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));
+    assert.equal(locks.length, 1);
+    await locks[0]!.unlock();
+    assert.deepEqual(readdirSync(directory), ["LOCK"]);
+  },
+);

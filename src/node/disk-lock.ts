@@ -1,20 +1,20 @@
 // The exclusive lock of a data directory. Node has no flock, and a lock file with a process id can be stale or wrong
 // across containers. So flock(1) is run with the open lock file as descriptor 3. The lock belongs to the open file, so
 // it survives the exit of flock(1), and the kernel releases it when this process dies. If flock(1) is missing, the lock
-// on Linux is an abstract unix socket. The kernel also releases that socket, but it is visible in only one network
-// namespace. macOS and Windows lock the file as they open it. If no lock works, the directory must not be used.
+// is a socket in the directory (decision 011). macOS and Windows lock the file as they open it. If no lock works, or if a
+// holder could be hidden, the directory must not be used.
 
 import { spawnSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
-import { createServer } from "node:net";
+import { dirname } from "node:path";
 import { errorText } from "../base/error-text.ts";
 import { DiskError } from "../ports/disk.ts";
-import { isFlocked, tryLockDatabase } from "./database-lock.ts";
+import { isFlocked, seesAllFlocks, tryLockDatabase } from "./database-lock.ts";
 import { openLocking, openUnlessHeld } from "./locking-open.ts";
+import { hasSocketLock, type Lock, tryLockWithSocket } from "./socket-lock.ts";
 
-type Lock = { unlock(): Promise<void> };
-
-/** A lock file has this size once it was locked with a socket. Unlike content, a size needs no space on a full disk. */
+/** At this size of the lock file, every holder has a socket. Unlike content, a size needs no space on a full disk. */
 const SOCKET_MARK_BYTES = 1;
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
@@ -39,60 +39,63 @@ function tryFlock(fd: number): "locked" | "held" | "missing" {
   return result.status === FLOCK_HELD ? "held" : "missing";
 }
 
-/** Only Linux has abstract sockets, so this fails on other systems. */
-function lockAbstractSocket(path: string, fd: number): Promise<Lock> {
-  const { dev, ino } = fs.fstatSync(fd, { bigint: true });
-  return new Promise((resolve, reject) => {
-    const server = createServer((socket) => socket.destroy());
-    server.unref();
-    server.once("error", (error: Error & { code?: string }) => {
-      fs.closeSync(fd);
-      const text = `${path} cannot be locked with this system and JavaScript runtime (${error.code})`;
-      reject(error.code === "EADDRINUSE" ? held(path) : new DiskError("ENOLCK", path, text));
-    });
-    // Without `exclusive`, the workers of node:cluster would share the socket.
-    server.listen({ path: `\0cairn-lock-${dev}-${ino}`, exclusive: true }, () => {
-      resolve({
-        unlock: () =>
-          new Promise((done) => {
-            server.close(() => done());
-            fs.closeSync(fd);
-          }),
-      });
-    });
-  });
-}
-
-/** Returns undefined if the lock is held. */
+/** Returns undefined if a flock is held, perhaps only by a reader. */
 async function tryLock(path: string): Promise<Lock | undefined> {
+  if (process.platform === "linux" && !fs.existsSync(path)) createIfNoFlock(path);
   const opened = openLocking(path, fs.constants.O_RDWR | fs.constants.O_CREAT, "exclusive");
   if (opened === undefined) return undefined;
   const { fd, isLocked } = opened;
-  const outcome = isLocked ? "locked" : tryFlock(fd);
-  if (outcome === "missing") return await lockWithoutFlock(path, fd);
-  if (outcome === "locked") {
-    // Any user can reserve a socket's name, so a member depends on it only in a directory where one was used before.
-    const wasSocket = !isLocked && fs.fstatSync(fd).size === SOCKET_MARK_BYTES;
-    return wasSocket ? await lockAbstractSocket(path, fd) : { unlock: async () => fs.closeSync(fd) };
-  }
-  fs.closeSync(fd);
-  return undefined;
-}
-
-/**
- * Marks the file before it looks for a flock. A process with flock(1) looks for the mark after it has locked, so at least
- * one of the two sees the other.
- */
-async function lockWithoutFlock(path: string, fd: number): Promise<Lock> {
-  const lock = await lockAbstractSocket(path, fd);
+  let socket: Lock | undefined;
+  const unlock = async (): Promise<void> => {
+    await socket?.unlock();
+    fs.closeSync(fd);
+  };
+  const isMarked = (): boolean => fs.fstatSync(fd).size === SOCKET_MARK_BYTES;
   try {
-    fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
+    const outcome = isLocked ? "locked" : tryFlock(fd);
+    if (outcome === "held") return void (await unlock());
+    // A process without flock(1) listens before it marks the file, so this looks in the same order.
+    if (outcome === "locked" && (await hasSocketLock(dirname(path)))) throw held(path);
+    if (outcome === "locked" && (isLocked || !isMarked())) return { unlock };
+    socket = await lockWithSocket(path);
+    if (isMarked()) return { unlock };
     if (isFlocked(fd)) throw held(path);
-    return lock;
+    if (process.platform === "linux" && !seesAllFlocks()) {
+      const text = `a process in another container may have locked ${path} with flock, which cannot be run here. If you are sure that none has, delete that file`;
+      throw new DiskError("ENOLCK", path, text);
+    }
+    fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
+    return { unlock };
   } catch (error) {
-    await lock.unlock();
+    await unlock();
     throw error;
   }
+}
+
+/** Without flock(1), a new lock file appears together with its mark, so that nobody can hold it with a flock alone. */
+function createIfNoFlock(path: string): void {
+  const draft = `${path}-${randomUUID()}.tmp`;
+  const fd = fs.openSync(draft, "wx", 0o600);
+  try {
+    if (tryFlock(fd) !== "missing") return;
+    fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
+    fs.fsyncSync(fd);
+    fs.linkSync(draft, path);
+  } catch (error) {
+    if (!fs.existsSync(path)) throw error;
+  } finally {
+    fs.closeSync(fd);
+    fs.rmSync(draft, { force: true });
+  }
+}
+
+async function lockWithSocket(path: string): Promise<Lock> {
+  const lock = await tryLockWithSocket(dirname(path)).catch((error: NodeJS.ErrnoException) => {
+    const code = error.code === "ENOSPC" ? error.code : "ENOLCK";
+    throw new DiskError(code, path, `${path} cannot be locked with a socket: ${error.message}`);
+  });
+  if (lock === undefined) throw held(path);
+  return lock;
 }
 
 /** Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member. */

@@ -15,6 +15,7 @@ import {
 import { readDirectly } from "./direct-read.ts";
 import { lockFile } from "./disk-lock.ts";
 import { FlushThread } from "./flush-thread.ts";
+import { isLockSocket } from "./socket-lock.ts";
 import { fsyncDirectory } from "./sync-directory.ts";
 
 const FILE_MODE = 0o600;
@@ -387,7 +388,7 @@ export function nodeDisk(options: { readonly flushes: boolean } = { flushes: tru
     exists,
     list: async (directory) => {
       const names = await call<string[]>(directory, (done) => fs.readdir(directory, done));
-      return names.sort();
+      return names.filter((name) => !isLockSocket(name)).sort();
     },
     rename,
     remove: (path) => callVoid(path, (done) => fs.unlink(path, done)),

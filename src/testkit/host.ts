@@ -44,6 +44,8 @@ export type HostPlan = {
   readonly cluster: InitialCluster;
   /** Undefined for the real disk. */
   readonly disk: Disk | undefined;
+  /** True if the kit has made the directory. Nobody else knows it, so it needs no lock, which some hosts lack. */
+  readonly isPrivate: boolean;
   readonly config: (port: number) => Config;
 };
 export type HostEnvironment = {
@@ -194,11 +196,14 @@ export class Host {
   ): Promise<World & Required<Pick<World, "clientMemory">>> {
     const { sandbox, logger } = run;
     const real = nodeWorld(config, logger, metrics, await signedTokens(config, logger));
+    const disk = this.plan.isPrivate
+      ? { ...real.disk, lock: async () => ({ unlock: async () => {} }) }
+      : real.disk;
     return {
       ...real,
       clock: sandbox.clock,
       digest: nodeDigest(),
-      disk: sandbox.disk(this.plan.disk ?? real.disk, this.flushes.wait),
+      disk: sandbox.disk(this.plan.disk ?? disk, this.flushes.wait),
       passwords: sandbox.passwords(real.passwords),
       connect: this.#around.links.connector(urlTexts(config.advertisePeerUrls), sandbox.clock),
       logLimits: TEST_LOG_LIMITS,

@@ -54,7 +54,7 @@ export function checkMillis(millis: number): void {
 
 /** `directory` is undefined for members in memory. */
 export function planHosts(
-  { members = 1, flags = [], log = false }: CairnOptions,
+  { members = 1, flags = [], log = false, dataDir }: CairnOptions,
   directory: string | undefined,
 ): HostPlan[] {
   const names = Array.from({ length: members }, (_, i) => `member-${i}`);
@@ -63,6 +63,7 @@ export function planHosts(
     name,
     cluster: newCluster(peerUrls, name, "etcd-cluster", nodeDigest().sha1),
     disk: directory === undefined ? new SimDisk({ random: nodeRandom() }) : undefined,
+    isPrivate: dataDir === undefined,
     config: (port) =>
       configOf([
         "etcd",

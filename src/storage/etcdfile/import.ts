@@ -68,6 +68,9 @@ export function corruptRow(path: string, offset: number, reason: string): EtcdDa
   return corrupt(path, offset, reason, ROW_STEP);
 }
 
+/** The state is "unknown" if the host can neither take the lock nor rule out a holder. */
+export type DatabaseLock = { readonly state?: "locked" | "unknown"; unlock(): Promise<void> };
+
 export type EtcdDataOptions = {
   /** Directory of the log, if etcd was started with --wal-dir. */
   readonly walDirectory?: string;
@@ -78,7 +81,7 @@ export type EtcdDataOptions = {
    * as a running etcd does. This is an option because the Disk port has no flock. If it is omitted, the caller must
    * ensure that etcd is stopped.
    */
-  readonly lock?: (path: string) => Promise<{ unlock(): Promise<void> } | undefined>;
+  readonly lock?: (path: string) => Promise<DatabaseLock | undefined>;
 };
 
 /** An opened data directory. Call close() after reading the rows. */
@@ -137,6 +140,7 @@ export async function readEtcdDataDir(
     await locked?.unlock();
   };
   try {
+    if (locked?.state === "unknown") await refuseIfUnfinished(disk, walDirectory);
     const wal = await openWal(disk, walDirectory, open);
     const log = readLog(wal, walDirectory, undefined);
     const snapshot = validSnapshots(log).at(-1) ?? { index: 0, term: 0 };
@@ -171,10 +175,7 @@ export async function readEtcdDataDir(
   }
 }
 
-async function lockOrRefuse(
-  path: string,
-  options: EtcdDataOptions,
-): Promise<{ unlock(): Promise<void> } | undefined> {
+async function lockOrRefuse(path: string, options: EtcdDataOptions): Promise<DatabaseLock | undefined> {
   if (options.lock === undefined) return undefined;
   const locked = await options.lock(path);
   if (locked !== undefined) return locked;
@@ -182,6 +183,17 @@ async function lockOrRefuse(
     "in-use",
     path,
     `${path} is locked by another process: stop the etcd that is using it, then start again`,
+  );
+}
+
+/** A running etcd always has its next WAL file ready, and deletes it when it stops. */
+async function refuseIfUnfinished(disk: Disk, walDirectory: string): Promise<void> {
+  const next = (await disk.list(walDirectory)).find((name) => /^[01]\.tmp$/.test(name));
+  if (next === undefined) return;
+  throw new EtcdDataError(
+    "in-use",
+    walDirectory,
+    `etcd has crashed or is still running, and its lock cannot be seen without the program flock: install it (util-linux or BusyBox). Or, if you are sure that etcd is stopped, delete ${walDirectory}/${next}, which holds no data`,
   );
 }
 

@@ -1,8 +1,9 @@
 // Finds out whether a member has a data directory open. It creates no file and keeps no lock.
-import { basename, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { filesOpenForWriting, hostProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
+import { hasSocketLock } from "../../../node/socket-lock.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import type { DataPlace, Use } from "./facts.ts";
@@ -35,6 +36,7 @@ async function probe(path: string): Promise<Use["state"]> {
     const lock = tryLockDatabase(path, "shared");
     if (lock === undefined) return "in-use";
     await lock.unlock();
+    if (await hasSocketLock(dirname(path))) return "in-use";
     return lock.state === "locked" ? "free" : "unknown";
   } catch (error) {
     return isDiskErrorCode(error, "ENOENT") ? "free" : "unknown";

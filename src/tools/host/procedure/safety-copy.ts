@@ -7,6 +7,7 @@ import { fileCall } from "../../../cli/exit.ts";
 import { bool } from "../../../cli/specs.ts";
 import { createDirectories } from "../../../node/durable-files.ts";
 import { isWithin } from "../../../node/host/same-path.ts";
+import { isLockSocket } from "../../../node/socket-lock.ts";
 import { fsyncDirectoryBlocking } from "../../../node/sync-directory.ts";
 import type { DataPlace } from "../data-directory/facts.ts";
 import { handOver } from "../data-directory/guards.ts";
@@ -63,7 +64,7 @@ function filesIn(directory: string, below = ""): string[] {
   if (!fs.existsSync(path)) return [];
   return fileCall("open", path, () => fs.readdirSync(path)).flatMap((name) => {
     const file = join(below, name);
-    if (name === "lost+found" || name.endsWith(".tmp")) return [];
+    if (name === "lost+found" || name.endsWith(".tmp") || isLockSocket(name)) return [];
     return fs.statSync(join(directory, file)).isDirectory() ? filesIn(directory, file) : [file];
   });
 }
