@@ -47,6 +47,8 @@ import { realNetworkCases } from "./cases/cluster/real-networks.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
 import { smallMemberCases } from "./cases/cluster/small-member.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
+import { refusedCallCases } from "./cases/host/refused-calls.ts";
+import { restrictionCases } from "./cases/host/restrictions.ts";
 import { apiDownCases } from "./cases/kubernetes/api-down.ts";
 import { apiserverCases, restoredApiserverCase } from "./cases/kubernetes/apiserver.ts";
 import { chartNodeCases } from "./cases/kubernetes/chart-nodes.ts";
@@ -192,6 +194,8 @@ const all: readonly Case[] = [
   ...realNetworkCases,
   ...memoryCases,
   ...memoryQuotaCases,
+  ...restrictionCases,
+  ...refusedCallCases,
   ...smallMemberCases,
   ...conditionCases,
   ...quotaCases,

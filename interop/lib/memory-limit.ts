@@ -3,26 +3,37 @@ import { existsSync, mkdirSync, rmdirSync, writeFileSync } from "node:fs";
 import { type ServerExtras, withServer } from "./case.ts";
 import type { Server, ServerCommand } from "./server.ts";
 
-/** The root of the memory controller, and the file that limits a group, in cgroup v2 or v1. */
-const CGROUP = existsSync("/sys/fs/cgroup/cgroup.controllers")
-  ? { root: "/sys/fs/cgroup", limit: "memory.max" }
-  : { root: "/sys/fs/cgroup/memory", limit: "memory.limit_in_bytes" };
+const IS_V2 = existsSync("/sys/fs/cgroup/cgroup.controllers");
+export const MEMORY_LIMIT_FILE: string = IS_V2 ? "memory.max" : "memory.limit_in_bytes";
 
-/** Passes `body` a command that runs the server in a new cgroup. The server must have exited when `body` ends. */
-export async function withMemoryLimit(
+/**
+ * Passes `body` a command that runs the server in a new cgroup, and that cgroup's directory. The server must have exited
+ * when `body` ends.
+ */
+export async function withCgroup(
+  controller: string,
   { label, argv }: ServerCommand,
-  memoryBytes: number,
-  body: (limited: ServerCommand) => Promise<void>,
+  body: (inside: ServerCommand, group: string) => Promise<void>,
 ): Promise<void> {
-  const group = `${CGROUP.root}/cairn-${crypto.randomUUID()}`;
+  const group = `/sys/fs/cgroup/${IS_V2 ? "" : `${controller}/`}cairn-${crypto.randomUUID()}`;
   mkdirSync(group);
   try {
-    writeFileSync(`${group}/${CGROUP.limit}`, `${memoryBytes}`);
     const enter = `echo $$ > ${group}/cgroup.procs; exec "$@"`;
-    await body({ label, argv: ["sh", "-c", enter, "sh", ...argv] });
+    await body({ label, argv: ["sh", "-c", enter, "sh", ...argv] }, group);
   } finally {
     rmdirSync(group);
   }
+}
+
+export function withMemoryLimit(
+  command: ServerCommand,
+  memoryBytes: number,
+  body: (limited: ServerCommand) => Promise<void>,
+): Promise<void> {
+  return withCgroup("memory", command, (limited, group) => {
+    writeFileSync(`${group}/${MEMORY_LIMIT_FILE}`, `${memoryBytes}`);
+    return body(limited);
+  });
 }
 
 /** Like withServer. The server also restarts within the limit. */

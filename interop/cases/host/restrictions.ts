@@ -1,0 +1,122 @@
+// A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
+import { randomBytes } from "node:crypto";
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
+import { MEMORY_LIMIT_FILE, withCgroup } from "../../lib/memory-limit.ts";
+import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
+import { needsRootAnd } from "../../lib/process/client-program.ts";
+import { runCommand } from "../../lib/process/command.ts";
+import { realEtcd, type Server } from "../../lib/server.ts";
+import { until } from "../../lib/until.ts";
+import { failedUses, post } from "./uses.ts";
+
+const MIB = 2 ** 20;
+const MEMBER = [process.execPath, `${projectRoot}/bin/etcd`];
+const WITHOUT_FLOCK = ["env", "PATH=/nonexistent", ...MEMBER];
+const CONTAINER = [
+  ...["unshare", "--net", "--pid", "--kill-child", "--mount-proc"],
+  ...["sh", "-c", 'ip link set lo up; exec "$@"', "sh"],
+];
+
+async function oneWriter(): Promise<void> {
+  const pairs = [
+    [WITHOUT_FLOCK, WITHOUT_FLOCK, /in use by another process/],
+    [WITHOUT_FLOCK, MEMBER, /in use by another process/],
+    [MEMBER, WITHOUT_FLOCK, /install the program flock/],
+    [(await realEtcd()).argv, WITHOUT_FLOCK, /without the program flock/],
+  ] as const;
+  for (const [first, second, refusal] of pairs)
+    await withServer({ label: "first", argv: first }, {}, async (server) => {
+      const options = { timeoutMs: 30_000, killSignal: "SIGKILL" } as const;
+      match(
+        (await runCommand([...CONTAINER, ...second, ...server.flags()], options)).stderr,
+        refusal,
+        "the second member",
+      );
+      await server.kill();
+      await server.restart();
+    });
+}
+
+function noThread({ subject }: Settings): Promise<void> {
+  return withCgroup("pids", subject, (command, group) =>
+    withServer(command, {}, async (server) => {
+      writeFileSync(`${group}/pids.max`, readFileSync(`${group}/pids.current`));
+      check((await failedUses(server)).includes("password"), "a password was hashed without a thread");
+      writeFileSync(`${group}/pids.max`, "max");
+      equal(await failedUses(server), [], "after the limit is gone");
+    }),
+  );
+}
+
+/** The namespace has an empty /proc but for the routes, and the installation and working directory are then deleted. */
+async function bareHost(): Promise<void> {
+  const home = makeRunDir("installation");
+  for (const part of ["bin", "dist/bin", "package.json"])
+    cpSync(`${projectRoot}/${part}`, `${home}/${part}`, {
+      recursive: true,
+      filter: (path) => !path.endsWith(".map"),
+    });
+  mkdirSync(`${home}/proc/net`, { recursive: true });
+  writeFileSync(`${home}/proc/net/route`, "lo\t00000000\n");
+  const argv = [
+    // The first socket of a member is the one that lists the interfaces.
+    ...[
+      "strace",
+      "-D",
+      "-o",
+      `${home}/calls`,
+      "-e",
+      "trace=socket",
+      "-e",
+      "inject=socket:error=EAFNOSUPPORT:when=1",
+    ],
+    ...["unshare", "--mount", "sh", "-c", `cd ${home} && mount --bind proc /proc && exec "$@"`, "sh"],
+    ...[process.execPath, `${home}/bin/etcd`],
+  ];
+  await withServer({ label: "bare", argv }, {}, async (server) => {
+    match(readFileSync(`${home}/calls`, "utf8"), /AF_NETLINK.*INJECTED/, "the refused call");
+    rmSync(home, { recursive: true });
+    equal(await failedUses(server), [], "what fails");
+  }).finally(() => removeRunDir(home));
+}
+
+/** Long keys fill the index with few requests. */
+async function takesKeys(server: Server): Promise<boolean> {
+  const success = Array.from({ length: 100 }, () => ({
+    requestPut: { key: randomBytes(4000).toString("base64") },
+  }));
+  const { status, text } = await post(server, "/v3/kv/txn", { success });
+  check(status === 200 || text.includes("space exceeded"), `a write got ${status} ${text}`);
+  return status === 200;
+}
+
+function changingLimit({ subject }: Settings): Promise<void> {
+  return withCgroup("memory", subject, (command, group) =>
+    withServer(command, {}, async (server) => {
+      writeFileSync(`${group}/${MEMORY_LIMIT_FILE}`, `${192 * MIB}`);
+      await until(
+        async () => (await server.metrics())["cairn_memory_limit_bytes"] === 192 * MIB,
+        "the new limit",
+        30_000,
+        200,
+      );
+      while (await takesKeys(server));
+      writeFileSync(`${group}/${MEMORY_LIMIT_FILE}`, `${1024 * MIB}`);
+      await until(() => takesKeys(server), "writes to resume", 30_000, 200);
+    }),
+  );
+}
+
+export const restrictionCases: readonly Case[] = [
+  {
+    name: "host: a member in another container is kept out of a directory, with and without flock",
+    run: oneWriter,
+  },
+  { name: "host: at the PID limit, only what needs a new thread fails, and it recovers", run: noThread },
+  { name: "host: a member needs no interfaces, /proc, working directory or installed files", run: bareHost },
+  {
+    name: "host: a lowered memory limit ends in NOSPACE, and writes resume when it is raised",
+    run: changingLimit,
+  },
+].map((each) => ({ ...each, cannotRun: () => needsRootAnd("unshare", "strace") }));
