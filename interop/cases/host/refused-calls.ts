@@ -1,5 +1,5 @@
 // Traces a serving member, then refuses each kind of system call that it has made, one at a time. The member must go on
-// and recover, or exit with a true message. The calls without which Node itself gives up must be listed in install.md.
+// and recover. The calls without which Node itself gives up must be listed in install.md.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -69,9 +69,11 @@ async function outcomeOf(server: Server, trace: string): Promise<string> {
   const failed = await failedUses(server, 10_000);
   if (failed.length === 0) return "goes on";
   const fatal = /^.*"level":"fatal".*/m.exec(server.log())?.[0];
+  if (fatal?.includes("uncaught exception") && !fatal.includes("etcd.cjs"))
+    return "Node throws in its own code";
   if (fatal !== undefined) return `exits: ${fatal.slice(0, 600)}`;
   if (!server.running) return "Node aborts";
-  return failed.includes("health") ? "Node hangs" : `does not recover: ${failed.join(", ")}`;
+  return failed.includes("health") ? "hangs" : `does not recover: ${failed.join(", ")}`;
 }
 
 async function refuseEach({ subject }: Settings): Promise<void> {
@@ -83,7 +85,7 @@ async function refuseEach({ subject }: Settings): Promise<void> {
     ];
   });
   check(calls.has("connect") && calls.has("mprotect"), `the trace has only ${[...calls.keys()]}`);
-  const documented = /Node itself aborts or hangs:[^.]*/.exec(
+  const documented = /Node itself gives up:[^.]*/.exec(
     readFileSync(`${projectRoot}/docs/install.md`, "utf8"),
   )![0];
   const wrong: string[] = [];

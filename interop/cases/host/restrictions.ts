@@ -1,6 +1,6 @@
 // A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
 import { randomBytes } from "node:crypto";
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
 import { MEMORY_LIMIT_FILE, withCgroup } from "../../lib/memory-limit.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
@@ -57,8 +57,7 @@ async function bareHost(): Promise<void> {
       recursive: true,
       filter: (path) => !path.endsWith(".map"),
     });
-  mkdirSync(`${home}/proc/net`, { recursive: true });
-  writeFileSync(`${home}/proc/net/route`, "lo\t00000000\n");
+  const hide = String.raw`mount -t tmpfs none /proc && mkdir /proc/net && printf 'lo\t00000000\n' > /proc/net/route`;
   const argv = [
     // The first socket of a member is the one that lists the interfaces.
     ...[
@@ -71,7 +70,7 @@ async function bareHost(): Promise<void> {
       "-e",
       "inject=socket:error=EAFNOSUPPORT:when=1",
     ],
-    ...["unshare", "--mount", "sh", "-c", `cd ${home} && mount --bind proc /proc && exec "$@"`, "sh"],
+    ...["unshare", "--mount", "sh", "-c", `cd ${home} && ${hide} && exec "$@"`, "sh"],
     ...[process.execPath, `${home}/bin/etcd`],
   ];
   await withServer({ label: "bare", argv }, {}, async (server) => {
