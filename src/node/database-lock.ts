@@ -14,6 +14,8 @@ export type DatabaseLock = { readonly state: "locked" | "unknown"; unlock(): Pro
 /** Exit code of flock(1) when another process holds the lock. */
 const FLOCK_HELD = 1;
 const RETRY_MILLIS = 50;
+/** A sandbox may hide the list behind an empty file of another file system. */
+const PROC_MAGIC = 0x9fa0;
 /** PROC_PID_INIT_INO in Linux. */
 const HOST_PID_NAMESPACE = "pid:[4026531836]";
 
@@ -57,7 +59,7 @@ export function isFlocked(fd: number): boolean {
 export function seesAllFlocks(): boolean {
   const namespace = unlessRefused(() => fs.readlinkSync("/proc/self/ns/pid"));
   return (
-    namespace === HOST_PID_NAMESPACE && unlessRefused(() => fs.readFileSync("/proc/locks")) !== undefined
+    namespace === HOST_PID_NAMESPACE && unlessRefused(() => fs.statfsSync("/proc/locks").type) === PROC_MAGIC
   );
 }
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdirSync, openSync, readdirSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, rmSync } from "node:fs";
 import { Server } from "node:net";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -169,3 +169,26 @@ test(
     assert.deepEqual(readdirSync(directory), ["LOCK"]);
   },
 );
+
+test("deleting the lock file does not admit a second holder", IMITATION, async () => {
+  const path = join(temporaryDirectory(), "LOCK");
+  const lock = await lockFile(path);
+  rmSync(path);
+  await assert.rejects(lockFile(path), HELD);
+  await lock.unlock();
+});
+
+test("with flock(1), a directory that once had a socket needs none", IMITATION, async (context) => {
+  const path = join(temporaryDirectory(), "LOCK");
+  await (await withoutFlock(() => lockFile(path))).unlock();
+  const listen = context.mock.method(Server.prototype, "listen", function (this: Server) {
+    this.emit("error", errno("ENOSPC"));
+  });
+  const lock = await lockFile(path);
+  listen.mock.restore();
+  await assert.rejects(
+    withoutFlock(() => lockFile(path)),
+    { code: /EAGAIN|ENOLCK/ },
+  );
+  await lock.unlock();
+});

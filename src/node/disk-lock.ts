@@ -41,7 +41,6 @@ function tryFlock(fd: number): "locked" | "held" | "missing" {
 
 /** Returns undefined if a flock is held, perhaps only by a reader. */
 async function tryLock(path: string): Promise<Lock | undefined> {
-  if (process.platform === "linux" && !fs.existsSync(path)) createIfNoFlock(path);
   const opened = openLocking(path, fs.constants.O_RDWR | fs.constants.O_CREAT, "exclusive");
   if (opened === undefined) return undefined;
   const { fd, isLocked } = opened;
@@ -54,10 +53,20 @@ async function tryLock(path: string): Promise<Lock | undefined> {
   try {
     const outcome = isLocked ? "locked" : tryFlock(fd);
     if (outcome === "held") return void (await unlock());
+    if (isLocked) return { unlock };
     // A process without flock(1) listens before it marks the file, so this looks in the same order.
-    if (outcome === "locked" && (await hasSocketLock(dirname(path)))) throw held(path);
-    if (outcome === "locked" && (isLocked || !isMarked())) return { unlock };
-    socket = await lockWithSocket(path);
+    if (outcome === "locked") await refuseSocketHolder(path);
+    if (outcome === "locked" && !isMarked()) return { unlock };
+    try {
+      socket = await tryLockWithSocket(dirname(path));
+    } catch (error) {
+      if (outcome !== "locked") throw socketError(path, error);
+      // Without the mark, the flock is enough.
+      fs.ftruncateSync(fd, 0);
+      await refuseSocketHolder(path);
+      return { unlock };
+    }
+    if (socket === undefined) throw held(path);
     if (isMarked()) return { unlock };
     if (isFlocked(fd)) throw held(path);
     if (process.platform === "linux" && !seesAllFlocks()) {
@@ -73,11 +82,10 @@ async function tryLock(path: string): Promise<Lock | undefined> {
 }
 
 /** Without flock(1), a new lock file appears together with its mark, so that nobody can hold it with a flock alone. */
-function createIfNoFlock(path: string): void {
+function createMarked(path: string): void {
   const draft = `${path}-${randomUUID()}.tmp`;
   const fd = fs.openSync(draft, "wx", 0o600);
   try {
-    if (tryFlock(fd) !== "missing") return;
     fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
     fs.fsyncSync(fd);
     fs.linkSync(draft, path);
@@ -89,13 +97,17 @@ function createIfNoFlock(path: string): void {
   }
 }
 
-async function lockWithSocket(path: string): Promise<Lock> {
-  const lock = await tryLockWithSocket(dirname(path)).catch((error: NodeJS.ErrnoException) => {
-    const code = error.code === "ENOSPC" ? error.code : "ENOLCK";
-    throw new DiskError(code, path, `${path} cannot be locked with a socket: ${error.message}`);
+async function refuseSocketHolder(path: string): Promise<void> {
+  const isHeld = await hasSocketLock(dirname(path)).catch((error: unknown) => {
+    const text = `the socket beside ${path} cannot be tested: ${errorText(error)}. If you are sure that no member uses this directory, delete that socket`;
+    throw new DiskError("ENOLCK", path, text);
   });
-  if (lock === undefined) throw held(path);
-  return lock;
+  if (isHeld) throw held(path);
+}
+
+function socketError(path: string, error: unknown): DiskError {
+  const code = (error as NodeJS.ErrnoException).code === "ENOSPC" ? "ENOSPC" : "ENOLCK";
+  return new DiskError(code, path, `${path} cannot be locked with a socket: ${errorText(error)}`);
 }
 
 /** Only a member locks exclusively, so if a shared lock succeeds, the holder is a read-only tool and not a member. */
@@ -112,14 +124,26 @@ async function isHeldByReader(path: string): Promise<boolean> {
 }
 
 export async function lockFile(path: string): Promise<Lock> {
+  let directory: number | undefined;
+  const release = (): void => {
+    if (directory !== undefined) fs.closeSync(directory);
+  };
   try {
+    if (process.platform === "linux") {
+      // Operators delete lock files that they take for stale. The directory's own flock survives that.
+      directory = fs.openSync(dirname(path), "r");
+      const outcome = tryFlock(directory);
+      if (outcome === "held") throw held(path);
+      if (outcome === "missing" && !fs.existsSync(path)) createMarked(path);
+    }
     for (let waits = 0; ; waits++) {
       const lock = await tryLock(path);
-      if (lock !== undefined) return lock;
+      if (lock !== undefined) return { unlock: () => lock.unlock().finally(release) };
       if (waits === READER_WAITS_MAX || !(await isHeldByReader(path))) throw held(path);
       await new Promise((resolve) => setTimeout(resolve, READER_WAIT_MILLIS));
     }
   } catch (error) {
+    release();
     if (error instanceof DiskError) throw error;
     throw new DiskError((error as NodeJS.ErrnoException).code ?? "EIO", path, errorText(error));
   }

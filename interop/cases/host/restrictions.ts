@@ -1,6 +1,6 @@
 // A member on a restricted host: without flock(1), at its PID limit, in a sandbox, and under a memory limit that changes.
 import { randomBytes } from "node:crypto";
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { type Case, check, equal, match, type Settings, withServer } from "../../lib/case.ts";
 import { MEMORY_LIMIT_FILE, withCgroup } from "../../lib/memory-limit.ts";
 import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
@@ -27,12 +27,29 @@ async function oneWriter(): Promise<void> {
   ] as const;
   for (const [first, second, refusal] of pairs)
     await withServer({ label: "first", argv: first }, {}, async (server) => {
+      const inode = statSync(`${server.options.dataDir}/member`).ino;
       const options = { timeoutMs: 30_000, killSignal: "SIGKILL" } as const;
       match(
         (await runCommand([...CONTAINER, ...second, ...server.flags()], options)).stderr,
         refusal,
         "the second member",
       );
+      const restore = [
+        ...WITHOUT_FLOCK.slice(0, -1),
+        `${projectRoot}/bin/cairn`,
+        "restore",
+        "--from-member",
+        "--apply",
+        "--only-here",
+      ];
+      const place = [
+        `--data-dir=${server.options.dataDir}`,
+        `--initial-advertise-peer-urls=${server.peerUrl}`,
+        `--advertise-client-urls=${server.clientUrl}`,
+      ];
+      const { code, stdout, stderr } = await runCommand([...CONTAINER, ...restore, ...place], options);
+      match(`${stdout}${stderr}`, /flock|in use|[Ss]top/, `a restore, which exited with ${code}`);
+      equal(statSync(`${server.options.dataDir}/member`).ino, inode, "the member's directory");
       await server.kill();
       await server.restart();
     });

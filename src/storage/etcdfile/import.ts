@@ -140,7 +140,8 @@ export async function readEtcdDataDir(
     await locked?.unlock();
   };
   try {
-    if (locked?.state === "unknown") await refuseIfUnfinished(disk, walDirectory);
+    const doubt = locked?.state === "unknown" && (await whyEtcdMayRun(disk, walDirectory));
+    if (doubt) throw new EtcdDataError("in-use", walDirectory, doubt);
     const wal = await openWal(disk, walDirectory, open);
     const log = readLog(wal, walDirectory, undefined);
     const snapshot = validSnapshots(log).at(-1) ?? { index: 0, term: 0 };
@@ -186,14 +187,18 @@ async function lockOrRefuse(path: string, options: EtcdDataOptions): Promise<Dat
   );
 }
 
-/** A running etcd always has its next WAL file ready, and deletes it when it stops. */
-async function refuseIfUnfinished(disk: Disk, walDirectory: string): Promise<void> {
+/**
+ * For a host that cannot see etcd's lock. Returns a message if etcd may be running: it always has its next WAL file
+ * ready, and deletes that when it stops.
+ */
+export async function whyEtcdMayRun(
+  disk: Pick<Disk, "list">,
+  walDirectory: string,
+): Promise<string | undefined> {
   const next = (await disk.list(walDirectory)).find((name) => /^[01]\.tmp$/.test(name));
-  if (next === undefined) return;
-  throw new EtcdDataError(
-    "in-use",
-    walDirectory,
-    `etcd has crashed or is still running, and its lock cannot be seen without the program flock: install it (util-linux or BusyBox). Or, if you are sure that etcd is stopped, delete ${walDirectory}/${next}, which holds no data`,
+  return (
+    next &&
+    `etcd has crashed or is still running, and its lock cannot be seen without the program flock: install it (util-linux or BusyBox). Or, if you are sure that etcd is stopped, delete ${walDirectory}/${next}, which holds no data`
   );
 }
 

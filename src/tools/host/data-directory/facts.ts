@@ -20,7 +20,12 @@ export type Condition = "absent" | "empty" | "whole" | "incomplete" | "damaged" 
 export type Owner = { readonly uid: number; readonly gid: number };
 
 /** The state is "unknown" if the locks could not be tested. `pids` lists the processes that this user can see. */
-export type Use = { readonly state: "free" | "in-use" | "unknown"; readonly pids: readonly number[] };
+export type Use = {
+  readonly state: "free" | "in-use" | "unknown";
+  readonly pids: readonly number[];
+  /** Set if the state is unknown, and the files suggest that etcd runs. It names the way on. */
+  readonly doubt?: string;
+};
 
 /** Unless the directory is intact, these values come from its readable parts and may be too low. */
 export type Contents = {

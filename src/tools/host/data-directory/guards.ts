@@ -48,6 +48,7 @@ export async function inspectBeforeChange(typed: DataPlace): Promise<DirectoryFa
 }
 
 export function requireStopped({ dataDirectory, use }: Pick<DirectoryFacts, "dataDirectory" | "use">): void {
+  if (use.doubt !== undefined) refuse(use.doubt);
   if (use.state !== "in-use") return;
   const who = use.pids.length === 0 ? "" : ` (process ${use.pids.join(", ")})`;
   refuse(`${dataDirectory} is in use: stop this member first${who}`);

@@ -4,9 +4,11 @@ import { tryLockDatabase } from "../../../node/database-lock.ts";
 import { filesOpenForWriting, hostProcesses } from "../../../node/host/processes.ts";
 import { isSamePath } from "../../../node/host/same-path.ts";
 import { hasSocketLock } from "../../../node/socket-lock.ts";
+import { whyEtcdMayRun } from "../../../storage/etcdfile/import.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 import { LOCK_NAME, logDirectory } from "../../../storage/log/files/paths.ts";
 import type { DataPlace, Use } from "./facts.ts";
+import { readOnlyDisk } from "./read-only-disk.ts";
 
 export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise<Use> {
   const logs = new Set([logDirectory(dataDirectory, ""), logDirectory(dataDirectory, walDirectory)]);
@@ -25,10 +27,9 @@ export async function useOf({ dataDirectory, walDirectory }: DataPlace): Promise
   if (pids.length > 0) return { state: "in-use", pids };
   // A process of another user or container can be detected only through its locks.
   const states = await Promise.all(locks.map(probe));
-  return {
-    state: states.includes("in-use") ? "in-use" : states.includes("unknown") ? "unknown" : "free",
-    pids,
-  };
+  const state = states.includes("in-use") ? "in-use" : states.includes("unknown") ? "unknown" : "free";
+  const doubt = states[0] === "unknown" && (await whyEtcdMayRun(readOnlyDisk(), wal).catch(() => undefined));
+  return { state, pids, ...(doubt && { doubt }) };
 }
 
 async function probe(path: string): Promise<Use["state"]> {

@@ -100,11 +100,12 @@ function staticPod(pod: Pod, { flags }: MemberSettings, place: DataPlace): Servi
 
 /** The processes of the member. A starting member holds no lock yet, and one in another container may be invisible. */
 export async function processesOf(place: DataPlace): Promise<{ isRunning: boolean; pids: number[] }> {
-  const { state, pids } = await useOf(place);
+  const { state, pids, doubt } = await useOf(place);
   const starting = (await runningMembers())
     .filter(({ dataDirectory }) => isSamePath(dataDirectory, place.dataDirectory))
     .map(({ pid }) => pid!);
   const all = [...new Set([...pids, ...starting])];
+  if (all.length === 0 && doubt !== undefined) throw new Refusal(doubt);
   return { isRunning: state === "in-use" || all.length > 0, pids: all };
 }
 
