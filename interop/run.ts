@@ -8,6 +8,7 @@ import { errorText } from "../src/base/error-text.ts";
 import { acceptedCases } from "./cases/api/accepted.ts";
 import { authCases } from "./cases/api/auth.ts";
 import { clientCases, restoredClientCase } from "./cases/api/clientv3.ts";
+import { configScalarCases } from "./cases/api/config-scalars.ts";
 import { costCases } from "./cases/api/cost.ts";
 import { differentialCases, mixedDifferentialCases } from "./cases/api/differential.ts";
 import { framingCases } from "./cases/api/framing.ts";
@@ -163,6 +164,7 @@ const all: readonly Case[] = [
   ...journalTenantCases,
   ...journalSuiteCases,
   ...differentialCases,
+  ...configScalarCases,
   ...mixedDifferentialCases,
   ...crashCases,
   ...clusterCases,

@@ -208,6 +208,11 @@ const FILES: readonly (readonly [string, string])[] = [
   ["name: a\n---\nname: b\n", "starts"],
   ["name: [a\n", "YAML yaml: line 1: did not find expected ',' or ']'"],
   ["name: 'a\n", "YAML yaml: line 2: found unexpected end of stream"],
+  ["name: e1\ndata-dir: .\n", "starts"],
+  [
+    "snapshot-count: -0.0\n",
+    "JSON number -0 into Go struct field configYAML.Config.snapshot-count of type uint64",
+  ],
   ["snapshot-count: 1_000\n", "starts"],
   ["client-transport-security:\n  nosuch: 1\n", "starts"],
   ["no-such-key: 1\nname: a\n", "starts"],

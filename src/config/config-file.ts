@@ -421,11 +421,17 @@ function convert(value: unknown, type: GoType): string | boolean | number | read
     const given = value.filter((one) => one !== null);
     return given.every((one) => typeof one === "string") ? given : undefined;
   }
-  const whole =
-    typeof value === "bigint" ? value : Number.isInteger(value) ? BigInt(Number(value)) : undefined;
   const range = INTEGER_RANGES[type];
-  if (whole === undefined || range === undefined) return undefined;
+  const digits = jsonNumber(value);
+  if (range === undefined || !(range[0] < 0n ? /^-?\d+$/ : /^\d+$/).test(digits)) return undefined;
+  const whole = BigInt(digits);
   return whole >= range[0] && whole <= range[1] ? Number(whole) : undefined;
+}
+
+/** Go converts YAML to JSON text, and parses integers from that. Returns "" if the value is not a number. */
+function jsonNumber(value: unknown): string {
+  if (typeof value !== "bigint" && typeof value !== "number") return "";
+  return Object.is(value, -0) ? "-0" : String(value);
 }
 
 function wrongKind(value: unknown, field: string, type: string): string {
@@ -434,9 +440,7 @@ function wrongKind(value: unknown, field: string, type: string): string {
     const one: unknown = value.find((item) => typeof item !== "string");
     return `${typeof one === "bigint" ? "number" : jsonKind(one)} into Go struct field ${field} of type string`;
   }
-  // Go reads a number beyond 64 bits as a float and prints it as one.
-  const size = typeof value === "bigint" && value >= 2n ** 64n ? Number(value) : value;
-  const shown = numeric && type in INTEGER_RANGES ? ` ${String(size)}` : "";
+  const shown = numeric && type in INTEGER_RANGES ? ` ${jsonNumber(value)}` : "";
   const kind = numeric ? "number" : jsonKind(value);
   return `${kind}${shown} into Go struct field ${field} of type ${type}`;
 }

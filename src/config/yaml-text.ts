@@ -1,29 +1,26 @@
-// Parses the YAML of a configuration file as sigs.k8s.io/yaml does for etcd: YAML 1.1, with Go's error messages. Does
-// not interpret the keys.
+// Parses YAML as sigs.k8s.io/yaml does for etcd and Kubernetes. Does not interpret the keys.
 import { createRequire } from "node:module";
 import type * as Yaml from "yaml";
 import { errorText } from "../base/error-text.ts";
+import { type ScalarValue, scalarValue } from "./yaml-scalar.ts";
 
 /** Limits aliases of aliases, which could expand without bound. */
 const ALIASES_MAX = 100;
 
-/**
- * YAML 1.1 as Go's library reads it: `yes` and `on` are true, but there are no dates and no base-60 numbers.
- */
+/** With this schema, the library leaves every scalar a string. `resolveScalars` then applies Go's rules. */
 const OPTIONS = {
   version: "1.1",
+  schema: "failsafe",
+  customTags: (tags: Yaml.Tags): Yaml.Tags => [...tags, "binary"],
+  merge: true,
   uniqueKeys: false,
-  intAsBigInt: true,
   strict: false,
   logLevel: "silent",
-  customTags: (tags: Yaml.Tags): Yaml.Tags =>
-    tags.filter(
-      (tag) => typeof tag === "string" || (!tag.tag.endsWith(":timestamp") && tag.format !== "TIME"),
-    ),
 } as const;
 
 export type YamlText = { readonly content: unknown } | { readonly problem: string };
 
+/** Integers are returned as bigints. A problem has the words of Go's error. */
 export function readYaml(text: string): YamlText {
   const unreadable = characterProblem(text);
   if (unreadable !== undefined) return wrong(`yaml: ${unreadable}`);
@@ -31,7 +28,7 @@ export function readYaml(text: string): YamlText {
   const document = yaml.parseDocument(text, OPTIONS);
   const first = document.errors.find((error) => error.code !== "MULTIPLE_DOCS");
   if (first !== undefined) return wrong(`yaml: ${syntaxProblem(first, text)}`);
-  const unsupported = nodeProblem(yaml, document);
+  const unsupported = resolveScalars(yaml, document, BigInt) ?? nodeProblem(yaml, document);
   if (unsupported !== undefined) return wrong(unsupported);
   try {
     return { content: document.toJS({ mapAsMap: false, maxAliasCount: ALIASES_MAX }) };
@@ -40,6 +37,18 @@ export function readYaml(text: string): YamlText {
     const anchor = /^Unresolved alias .*: (.*)/.exec(words)?.[1];
     return wrong(`yaml: ${anchor === undefined ? words : `unknown anchor '${anchor}' referenced`}`);
   }
+}
+
+/**
+ * For tools that inspect the files of Go programs. Integers are returned as numbers. Throws at a syntax error; after its
+ * first line, the message quotes the file.
+ */
+export function parseYaml(text: string): unknown {
+  const yaml = loadYaml();
+  const document = yaml.parseDocument(text, OPTIONS);
+  if (document.errors.length > 0) throw document.errors[0];
+  resolveScalars(yaml, document, Number);
+  return document.toJS({ maxAliasCount: ALIASES_MAX });
 }
 
 /** Loads the YAML library on demand, because loading it takes longer than starting a member. */
@@ -74,9 +83,29 @@ function syntaxProblem({ code, message, linePos }: Yaml.YAMLParseError, text: st
   return `line ${at}: ${message.split("\n")[0]!.replace(/ at line \d+, column \d+:?$/, "")}`;
 }
 
-/** Returns the tag that YAML infers for a plain scalar. */
-function kindOf(yaml: typeof Yaml, source: string): string {
-  const value: unknown = yaml.parse(source, OPTIONS);
+/** Gives each scalar its value. Returns Go's error for the first that contradicts its tag; those remain strings. */
+function resolveScalars(
+  yaml: typeof Yaml,
+  document: Yaml.Document,
+  integer: (value: bigint) => bigint | number,
+): string | undefined {
+  let problem: string | undefined;
+  yaml.visit(document, {
+    Scalar(_, node) {
+      const wanted = /^tag:yaml\.org,2002:(bool|int|float|null)$/.exec(node.tag ?? "")?.[1];
+      const isResolved = node.tag === undefined ? node.type === "PLAIN" : wanted !== undefined;
+      if (!isResolved || typeof node.value !== "string") return;
+      const value = scalarValue(node.value);
+      if (wanted === "float" && typeof value === "bigint" && value < 2n ** 63n) node.value = Number(value);
+      else if (wanted !== undefined && wanted !== kindOf(value))
+        problem ??= `yaml: cannot decode !!${kindOf(value)} \`${node.value}\` as a !!${wanted}`;
+      else node.value = typeof value === "bigint" ? integer(value) : value;
+    },
+  });
+  return problem;
+}
+
+function kindOf(value: ScalarValue): string {
   if (typeof value === "string") return "str";
   if (value === null) return "null";
   return typeof value === "boolean" ? "bool" : typeof value === "bigint" ? "int" : "float";
@@ -98,11 +127,7 @@ function nodeProblem(yaml: typeof Yaml, document: Yaml.Document): string | undef
       const type = yaml.isSeq(key) ? "[]interface {}" : "map[interface {}]interface {}";
       return found(`yaml: invalid map key: ${type}{${items}}`);
     },
-    Scalar(_, { value, tag, source }) {
-      const wanted =
-        typeof value === "string" ? /^tag:yaml\.org,2002:(bool|int)$/.exec(tag ?? "")?.[1] : undefined;
-      if (wanted !== undefined && source !== undefined)
-        return found(`yaml: cannot decode !!${kindOf(yaml, source)} \`${source}\` as a !!${wanted}`);
+    Scalar(_, { value }) {
       if (typeof value !== "number" || Number.isFinite(value)) return undefined;
       const shown = Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
       return found(`json: unsupported value: ${shown}`);

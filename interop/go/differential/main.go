@@ -52,7 +52,15 @@ func main() {
 	members := flag.String("members", "", "compare the members of one fresh cluster instead; the first is under test")
 	hasAuth := flag.Bool("auth", false, "with -members: enable authentication")
 	compareEvery := flag.Int("compare-every", 40, "with -members: the number of requests between two comparisons")
+	configs := flag.String("configs", "", "only load the configuration files in this JSON array, and print the results")
 	flag.Parse()
+	if *configs != "" {
+		if err := loadConfigs(*configs); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		return
+	}
 	r.gen = &generator{rng: rand.New(rand.NewSource(r.seed)), revision: 1}
 	if *members != "" {
 		if err := runMixed(r.gen, strings.Split(*members, ","), *hasAuth, *operations, *compareEvery); err != nil {

@@ -221,3 +221,7 @@ test("a compressed Secret is recognized under any prefix, and so is a frame that
     assert.equal(shown(value).format, "binary", name);
   }
 });
+
+test("a string that only Go takes for a number is quoted", () => {
+  assert.equal(yamlText({ a: "0X1F" }, new Budget(100)), 'a: "0X1F"\n');
+});

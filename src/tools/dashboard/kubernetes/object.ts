@@ -1,5 +1,6 @@
 // Recognizes Kubernetes objects and formats them like `kubectl get -o yaml`.
 import { Document, isScalar, visit } from "yaml";
+import { scalarValue } from "../../../config/yaml-scalar.ts";
 import { parseExactly } from "../limited-json.ts";
 import type { KubernetesObject } from "../page/api.ts";
 import { decodeObject } from "./decode.ts";
@@ -75,7 +76,8 @@ export function yamlText(tree: Tree, budget: Budget): string {
     if (key !== "key" && key !== "value") budget.spend(1);
     if (!isScalar(node) || typeof node.value !== "string") return;
     const breaks = node.value.split("\n").length - 1;
-    if (breaks > budget.left / 2 || QUOTED.test(node.value) || node.value.search(INVISIBLE) >= 0)
+    const isAmbiguous = QUOTED.test(node.value) || scalarValue(node.value) !== node.value;
+    if (breaks > budget.left / 2 || isAmbiguous || node.value.search(INVISIBLE) >= 0)
       node.type = "QUOTE_DOUBLE";
     else budget.spend(breaks);
   });

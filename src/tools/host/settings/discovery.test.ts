@@ -59,11 +59,13 @@ test("a configuration file replaces the flags, and a broken manifest is reported
   const root = temporaryDirectory({
     "/etc/systemd/system/etcd.service":
       'ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /bin/etcd --wal-dir=/no --config-file=\\"/etc/e.yml\\""',
-    "/etc/e.yml": "data-dir: /data\nwal-dir:\npeer-transport-security:\n  cert-file: /p.crt",
+    "/etc/e.yml":
+      "data-dir: /data\nwal-dir:\nforce-new-cluster: n\npeer-transport-security:\n  cert-file: /p.crt",
     [KUBEADM_MANIFEST]: "spec: [",
   });
   assert.deepEqual((await settingsOf(`${root}/data`, root))?.flags, {
     "data-dir": "/data",
+    "force-new-cluster": "false",
     "peer-cert-file": "/p.crt",
     "config-file": "/etc/e.yml",
   });

@@ -1,6 +1,7 @@
 // Reads the configuration files of a machine. A file that cannot be read or parsed adds a line to `problems`.
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
+import { parseYaml } from "../../../config/yaml-text.ts";
 import { isDiskErrorCode } from "../../../storage/log/errors.ts";
 
 export class MachineFiles {
@@ -39,8 +40,7 @@ export class MachineFiles {
   async yaml<Content, T>(path: string, convert: (content: Content) => T): Promise<T | undefined> {
     const text = this.text(path);
     if (text === undefined) return undefined;
-    const { parse } = await import("yaml");
-    return this.attempt(path, () => convert(parse(text, { uniqueKeys: false, logLevel: "error" })));
+    return this.attempt(path, () => convert(parseYaml(text) as Content));
   }
 
   attempt<T>(path: string, read: () => T): T | undefined {

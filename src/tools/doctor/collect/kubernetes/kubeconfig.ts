@@ -2,11 +2,10 @@
 // paths are relative to their file. Returns the API server and the credentials. Starts no plugin and opens no
 // connection.
 import { existsSync, readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { delimiter, dirname, join, resolve } from "node:path";
-import type * as Yaml from "yaml";
 import { errorText } from "../../../../base/error-text.ts";
 import { shellQuote } from "../../../../base/shell-quote.ts";
+import { parseYaml } from "../../../../config/yaml-text.ts";
 import type { Gap } from "../../observation.ts";
 import { asFields, asList, type Fields, textOf } from "./fields.ts";
 
@@ -153,9 +152,6 @@ function gap(why: string, advice: string): Gap {
 }
 
 function mergeFiles({ paths, foundBy }: KubeSource): Merged {
-  // Loaded on demand, because diagnosing only etcd needs no YAML. Uses require, because the package cannot be
-  // bundled as a module.
-  const { parse } = createRequire(import.meta.url)("yaml") as typeof Yaml;
   const merged: Merged = { clusters: new Map(), users: new Map(), contexts: new Map(), current: "" };
   // kubectl skips files of KUBECONFIG that do not exist, but not the one of --kubeconfig.
   const present = paths.filter((path) => existsSync(path));
@@ -166,7 +162,7 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
     );
   for (const path of present) {
     const folder = dirname(resolve(path));
-    const content = asFields(parseFile(path, parse));
+    const content = asFields(parseFile(path));
     merged.current ||= textOf(content, "current-context");
     addEntries(merged.clusters, content["clusters"], "cluster", folder);
     addEntries(merged.users, content["users"], "user", folder);
@@ -175,11 +171,10 @@ function mergeFiles({ paths, foundBy }: KubeSource): Merged {
   return merged;
 }
 
-function parseFile(path: string, parse: typeof Yaml.parse): unknown {
+function parseFile(path: string): unknown {
   const content = readFileSync(path, "utf8");
   try {
-    // A warning would print its line, which may hold a password.
-    return parse(content, { logLevel: "error" });
+    return parseYaml(content);
   } catch (error) {
     // Keep only the first line of the message: the next ones quote the file, which may hold a token.
     const why = errorText(error).split("\n")[0]!;

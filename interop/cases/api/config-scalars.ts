@@ -1,0 +1,86 @@
+// Gives generated YAML scalars to etcd's configuration loader and to Cairn's, in a field of each type, and compares the
+// values and errors.
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import { readConfigFile } from "../../../src/config/config-file.ts";
+import { FlagValues } from "../../../src/config/flag-values.ts";
+import { type Case, check, equal, type Settings } from "../../lib/case.ts";
+import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
+import { mustRun } from "../../lib/process/command.ts";
+import { peer } from "../../peers.ts";
+
+/** The fields that interop/go/differential/config.go prints, with their getters. */
+const FIELDS = [
+  ["data-dir", "text"],
+  ["quota-backend-bytes", "number"],
+  ["snapshot-count", "number"],
+  ["pre-vote", "bool"],
+  ["grpc-keepalive-min-time", "number"],
+] as const;
+const NUMBER_PARTS = [..."0011789..__--+eE", "0x", "0X", "0o", "0O", "0b", "0B", "f", "p", "e3", ":30"];
+const WORDS = [
+  ..."y N yes yEs NO on Off true tRUE False t ~ null Null nULL .inf -.Inf .nan .NaN inf NaN << = 5s".split(
+    " ",
+  ),
+  ..."e1 E-2 . -0.0 1e21 1e-7 1e999 10.0.0.1 2026-01-05 2026-01-05T10:00:00Z".split(" "),
+  ...[2n ** 63n, 2n ** 64n].flatMap((n) => [
+    `${n - 1n}`,
+    `${n}`,
+    `-${n}`,
+    `-${n + 1n}`,
+    `0x${n.toString(16)}`,
+  ]),
+];
+const FORMS = ["'@'", '"@"', "|-\n  @", "&a @ # b", "! @", "!x @", "!!str @", "!!int '@'"].concat(
+  ["int", "float", "bool", "null"].map((tag) => `!!${tag} @`),
+);
+
+function scalars(seed: number, numRuns: number): string[] {
+  const mostly = (usual: string[], rare: string[]) =>
+    fc.oneof({ arbitrary: fc.constantFrom(...usual), weight: 4 }, fc.constantFrom(...rare));
+  const text = fc
+    .array(mostly(NUMBER_PARTS, WORDS), { minLength: 1, maxLength: 4 })
+    .map((parts) => parts.join(""))
+    // A single dash starts a list.
+    .filter((joined) => joined !== "-");
+  const drawn = fc.sample(fc.tuple(mostly(["@"], FORMS), text), { seed, numRuns });
+  return [...new Set([...WORDS, ...drawn.map(([form, inner]) => form.replace("@", inner))])];
+}
+
+async function loadWithEtcd(files: readonly string[]): Promise<Record<string, unknown>[]> {
+  const dir = makeRunDir("scalars");
+  try {
+    const list = join(dir, "files.json");
+    writeFileSync(list, JSON.stringify(files));
+    const lines = await mustRun([await peer("differential"), `-configs=${list}`], { timeoutMs: 600_000 });
+    return lines
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+  } finally {
+    removeRunDir(dir);
+  }
+}
+
+async function compare({ seed, quick }: Settings): Promise<void> {
+  const inputs = scalars(seed, quick ? 500 : 10_000).flatMap((scalar) =>
+    FIELDS.map(([key, getter]) => ({ key, getter, file: `${key}: ${scalar}\n` })),
+  );
+  const loaded = await loadWithEtcd(inputs.map(({ file }) => file));
+  equal(loaded.length, inputs.length, "the number of etcd's results");
+  const different = inputs.flatMap(({ key, getter, file }, at) => {
+    const values = new FlagValues();
+    const result = readConfigFile("", { readFile: () => file }, values, new Map());
+    const ours = result.kind === "problem" ? result.problem : values[getter](key);
+    const theirs = loaded[at]!["error"] ?? loaded[at]![key];
+    return ours === theirs ? [] : [`${file}  etcd:  ${theirs}\n  Cairn: ${ours}`];
+  });
+  const summary = `${different.length} of ${inputs.length} files differ, with seed ${seed}`;
+  check(different.length === 0, [summary, ...different.slice(0, 20)].join("\n"));
+  console.log(`        ${summary}`);
+}
+
+export const configScalarCases: readonly Case[] = [
+  { name: "configuration: generated YAML scalars mean the same as to etcd", limitMs: 900_000, run: compare },
+];
