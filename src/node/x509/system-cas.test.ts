@@ -29,7 +29,12 @@ test("SSL_CERT_FILE and SSL_CERT_DIR define the trusted certificates, each one o
   assert.match(ca[1]!, /third/);
 });
 
-test("Node's certificates are used if none are found or NODE_EXTRA_CA_CERTS is set", () => {
-  assert.deepEqual(systemTrust({ SSL_CERT_FILE: join(directory, "nowhere") }), {});
+test("SSL_CERT_FILE leaves the system's directories trusted, and SSL_CERT_DIR replaces them", () => {
+  const nowhere = join(directory, "nowhere");
+  assert.ok(systemTrust({ SSL_CERT_FILE: nowhere }, [single]).ca?.length);
+  assert.deepEqual(systemTrust({ SSL_CERT_FILE: nowhere, SSL_CERT_DIR: nowhere }, [single]), { ca: [] });
+});
+
+test("Node's certificates are used if NODE_EXTRA_CA_CERTS is set", () => {
   assert.deepEqual(systemTrust({ SSL_CERT_FILE: bundle, NODE_EXTRA_CA_CERTS: bundle }), {});
 });

@@ -18,12 +18,17 @@ const SYSTEM_BUNDLES = [
   "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
   "/etc/ssl/cert.pem",
 ];
+const SYSTEM_DIRECTORIES = ["/etc/ssl/certs", "/etc/pki/tls/certs"];
 
 /**
- * Returns the CAs that a client trusts by default: those in SSL_CERT_FILE and SSL_CERT_DIR, or the system's. If none
- * are found or NODE_EXTRA_CA_CERTS is set, returns nothing, so that Node's own CAs are used.
+ * Returns the CAs that a client trusts by default. SSL_CERT_FILE replaces the system's bundle, and SSL_CERT_DIR its
+ * directories. Returns nothing, so that Node's own CAs are used, if NODE_EXTRA_CA_CERTS is set, or if the system has no
+ * CAs and neither variable restricts them.
  */
-export function systemTrust(env: NodeJS.ProcessEnv = process.env): { readonly ca?: string[] } {
+export function systemTrust(
+  env: NodeJS.ProcessEnv = process.env,
+  directories: readonly string[] = SYSTEM_DIRECTORIES,
+): { readonly ca?: string[] } {
   const { NODE_EXTRA_CA_CERTS, SSL_CERT_FILE, SSL_CERT_DIR } = env;
   if (NODE_EXTRA_CA_CERTS) return {};
   const ca: string[] = [];
@@ -33,9 +38,9 @@ export function systemTrust(env: NodeJS.ProcessEnv = process.env): { readonly ca
     ca.push(bundle);
     break;
   }
-  for (const directory of SSL_CERT_DIR ? SSL_CERT_DIR.split(delimiter) : [])
+  for (const directory of SSL_CERT_DIR ? SSL_CERT_DIR.split(delimiter) : directories)
     for (const text of certificatesIn(directory)) if (!ca.some((had) => had.includes(text))) ca.push(text);
-  return ca.length === 0 ? {} : { ca };
+  return ca.length === 0 && !SSL_CERT_FILE && !SSL_CERT_DIR ? {} : { ca };
 }
 
 /**
