@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
-import { LAUNCHER_ASSET } from "../../src/node/process/executable-layout.ts";
+import { EXECUTABLE_ROOT, LAUNCHER_ASSET } from "../../src/node/process/executable-layout.ts";
 import { START_FLAGS } from "../../src/node/process/v8-flags.ts";
 import { type Contents, collectContents, programsIn } from "./assets.ts";
 import { NODE_VERSION, nodeDir, OWN_ARCHITECTURE } from "./node-binary.ts";
@@ -11,13 +11,24 @@ import { NODE_VERSION, nodeDir, OWN_ARCHITECTURE } from "./node-binary.ts";
 /** The string in Node's binary that postject changes to mark it as an application. */
 const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
 
+/**
+ * Override NODE_USE_ENV_PROXY and OPENSSL_CONF, with which Node can exit before the launcher runs. OpenSSL accepts that
+ * its file does not exist.
+ */
+const ISOLATING_FLAGS = [
+  "--no-use-env-proxy",
+  `--openssl-config=${new URL("none", EXECUTABLE_ROOT).pathname}`,
+];
+
 /** The blob is the same for all architectures. Only that of this machine uses the code caches in it. */
 function writeBlob(node: string, { assets }: Contents, cwd: string): string {
   const config = {
     main: LAUNCHER_ASSET,
     output: "blob",
     disableExperimentalSEAWarning: true,
-    execArgv: START_FLAGS,
+    execArgv: [...START_FLAGS, ...ISOLATING_FLAGS],
+    // Ignores NODE_OPTIONS. "cli" would let any argument, such as the value of a key, pass options to Node.
+    execArgvExtension: "none",
     assets,
   };
   fs.writeFileSync(join(cwd, "config.json"), JSON.stringify(config));

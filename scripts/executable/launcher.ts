@@ -3,6 +3,7 @@
 // code from the disk.
 import { basename } from "node:path";
 import { EXECUTABLE_ROOT, PROGRAM_FLAG } from "../../src/node/process/executable-layout.ts";
+import { hideNodeVariables } from "../../src/node/process/node-variables.ts";
 import { DISK_DELAY_VARIABLE } from "../../src/tools/lab/engine/disk-delay.ts";
 
 type Context = { readonly parentURL?: string; readonly conditions: Iterable<string> };
@@ -77,12 +78,20 @@ function chooseProgram(): string {
   return name;
 }
 
+/** Node has already added them to its default CAs, which libraries use. */
+function distrustExtraCas(): void {
+  const tls = require("node:tls") as typeof import("node:tls") & {
+    setDefaultCACertificates(certificates: readonly string[]): void;
+  };
+  tls.setDefaultCACertificates(tls.rootCertificates);
+}
+
 async function start(): Promise<unknown> {
   registerHooks({ resolve, load });
   // import() in an executable's main script can load only Node's built-in modules.
   const importAsset = requireAsset("./import.cjs") as (url: string) => Promise<unknown>;
-  // Does what the shell preamble of the scripts in bin/ does (decision 035).
-  delete process.env["NODE_EXTRA_CA_CERTS"];
+  if (process.env["NODE_EXTRA_CA_CERTS"]) distrustExtraCas();
+  hideNodeVariables();
   if (process.env[DISK_DELAY_VARIABLE] !== undefined) await importAsset("./dist/bin/slow-disk.js");
   return requireAsset(`./bin/${chooseProgram()}`);
 }

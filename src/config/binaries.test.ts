@@ -49,13 +49,15 @@ test("the server receives etcd's command line, with or without `serve`", () => {
 });
 
 test(
-  "the executables ignore Node's extra certificates, and run through links and with `node FILE`",
+  "the executables ignore Node's TLS variables, and run through links and with `node FILE`",
   posixOnly("/bin/sh"),
   () => {
-    const directory = packageWith("console.log(process.env.NODE_EXTRA_CA_CERTS, process.argv[2]);");
+    const directory = packageWith(
+      "console.log(process.env.NODE_EXTRA_CA_CERTS ?? process.env.NODE_TLS_REJECT_UNAUTHORIZED, process.argv[2]);",
+    );
     const link = join(directory, "linked");
     symlinkSync(join(directory, "bin/etcd"), link);
-    const env = { ...process.env, NODE_EXTRA_CA_CERTS: "/etc/hosts" };
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: "/etc/hosts", NODE_TLS_REJECT_UNAUTHORIZED: "0" };
     assert.equal(spawnSync(link, ["two words"], { encoding: "utf8", env }).stdout, "undefined two words\n");
     const args = [join(directory, "bin/etcd"), "x"];
     assert.match(spawnSync(process.execPath, args, { encoding: "utf8", env }).stdout, /^\/etc\/hosts x$/m);

@@ -21,6 +21,12 @@ export function environmentName(flag: string): string {
   return `ETCD_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
 
+/** Whether etcd would run in FIPS 140 mode, which Cairn does not have. Go uses the last setting of a name. */
+export function asksForFips(environment: Environment): boolean {
+  const setting = environment["GODEBUG"]?.split(",").findLast((one) => one.startsWith("fips140="));
+  return /=(on|only|debug)$/.test(setting ?? "");
+}
+
 export type EnvironmentResult = {
   /** The error of the last value that did not parse. */
   readonly problem: string | undefined;

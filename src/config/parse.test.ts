@@ -422,3 +422,7 @@ test("no flag value makes the parser throw", () => {
         `--${name}=${value}`,
       );
 });
+
+test("a request for Go's FIPS mode is not ignored in silence", () => {
+  assert.match(JSON.stringify(run({ environment: { GODEBUG: "fips140=on" } })), /no FIPS mode/);
+});

@@ -13,7 +13,7 @@ import { readCommandLine } from "./command-line.ts";
 import type { Config } from "./config.ts";
 import { readConfigFile } from "./config-file.ts";
 import { applyDefaultHost } from "./default-host.ts";
-import { type Environment, readEnvironment } from "./environment.ts";
+import { asksForFips, type Environment, readEnvironment } from "./environment.ts";
 import { applyExperimental, experimentalWarning } from "./experimental-flags.ts";
 import { FlagValues } from "./flag-values.ts";
 import { helpText, usageText } from "./help.ts";
@@ -102,6 +102,8 @@ class Attempt {
     if (unsupported !== undefined) return this.#fatal(unsupported);
     this.#applyDefaults(values);
     startWarnings(values, this.#warn);
+    if (asksForFips(this.#sources.environment))
+      this.#warn("ignoring fips140 in GODEBUG; Cairn has no FIPS mode");
     const input = {
       values,
       logging: this.#logging ?? DEFAULT_LOGGING,

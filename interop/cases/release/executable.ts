@@ -1,8 +1,8 @@
 // Tests a copy of the single executable in an otherwise empty directory. shipped.ts tests its threads and libraries.
-import { existsSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Case, equal, match, withServer } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
+import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { s3CannotRun, withS3 } from "../../lib/peers/s3-server.ts";
 import { missingTool } from "../../lib/process/client-program.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
@@ -17,6 +17,37 @@ async function choosesProgram(): Promise<void> {
   const program = copyAlone(await executableDir());
   match(await mustRun(program("etcd", "--as=etcdutl", "version")), /^etcdutl version/, "--as");
   match((await runCommand(program("etcd", "--as=x"))).stderr, /one of cairn, etcd,/, "an unknown program");
+}
+
+async function ignoresNodeVariables(): Promise<void> {
+  const dir = makeRunDir("variables");
+  const [agent, mark] = [join(dir, "agent.cjs"), join(dir, "ran")];
+  writeFileSync(agent, `require("node:fs").writeFileSync(${JSON.stringify(mark)}, "");`);
+  writeFileSync(join(dir, "openssl.cnf"), "invalid [");
+  const variables = [
+    `NODE_OPTIONS=--require=${agent}`,
+    "NODE_TLS_REJECT_UNAUTHORIZED=0",
+    "NODE_EXTRA_CA_CERTS=/dev/null",
+    `OPENSSL_CONF=${dir}/openssl.cnf`,
+    "NODE_USE_ENV_PROXY=1",
+    // Go accepts a proxy without a scheme, and Node does not.
+    "https_proxy=127.0.0.1:1",
+  ];
+  const program = copyAlone(await executableDir(), ["env", ...variables]);
+  await withServer({ label: "executable", argv: program("etcd") }, { tls: true }, async (server) => {
+    const etcdctl = program("etcdctl", ...server.clientFlags);
+    // A thread hashes the password.
+    const { code, stderr } = await runCommand([...etcdctl, "user", "add", "a:b"]);
+    equal([code, stderr], [0, ""], "etcdctl's exit code and warnings");
+    const passed = await mustRun([...etcdctl, "lock", "a", "/usr/bin/env"]);
+    equal(
+      variables.filter((line) => !passed.includes(line)),
+      [],
+      "variables that the user's command lacks",
+    );
+  });
+  equal(existsSync(mark), false, "the agent has run");
+  removeRunDir(dir);
 }
 
 async function lab(): Promise<void> {
@@ -61,6 +92,7 @@ export const executableCases: readonly Case[] = [
     limitMs,
     run: choosesProgram,
   },
+  { name: "executable: it ignores the variables of Node applications", limitMs, run: ignoresNodeVariables },
   {
     name: "executable: its lab injects faults that its doctor finds and repairs",
     limitMs,

@@ -400,7 +400,7 @@ export class FullMemory implements MemoryPressure {
   get #advice(): string {
     const replica = this.#replica;
     const larger = isHeapBound(memoryUseOf(replica), replica.options.memory!)
-      ? "a larger heap for its leases (NODE_OPTIONS=--max-old-space-size) and "
+      ? "a larger heap for its leases (Cairn's npm package with NODE_OPTIONS=--max-old-space-size) and "
       : "";
     return `restart this member with ${larger}a memory limit of at least ${Math.ceil(this.neededBytes / MIB)} MiB; or delete keys, revoke leases and compact through the other members`;
   }

@@ -26,3 +26,15 @@ test("the settings of kubeadm and kubespray for etcd 3.5 are accepted", () => {
 test("the v2 API is not switched off in silence", () => {
   assert.match(problemOf("", { ETCD_ENABLE_V2: "true" }, { "enable-v2": "true" }), /remove --enable-v2/);
 });
+
+test("FIPS mode is not switched off in silence", () => {
+  assert.match(problemOf("", { GODEBUG: "a=1,fips140=on" }), /no FIPS mode/);
+  assert.equal(problemOf("", { GODEBUG: "fips140=on,fips140=off" }), "");
+});
+
+test("the peers that etcd reaches through a proxy are named", () => {
+  const flags = { name: "a", "initial-cluster": "a=http://a:2380,b=http://b:2380,c=https://c:2380" };
+  assert.match(problemOf("", { http_proxy: "p:1" }, flags), /add b to NO_PROXY/);
+  assert.match(problemOf("", { HTTPS_PROXY: "p:1" }, flags), /add c to NO_PROXY/);
+  assert.equal(problemOf("", { HTTPS_PROXY: "p:1", NO_PROXY: "c" }, flags), "");
+});

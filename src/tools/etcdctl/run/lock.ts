@@ -10,6 +10,7 @@ import { Queue } from "../../../client/concurrency/queue.ts";
 import { Session } from "../../../client/concurrency/session.ts";
 import { canceled, RpcError } from "../../../client/errors.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
+import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { show } from "../show.ts";
 import { shownRange } from "./get.ts";
 
@@ -35,7 +36,7 @@ function runCommand(
 ): Promise<Ended | undefined> {
   return new Promise((resolve) => {
     const child = spawn(command[0]!, command.slice(1), {
-      env: { ...environment, ...process.env },
+      env: { ...environment, ...userEnvironment() },
       stdio: ["ignore", "inherit", "inherit"],
     });
     child.on("error", () =>

@@ -9,6 +9,7 @@ import { type Run, watchFlags } from "../../../cli/specs.ts";
 import { readLine } from "../../../cli/terminal.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import { type Watcher, watchError } from "../../../client/services/watch.ts";
+import { userEnvironment } from "../../../node/process/node-variables.ts";
 import { createWatchResponse, type WatchResponse } from "../../../wire/generated/etcdserverpb.ts";
 import { EventType } from "../../../wire/generated/mvccpb.ts";
 import { fieldsHeader, fieldsKv, show, simpleKv } from "../show.ts";
@@ -102,7 +103,7 @@ function createWatchHeader(): object {
 async function runCommand(command: readonly string[], environment: Record<string, string>): Promise<void> {
   const error = await new Promise<string | undefined>((resolve) => {
     const child = spawn(command[0]!, command.slice(1), {
-      env: { ...process.env, ...environment },
+      env: { ...userEnvironment(), ...environment },
       stdio: ["ignore", "inherit", "inherit"],
     });
     child.on("error", () => resolve(`exec: ${goQuote(command[0]!)}: executable file not found in $PATH`));

@@ -27,7 +27,7 @@ export function requireRoomForKeys(keys: { readonly size: number }): void {
   const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
   if (used > HEAP_SHARE_MAX * limit)
     throw new UnreadableCopy(
-      `its keys do not fit into this command's memory; set NODE_OPTIONS=--max-old-space-size=${Math.ceil((4 * limit) / 2 ** 20)}`,
+      `its keys do not fit into this command's memory; run it from Cairn's npm package with NODE_OPTIONS=--max-old-space-size=${Math.ceil((4 * limit) / 2 ** 20)}`,
     );
 }
 
