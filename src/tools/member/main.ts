@@ -129,7 +129,10 @@ keeps a copy in the data directory first.`,
 Changes the image of the static pod, or the program of the systemd unit. Cairn imports etcd's data
 in place. etcd joins as a new member and gets its data from the others; if they have no quorum,
 the command names the restore that converts the data. For etcd 3.5 or 3.6, it first lowers the
-cluster's version. Switch one node at a time.`,
+cluster's version. Switch one node at a time.
+
+Before a unit moves to Cairn, and in a dry run too, a temporary member is tried with the unit's user,
+sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it needs.`,
     example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>

@@ -19,6 +19,7 @@ import { handOverSteps, lookAround, refuseJournal, servingCluster } from "./clus
 import { editFile, settingsFiles } from "./configuration.ts";
 import { requireImportable } from "./importable.ts";
 import { joinPlan, readDirectory, replacement } from "./join.ts";
+import { requireRunsUnderUnit } from "./sandbox/check.ts";
 import { beforeStartSteps, comparisonSteps, sameClusterSteps, startWithOrWithoutQuorum } from "./start.ts";
 import { hasQuorumWithoutLocal, needsOf, type Surroundings, waysToQuorum } from "./surroundings.ts";
 import {
@@ -47,9 +48,12 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   const { invocation, local, print, there } = procedure;
   const server = invocation.args[0] as Server;
   await refuseJournal(procedure);
+  const program = await programOf(procedure, server);
+  // A trial takes time, so it comes before the look at the cluster on which the plan relies.
+  if (server === "cairn" && (await runningServer(procedure)) !== "cairn")
+    await requireRunsUnderUnit(procedure);
   const facts = await readDirectory(procedure);
   const found = await lookAround(procedure, facts);
-  const program = await programOf(procedure, server);
   const minor = minorOf(program.version);
   const isThere =
     found.own?.state === "serving" &&
@@ -83,8 +87,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       : (resumed ?? (await inPlace(procedure, program, found, facts)));
   const next = async (): Promise<readonly Next[]> => {
     const left = await plan.next();
-    const own = await probe(listedOf(local), procedure.access);
-    const running = own.endpoint === undefined ? undefined : await serverOf(procedure.access, own);
+    const running = await runningServer(procedure);
     if (running !== undefined && running !== server)
       throw new Refusal(
         `${local.name} was started with ${NAMES[running]}, not with ${NAMES[server]}: change the program in its start command`,
@@ -112,6 +115,11 @@ export async function switchServer(procedure: Procedure): Promise<void> {
     { ...plan, steps: isThere ? [] : [...program.preparation, ...downgrade, ...plan.steps], next },
     procedure,
   );
+}
+
+async function runningServer({ local, access }: Procedure): Promise<Server | undefined> {
+  const own = await probe(listedOf(local), access);
+  return own.endpoint === undefined ? undefined : await serverOf(access, own);
 }
 
 async function inPlace(

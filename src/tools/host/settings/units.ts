@@ -17,10 +17,14 @@ const DIRECTORIES = [
 export function unitLaunches(files: MachineFiles): Launch[] {
   const enabled = files.names(`${DIRECTORIES[0]}/multi-user.target.wants`);
   const names = new Set([...DIRECTORIES.flatMap((folder) => files.names(folder)), ...enabled]);
-  return [...names]
-    .filter((name) => /[^@]\.service$/.test(name))
-    .filter((name) => !names.has(aliasTarget(name, files) ?? ""))
-    .flatMap((name) => launchOf(name, files) ?? []);
+  return (
+    [...names]
+      .filter((name) => /[^@]\.service$/.test(name))
+      // The temporary units of `cairn member switch` are no members.
+      .filter((name) => !name.startsWith("cairn-trial-"))
+      .filter((name) => !names.has(aliasTarget(name, files) ?? ""))
+      .flatMap((name) => launchOf(name, files) ?? [])
+  );
 }
 
 /**
@@ -94,19 +98,8 @@ export function readUnit(
   isWanted: (command: string) => boolean = Boolean,
 ): Unit | undefined {
   const paths = unitFiles(name, files);
-  const host = hostname();
-  const instance = /^[^@]*@(.*)\.service$/.exec(name)?.[1] ?? "";
-  const specifiers: Flags = {
-    i: instance,
-    H: host,
-    l: host.split(".")[0]!,
-    S: "/var/lib",
-    E: "/etc",
-    p: name.replace(/@.*|\.service$/, ""),
-    "%": "%",
-  };
   const text = paths.map((path) => files.text(path) ?? "").join("\n");
-  const settings = assignments(text.replace(/%(.)/g, (all, letter: string) => specifiers[letter] ?? all));
+  const settings = assignments(expanded(text, name, "%"));
   // An empty assignment resets a list.
   const list = (key: string): string[] => {
     const values = settings.filter(([each]) => each === key).map(([, value]) => value);
@@ -121,6 +114,35 @@ export function readUnit(
   for (const path of list("EnvironmentFile"))
     Object.assign(variables, variablesIn(files.text(path.replace(/^-/, "")) ?? ""));
   return { paths, command, words: commandArgs(command, variables), variables, list };
+}
+
+export type Setting = readonly [key: string, value: string];
+
+/** The [Service] sections of a unit and its drop-ins, in order, in a form that means the same in a unit of another name. */
+export function serviceSettings(name: string, files: MachineFiles): Setting[] {
+  return unitFiles(name, files)
+    .flatMap((path) => (files.text(path) ?? "").split(/^[ \t]*(?=\[[\w-]+\]\s*$)/m))
+    .filter((section) => section.startsWith("[Service]"))
+    .flatMap((section) => assignments(expanded(section, name, "%%")));
+}
+
+/** Replaces the specifiers that it knows, and %% with `percent`. */
+function expanded(text: string, name: string, percent: string): string {
+  const host = hostname();
+  const instance = /^[^@]*@(.*)\.service$/.exec(name)?.[1] ?? "";
+  const specifiers: Flags = {
+    i: instance,
+    H: host,
+    l: host.split(".")[0]!,
+    S: "/var/lib",
+    E: "/etc",
+    p: name.replace(/@.*|\.service$/, ""),
+    I: instance.replaceAll("-", "/"),
+    n: name,
+    N: name.replace(/\.service$/, ""),
+    "%": percent,
+  };
+  return text.replace(/%(.)/g, (all, letter: string) => specifiers[letter] ?? all);
 }
 
 /** The reasons for which systemd cannot start the unit. */
@@ -206,8 +228,15 @@ function unitFiles(name: string, files: MachineFiles): string[] {
     .names(DIRECTORIES[0]!)
     .filter((each) => each.endsWith(".service") && aliasTarget(each, files) === name)
     .flatMap((each) => DIRECTORIES.map((folder) => `${folder}/${each}`));
+  // So do those of each prefix that ends with a dash, and those of all services.
+  const prefixes = [...name.replace(/@.*/, "").matchAll(/-/g)].map(
+    ({ index }) => `${name.slice(0, index)}-.service`,
+  );
+  const shared = [...prefixes.reverse(), "service"].flatMap((each) =>
+    DIRECTORIES.map((folder) => `${folder}/${each}`),
+  );
   const dropIns = new Map<string, string>();
-  for (const folder of [...paths, ...aliases]
+  for (const folder of [...paths, ...aliases, ...shared]
     .map((path) => `${path}.d`)
     .filter(exists)
     .reverse())
