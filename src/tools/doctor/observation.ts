@@ -497,7 +497,7 @@ export type ReasonId =
   | "wiped" | "refused" | "version" | "unreachable" | "membership"
   | "certificate" | "settings" | "differs" | "snapshot" | "wal"
   | "database" | "program" | "file" | "probe" | "timeout"
-  | "mount" | "lease-lost" | "token" | "waiting" | "killed"
+  | "mount" | "lease-lost" | "token" | "waiting" | "killed" | "system-call" | "executable-memory"
   | "stopped" | "manifest-invalid" | "manifest-twice" | "manifest-missing" | "manifest-aside"
   | "kubelet" | "absent" | "masked" | "volume" | "damaged"
   | "repairs" | "unknown";

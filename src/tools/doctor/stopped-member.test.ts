@@ -66,6 +66,22 @@ test("the last ending counts until the member serves", () => {
   assert.equal(exitsOf(logs.unknown)[0]?.quote, logs.unknown[0]);
 });
 
+test("the shutdown of the previous run does not hide a death before the first log line", () => {
+  const stop = ['{"level":"info","msg":"received signal; shutting down"}', "Stopped etcd.service."];
+  const reasons = (...lines: string[]): string[] =>
+    exitsOf([...stop, "Starting etcd.service...", ...lines]).map(({ reason }) => reason);
+  for (const code of ["killed", "dumped"]) {
+    const end = `etcd.service: Main process exited, code=${code}, status=`;
+    assert.deepEqual(reasons(`${end}31/SYS`), ["system-call"]);
+    assert.deepEqual(reasons("# Check failed: 12 == (*__errno_location ()).", `${end}5/TRAP`), [
+      "executable-memory",
+    ]);
+    assert.deepEqual(reasons(`${end}6/ABRT`), ["unknown"]);
+  }
+  assert.deepEqual(reasons(), []);
+  assert.equal(exitsOf(stop)[0]?.reason, "stopped");
+});
+
 test("a listener's failure does not hide why the server stopped", () => {
   const removed = '{"msg":"server error","error":"the member has been permanently removed from the cluster"}';
   const listener = '{"level":"fatal","msg":"listener failed","error":"server is stopping"}';

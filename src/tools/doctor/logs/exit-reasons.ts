@@ -131,6 +131,18 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     remedy: "point --wal-dir and --data-dir at directories inside their volumes.",
     texts: /device or resource busy|cross-device link|EBUSY|EXDEV/,
   },
+  "system-call": {
+    says: "its sandbox kills it for a system call (SIGSYS)",
+    remedy:
+      "allow that call in its seccomp profile or SystemCallFilter=. For Cairn under systemd, `cairn member switch cairn` prints the drop-in.",
+    texts: /status=31\/SYS/,
+  },
+  "executable-memory": {
+    says: "it may not make memory executable, which Node needs",
+    remedy: "set MemoryDenyWriteExecute=no in its unit; check SELinux too.",
+    // V8 expects mprotect to fail only with ENOMEM, which is 12.
+    texts: /Check failed: 12 == \(\*__errno_location/,
+  },
   permission: {
     says: "it lacks a permission",
     remedy: "give the member's user access to that path; check SELinux too.",

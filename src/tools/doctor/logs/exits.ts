@@ -7,27 +7,31 @@ import { READY, STARTING } from "./signatures.ts";
 const EXITS_MAX = 3;
 const QUOTE_CHARACTERS_MAX = 8000;
 const STACK_LINES_MAX = 12;
-const CRASH = /(^|: )(panic: |fatal error: |unexpected fault address|FATAL ERROR)/;
+const CRASH =
+  /(^|: )(panic: |fatal error: |unexpected fault address|FATAL ERROR|\s*# +(Check failed|Assertion failed|Fatal (process|JavaScript)))/;
 /** Lines that end a run, the most informative first. etcd also exits after some warnings, and without its logger. */
 const ENDS = [
   /"level": ?"(fatal|panic)"|\t(fatal|panic)\t| C \| |provided but not defined|invalid (boolean )?value .{0,4000} for |flag needs an|bad flag syntax|failed to verify flags|"failed to start"|failed to bootstrap; discovery|"server error".{0,1000}permanently removed|Refusing to run etcd/,
   CRASH,
   /level=fatal|^FATA\[|oom-kill|OOM ?[kK]ill|of memory: Killed|20[03]\/(EXEC|CHDIR)|217\/USER|Failed to load environment|Dependency failed for|exec format error|executable file not found|ErrImagePull|ImagePullBackOff|flocked by another/,
+  /code=(killed|dumped), status=\d+\/(SYS|SEGV|BUS|ILL|TRAP)/,
   REASONS["journal-unreachable"].texts!,
   REASONS.waiting.texts!,
   /failed (liveness|startup) probe|start operation timed out/,
-  /status=9\/KILL|received signal; shutting down|code=(exited|dumped), status=[1-9]/,
+  /status=9\/KILL|received signal; shutting down|code=(exited|dumped), status=[1-9]|code=killed, status=\d+\/(?!TERM|INT)/,
 ];
 /** Fatal, but only because the server has already stopped for another reason. */
 const AFTERMATH = /"listener failed".{0,1000}server (is |has been )?(stopp|closed)/i;
 const BEGINS = /"msg":"Running: ?"|provided but not defined|Scheduled restart job|msg="Starting (k3s|rke2) /;
+/** A program that dies before its first log line leaves only systemd's line to separate its run from the previous one. */
+const UNIT_BEGINS = /(^|systemd\[\d+\]: )Start(ing|ed) .{1,300}\.$/;
 
 /** Newest first, since the member last served. */
 export function exitsOf(lines: readonly string[]): StartFault[] {
   const served = lines.findLastIndex((line) => READY.test(line));
   const runs: string[][] = [[]];
   for (const line of lines.slice(served + 1).map(unwrapped)) {
-    if (BEGINS.test(line) || STARTING.test(line)) runs.push([]);
+    if ([BEGINS, UNIT_BEGINS, STARTING].some((form) => form.test(line))) runs.push([]);
     runs.at(-1)!.push(line);
   }
   // A stop that a new start has followed is no longer a reason.
