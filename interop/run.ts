@@ -63,6 +63,7 @@ import { requestPathCases } from "./cases/kubernetes/request-path.ts";
 import { roundTripCases } from "./cases/kubernetes/round-trip.ts";
 import { runbookCases } from "./cases/kubernetes/runbook.ts";
 import { systemdRunbookCases } from "./cases/kubernetes/runbook-systemd.ts";
+import { sandboxedSwitchCases } from "./cases/kubernetes/sandboxed-switch.ts";
 import { dashboardCases } from "./cases/operations/dashboard.ts";
 import { doctorCases } from "./cases/operations/doctor.ts";
 import { doctorCommandCases } from "./cases/operations/doctor-commands.ts";
@@ -227,6 +228,7 @@ const all: readonly Case[] = [
   ...k3sCases,
   ...roundTripCases,
   ...systemdRunbookCases,
+  ...sandboxedSwitchCases,
   ...chartNodeCases,
 ];
 
