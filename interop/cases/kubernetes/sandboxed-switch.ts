@@ -21,7 +21,8 @@ SystemCallFilter=@system-service @pkey
 SystemCallFilter=~@privileged
 MemoryDenyWriteExecute=yes
 `;
-const SWITCH = "cairn member switch cairn --program /home/cairn/bin/etcd";
+/** ProtectHome= hides this program. */
+const SWITCH = "cairn member switch cairn --program /run/user/cairn/bin/etcd";
 const STATE = `systemctl show etcd -p MainPID; cat /run/etcd/starts; etcdctl get --prefix ""; etcdctl user list
   find /etc/systemd/system /run /var/lib -maxdepth 3 -name 'cairn-trial*' -o -name 'zz-*'; systemctl list-units --all 'cairn-*'`;
 
@@ -31,7 +32,7 @@ export async function switchSandboxedUnit(nodes: Nodes): Promise<void> {
   await nodes.on(
     "cp1",
     `systemctl disable --now kubelet; install /shared/etcd /usr/bin/etcd
-    install -D /usr/local/bin/cairn /home/cairn/bin/etcd; systemctl start etcd; etcdctl put old kept`,
+    install -D /usr/local/bin/cairn /run/user/cairn/bin/etcd; systemctl start etcd; etcdctl put old kept`,
   );
   const before = await nodes.on("cp1", STATE);
   const { code, stdout } = await nodes.try("cp1", `${SWITCH} --apply 2>&1`);
@@ -44,14 +45,14 @@ export async function switchSandboxedUnit(nodes: Nodes): Promise<void> {
   );
   equal(
     lines,
-    "MemoryDenyWriteExecute=no\nProtectHome=tmpfs\nBindReadOnlyPaths=/home/cairn/bin",
+    "MemoryDenyWriteExecute=no\nProtectHome=tmpfs\nBindReadOnlyPaths=/run/user/cairn",
     "the drop-in",
   );
 
   await nodes.on("cp1", `${commands}\n${SWITCH} --apply`);
   equal(
     await nodes.on("cp1", "readlink /proc/$(systemctl show etcd --value -p MainPID)/exe; etcdctl get old"),
-    "/home/cairn/bin/etcd\nold\nkept",
+    "/run/user/cairn/bin/etcd\nold\nkept",
     "the program and its data",
   );
 }
