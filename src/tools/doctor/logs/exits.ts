@@ -24,7 +24,7 @@ const ENDS = [
 const AFTERMATH = /"listener failed".{0,1000}server (is |has been )?(stopp|closed)/i;
 const BEGINS = /"msg":"Running: ?"|provided but not defined|Scheduled restart job|msg="Starting (k3s|rke2) /;
 /** A program that dies before its first log line leaves only systemd's line to separate its run from the previous one. */
-const UNIT_BEGINS = /(^|systemd\[\d+\]: )Start(ing|ed) .{1,300}\.$/;
+const UNIT_BEGINS = /(^|systemd\[1\]: )Start(ing|ed) .{1,300}\.$/;
 
 /** Newest first, since the member last served. */
 export function exitsOf(lines: readonly string[]): StartFault[] {

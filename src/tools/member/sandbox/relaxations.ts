@@ -38,8 +38,11 @@ export function relaxationsOf(
   const raise = (key: string, value: number): Relaxation[] =>
     Number(last.get(key)) < value ? change(key, `${value}`) : [];
   const when = (applies: boolean, ...lines: Setting[]): Relaxation[] => (applies ? [lines] : []);
+  // A package has its code beside bin/. But the parent of a shallow bin/ may be a whole home directory.
   const installation = new Set(
-    programs.map((path) => dirname(path).replace(/(?<=^(\/[^/]+){3,})\/bin$/, "")),
+    programs.map((path) =>
+      path.split("/").length > 5 ? dirname(path).replace(/\/bin$/, "") : dirname(path),
+    ),
   );
   const bind: Setting = ["BindReadOnlyPaths", [...installation].join(" ")];
   const isInHome = programs.some((path) => /^\/(home|root|run\/user)\//.test(path));
