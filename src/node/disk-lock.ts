@@ -70,7 +70,7 @@ async function tryLock(path: string): Promise<Lock | undefined> {
     if (isMarked()) return { unlock };
     if (isFlocked(fd)) throw held(path);
     if (process.platform === "linux" && !seesAllFlocks()) {
-      const text = `a process in another container may have locked ${path} with flock, which cannot be run here. If you are sure that none has, delete that file`;
+      const text = `a process in another container may have locked ${path} with flock, which cannot be run here (if you are sure that none has, deleting that file ends this refusal)`;
       throw new DiskError("ENOLCK", path, text);
     }
     fs.ftruncateSync(fd, SOCKET_MARK_BYTES);
@@ -99,7 +99,7 @@ function createMarked(path: string): void {
 
 async function refuseSocketHolder(path: string): Promise<void> {
   const isHeld = await hasSocketLock(dirname(path)).catch((error: unknown) => {
-    const text = `the socket beside ${path} cannot be tested: ${errorText(error)}. If you are sure that no member uses this directory, delete that socket`;
+    const text = `the socket beside ${path} cannot be tested: ${errorText(error)} (if you are sure that no member uses this directory, deleting that socket ends this refusal)`;
     throw new DiskError("ENOLCK", path, text);
   });
   if (isHeld) throw held(path);

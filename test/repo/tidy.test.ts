@@ -381,10 +381,10 @@ test("only src/node reads /proc, /sys and /dev", () => {
 test("our own files are reached in a way that also works in the single executable", () => {
   const byPath = /new Worker\(|process\.execPath|readFile(Sync)?\(\s*(new URL|join\(packageRoot)/;
   const wrong = product
-    .filter(({ path, text }) => path !== "src/node/process/own-files.ts" && byPath.test(text))
-    .map(
-      ({ path }) => `${path}: use readOwnFile, startThread or ownCommand of src/node/process/own-files.ts`,
-    );
+    .filter(
+      ({ path, text }) => !/^src\/node\/process\/(own-files|thread)\.ts$/.test(path) && byPath.test(text),
+    )
+    .map(({ path }) => `${path}: use readOwnFile, startThread or ownCommand of src/node/process`);
   none(wrong);
 });
 

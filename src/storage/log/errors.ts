@@ -60,10 +60,7 @@ const DISK_STEPS: ReadonlyMap<string, string> = new Map([
     "too many files are open: raise the limit of the process (ulimit -n, or LimitNOFILE= in the unit)",
   ],
   ["ENFILE", "too many files are open on this host: raise fs.file-max"],
-  [
-    "ENOLCK",
-    "install the program flock (util-linux or BusyBox), and use Node and a disk that supports file locks",
-  ],
+  ["ENOLCK", "install the program flock (util-linux or BusyBox), or use a local disk"],
   ["EACCES", "check owner and mode (files 0600, directories 0700)"],
   ["EPERM", "check owner and mode (files 0600, directories 0700)"],
 ]);
