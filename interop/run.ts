@@ -87,6 +87,7 @@ import { journalToolCases } from "./cases/postgres/journal-tools.ts";
 import { kineCases } from "./cases/postgres/kine.ts";
 import { patroniCases } from "./cases/postgres/patroni.ts";
 import { executableCases } from "./cases/release/executable.ts";
+import { guestCases } from "./cases/release/guest.ts";
 import { installCases } from "./cases/release/install.ts";
 import { packageCases } from "./cases/release/package.ts";
 import { platformCases } from "./cases/release/platforms.ts";
@@ -151,6 +152,7 @@ const all: readonly Case[] = [
   ...shippedCases,
   ...executableCases,
   ...installCases,
+  ...guestCases,
   ...chartObjectCases,
   ...chartPodCases,
   ...proxyCases,
