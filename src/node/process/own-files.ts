@@ -9,12 +9,10 @@ import { packageRoot } from "./package-root.ts";
 /** True in Cairn's single executable, false in another program's executable that embeds Cairn. */
 export const IS_EXECUTABLE: boolean = import.meta.url.startsWith(EXECUTABLE_ROOT);
 
-const builtin = (name: string): unknown => createRequire(import.meta.url)(name);
-
 /** Reads a file of dist/bin, given as a URL relative to `import.meta.url`. Throws if it is missing. */
 export function readOwnFile(url: URL): Buffer {
   if (!IS_EXECUTABLE) return readFileSync(url);
-  const { getAsset } = builtin("node:sea") as { getAsset(key: string): ArrayBuffer };
+  const { getAsset } = createRequire(import.meta.url)("node:sea") as { getAsset(key: string): ArrayBuffer };
   return Buffer.from(getAsset(url.href.slice(EXECUTABLE_ROOT.length)));
 }
 
