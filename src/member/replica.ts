@@ -33,6 +33,7 @@ import { LongReads } from "./reads/long-reads.ts";
 import { OwnDamage } from "./reads/own-damage.ts";
 import { PacedWork } from "./reads/paced-work.ts";
 import { retryLater } from "./reads/retry-later.ts";
+import { afterAnnounced } from "./requests/announced.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./requests/applied-waits.ts";
 import { Proposals, type Waiter } from "./requests/proposals.ts";
 import { encodeRequest, type RequestField, requestName } from "./requests/request.ts";
@@ -283,8 +284,10 @@ export class Replica {
   whenCaughtUp(waiter: ReadWaiter): void {
     const { engine } = this;
     const index = engine.committedIndex;
-    if (engine.appliedIndex >= index) waiter.ready();
-    else this.appliedWaits.add(index, this.clock.now() + APPLY_TIMEOUT_MILLIS, waiter);
+    afterAnnounced(this, () => {
+      if (engine.appliedIndex >= index) waiter.ready();
+      else this.appliedWaits.add(index, this.clock.now() + APPLY_TIMEOUT_MILLIS, waiter);
+    });
   }
 
   fatal(error: unknown): void {

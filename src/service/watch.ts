@@ -2,7 +2,7 @@
 // fragments); the watch hub selects the events. While a client does not read, its stream is "full" and gets no events.
 // Its watchers later catch up from the store.
 
-import { concatBytes } from "../base/bytes.ts";
+import { concatBytes, copyBytes } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { Code, codeName, type EtcdError, errors } from "../base/errors.ts";
@@ -10,6 +10,7 @@ import type { Pace, Steps } from "../base/pace.ts";
 import { type EventBatch, Filter, type Watcher, type WatchSink, watchRange } from "../core/watch/hub.ts";
 import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
+import { afterAnnounced, trailsAnnounced } from "../member/requests/announced.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { WatchPacer } from "../member/watch/watch-pacer.ts";
 import type { BidiMethod, RequestStream, ServerCall } from "../ports/call.ts";
@@ -24,6 +25,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { sizeBigint, writeBigint } from "../wire/writer.ts";
 import type { Headers } from "./headers.ts";
+import { containCall } from "./pipeline.ts";
 
 /** clientv3's InvalidWatchID: for responses that belong to no watcher, or to all. */
 const NO_WATCH_ID = -1n;
@@ -92,6 +94,8 @@ class WatchStream implements RequestStream, WatchSink {
    */
   #endedIds: Set<string> | undefined;
   readonly #head = new Uint8Array(64);
+  busy = false;
+  #isCaughtUp = false;
   #nextId = 0n;
   #awaitsData = false;
   #progressTimer: Timer | undefined;
@@ -123,6 +127,26 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   message(bytes: Uint8Array): void {
+    if (this.#isCaughtUp || !trailsAnnounced(this.#replica)) this.#timed(bytes);
+    else this.#hold(copyBytes(bytes));
+  }
+
+  /** "Now" includes the writes that a follower has acknowledged. The requests that queue meanwhile share this one wait. */
+  #hold(bytes: Uint8Array): void {
+    this.busy = true;
+    afterAnnounced(this.#replica, () =>
+      containCall(this.#call, () => {
+        if (this.#call.done) return;
+        this.busy = false;
+        this.#isCaughtUp = true;
+        this.#timed(bytes);
+        this.#call.proceed();
+        this.#isCaughtUp = false;
+      }),
+    );
+  }
+
+  #timed(bytes: Uint8Array): void {
     const { clock, timings } = this.#replica;
     const started = clock.now();
     this.#request(bytes);

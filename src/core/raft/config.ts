@@ -1,5 +1,6 @@
 // The configuration of a raft node, its defaults and its validation. The error messages are etcd's.
 import type { MemberId } from "../../base/brand.ts";
+import type { EarlyCommitPolicy } from "./early-commit.ts";
 import type { RaftLogger } from "./errors.ts";
 import type { LogEnd } from "./lost-log.ts";
 import { isLocalTarget, NONE } from "./message.ts";
@@ -65,6 +66,8 @@ export type Config = {
    * confirms a read with heartbeats, as in etcd.
    */
   readonly readIndexCountsAsAck?: boolean;
+  /** If absent, a follower learns of commits only from its leader, as in etcd. */
+  readonly earlyCommit?: EarlyCommitPolicy | undefined;
   /** Skips the validation of membership changes. The application must then allow only one at a time. */
   readonly disableConfChangeValidation?: boolean;
   /** A leader steps down when it is removed or demoted to learner. */

@@ -8,13 +8,18 @@ import type { Raft } from "./raft.ts";
 import { send } from "./send.ts";
 
 export function handleAppendEntries(raft: Raft, message: Message): void {
-  const { log } = raft;
   if (!isLogSlice(message)) {
     raft.logger.error(
       `${raft.name} ignored a MsgApp with inconsistent entries from ${message.from.toString(16)}`,
     );
     return;
   }
+  append(raft, message);
+  if (message.rejectHint > 0) raft.earlyCommit.announcementReceived(message);
+}
+
+function append(raft: Raft, message: Message): void {
+  const { log } = raft;
   const response = newMessage(MessageType.MsgAppResp, message.from);
   if (message.index < log.committed) {
     response.index = log.committed;
@@ -71,6 +76,7 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
   else log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
+  response.rejectHint = raft.earlyCommit.offer();
   // This is no acknowledgement. It only lets the leader go on sending while the disk is busy, and etcd ignores it.
   if (log.ahead === "within bound") response.index = Math.max(raft.received, log.committed);
   send(raft, response);

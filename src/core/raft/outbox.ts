@@ -18,22 +18,24 @@ import { step } from "./step.ts";
 
 export class Outbox {
   readonly #raft: Raft;
+  readonly #isAsync: boolean;
   /** The soft state last reported to the application. */
   #role: SoftState;
   #saved: HardState;
   /** The responses that advance() delivers when storage is synchronous. */
   readonly #held: Message[] = [];
 
-  constructor(raft: Raft) {
+  constructor(raft: Raft, asyncStorageWrites = false) {
+    this.#isAsync = asyncStorageWrites;
     this.#raft = raft;
     this.#role = raft.softState();
     this.#saved = raft.hardState();
   }
 
   get hasWork(): boolean {
-    const { messages, readStates, log, asyncStorageWrites } = this.#raft;
+    const { messages, readStates, log } = this.#raft;
     const hasNews = messages.length + readStates.length > 0 || this.#hasNewRole();
-    return hasNews || this.#needsDisk() || log.canApply(!asyncStorageWrites);
+    return hasNews || this.#needsDisk() || log.canApply(!this.#isAsync);
   }
 
   take(): Ready {
@@ -44,7 +46,7 @@ export class Outbox {
     const mustSync = this.#termOrVoteChanged() || raft.log.unstable.hasNextEntries();
     if (this.#hasNewRole()) this.#role = raft.softState();
     const write = this.#needsDisk() ? this.#write() : undefined;
-    const committedEntries = raft.log.takeCommitted(!raft.asyncStorageWrites);
+    const committedEntries = raft.log.takeCommitted(!this.#isAsync);
     if (write !== undefined) this.#issue(write);
     if (committedEntries.length > 0) this.#issue(this.#apply(committedEntries));
     const { messages, readStates } = raft;
@@ -63,8 +65,7 @@ export class Outbox {
 
   advance(): void {
     const raft = this.#raft;
-    if (raft.asyncStorageWrites)
-      panic(raft.logger, "Advance must not be called when using AsyncStorageWrites");
+    if (this.#isAsync) panic(raft.logger, "Advance must not be called when using AsyncStorageWrites");
     for (const response of this.#held.splice(0)) step(raft, response);
   }
 
@@ -73,8 +74,8 @@ export class Outbox {
    * the job's responses are queued.
    */
   #issue(job: Message): void {
-    const { id, messages, asyncStorageWrites } = this.#raft;
-    if (asyncStorageWrites) messages.push(job);
+    const { id, messages } = this.#raft;
+    if (this.#isAsync) messages.push(job);
     else for (const response of job.responses) (response.to === id ? this.#held : messages).push(response);
   }
 

@@ -2,6 +2,7 @@
 // Only RawNode owns an instance; code outside src/core/raft never accesses it.
 import type { MemberId } from "../../base/brand.ts";
 import { type Config, orNoLimit, ReadOnlyOption } from "./config.ts";
+import { EarlyCommit } from "./early-commit.ts";
 import type { RaftLogger } from "./errors.ts";
 import type { LogEnd } from "./lost-log.ts";
 import { type HardState, type Message, NONE, newHardState } from "./message.ts";
@@ -37,6 +38,7 @@ export class Raft {
   readonly avoidsLeadership: () => boolean;
   readonly log: RaftLog;
   readonly tracker: ProgressTracker;
+  readonly earlyCommit: EarlyCommit;
 
   /** Messages to other members that may be sent immediately. */
   messages: Message[] = [];
@@ -84,7 +86,6 @@ export class Raft {
   readonly preVote: boolean;
   readonly readOnlyOption: ReadOnlyOption;
   readonly readIndexCountsAsAck: boolean;
-  readonly asyncStorageWrites: boolean;
   readonly disableConfChangeValidation: boolean;
   readonly stepDownOnRemoval: boolean;
 
@@ -105,6 +106,7 @@ export class Raft {
       () => (this.lostLog() === undefined ? (config.aheadBytesMax?.() ?? 0) : 0),
     );
     this.tracker = new ProgressTracker(config.maxInflightMsgs, orNoLimit(config.maxInflightBytes));
+    this.earlyCommit = new EarlyCommit(this, config.earlyCommit);
     this.electionTimeout = config.electionTick;
     this.electionDelay = config.electionDelay ?? { from: 0, below: config.electionTick };
     this.retriesSplitElectionSoon = config.electionDelay !== undefined;
@@ -115,7 +117,6 @@ export class Raft {
     this.preVote = config.preVote ?? false;
     this.readOnlyOption = config.readOnlyOption ?? ReadOnlyOption.Safe;
     this.readIndexCountsAsAck = config.readIndexCountsAsAck ?? false;
-    this.asyncStorageWrites = config.asyncStorageWrites ?? false;
     this.disableConfChangeValidation = config.disableConfChangeValidation ?? false;
     this.stepDownOnRemoval = config.stepDownOnRemoval ?? false;
   }

@@ -58,7 +58,7 @@ export class RawNode {
   /** Fails an assertion when configProblem() reports a problem. */
   constructor(config: Config) {
     this.#raft = startRaft(config);
-    this.#outbox = new Outbox(this.#raft);
+    this.#outbox = new Outbox(this.#raft, config.asyncStorageWrites);
   }
 
   /** Bootstraps a new cluster on an empty storage. Returns an error message, or undefined. */
@@ -226,6 +226,11 @@ export class RawNode {
   /** Target of the leadership transfer in progress, or NONE. Meanwhile the leader drops proposals. */
   get leadTransferee(): MemberId {
     return this.#raft.leadTransferee;
+  }
+
+  /** See EarlyCommit. */
+  get announced(): number {
+    return this.#raft.earlyCommit.announced;
   }
 
   get term(): number {

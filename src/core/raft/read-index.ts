@@ -1,10 +1,7 @@
-// Linearizable reads without a log entry (thesis 6.4): the leader records its commit index, confirms that it is still
-// the leader, and responds with that index.
-import type { MemberId } from "../../base/brand.ts";
 import { ReadOnlyOption } from "./config.ts";
+import { formsQuorumWith } from "./early-commit.ts";
 import { PENDING_READS_MAX } from "./limits.ts";
 import { type Message, MessageType, NONE, newMessage } from "./message.ts";
-import { isQuorum } from "./quorum/joint.ts";
 import type { Raft } from "./raft.ts";
 import { broadcastHeartbeat } from "./replication.ts";
 import { send } from "./send.ts";
@@ -23,9 +20,10 @@ export function handleReadIndexOnLeader(raft: Raft, message: Message): void {
     respondToRead(raft, message, raft.log.committed);
     return;
   }
-  // Everything that earlier leaders committed precedes the first entry of this term.
-  const index = Math.max(raft.log.committed, raft.termStart);
-  const isCommitted = index === raft.log.committed;
+  // Everything that earlier leaders committed precedes the first entry of this term. A follower may have committed
+  // what this leader has announced.
+  const index = Math.max(raft.log.committed, raft.termStart, raft.earlyCommit.announced);
+  const isCommitted = raft.log.committed >= raft.termStart;
   if (isCommitted && needsNoWitness(raft, message)) respondToRead(raft, message, index);
   else if (raft.reads.waiting.length < PENDING_READS_MAX) {
     raft.reads.add(message, index);
@@ -33,23 +31,17 @@ export function handleReadIndexOnLeader(raft: Raft, message: Message): void {
   } else raft.logger.warn(`${raft.name} too many reads are waiting for a quorum; dropping index reading msg`);
 }
 
+/**
+ * If this leader and the requester form a quorum, the read needs no heartbeats. The requester still regarded this member
+ * as leader when it sent the request, so it had not voted in a later term, and no newer leader could exist at that time.
+ * This argument does not cover reads that began later, such as the leader's own, which need heartbeat responses.
+ */
 function needsNoWitness(raft: Raft, { from }: Message): boolean {
   return trustsLease(raft) || (raft.readIndexCountsAsAck && formsQuorumWith(raft, from));
 }
 
 function trustsLease(raft: Raft): boolean {
   return raft.readOnlyOption === ReadOnlyOption.LeaseBased;
-}
-
-/**
- * Whether this leader and the requester together form a quorum, so that the read needs no heartbeats. The requester
- * still regarded this member as leader when it sent the request, so it had not voted in a later term. No newer leader
- * could exist at that time, so this leader knows of everything committed until then. This argument does not cover reads
- * that began later, such as the leader's own, which need heartbeat responses.
- */
-function formsQuorumWith(raft: Raft, requester: MemberId): boolean {
-  if (requester === NONE || requester === raft.id) return false;
-  return isQuorum(raft.tracker.config.voters, (id) => id === raft.id || id === requester);
 }
 
 /**

@@ -28,10 +28,10 @@ export class ReadQueue {
     this.waiting.push({ request, index, sequence: ++this.#lastSequence });
   }
 
-  /** Returns the context for the next heartbeat. It is empty until the index of the newest read is committed. */
-  heartbeatContext(committed: number): Uint8Array {
+  /** Returns the context for the next heartbeat. It is empty if no read is waiting. */
+  heartbeatContext(): Uint8Array {
     const newest = this.waiting.at(-1);
-    if (newest === undefined || newest.index > committed) return EMPTY;
+    if (newest === undefined) return EMPTY;
     const context = new Uint8Array(SEQUENCE_BYTES);
     for (let i = 0, rest = newest.sequence; rest > 0; rest = Math.floor(rest / 256))
       context[i++] = rest % 256;

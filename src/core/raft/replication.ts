@@ -1,6 +1,7 @@
 // Replicates the leader's log and commit index to the other members: MsgApp, MsgSnap, MsgHeartbeat, and the
 // calculation of the commit index. It never changes a term or a role.
 import type { MemberId } from "../../base/brand.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { panic } from "./errors.ts";
 import { isEmptySnapshot, MessageType, NO_ENTRIES, newMessage } from "./message.ts";
 import type { Raft } from "./raft.ts";
@@ -31,6 +32,7 @@ export function sendAppend(raft: Raft, to: Progress): boolean {
   message.logTerm = logTerm;
   message.entries = entries;
   message.commit = log.committed;
+  message.rejectHint = raft.earlyCommit.announce(to);
   send(raft, message);
   to.sentEntries(entries.length, payloadsSize(entries));
   to.sentCommit(log.committed);
@@ -71,12 +73,24 @@ export function broadcastAppend(raft: Raft): void {
   }
 }
 
+/** Tells the members of a new commit index, or of the leader's own flush, unless they have no use for it. */
+export function broadcastProgress(raft: Raft, hasCommitted: boolean): void {
+  const { earlyCommit, tracker } = raft;
+  for (let i = 0; i < tracker.members.length; i++) {
+    const member = tracker.members[i]!;
+    if (member.id === raft.id) continue;
+    if ((hasCommitted && !earlyCommit.knowsCommit(member)) || earlyCommit.due(member) > 0)
+      sendAppend(raft, member);
+  }
+}
+
 /**
  * Sends heartbeats to all members. They carry the sequence number of the newest waiting read, so that a quorum of
  * responses confirms that read.
  */
 export function broadcastHeartbeat(raft: Raft): void {
-  const context = raft.reads.heartbeatContext(raft.log.committed);
+  // Reads wait until the first entry of the term is committed.
+  const context = raft.log.committed < raft.termStart ? EMPTY : raft.reads.heartbeatContext();
   for (const member of raft.tracker.members) {
     if (member.id !== raft.id) sendHeartbeat(raft, member, context);
   }

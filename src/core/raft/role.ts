@@ -29,6 +29,7 @@ function enter(raft: Raft, role: StateType, term: number, lead: MemberId): void 
   if (term !== raft.term) {
     raft.vote = role === Candidate ? raft.id : NONE;
     raft.received = 0;
+    raft.earlyCommit.termChanged();
   }
   const votes = raft.tracker.resetVotes();
   if (role !== PreCandidate) raft.tracker.lateVotes = undefined;

@@ -15,8 +15,10 @@ import { describeConfig } from "./tracker/tracker.ts";
  */
 export function handleStorageAppendResponse(raft: Raft, message: Message): void {
   const isOutdated = message.term !== 0 && message.term < raft.term;
-  if (message.index !== 0 && !isOutdated) raft.log.stableTo(message.index, message.logTerm);
-  else if (message.index !== 0) {
+  if (message.index !== 0 && !isOutdated) {
+    raft.log.stableTo(message.index, message.logTerm);
+    raft.earlyCommit.entriesFlushed(message);
+  } else if (message.index !== 0) {
     raft.logger.info(
       `${raft.name} [term: ${raft.term}] ignored entry appends from a MsgStorageAppendResp message with lower term [term: ${message.term}]`,
     );

@@ -19,8 +19,10 @@ export class Acknowledgements {
   #repetition: Message | undefined;
   /** The acknowledged index when the timer started; undefined if no timer is running. */
   #waitingAt: number | undefined;
-  /** The index of the last MsgApp, if that did nothing but announce the commit of this index. */
+  /** The index of the last MsgApp, if that did nothing but announce a flush, or the commit of this index. */
   #announced: number | undefined;
+  /** The last announced flush, until the notice of its commit arrives. */
+  #leaderFlushed: number | undefined;
 
   /** `send` is called with a delayed acknowledgement if no newer one has replaced it. */
   constructor(clock: Clock, send: (message: Message) => void) {
@@ -29,9 +31,12 @@ export class Acknowledgements {
   }
 
   /** Call before raft handles `message`, with the commit index at that time. */
-  received({ type, entries, index, commit }: Message, committedIndex: number): void {
+  received({ type, entries, index, commit, rejectHint }: Message, committedIndex: number): void {
     if (type !== MessageType.MsgApp) return;
-    const isAnnouncement = entries.length === 0 && index === commit && commit > committedIndex;
+    // This member may have committed the entry early, after the leader has announced its flush in `rejectHint`.
+    const isNewCommit = index === commit && (commit > committedIndex || commit === this.#leaderFlushed);
+    if (rejectHint > 0 || isNewCommit) this.#leaderFlushed = rejectHint || undefined;
+    const isAnnouncement = entries.length === 0 && (isNewCommit || rejectHint > 0);
     this.#announced = isAnnouncement ? index : undefined;
   }
 

@@ -100,6 +100,8 @@ export interface Engine {
   readonly isActive: boolean;
   readonly term: number;
   readonly committedIndex: number;
+  /** On a Raft leader, the highest index that a follower may have committed before it (decision 384). */
+  readonly announcedIndex?: number;
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   /** How many members must be available for the cluster to work; undefined means a majority. */

@@ -52,6 +52,9 @@ export type LogThreadOptions = {
   readonly onFlushed: (millis: number, writtenMillis: number) => void;
 };
 
+/** Twice the fsync latency that etcd recommends as a limit. */
+const PROMPT_MILLIS = 20;
+
 type Work = { readonly message: Message; readonly mustSync: boolean };
 
 export class LogThread {
@@ -69,6 +72,7 @@ export class LogThread {
    * is at the front of this queue.
    */
   #queue: Work[] = [];
+  #lastMillis = 0;
   #blocked = false;
   #stopped = false;
 
@@ -83,6 +87,11 @@ export class LogThread {
   /** For how long the fsync in progress has run, without pauses of the process; undefined if there is none. */
   get flushingMillis(): number | undefined {
     return this.#since === undefined ? undefined : this.#options.runningMillis() - this.#since;
+  }
+
+  /** Whether the last fsync was fast, and the one in progress is so far. */
+  get isPrompt(): boolean {
+    return Math.max(this.#lastMillis, this.flushingMillis ?? 0) < PROMPT_MILLIS;
   }
 
   /** True from a change of the term or the vote until it is durable. */
@@ -183,6 +192,7 @@ export class LogThread {
   }
 
   #ended(millis: number): void {
+    this.#lastMillis = millis;
     this.#since = undefined;
     this.#isFlushingVote = false;
     if (this.#stopped) return;

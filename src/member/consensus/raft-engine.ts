@@ -228,6 +228,8 @@ export class RaftEngine implements Engine {
       asyncStorageWrites: true,
       aheadBytesMax: options.aheadBytesMax,
       readIndexCountsAsAck: true,
+      // Reads wait for an announced entry, so a follower with a slow disk must not cause announcements.
+      earlyCommit: { isOffered: () => this.#log.isPrompt, isDistant: (id) => this.#responses.isDistant(id) },
       maxSizePerMsg: BATCH_BYTES_MAX,
       maxCommittedSizePerReady: APPLY_BYTES_MAX,
       maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,
@@ -395,6 +397,10 @@ export class RaftEngine implements Engine {
     return this.#node.log.committed;
   }
 
+  get announcedIndex(): number {
+    return this.#node.announced;
+  }
+
   get appliedIndex(): number {
     return this.#applying.index;
   }
@@ -491,6 +497,7 @@ export class RaftEngine implements Engine {
       const ready = this.#node.ready();
       if (ready.softState !== undefined) this.#roleChanged();
       for (const state of ready.readStates) this.#reads.received(state, this.appliedIndex);
+      if (this.#reads.repeatInNewTerm(this.term, this.committedIndex)) this.#wake();
       this.#dispatch(ready.messages, ready.mustSync);
       this.#applying.run(wholeBatches ? Number.POSITIVE_INFINITY : turnEnds);
       this.#log.flush(unserved);

@@ -56,6 +56,7 @@ export class ReadRounds {
   #confirmed: Confirmed[] = [];
   /** All waiting reads, in any stage. */
   #size = 0;
+  #term = 0;
 
   constructor(options: ReadRoundsOptions) {
     this.#options = options;
@@ -91,6 +92,21 @@ export class ReadRounds {
     if (round.leader !== NONE && round.leader !== leader) this.#options.onFailed();
     round.leader = leader;
     this.#ask(round);
+  }
+
+  /**
+   * A read index may be an entry that the old leader has only announced, and that
+   * is now lost. An idle cluster would never reach it, so these reads begin again. Returns true if there are any.
+   */
+  repeatInNewTerm(term: number, committed: number): boolean {
+    if (term === this.#term) return false;
+    this.#term = term;
+    const doubtful = this.#confirmed.filter(({ index }) => index > committed);
+    this.#confirmed = this.#confirmed.filter(({ index }) => index <= committed);
+    this.#waiting = [...doubtful.flatMap(({ readers }) => readers), ...this.#waiting].sort(
+      (a, b) => a.deadline - b.deadline,
+    );
+    return doubtful.length > 0;
   }
 
   /** For how long the oldest read with a read index has been waiting for that index to be applied; 0 if there is none. */

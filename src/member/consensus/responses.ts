@@ -8,6 +8,10 @@ import type { Clock } from "../../ports/clock.ts";
 /** Raft's own context is empty or has eight bytes, so the length shows whether a time follows. */
 const TIME_BYTES = 6;
 const RAFT_CONTEXT_BYTES = 8;
+/** A follower is near for NEAR_TICKS after one response within this time. A busy host delays the other responses. */
+const NEAR_MILLIS = 1;
+const NEAR_TICKS = 30;
+const SILENT_TICKS = 3;
 const NEVER = Number.NEGATIVE_INFINITY;
 
 type Follower = {
@@ -15,6 +19,11 @@ type Follower = {
   isDue: boolean;
   /** When the newest heartbeat that it has responded to was sent. */
   sentAt: number;
+  /** When its newest heartbeat with a time was sent, more exactly than that heartbeat says. */
+  stampedAt: number;
+  /** For how many more ticks it counts as near, and as responding. */
+  nearTicks: number;
+  heardTicks: number;
   match: number;
   arrival: number;
 };
@@ -39,7 +48,11 @@ export class Responses {
   }
 
   tick(): void {
-    for (const follower of this.#followers.values()) follower.isDue = true;
+    for (const follower of this.#followers.values()) {
+      follower.isDue = true;
+      if (follower.nearTicks > 0) follower.nearTicks--;
+      if (follower.heardTicks > 0) follower.heardTicks--;
+    }
   }
 
   /** Call before a heartbeat is sent. */
@@ -49,7 +62,8 @@ export class Responses {
     follower.isDue = false;
     const context = new Uint8Array(heartbeat.context.length + TIME_BYTES);
     context.set(heartbeat.context);
-    let rest = Math.floor(this.#clock.now());
+    follower.stampedAt = this.#clock.now();
+    let rest = Math.floor(follower.stampedAt);
     for (let at = heartbeat.context.length; rest > 0; rest = Math.floor(rest / 256))
       context[at++] = rest % 256;
     heartbeat.context = context;
@@ -71,6 +85,9 @@ export class Responses {
     const follower = this.#followers.get(from);
     if (follower !== undefined && sentAt > follower.sentAt && sentAt <= this.#clock.now()) {
       follower.sentAt = sentAt;
+      follower.heardTicks = SILENT_TICKS;
+      if (sentAt === Math.floor(follower.stampedAt) && this.#clock.now() - follower.stampedAt < NEAR_MILLIS)
+        follower.nearTicks = NEAR_TICKS;
       if (sentAt > this.confirmedAt)
         this.confirmedAt = Math.min(sentAt, this.#confirmedBy(voters), this.#confirmedBy(votersOutgoing));
     }
@@ -81,6 +98,12 @@ export class Responses {
   countRecent(ids: readonly MemberId[], millis: number): number {
     const since = this.#clock.now() - millis;
     return ids.filter((id) => (this.#followers.get(id)?.sentAt ?? NEVER) >= since).length;
+  }
+
+  /** Whether the follower responds, but never within a millisecond. */
+  isDistant(id: MemberId): boolean {
+    const follower = this.#followers.get(id);
+    return follower !== undefined && follower.heardTicks > 0 && follower.nearTicks === 0;
   }
 
   /** Orders the followers by the arrival of their newest acknowledgements. */
@@ -99,7 +122,15 @@ export class Responses {
   #follower(id: MemberId): Follower {
     let follower = this.#followers.get(id);
     if (follower === undefined) {
-      follower = { isDue: true, sentAt: NEVER, match: 0, arrival: 0 };
+      follower = {
+        isDue: true,
+        sentAt: NEVER,
+        stampedAt: NEVER,
+        nearTicks: 0,
+        heardTicks: 0,
+        match: 0,
+        arrival: 0,
+      };
       this.#followers.set(id, follower);
     }
     return follower;

@@ -1,5 +1,5 @@
 // Tracks callers that wait until an entry is applied locally, so that their response includes everything committed
-// before their request. Such callers are few (leases, promotions), and time out after a second.
+// before their request. Each wait has a deadline.
 import type { Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 
@@ -15,6 +15,8 @@ export const APPLY_TIMEOUT_MILLIS = 1000 as Millis;
 type Wait = { readonly index: number; readonly deadline: number; readonly waiter: ReadWaiter };
 
 export class AppliedWaits {
+  /** The announced index for which a wait has last timed out; see announced.ts. */
+  overdueIndex = 0;
   #waits: Wait[] = [];
 
   add(index: number, deadline: number, waiter: ReadWaiter): void {

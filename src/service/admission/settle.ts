@@ -1,14 +1,23 @@
 // Holds watches, lease lists and snapshots of a restarted member until it has applied all that it may have served before.
-// Otherwise they could go back in time (decision 381). Serializable reads wait in their handlers.
+// Otherwise they could go back in time (decision 381). Serializable reads wait in their handlers. On a leader, it also holds the
+// requests that take no read index until the entries that it has announced are applied (decision 384).
 import { errors } from "../../base/errors.ts";
+import { isSerializableTxn } from "../../core/apply/txn.ts";
 import type { Replica } from "../../member/replica.ts";
+import { afterAnnounced, trailsAnnounced } from "../../member/requests/announced.ts";
+import { decodeRangeRequest, decodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Check, Stage, Wait } from "../pipeline.ts";
+import type { Request } from "../request.ts";
+import { SHORT_TXN_BYTES } from "../txn/txn-admission.ts";
 import { wantsLeader } from "./gate.ts";
 
 const HELD = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseLeases"];
+const ONLY_PROPOSED = /\/(Put|DeleteRange|LeaseGrant|LeaseRevoke)$/;
 const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
 
-export function settling(replica: Pick<Replica, "conditions" | "engine">): Stage {
+export function settling(
+  replica: Pick<Replica, "conditions" | "engine" | "appliedWaits" | "clock" | "options">,
+): Stage {
   const wait: Wait = (request, resume) => {
     replica.engine.barrier(
       () => resume(request),
@@ -23,5 +32,19 @@ export function settling(replica: Pick<Replica, "conditions" | "engine">): Stage
     if (rpc.path === SNAPSHOT) return undefined;
     return wantsLeader(call) ? errors.noLeader : wait;
   };
-  return { checkFor: ({ path }) => (path === SNAPSHOT || HELD.includes(path) ? check : undefined) };
+  const catchUp: Wait = (request, resume) => void afterAnnounced(replica, () => resume(request));
+  const checkAnnounced: Check = (request) =>
+    trailsAnnounced(replica) && usesLocalState(request) ? catchUp : undefined;
+  const both: Check = (request) => check(request) ?? checkAnnounced(request);
+  return { checkFor: ({ path }) => (path === SNAPSHOT || HELD.includes(path) ? both : checkAnnounced) };
+}
+
+function usesLocalState(request: Request): boolean {
+  const { path, kind } = request.rpc;
+  if (path.startsWith("/etcdserverpb.KV/Range")) return request.decode(decodeRangeRequest).serializable;
+  // Decoding a large transaction here would hold the thread.
+  if (path === "/etcdserverpb.KV/Txn")
+    return request.bytes.length <= SHORT_TXN_BYTES && isSerializableTxn(request.decode(decodeTxnRequest));
+  // A stream waits with each of its messages.
+  return kind !== "bidi" && !ONLY_PROPOSED.test(path);
 }

@@ -6,7 +6,7 @@ import { reportsLostLog } from "../lost-log.ts";
 import type { Message } from "../message.ts";
 import type { Raft } from "../raft.ts";
 import { resumeReads } from "../read-index.ts";
-import { broadcastAppend, hasBacklog, maybeCommit, sendAppend, sendTimeoutNow } from "../replication.ts";
+import { broadcastProgress, hasBacklog, maybeCommit, sendAppend, sendTimeoutNow } from "../replication.ts";
 import { type Progress, ProgressState } from "../tracker/progress.ts";
 
 export function handleAppendResponse(raft: Raft, message: Message, progress: Progress): void {
@@ -60,8 +60,10 @@ function handleAcknowledgement(raft: Raft, message: Message, progress: Progress)
   const isFirst = raft.log.committed < raft.termStart;
   if (maybeCommit(raft)) {
     if (isFirst) resumeReads(raft);
-    broadcastAppend(raft);
-  } else if (isOther && progress.canBumpCommit(raft.log.committed)) {
+    broadcastProgress(raft, true);
+  } else if (!isOther) {
+    broadcastProgress(raft, false);
+  } else if (progress.canBumpCommit(raft.log.committed) && !raft.earlyCommit.knowsCommit(progress)) {
     sendAppend(raft, progress);
   }
   if (isOther) {

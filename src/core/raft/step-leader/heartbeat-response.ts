@@ -9,6 +9,7 @@ import { type Progress, ProgressState } from "../tracker/progress.ts";
 export function handleHeartbeatResponse(raft: Raft, message: Message, progress: Progress): void {
   progress.recentActive = true;
   progress.msgAppFlowPaused = false;
+  raft.earlyCommit.offerReceived(message);
   const hasReceived = message.index > 0 && message.index <= raft.log.lastIndex();
   if (hasReceived) progress.noteReceived(message.index);
   // If the member is missing entries or is still being probed, send a MsgApp, so that its response restarts

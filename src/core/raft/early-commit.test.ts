@@ -1,0 +1,102 @@
+// Goal: a follower commits exactly what it and its leader have flushed in this term, and the leader's reads cover that.
+// Method: one node, whose peers the test plays.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EMPTY } from "../../base/bytes.ts";
+import { ConfChangeType } from "./conf-change.ts";
+import { type Message, newMessage, MessageType as T } from "./message.ts";
+import { id, LoneNode, type LoneOptions, logOf } from "./testing/lone-node.ts";
+
+const earlyCommit = { isOffered: () => true, isDistant: () => true };
+
+/** A leader whose first entry all members have acknowledged. */
+function leader(offering: readonly number[], options: Partial<LoneOptions> = {}): LoneNode {
+  const { voters = [1, 2, 3], learners = [] } = options;
+  const node = new LoneNode(1, { voters, earlyCommit, readIndexCountsAsAck: true, ...options });
+  node.raw.campaign();
+  node.pump();
+  for (const from of voters.slice(1)) node.step(T.MsgVoteResp, from, { term: 1 });
+  for (const from of [...voters.slice(1), ...learners]) node.step(T.MsgAppResp, from, { term: 1, index: 1 });
+  for (const from of offering) node.step(T.MsgHeartbeatResp, from, { term: 1, rejectHint: 1 });
+  return node;
+}
+
+const announcements = (sent: readonly Message[]): string[] =>
+  sent.filter(({ rejectHint }) => rejectHint > 0).map(({ to, rejectHint }) => `${rejectHint} to ${to}`);
+
+test("a leader announces an entry after its own flush, and only to a member that has offered the rule", () => {
+  const node = leader([2]);
+  node.raw.propose(EMPTY);
+  assert.deepEqual(announcements(node.pumpOnce().messages), []);
+  assert.deepEqual(announcements(node.pump()), ["2 to 2"]);
+  node.step(T.MsgHeartbeatResp, 2, { term: 1 });
+  assert.deepEqual(announcements(node.propose("after the offer was withdrawn")), []);
+});
+
+test("nothing is announced to a learner, among five voters, nearby, or during a membership change", () => {
+  assert.deepEqual(announcements(leader([4], { learners: [4] }).propose("a")), []);
+  assert.deepEqual(announcements(leader([2, 3], { voters: [1, 2, 3, 4, 5] }).propose("a")), []);
+  assert.deepEqual(
+    announcements(leader([2], { earlyCommit: { ...earlyCommit, isDistant: () => false } }).propose("a")),
+    [],
+  );
+  const node = leader([2, 3]);
+  node.raw.proposeConfChange({
+    transition: 0,
+    changes: [{ type: ConfChangeType.AddNode, nodeId: id(4) }],
+    context: EMPTY,
+  });
+  assert.deepEqual(announcements(node.propose("a")), []);
+});
+
+test("only a follower that has not acknowledged the entry gets the commit notice", () => {
+  const node = leader([2, 3]);
+  node.propose("a");
+  const sent = node.step(T.MsgAppResp, 2, { term: 1, index: 2 });
+  assert.deepEqual(
+    sent.map(({ to, commit }) => [to, commit]),
+    [[3n, 2]],
+  );
+});
+
+test("the read index covers what was announced", () => {
+  const node = leader([2]);
+  node.propose("a");
+  const [response] = node.step(T.MsgReadIndex, 3, { entries: logOf(0) });
+  assert.deepEqual([node.raw.log.committed, response?.type, response?.index], [1, T.MsgReadIndexResp, 2]);
+});
+
+test("a follower commits an announced entry once it has flushed it", () => {
+  const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
+  node.raw.step({
+    ...newMessage(T.MsgApp, id(2)),
+    from: id(1),
+    term: 1,
+    entries: logOf(1, 1),
+    rejectHint: 1,
+  });
+  assert.equal(node.raw.log.committed, 0);
+  node.pump();
+  assert.equal(node.raw.log.committed, 1);
+  node.step(T.MsgApp, 1, { term: 1, index: 2, logTerm: 1, rejectHint: 5 });
+  assert.equal(node.raw.log.committed, 2);
+  // That announcement says nothing about the next leader's disk.
+  node.step(T.MsgApp, 3, { term: 2, index: 2, logTerm: 1, entries: logOf(1, 1, 2).slice(2) });
+  assert.equal(node.raw.log.committed, 2);
+});
+
+test("a follower counts no entry of an earlier term, and none while it rebuilds", () => {
+  const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
+  node.step(T.MsgApp, 1, { term: 3, entries: logOf(1), rejectHint: 2 });
+  const rebuilding = new LoneNode(2, {
+    voters: [1, 2, 3],
+    earlyCommit,
+    lostLog: () => ({ term: 1, index: 9 }),
+  });
+  rebuilding.step(T.MsgApp, 1, { term: 1, entries: logOf(1), rejectHint: 1 });
+  assert.deepEqual([node.raw.log.committed, rebuilding.raw.log.committed], [0, 0]);
+  assert.deepEqual(
+    [node, rebuilding].map((each) => each.step(T.MsgHeartbeat, 1, { term: 3 })[0]?.rejectHint),
+    [1, 0],
+  );
+});

@@ -1,0 +1,34 @@
+// A follower may respond to a write before its leader has committed it (decision 384). Clients expect the leader to have
+// every acknowledged write, so the requests that use its state without a read index first wait for what it has announced.
+import type { Clock } from "../../ports/clock.ts";
+import type { AppliedWaits } from "./applied-waits.ts";
+
+type Parts = {
+  readonly engine: { readonly appliedIndex: number; readonly announcedIndex?: number };
+  readonly appliedWaits: AppliedWaits;
+  readonly clock: Clock;
+  readonly options: { readonly electionMillis: number };
+};
+
+/** False once a wait for these entries has timed out, because such requests must also work without a quorum. */
+export function trailsAnnounced({ engine, appliedWaits }: Parts): boolean {
+  const { appliedIndex, announcedIndex = 0 } = engine;
+  return announcedIndex > appliedIndex && appliedWaits.overdueIndex <= appliedIndex;
+}
+
+/** Calls `then` once, at the latest after half an election timeout. */
+export function afterAnnounced(replica: Parts, then: () => void): void {
+  if (!trailsAnnounced(replica)) {
+    then();
+    return;
+  }
+  const { engine, appliedWaits, clock, options } = replica;
+  const index = engine.announcedIndex!;
+  // The wait ends in the middle of a batch, when the engine's applied index is not yet that of the store.
+  const ready = (): void => clock.endOfTurn(then);
+  const failed = (): void => {
+    appliedWaits.overdueIndex = index;
+    ready();
+  };
+  appliedWaits.add(index, clock.now() + options.electionMillis / 2, { ready, failed });
+}
