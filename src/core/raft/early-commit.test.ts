@@ -42,6 +42,7 @@ test("nothing is announced to a learner, among five voters, nearby, or during a 
   );
   const node = leader([2, 3]);
   node.raw.proposeConfChange({
+    version: 2,
     transition: 0,
     changes: [{ type: ConfChangeType.AddNode, nodeId: id(4) }],
     context: EMPTY,

@@ -242,14 +242,6 @@ export class RawNode {
   }
 
   /**
-   * Index of the snapshot that was accepted from a MsgSnap but is not stored yet; 0 if none. Read it right after step()
-   * to learn whether a snapshot was accepted.
-   */
-  get pendingSnapshotIndex(): number {
-    return this.#raft.log.unstable.snapshot?.metadata.index ?? 0;
-  }
-
-  /**
    * Sets the election timeout, for tests that need timeouts in a certain order. The next role or term change picks a
    * new random value.
    */

@@ -1,3 +1,5 @@
+// Linearizable reads without a log entry (thesis 6.4): the leader records its commit index, confirms that it is still
+// the leader, and responds with that index.
 import { ReadOnlyOption } from "./config.ts";
 import { formsQuorumWith } from "./early-commit.ts";
 import { PENDING_READS_MAX } from "./limits.ts";

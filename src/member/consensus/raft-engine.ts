@@ -415,9 +415,9 @@ export class RaftEngine implements Engine {
     return millis === undefined ? undefined : this.#options.clock.now() - millis;
   }
 
-  /** See RawNode. */
+  /** The index of the snapshot that raft has accepted but that is not stored yet; 0 if there is none. */
   get pendingSnapshotIndex(): number {
-    return this.#node.pendingSnapshotIndex;
+    return this.#node.log.unstable.snapshot?.metadata.index ?? 0;
   }
 
   /** raft's status as JSON, in etcd's form. */

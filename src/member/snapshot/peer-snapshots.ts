@@ -28,7 +28,7 @@ export type PeerSnapshotsOptions = StageWorld & {
 export type SnapshotRaft = {
   step(message: Message): "removed" | undefined;
   confState(): ConfState;
-  /** RawNode.pendingSnapshotIndex. */
+  /** RaftEngine.pendingSnapshotIndex. */
   pendingSnapshotIndex(): number;
   reportSnapshot(id: MemberId, failed: boolean, sentIndex?: number): void;
 };
