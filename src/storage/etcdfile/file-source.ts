@@ -6,8 +6,11 @@ import type { DiskFile } from "../../ports/disk.ts";
 import type { ByteSource } from "../bbolt/reader.ts";
 
 export const BLOCK_BYTES: number = 256 * 1024;
-/** 16 MiB of cached blocks are enough, because a tree cursor only revisits its ancestor pages. */
-const BLOCKS_MAX = 64;
+/**
+ * A tree cursor only revisits its ancestor pages. Blocks that stay cached for longer survive V8's young collections, and
+ * pile up until a full one, which a member with a small memory limit does not live to see.
+ */
+const BLOCKS_MAX = 8;
 
 /** The checksum of each block when it was written, for files without checksums of their own. */
 export type BlockChecksums = {
