@@ -17,6 +17,7 @@ const STEPS = [
   "node dist/scripts/check/sim.js --damage --together --seeds 200",
   "node dist/scripts/check/sim.js --degraded --seeds 200",
   "node dist/scripts/check/sim.js --liveness --seeds 3000",
+  "node dist/scripts/check/model.js --large",
   "node dist/scripts/check/planted.js",
   "node dist/scripts/fuzz/edge.js --minutes 10",
   "node dist/scripts/fuzz/calls.js --minutes 10",

@@ -156,6 +156,11 @@ export const RULES = [
     ],
     stages: ["bench"],
   },
+  {
+    paths: ["scripts/check/model.ts", "scripts/check/raft.pml"],
+    stages: ["fuzz"],
+    byHand: "npm run long -- model",
+  },
   { paths: ["scripts/fuzz/"], stages: ["fuzz"] },
   { paths: ["interop/cases/"], stages: ["interop"] },
   { paths: ["interop/conformance/", "interop/ctl-compare/"], stages: ["conformance"] },

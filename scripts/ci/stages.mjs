@@ -52,8 +52,8 @@ export function stages(seed) {
     },
     {
       name: "fuzz",
-      about: "seeded tests, simulations, and the fuzzers of calls and cost",
-      needs: "Go",
+      about: "seeded tests, simulations, the model of raft, and the fuzzers of calls and cost",
+      needs: "Go, Spin, gcc",
       setup: [".ci/tools fuzz", "node dist/interop/peers.js certificates"],
       steps: [
         [
@@ -67,6 +67,7 @@ export function stages(seed) {
           "node dist/scripts/check/sim.js --degraded --seeds 2 --jobs 1",
           "node dist/scripts/check/sim.js --damage --together --seeds 2 --jobs 1",
         ],
+        "node dist/scripts/check/model.js",
         `node dist/scripts/fuzz/calls.js --seed ${seed}`,
         `node dist/scripts/fuzz/cost.js --seed ${seed}`,
       ],
