@@ -6,7 +6,7 @@ import { EMPTY, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { PROPOSAL_DROPPED } from "./errors.ts";
 import { LOCAL_APPEND_THREAD, newMessage, MessageType as T } from "./message.ts";
 import { StateType } from "./raft.ts";
-import { id, LoneNode, newLeader } from "./testing/lone-node.ts";
+import { id, LoneNode, logOf, newLeader } from "./testing/lone-node.ts";
 
 test("pre-vote: an isolated member keeps its term, and campaigns only after a successful pre-vote", () => {
   const node = new LoneNode(1, { voters: [1, 2, 3], preVote: true });
@@ -154,4 +154,14 @@ test("a rejected candidate retries after electionDelay alone, if that is configu
     [{ from: 1, below: 6 }, 1, 5],
   ] as const)
     assert.deepEqual([ticksUntilRetry(delay, 0), ticksUntilRetry(delay, 0.999)], [soonest, latest]);
+});
+
+test("a request for votes waits for the flush of the entries that it names", () => {
+  const { raw } = new LoneNode(1, { voters: [1, 2, 3], asyncStorageWrites: true });
+  raw.step({ ...newMessage(T.MsgApp, id(1)), from: id(2), term: 1, entries: logOf(1) });
+  raw.ready();
+  raw.campaign();
+  const [write, ...sent] = raw.ready().messages;
+  assert.deepEqual([write?.type, sent], [T.MsgStorageAppend, []]);
+  assert.equal(write!.responses.filter(({ type }) => type === T.MsgVote).length, 2);
 });

@@ -7,7 +7,7 @@ import type { Raft } from "./raft.ts";
 export function send(raft: Raft, message: Message): void {
   if (message.from === NONE) message.from = raft.id;
   if (message.term === 0 && !isClientRequest(message)) message.term = raft.term;
-  const waits = needsDurableState(message);
+  const waits = needsDurableState(message) || advertisesUnstableLog(raft, message);
   assert(waits || message.to !== raft.id, "a message to the member itself is a vote or an append response");
   (waits ? raft.messagesAfterAppend : raft.messages).push(message);
 }
@@ -25,4 +25,12 @@ function needsDurableState({ type }: Message): boolean {
   return (
     type === MessageType.MsgAppResp || type === MessageType.MsgVoteResp || type === MessageType.MsgPreVoteResp
   );
+}
+
+/**
+ * A candidate that crashes may forget its term and campaign for it again. A late vote must not then elect it for entries
+ * that it had only in memory.
+ */
+function advertisesUnstableLog({ log }: Raft, { type }: Message): boolean {
+  return type === MessageType.MsgVote && log.ahead !== "no";
 }

@@ -551,7 +551,8 @@ export class RaftEngine implements Engine {
     for (let i = 0; i < responses.length; i++) {
       const response = responses[i]!;
       if (response.to === this.#options.id) this.#node.step(response);
-      else if (this.#acknowledgements.shouldSendNow(response)) this.#outgoing.push(response);
+      else if (this.#acknowledgements.shouldSendNow(response))
+        this.#outgoing.push(this.#history.outgoing(response));
       const held = this.#probes.releasedBy(response);
       if (held !== undefined) this.#outgoing.push(held);
     }
