@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY } from "../../base/bytes.ts";
 import { ConfChangeType } from "./conf-change.ts";
-import { type Message, newMessage, MessageType as T } from "./message.ts";
-import { id, LoneNode, type LoneOptions, logOf } from "./testing/lone-node.ts";
+import { type Message, newMessage, newSnapshot, MessageType as T } from "./message.ts";
+import { confState, id, LoneNode, type LoneOptions, logOf } from "./testing/lone-node.ts";
 
 const earlyCommit = { isOffered: () => true, isDistant: () => true };
 
@@ -100,4 +100,12 @@ test("a follower counts no entry of an earlier term, and none while it rebuilds"
     [node, rebuilding].map((each) => each.step(T.MsgHeartbeat, 1, { term: 3 })[0]?.rejectHint),
     [1, 0],
   );
+});
+
+test("a follower commits an announced entry that it has flushed together with a snapshot", () => {
+  const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
+  const snapshot = newSnapshot(2, 1, confState([1, 2, 3]), EMPTY);
+  node.raw.step({ ...newMessage(T.MsgSnap, id(2)), from: id(1), term: 1, snapshot });
+  node.step(T.MsgApp, 1, { term: 1, index: 2, logTerm: 1, entries: logOf(1, 1, 1).slice(2), rejectHint: 3 });
+  assert.equal(node.raw.log.committed, 3);
 });

@@ -15,18 +15,20 @@ import { describeConfig } from "./tracker/tracker.ts";
  */
 export function handleStorageAppendResponse(raft: Raft, message: Message): void {
   const isOutdated = message.term !== 0 && message.term < raft.term;
-  if (message.index !== 0 && !isOutdated) {
-    raft.log.stableTo(message.index, message.logTerm);
-    raft.earlyCommit.entriesFlushed(message);
-  } else if (message.index !== 0) {
+  const hasEntries = message.index !== 0 && !isOutdated;
+  if (hasEntries) raft.log.stableTo(message.index, message.logTerm);
+  else if (message.index !== 0) {
     raft.logger.info(
       `${raft.name} [term: ${raft.term}] ignored entry appends from a MsgStorageAppendResp message with lower term [term: ${message.term}]`,
     );
   }
-  if (message.snapshot === undefined) return;
-  const { index } = message.snapshot.metadata;
-  raft.log.unstable.stableSnapshotTo(index);
-  raft.log.appliedTo(index, 0);
+  if (message.snapshot !== undefined) {
+    const { index } = message.snapshot.metadata;
+    raft.log.unstable.stableSnapshotTo(index);
+    raft.log.appliedTo(index, 0);
+  }
+  // Until the snapshot is stable too, the log seems to end with it.
+  if (hasEntries) raft.earlyCommit.entriesFlushed(message);
 }
 
 export function handleStorageApplyResponse(raft: Raft, { entries }: Message): void {
