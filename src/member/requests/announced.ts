@@ -4,7 +4,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { AppliedWaits } from "./applied-waits.ts";
 
 type Parts = {
-  readonly engine: { readonly appliedIndex: number; readonly announcedIndex?: number };
+  readonly engine: { readonly term: number; readonly appliedIndex: number; readonly announcedIndex?: number };
   readonly appliedWaits: AppliedWaits;
   readonly clock: Clock;
   readonly options: { readonly electionMillis: number };
@@ -13,7 +13,9 @@ type Parts = {
 /** False once a wait for these entries has timed out, because such requests must also work without a quorum. */
 export function trailsAnnounced({ engine, appliedWaits }: Parts): boolean {
   const { appliedIndex, announcedIndex = 0 } = engine;
-  return announcedIndex > appliedIndex && appliedWaits.overdueIndex <= appliedIndex;
+  if (announcedIndex <= appliedIndex) return false;
+  const { term, index } = appliedWaits.overdue;
+  return term !== engine.term || index <= appliedIndex;
 }
 
 /** Calls `then` once, at the latest after half an election timeout. */
@@ -23,11 +25,11 @@ export function afterAnnounced(replica: Parts, then: () => void): void {
     return;
   }
   const { engine, appliedWaits, clock, options } = replica;
-  const index = engine.announcedIndex!;
+  const { term, announcedIndex: index = 0 } = engine;
   // The wait ends in the middle of a batch, when the engine's applied index is not yet that of the store.
   const ready = (): void => clock.endOfTurn(then);
   const failed = (): void => {
-    appliedWaits.overdueIndex = index;
+    appliedWaits.overdue = { term, index };
     ready();
   };
   appliedWaits.add(index, clock.now() + options.electionMillis / 2, { ready, failed });

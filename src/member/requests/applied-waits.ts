@@ -15,8 +15,8 @@ export const APPLY_TIMEOUT_MILLIS = 1000 as Millis;
 type Wait = { readonly index: number; readonly deadline: number; readonly waiter: ReadWaiter };
 
 export class AppliedWaits {
-  /** The announced index for which a wait has last timed out; see announced.ts. */
-  overdueIndex = 0;
+  /** The announced entry for which a wait has last timed out; see announced.ts. */
+  overdue = { term: 0, index: 0 };
   #waits: Wait[] = [];
 
   add(index: number, deadline: number, waiter: ReadWaiter): void {
