@@ -5,6 +5,7 @@ import { errors } from "../../base/errors.ts";
 import { isSerializableTxn } from "../../core/apply/txn.ts";
 import type { Replica } from "../../member/replica.ts";
 import { afterAnnounced, trailsAnnounced } from "../../member/requests/announced.ts";
+import { AnnouncedAuth } from "../../member/requests/announced-auth.ts";
 import { decodeRangeRequest, decodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Check, Stage, Wait } from "../pipeline.ts";
 import type { Request } from "../request.ts";
@@ -16,7 +17,10 @@ const ONLY_PROPOSED = /\/(Put|DeleteRange|LeaseGrant|LeaseRevoke)$/;
 const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
 
 export function settling(
-  replica: Pick<Replica, "conditions" | "engine" | "appliedWaits" | "clock" | "options">,
+  replica: Pick<
+    Replica,
+    "conditions" | "engine" | "appliedWaits" | "clock" | "options" | "log" | "applyContext"
+  >,
 ): Stage {
   const wait: Wait = (request, resume) => {
     replica.engine.barrier(
@@ -33,8 +37,9 @@ export function settling(
     return wantsLeader(call) ? errors.noLeader : wait;
   };
   const catchUp: Wait = (request, resume) => void afterAnnounced(replica, () => resume(request));
+  const auth = new AnnouncedAuth(replica);
   const checkAnnounced: Check = (request) =>
-    trailsAnnounced(replica) && usesLocalState(request) ? catchUp : undefined;
+    trailsAnnounced(replica) && (usesLocalState(request) || auth.mayChange()) ? catchUp : undefined;
   const both: Check = (request) => check(request) ?? checkAnnounced(request);
   return { checkFor: ({ path }) => (path === SNAPSHOT || HELD.includes(path) ? both : checkAnnounced) };
 }
