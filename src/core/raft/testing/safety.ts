@@ -3,7 +3,7 @@
 // on raft's internals.
 import { assert } from "../../../base/assert.ts";
 import type { MemberId } from "../../../base/brand.ts";
-import type { Entry } from "../message.ts";
+import type { ConfState, Entry } from "../message.ts";
 
 /** A copy of the log that a member has handed out for writing, without the entries covered by a snapshot. */
 export class ShadowLog {
@@ -47,6 +47,12 @@ export class SafetyChecker {
   readonly #applied: (string | undefined)[] = [];
   highestCommit = 0;
   commits = 0;
+  /** How often a follower was the first member to commit an entry. */
+  earlyCommits = 0;
+  /** By member: whether its disk has the entry. */
+  readonly disks = new Map<MemberId, (index: number, term: number) => boolean>();
+  /** By term: the newest configuration of its leader. */
+  readonly configurations = new Map<number, ConfState>();
 
   /**
    * Election safety: at most one leader per term. Leader completeness: a leader has all entries committed in
@@ -80,13 +86,11 @@ export class SafetyChecker {
     }
   }
 
-  /**
-   * Checks that a committed entry never changes. Called for leaders only, because only they decide what is committed.
-   */
+  /** Checks that a committed entry never changes. */
   checkCommit(term: number, index: number, log: ShadowLog): void {
     for (let at = Math.max(this.highestCommit, log.offset) + 1; at <= index; at++) {
       const entry = log.get(at);
-      assert(entry !== undefined, `a leader committed ${at}, which it never handed out`);
+      assert(entry !== undefined, `a member committed ${at}, which it never handed out`);
       const known = this.#committed[at];
       assert(known === undefined || known.term === entry.term, `index ${at} was committed twice`);
       this.#committed[at] ??= { term: entry.term, byTerm: term };
@@ -96,16 +100,28 @@ export class SafetyChecker {
   }
 
   /**
-   * A leader advances its commit index only to an entry of its own term. Random faults almost never complete the
+   * A member that counts copies commits only an entry of its own term. Random faults almost never complete the
    * sequence in which an older entry is then lost (figure 8), so the rule itself is checked.
    */
   checkCommitRule(term: number, index: number, log: ShadowLog): void {
-    assert(log.get(index)?.term === term, `the leader of term ${term} committed the older entry ${index}`);
+    assert(log.get(index)?.term === term, `a member in term ${term} committed the older entry ${index}`);
+  }
+
+  /** When an entry is first committed, it is on the disks of a quorum. A crash would rarely reveal that it is not. */
+  checkDurable(term: number, index: number): void {
+    const { voters, votersOutgoing } = this.configurations.get(term)!;
+    for (const ids of [voters, votersOutgoing]) {
+      const copies = ids.filter((id) => this.disks.get(id)!(index, term)).length;
+      assert(
+        ids.length === 0 || 2 * copies > ids.length,
+        `entry ${index} was committed while it was on ${copies} of ${ids.length} disks`,
+      );
+    }
   }
 
   /** State machine safety: all members that have applied index i have the same state. */
   checkApply(index: number, state: string): void {
-    assert(index <= this.highestCommit, `${index} was applied before any leader committed it`);
+    assert(index <= this.highestCommit, `${index} was applied before any member committed it`);
     const known = this.#applied[index];
     assert(known === undefined || known === state, `states differ at ${index}: ${known} and ${state}`);
     this.#applied[index] = state;

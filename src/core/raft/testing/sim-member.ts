@@ -69,6 +69,7 @@ export class SimMember {
     this.#options = options;
     this.#safety = safety;
     this.#random = random;
+    safety.disks.set(id, (index, term) => this.#disk.term(index as never) === term);
   }
 
   /** Initializes the member with this configuration, as if restored from a snapshot at index 2. */
@@ -123,17 +124,26 @@ export class SimMember {
     this.outbox = [];
   }
 
-  /** Calls raft, then checks the safety properties if the member is a leader. */
+  /** Calls raft, then checks the safety properties. */
   with(body: (raw: RawNode) => void): void {
     const raw = this.#raw;
     if (raw === undefined) return;
     const committedAsLeader = raw.state === StateType.Leader ? raw.log.committed : Number.POSITIVE_INFINITY;
     body(raw);
-    if (raw.state !== StateType.Leader) return;
-    if (raw.log.committed > committedAsLeader)
-      this.#safety.checkCommitRule(raw.term, raw.log.committed, this.#shadow);
-    this.#safety.checkLeader(this.id, raw.term, this.#shadow);
-    this.#safety.checkCommit(raw.term, raw.log.committed, this.#shadow);
+    const safety = this.#safety;
+    const { term, log } = raw;
+    const isLeader = raw.state === StateType.Leader;
+    const isFirst = log.committed > safety.highestCommit;
+    if (isLeader) {
+      safety.checkLeader(this.id, term, this.#shadow);
+      safety.configurations.set(term, this.#disk.confState);
+    }
+    if (isFirst || (isLeader && log.committed > committedAsLeader))
+      safety.checkCommitRule(term, log.committed, this.#shadow);
+    if (!isFirst) return;
+    if (!isLeader) safety.earlyCommits++;
+    safety.checkDurable(term, log.committed);
+    safety.checkCommit(term, log.committed, this.#shadow);
   }
 
   /**

@@ -14,6 +14,10 @@ import { SimMember, type SimOptions } from "./sim-member.ts";
 const NETWORK_MESSAGES_MAX = 400;
 const HEAL_ROUNDS = 600;
 const SETTLE_ROUNDS = 10_000;
+/** Followers commit early only among two or three voters. */
+const SIZES = [3, 3, 4, 5] as const;
+/** The share of a cluster's members that know early commits. The others behave like etcd. */
+const EARLY_COMMIT_PERCENTS = [0, 70, 100, 100, 100] as const;
 
 const ACTIONS = [
   "deliver",
@@ -57,7 +61,7 @@ const WEIGHT_PROFILES: readonly Weights[] = [
   { ...ORDINARY, propose: 20, change: 60, transfer: 6, campaign: 4, partition: 10 },
 ];
 
-export type SimResult = { readonly commits: number; readonly reads: number };
+export type SimResult = { readonly commits: number; readonly earlyCommits: number; readonly reads: number };
 
 export class Simulation {
   readonly #random: (bound: number) => number;
@@ -80,7 +84,7 @@ export class Simulation {
   constructor(seed: number) {
     const random = new SeededRandom(seed);
     this.#random = (bound) => random.below(bound);
-    const size = 3 + this.#random(3);
+    const size = SIZES[this.#random(SIZES.length)]!;
     this.#changesMembers = this.#chance(50);
     this.#weights = WEIGHT_PROFILES[this.#random(WEIGHT_PROFILES.length)]!;
     this.#weightSum = ACTIONS.reduce((sum, action) => sum + this.#weights[action], 0);
@@ -89,7 +93,13 @@ export class Simulation {
     this.#reorderPercent = this.#random(101);
     const options = this.#options();
     const ids = Array.from({ length: size }, (_, i) => BigInt(i + 1) as MemberId);
-    this.#members = ids.map((id) => new SimMember(id, options, this.#safety, this.#random));
+    const earlyPercent = EARLY_COMMIT_PERCENTS[this.#random(EARLY_COMMIT_PERCENTS.length)]!;
+    // Safety must not depend on the policy, so its answers change at random.
+    const policy = { isOffered: () => this.#chance(95), isDistant: () => this.#chance(95) };
+    this.#members = ids.map((id) => {
+      const earlyCommit = this.#chance(earlyPercent) ? policy : undefined;
+      return new SimMember(id, { ...options, earlyCommit }, this.#safety, this.#random);
+    });
     this.#sides = ids.map(() => 0);
     // If the run includes membership changes, only the first three members found the cluster. The others start empty
     // and are added later.
@@ -117,6 +127,7 @@ export class Simulation {
       maxCommittedSizePerReady: unlimited ? Number.POSITIVE_INFINITY : 1 + this.#random(60),
       maxInflightMsgs: 1 + this.#random(8),
       asyncStorageWrites: this.#chance(50),
+      readIndexCountsAsAck: this.#chance(50),
       preVote: this.#chance(50),
       checkQuorum: this.#chance(50),
       stepDownOnRemoval: this.#chance(50),
@@ -134,7 +145,7 @@ export class Simulation {
   run(steps: number): SimResult {
     for (let i = 0; i < steps; i++) this.#randomAction();
     this.#heal();
-    return { commits: this.#safety.commits, reads: this.#answers };
+    return { commits: this.#safety.commits, earlyCommits: this.#safety.earlyCommits, reads: this.#answers };
   }
 
   #randomAction(): void {
