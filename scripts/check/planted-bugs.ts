@@ -7,6 +7,10 @@ export type PlantedBug = {
   readonly file: string;
   readonly from: string;
   readonly to: string;
+  /** A second replacement in the same file, for a rule that has two guards. */
+  readonly also?: { readonly from: string; readonly to: string };
+  /** The simulation of raft alone searches for it. That one checks each commit and each read index. */
+  readonly raft?: true;
   /** Only replicas on a journal run this code. */
   readonly journal?: true;
   /** Only members with damaged files run this code. */
@@ -59,8 +63,33 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: "a new leader serves reads before it has committed an entry of its own term",
     file: "core/raft/read-index.js",
-    from: "Math.max(raft.log.committed, raft.termStart)",
-    to: "raft.log.committed",
+    from: "Math.max(raft.log.committed, raft.termStart, ",
+    to: "Math.max(raft.log.committed, ",
+    also: { from: "raft.log.committed >= raft.termStart", to: "true" },
+    raft: true,
+  },
+  {
+    name: "early commit: a leader announces entries before it has flushed them",
+    file: "core/raft/early-commit.js",
+    from: "tracker.progress.get(id)?.match ?? 0",
+    to: "log.lastIndex()",
+    raft: true,
+  },
+  {
+    name: "early commit: a follower counts the copies of an entry of an earlier term",
+    file: "core/raft/early-commit.js",
+    // A new leader treats all earlier entries as pending membership changes, which would hide the bug.
+    from: "log.committed < termStart || log.applied < pendingConfIndex",
+    to: "pendingConfIndex >= termStart && log.applied < pendingConfIndex",
+    also: { from: "logTerm === this.#raft.term", to: "true" },
+    raft: true,
+  },
+  {
+    name: "early commit: the read index does not cover what the leader has announced",
+    file: "core/raft/read-index.js",
+    from: ", raft.earlyCommit.announced)",
+    to: ")",
+    raft: true,
   },
   {
     name: "a follower does not wait until it has applied the read index",

@@ -48,11 +48,12 @@ function withBug(text: string, { file, from, to }: PlantedBug | GuaranteeBug): s
 async function plant(directory: string, bug: PlantedBug, seeds: number): Promise<boolean> {
   const path = join(directory, "dist/src", bug.file);
   const original = readFileSync(path, "utf8");
-  writeFileSync(path, withBug(original, bug));
+  const planted = withBug(original, bug);
+  writeFileSync(path, bug.also ? withBug(planted, { ...bug, ...bug.also }) : planted);
   let found: Found | undefined;
   let run = 0;
   for (; found === undefined && run < seeds; run += SEEDS_AT_ONCE)
-    found = await search(directory, bug, run + 1);
+    found = await (bug.raft ? searchRaft(directory, run + 1) : search(directory, bug, run + 1));
   writeFileSync(path, original);
   const columns = [
     bug.name,
@@ -85,6 +86,18 @@ async function search(directory: string, bug: PlantedBug, from: number): Promise
   if (seed === undefined || message === undefined) return undefined;
   const failed = /, (\d+) failed$/m.exec(stdout.slice(stdout.lastIndexOf("passed")))?.[1] ?? "some";
   return { failed, seed, message: message.slice(0, 110).replaceAll("|", "/") };
+}
+
+/** Like `search`, in the simulation of raft alone, which stops at its first failure. */
+async function searchRaft(directory: string, from: number): Promise<Found | undefined> {
+  const command = ["--test-reporter=spec", join(directory, "dist/src/core/raft/raft.fuzz.test.js")];
+  const env = { ...process.env, FUZZ_SEED: `${from}`, FUZZ_RUNS: `${SEEDS_AT_ONCE}` };
+  const stdout = await new Promise<string>((resolve) => {
+    child = execFile(process.execPath, command, { env }, (_error, text) => resolve(text));
+  });
+  const seed = /FUZZ_SEED=(\d+)/.exec(stdout)?.[1];
+  const message = /\[cause\]: (.*)/.exec(stdout)?.[1];
+  return seed === undefined || message === undefined ? undefined : { failed: "some", seed, message };
 }
 
 const builtPath = (file: string): string => (file.endsWith(".ts") ? `dist/${file.slice(0, -2)}js` : file);

@@ -8,7 +8,7 @@ import { GUARANTEE_BUGS } from "../../scripts/check/planted-guarantees.ts";
 import { builtFile, projectFile } from "../../src/node/testing/project-files.ts";
 
 test("every planted bug matches the built code once", () => {
-  const stale = PLANTED_BUGS.filter(
+  const stale = PLANTED_BUGS.flatMap((bug) => (bug.also ? [bug, { ...bug, ...bug.also }] : [bug])).filter(
     ({ file, from }) => readFileSync(builtFile(`dist/src/${file}`), "utf8").split(from).length !== 2,
   );
   assert.deepEqual(stale, [], "update scripts/check/planted-bugs.ts");
