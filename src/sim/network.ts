@@ -71,6 +71,8 @@ export class SimNetwork {
   readonly conditions: Conditions = { ...GOOD_CONDITIONS };
   /** By member: the milliseconds that each message from or to it takes in addition. Healing does not change them. */
   readonly distances = new Map<MemberId, number>();
+  /** Like `distances`, but only for the messages that the member sends. */
+  readonly sendDelays = new Map<MemberId, number>();
   readonly counts = { sent: 0, lost: 0, doubled: 0, cut: 0, snapshots: 0, copies: 0, logSummaries: 0 };
   /** Removes the log summary from every message, so that each member sees the others as it sees etcd. */
   dropsLogSummaries = false;
@@ -235,7 +237,8 @@ export class SimNetwork {
     const { delayMin, delayMax, reorders } = this.conditions;
     const now = this.#clock.now();
     const sentAt = now + this.#occupy(from, to, bytes);
-    const distance = (this.distances.get(from) ?? 0) + (this.distances.get(to) ?? 0);
+    const distance =
+      (this.distances.get(from) ?? 0) + (this.distances.get(to) ?? 0) + (this.sendDelays.get(from) ?? 0);
     const at = sentAt + distance + delayMin + (this.#random.below(1000) / 1000) * (delayMax - delayMin);
     if (reorders) return (at - now) as Millis;
     const link = `${from}>${to}`;

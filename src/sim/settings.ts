@@ -4,8 +4,9 @@ import { newCluster } from "../member/membership/initial-cluster.ts";
 import type { MemberOptions } from "../member/options.ts";
 import type { Digest } from "../ports/digest.ts";
 import { SimDatabase } from "./journal/database.ts";
-import { type JournalSettings, SIM_MEMBER_OPTIONS } from "./machine.ts";
-import type { SeededRandom } from "./random.ts";
+import { type JournalSettings, type Machine, SIM_MEMBER_OPTIONS } from "./machine.ts";
+import type { SimNetwork } from "./network.ts";
+import { SeededRandom } from "./random.ts";
 
 export function memberOptions(random: SeededRandom, isCluster: boolean): MemberOptions {
   return {
@@ -28,6 +29,16 @@ function clusterSettings(random: SeededRandom): Partial<MemberOptions> {
     corruptCheckMillis: random.pick([0, 0, 1500]),
     compactHashCheckMillis: random.pick([0, 0, 1500]),
   };
+}
+
+/** Mixed into the seed, so that the zones do not change its other choices. */
+const ZONES_SALT = 0x20e50000;
+
+/** In two of three histories, the members are so far apart that followers commit early (decision 384). */
+export function spreadOverZones(network: SimNetwork, machines: readonly Machine[], seed: number): void {
+  const random = new SeededRandom(seed ^ ZONES_SALT);
+  if (random.once(3)) return;
+  for (const { id } of machines) network.sendDelays.set(id, random.pick([0.6, 1, 4]));
 }
 
 /** Short timeouts, so that a short history has many takeovers. */

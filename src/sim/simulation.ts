@@ -56,6 +56,7 @@ import {
   journalTimes,
   LIVENESS_SETTINGS,
   memberOptions,
+  spreadOverZones,
 } from "./settings.ts";
 import { checkConfigurations, checkRegistrations, settle } from "./settle.ts";
 import { byRevision, WatchClient } from "./watch-client.ts";
@@ -215,6 +216,7 @@ class Simulation {
         ? [newMachine()]
         : [...clusterOptions(settings, members, options.digest)].map((member) => newMachine(member, network));
     this.#machines = machines;
+    if (network !== undefined && journal === undefined) spreadOverZones(network, machines, options.seed);
     const clientRandom = network === undefined ? undefined : this.#random.fork();
     this.#sim = {
       clock: this.#clock,
@@ -767,6 +769,8 @@ class Simulation {
     const fingerprint = `${records.length} calls, ${newestRevision} revisions, ${events} events, ${hash.toString(16)}`;
     const { faults, network, database } = this.#sim;
     for (const [name, times] of database?.counts ?? []) faults.set(`journal: ${name}`, times);
+    const early = this.#checks.find((check) => check instanceof CommittedCheck)?.earlyCommits ?? 0;
+    if (early > 0) faults.set("early commits: in all", early).set("early commits: histories", 1);
     if (network !== undefined) {
       const { lost, doubled, cut, snapshots, copies } = network.counts;
       faults.set("messages lost", lost).set("messages doubled", doubled).set("messages cut off", cut);

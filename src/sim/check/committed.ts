@@ -11,6 +11,8 @@ import type { Machine } from "../machine.ts";
 type Seen = { applied: number; leadsTerm: number; deaths: number };
 
 export class CommittedCheck {
+  /** How often a follower was the first to apply an entry, before its leader had committed it. */
+  earlyCommits = 0;
   readonly #history: History;
   /** The term of each committed entry seen so far, and the process that committed it. */
   readonly #terms = new Map<number, { readonly term: number; readonly by: string }>();
@@ -32,8 +34,11 @@ export class CommittedCheck {
       if (engine.appliedIndex !== seen.applied) {
         seen.applied = engine.appliedIndex;
         const { appliedTerm } = engine;
+        const isEarly = !this.#terms.has(seen.applied) && isAheadOfLeader(machine, machines);
+        if (isEarly) this.earlyCommits++;
         if (appliedTerm > 0) this.#committed(machine, seen.applied, appliedTerm);
-        if (appliedTerm > 0 && engine.isLeader) this.#counts(machine, machines, seen.applied, appliedTerm);
+        if (appliedTerm > 0 && (engine.isLeader || isEarly))
+          this.#counts(machine, machines, seen.applied, appliedTerm);
       }
       if (machine.leadsTerm !== seen.leadsTerm) {
         seen.leadsTerm = machine.leadsTerm;
@@ -82,8 +87,8 @@ export class CommittedCheck {
    * At most half of the voters may be running without the entry. Exactly half is allowed, because the entry may promote
    * a learner that has not received it yet.
    */
-  #counts(leader: Machine, machines: readonly Machine[], index: number, term: number): void {
-    const { membership } = leader.member.replica;
+  #counts(by: Machine, machines: readonly Machine[], index: number, term: number): void {
+    const { membership } = by.member.replica;
     if (!membership.isKnown) return;
     const voters = membership.members().filter(({ isLearner }) => !isLearner);
     let without = 0;
@@ -93,9 +98,17 @@ export class CommittedCheck {
     }
     if (2 * without > voters.length)
       this.#history.violation(
-        `${leader.process} has committed entry ${index}, which ${without} of ${voters.length} voters do not have`,
+        `${by.process} has committed entry ${index}, which ${without} of ${voters.length} voters do not have`,
       );
   }
+}
+
+function isAheadOfLeader({ member }: Machine, machines: readonly Machine[]): boolean {
+  const { term, appliedTerm, appliedIndex } = member.replica.engine;
+  const leader = machines.find(({ leadsTerm }) => leadsTerm > 0 && leadsTerm === term);
+  return (
+    leader !== undefined && appliedTerm === term && leader.member.replica.engine.committedIndex < appliedIndex
+  );
 }
 
 /** Undefined when the entry is compacted or not yet in the log. */
