@@ -8,6 +8,7 @@ export function appendOwn(raft: Raft, type: EntryType, data: Uint8Array): number
   const index = raft.log.lastIndex() + 1;
   raft.log.push(newEntry(raft.term, index, type, data));
   raft.uncommittedSize += data.length;
+  raft.earlyCommit.appended(index, data);
   return index;
 }
 

@@ -24,20 +24,20 @@ function leader(offering: readonly number[], options: Partial<LoneOptions> = {})
 const announcements = (sent: readonly Message[]): string[] =>
   sent.filter(({ rejectHint }) => rejectHint > 0).map(({ to, rejectHint }) => `${rejectHint} to ${to}`);
 
-test("a leader announces an entry after its own flush, and only to a member that has offered the rule", () => {
-  const node = leader([2]);
+test("a leader announces an entry after its own flush, and only while all voters offer the rule", () => {
+  const node = leader([2, 3]);
   node.raw.propose(EMPTY);
   assert.deepEqual(announcements(node.pumpOnce().messages), []);
-  assert.deepEqual(announcements(node.pump()), ["2 to 2"]);
+  assert.deepEqual(announcements(node.pump()), ["2 to 2", "2 to 3"]);
   node.step(T.MsgHeartbeatResp, 2, { term: 1 });
   assert.deepEqual(announcements(node.propose("after the offer was withdrawn")), []);
 });
 
 test("nothing is announced to a learner, among five voters, nearby, or during a membership change", () => {
-  assert.deepEqual(announcements(leader([4], { learners: [4] }).propose("a")), []);
-  assert.deepEqual(announcements(leader([2, 3], { voters: [1, 2, 3, 4, 5] }).propose("a")), []);
+  assert.deepEqual(announcements(leader([2, 3, 4], { learners: [4] }).propose("a")), ["2 to 2", "2 to 3"]);
+  assert.deepEqual(announcements(leader([2, 3, 4, 5], { voters: [1, 2, 3, 4, 5] }).propose("a")), []);
   assert.deepEqual(
-    announcements(leader([2], { earlyCommit: { ...earlyCommit, isDistant: () => false } }).propose("a")),
+    announcements(leader([2, 3], { earlyCommit: { ...earlyCommit, isDistant: () => false } }).propose("a")),
     [],
   );
   const node = leader([2, 3]);
@@ -48,6 +48,12 @@ test("nothing is announced to a learner, among five voters, nearby, or during a 
     context: EMPTY,
   });
   assert.deepEqual(announcements(node.propose("a")), []);
+});
+
+test("an entry that needs the leader holds back the announcements until it is committed", () => {
+  const node = leader([2, 3], { earlyCommit: { ...earlyCommit, needsLeader: (data) => data.length > 1 } });
+  assert.deepEqual(announcements([...node.propose("revoke"), ...node.propose("a")]), []);
+  assert.deepEqual(announcements(node.step(T.MsgAppResp, 2, { term: 1, index: 2 })), ["3 to 2", "3 to 3"]);
 });
 
 test("only a follower that has not acknowledged the entry gets the commit notice", () => {
@@ -61,7 +67,7 @@ test("only a follower that has not acknowledged the entry gets the commit notice
 });
 
 test("the read index covers what was announced", () => {
-  const node = leader([2]);
+  const node = leader([2, 3]);
   node.propose("a");
   const [response] = node.step(T.MsgReadIndex, 3, { entries: logOf(0) });
   assert.deepEqual([node.raw.log.committed, response?.type, response?.index], [1, T.MsgReadIndexResp, 2]);

@@ -9,12 +9,14 @@ import type { RaftLog } from "./raft-log.ts";
 import { type Progress, ProgressState } from "./tracker/progress.ts";
 import type { ProgressTracker } from "./tracker/tracker.ts";
 
-/** Decides where the rule is worth its messages. Safety depends on neither answer. */
+/** Decides where the rule applies. Raft's safety depends on none of the answers. */
 export type EarlyCommitPolicy = {
   /** Whether this follower wants announcements. */
   isOffered(): boolean;
   /** Whether this leader would save that member a noticeable round trip. */
   isDistant(id: MemberId): boolean;
+  /** Whether the leader must be the first to commit an entry with this data. */
+  needsLeader?(data: Uint8Array): boolean;
 };
 
 /** The part of a node's state that the rule uses. */
@@ -38,6 +40,8 @@ export class EarlyCommit {
   /** On a leader, what it has announced to each member that offers the rule. */
   readonly #offers = new Map<MemberId, number>();
   #announced = 0;
+  /** On a leader, the last entry that it must commit itself. */
+  #reserved = 0;
   /** On a follower, the highest announcement that it has received. */
   #leaderFlushed = 0;
   /** On a follower, the last entry of this term that it has flushed. Its log matches the leader's up to there. */
@@ -56,6 +60,7 @@ export class EarlyCommit {
   termChanged(): void {
     this.#offers.clear();
     this.#announced = 0;
+    this.#reserved = 0;
     this.#leaderFlushed = 0;
     this.#flushed = 0;
   }
@@ -70,6 +75,10 @@ export class EarlyCommit {
     else if (!this.#offers.has(from)) this.#offers.set(from, 0);
   }
 
+  appended(index: number, data: Uint8Array): void {
+    if (this.#policy?.needsLeader?.(data) === true) this.#reserved = index;
+  }
+
   /** The index that the leader may now announce to the member; 0 if there is none. */
   due(to: Progress): number {
     const before = this.#offers.get(to.id);
@@ -79,7 +88,11 @@ export class EarlyCommit {
     if (flushed <= Math.max(before, log.committed) || to.state !== ProgressState.Replicate) return 0;
     // Every later entry is of this term (Raft, section 5.4.2), and the quorum is the one that the leader would count.
     if (log.committed < termStart || log.applied < pendingConfIndex) return 0;
-    return formsQuorumWith(this.#raft, to.id) ? flushed : 0;
+    // A voter without the rule would trail the other follower by a round trip, which its clients could notice.
+    const isShared = tracker.members.every(
+      (each) => each.id === id || each.isLearner || this.#offers.has(each.id),
+    );
+    return isShared && log.committed >= this.#reserved && formsQuorumWith(this.#raft, to.id) ? flushed : 0;
   }
 
   /** The leader's field in a MsgApp that it is about to send. */

@@ -30,6 +30,7 @@ import { confStateToBytes } from "../checkpoint/conf-state.ts";
 import type { Transport } from "../network/transport.ts";
 import type { Counters } from "../observe/counters.ts";
 import type { Replica } from "../replica.ts";
+import { writesKeys } from "../requests/request.ts";
 import type { SnapshotHandler } from "../snapshot/handler.ts";
 import { Acknowledgements } from "./acknowledgements.ts";
 import { ApplyQueue } from "./apply-queue.ts";
@@ -228,8 +229,13 @@ export class RaftEngine implements Engine {
       asyncStorageWrites: true,
       aheadBytesMax: options.aheadBytesMax,
       readIndexCountsAsAck: true,
-      // Reads wait for an announced entry, so a follower with a slow disk must not cause announcements.
-      earlyCommit: { isOffered: () => this.#log.isPrompt, isDistant: (id) => this.#responses.isDistant(id) },
+      earlyCommit: {
+        // Reads wait for an announced entry, so a follower with a slow disk must not cause announcements.
+        isOffered: () => this.#log.isPrompt,
+        isDistant: (id) => this.#responses.isDistant(id),
+        // The leader renews leases from its own state, and every member checks permissions against its own.
+        needsLeader: (data) => !writesKeys(data),
+      },
       maxSizePerMsg: BATCH_BYTES_MAX,
       maxCommittedSizePerReady: APPLY_BYTES_MAX,
       maxUncommittedEntriesSize: UNCOMMITTED_BYTES_MAX,

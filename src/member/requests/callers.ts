@@ -11,7 +11,6 @@ import type { SignedTokens } from "../../ports/credentials.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { TxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Replica } from "../replica.ts";
-import { afterAnnounced } from "./announced.ts";
 
 const INVALID: Caller = Object.freeze({ ...NOBODY, refusal: errors.invalidAuthToken });
 /** How many characters of a token's SHA-256 are logged, as in etcd. */
@@ -135,8 +134,7 @@ export class Callers {
   /** Identifies the caller of a request that another member forwards. `done` is called once, possibly immediately. */
   ofToken(token: string | undefined, done: (caller: Caller) => void): void {
     if (!this.#access.enabled || token === undefined) done(NOBODY);
-    else if (this.#signed === undefined)
-      afterAnnounced(this.#replica, () => done(this.#ofSimpleToken(token)));
+    else if (this.#signed === undefined) done(this.#ofSimpleToken(token));
     else this.#signed.verify(token, done);
   }
 

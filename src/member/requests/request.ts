@@ -95,3 +95,9 @@ const NAMES: ReadonlyMap<number, string> = new Map(
 export function requestName(field: RequestField): string {
   return NAMES.get(field) ?? "Unknown";
 }
+
+/** Whether an entry's data is a put, a delete or a transaction. Their fields come first, with a tag of one byte. */
+export function writesKeys(data: Uint8Array): boolean {
+  const field = (data[0] ?? 0) >> 3;
+  return field === RequestField.Put || field === RequestField.DeleteRange || field === RequestField.Txn;
+}

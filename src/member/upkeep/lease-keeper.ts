@@ -14,7 +14,6 @@ import type { Job } from "../job.ts";
 import { callLeader } from "../network/leader-calls.ts";
 import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
-import { afterAnnounced, trailsAnnounced } from "../requests/announced.ts";
 import type { ReadWaiter } from "../requests/applied-waits.ts";
 import { EtcdFault, etcdErrorOf } from "../requests/fault.ts";
 import type { Waiter } from "../requests/proposals.ts";
@@ -249,10 +248,9 @@ export class LeaseKeeper implements Job {
   #renewAsActiveLeader(id: LeaseId, waiter: RenewWaiter): void {
     const { lessor, options } = this.#replica;
     if (lessor.lookup(id) === undefined) this.#renewAfterProof(id, waiter);
+    else if (options.fastLeaseKeepAlive) this.#renewNow(id, waiter);
     // The revocation of the lease may be committed but not applied yet.
-    else if (!options.fastLeaseKeepAlive) this.#replica.whenCaughtUp(this.#delay(id, waiter));
-    else if (trailsAnnounced(this.#replica)) afterAnnounced(this.#replica, this.#delay(id, waiter).ready);
-    else this.#renewNow(id, waiter);
+    else this.#replica.whenCaughtUp(this.#delay(id, waiter));
   }
 
   /** Returns the waiter that continues the renewal, unless it has gone to a new leader meanwhile. */

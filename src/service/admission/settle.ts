@@ -5,7 +5,6 @@ import { errors } from "../../base/errors.ts";
 import { isSerializableTxn } from "../../core/apply/txn.ts";
 import type { Replica } from "../../member/replica.ts";
 import { afterAnnounced, trailsAnnounced } from "../../member/requests/announced.ts";
-import { AnnouncedAuth } from "../../member/requests/announced-auth.ts";
 import { decodeRangeRequest, decodeTxnRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { Check, Stage, Wait } from "../pipeline.ts";
 import type { Request } from "../request.ts";
@@ -13,14 +12,10 @@ import { SHORT_TXN_BYTES } from "../txn/txn-admission.ts";
 import { wantsLeader } from "./gate.ts";
 
 const HELD = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseLeases"];
-const ONLY_PROPOSED = /\/(Put|DeleteRange|LeaseGrant|LeaseRevoke)$/;
 const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
 
 export function settling(
-  replica: Pick<
-    Replica,
-    "conditions" | "engine" | "appliedWaits" | "clock" | "options" | "log" | "applyContext"
-  >,
+  replica: Pick<Replica, "conditions" | "engine" | "appliedWaits" | "clock" | "options">,
 ): Stage {
   const wait: Wait = (request, resume) => {
     replica.engine.barrier(
@@ -37,19 +32,18 @@ export function settling(
     return wantsLeader(call) ? errors.noLeader : wait;
   };
   const catchUp: Wait = (request, resume) => void afterAnnounced(replica, () => resume(request));
-  const auth = new AnnouncedAuth(replica);
   const checkAnnounced: Check = (request) =>
-    trailsAnnounced(replica) && (usesLocalState(request) || auth.mayChange()) ? catchUp : undefined;
+    trailsAnnounced(replica) && usesLocalState(request) ? catchUp : undefined;
   const both: Check = (request) => check(request) ?? checkAnnounced(request);
   return { checkFor: ({ path }) => (path === SNAPSHOT || HELD.includes(path) ? both : checkAnnounced) };
 }
 
 function usesLocalState(request: Request): boolean {
-  const { path, kind } = request.rpc;
+  const { path } = request.rpc;
   if (path.startsWith("/etcdserverpb.KV/Range")) return request.decode(decodeRangeRequest).serializable;
   // Decoding a large transaction here would hold the thread.
   if (path === "/etcdserverpb.KV/Txn")
     return request.bytes.length <= SHORT_TXN_BYTES && isSerializableTxn(request.decode(decodeTxnRequest));
-  // A stream waits with each of its messages.
-  return kind !== "bidi" && !ONLY_PROPOSED.test(path);
+  // Watches and the keys of a lease wait in their handlers.
+  return path.startsWith("/etcdserverpb.Maintenance/");
 }

@@ -49,7 +49,14 @@ class Client {
     const { cluster, leader } = this.#zones;
     const [response] = await this.#call(this.#from, method, request);
     await cluster.pass(HOP_MILLIS);
-    assert.ok(this.#from === leader || committed(this.#from) > committed(leader), "the commit was early");
+    const isEarly = this.#from !== leader && method === "KV/Put";
+    assert.equal(
+      committed(this.#from) > committed(leader),
+      isEarly,
+      "only a write of keys is committed early",
+    );
+    // As in etcd, a write that overtakes the leader's commit notice carries the follower's old auth revision.
+    if (this.#from === leader && method === "Auth/RoleGrantPermission") await cluster.pass(LINK_MILLIS);
     return response!;
   }
 
