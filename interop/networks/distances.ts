@@ -17,6 +17,8 @@ type Workload = {
 
 const [LEADER, FOLLOWER] = [1, 2];
 const LARGE = { call: "update", host: LEADER, bytes: 256 * 1024 } as const;
+/** TCP's congestion window can take 50 round trips to hold a large value. A shorter run would measure its growth. */
+const LARGE_ROUND_TRIPS = 70;
 
 export const RTTS_MILLIS = [2, 20, 100];
 export const WORKLOADS: readonly Workload[] = [
@@ -54,7 +56,8 @@ export async function measureDistances(site: Site): Promise<number[][]> {
     const row: number[] = [];
     for (const workload of WORKLOADS) {
       await set(bothWays(0, workload.host), workload.isRemote ? { rttMillis } : {});
-      row.push(await measure(workload, Math.max(300, 8 * rttMillis)));
+      const roundTrips = workload.bytes === undefined ? 8 : LARGE_ROUND_TRIPS;
+      row.push(await measure(workload, Math.max(300, roundTrips * rttMillis)));
     }
     figures.push(row);
   }
