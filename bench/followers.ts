@@ -2,7 +2,7 @@
 // the same time, so a noisy host affects both alike. It sees only a follower's work, and no latency.
 import { makeCertificates } from "../interop/lib/certificates.ts";
 import { makeRunDir } from "../interop/lib/paths.ts";
-import { DAYS, dayload, dayTimes, usageOf, usedSince } from "./day.ts";
+import { DAYS, dayload, dayTimes, leadInOf, usageOf, usedSince } from "./day.ts";
 import { type Measures, type Session, withSession } from "./session.ts";
 import type { Comparison, ComparisonOptions, StandaloneWorkload } from "./workloads.ts";
 
@@ -38,7 +38,11 @@ async function measureFollowers(session: Session): Promise<Measures[]> {
   const onStart = (): void => {
     before = usage();
   };
-  const [result] = await dayload(session, DAYS.ordinary, { ...dayTimes(session), onStart });
+  const [result] = await dayload(session, DAYS.ordinary, {
+    ...dayTimes(session),
+    leadIn: leadInOf(DAYS.ordinary, session),
+    onStart,
+  });
   const used = before.map((each) => usedSince(each, result!["requests"]!));
   if ((await cluster.leader()) !== first)
     throw new Error("the leader has changed, so the two did different work");

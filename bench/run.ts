@@ -181,6 +181,7 @@ async function runWorkload(
       log,
       logPrefix: values.logs && join(values.logs, `${workload.name}-${commands[side].label}-${pair}`),
       ready,
+      roundTripMs: workload.roundTripMs,
       ...(workload.tls === true ? { tls } : {}),
     };
     log("starting");

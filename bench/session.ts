@@ -11,6 +11,7 @@ import { mustRun, tail } from "../interop/lib/process/command.ts";
 import { cpuMs, memoryMb } from "../interop/lib/process/process-usage.ts";
 import { readTls, type Server, type ServerCommand } from "../interop/lib/server.ts";
 import { peer } from "../interop/peers.ts";
+import { measureRoundTrip, startRelay } from "./relay.ts";
 
 /** The results of one run, by metric. */
 export type Measures = Record<string, number>;
@@ -43,6 +44,8 @@ export interface Session {
   readonly log: (text: string) => void;
   /** Filled by workloads that follow memory over time. */
   readonly memory: MemorySample[];
+  /** False if the members share the CPUs with other clusters, or have a CPU limit. */
+  readonly hasSpareCpu: boolean;
   /** Called between the fill and the warm-up. With `--together`, it waits for the other clusters. */
   readonly ready: () => Promise<void>;
 }
@@ -52,6 +55,8 @@ export async function withSession<T>(
   commands: readonly ServerCommand[],
   options: {
     readonly tls?: Certificates;
+    /** The round trip that is added between the members. */
+    readonly roundTripMs?: number | undefined;
     /** The path prefix of the files to which the members' output and last metrics are copied. */
     readonly logPrefix?: string | undefined;
     readonly quick: boolean;
@@ -69,7 +74,10 @@ export async function withSession<T>(
   // The quota is enough for a million keys. The log level suppresses lines that only one of the two servers would
   // write.
   const extra = ["--quota-backend-bytes", `${8 * 1024 ** 3}`];
-  const cluster = await Cluster.start(dir, commands, { extra, logLevel: "error", ...tls });
+  const relay = options.roundTripMs === undefined ? undefined : await startRelay(options.roundTripMs);
+  if (relay !== undefined) options.log(`a round trip takes ${(await measureRoundTrip(relay)).toFixed(2)} ms`);
+  const distance = relay === undefined ? {} : { peerProxy: relay.forward };
+  const cluster = await Cluster.start(dir, commands, { extra, logLevel: "error", ...tls, ...distance });
   const { server } = cluster.members[0]!;
   const secure = options.tls === undefined ? {} : { tls: readTls(options.tls) };
   const targets = cluster.members.map((member) => ({
@@ -87,6 +95,7 @@ export async function withSession<T>(
       seconds: options.seconds,
       log: options.log,
       memory: [],
+      hasSpareCpu: options.ready === undefined,
       ready: options.ready ?? (async () => undefined),
     });
     // A member that has exited would be measured as using nothing.
@@ -104,6 +113,7 @@ export async function withSession<T>(
       }
     }
     await cluster.stop();
+    relay?.stop();
     removeRunDir(dir);
   }
 }

@@ -36,7 +36,7 @@ export async function smallDayWithTenth(session: Session): Promise<Measures> {
     for (const { members, pid } of limits) writeFileSync(members, `${pid}`);
   };
   try {
-    return await day({ ...session, ready }, "small");
+    return await day({ ...session, ready, hasSpareCpu: false }, "small");
   } finally {
     for (const { remove } of limits) remove();
   }

@@ -1,8 +1,8 @@
 // Two watch workloads with our own generator: a thousand watchers of one key, and the time from a put to its
 // event.
 
-import { openAll } from "../interop/lib/load/closed-loop.ts";
-import { Connection } from "../interop/lib/load/connection.ts";
+import { callOn, openAll } from "../interop/lib/load/closed-loop.ts";
+import { Connection, type Target } from "../interop/lib/load/connection.ts";
 import { Histogram } from "../interop/lib/load/histogram.ts";
 import { countField } from "../interop/lib/load/protobuf.ts";
 import { keyOf, paths, put, watchCreate } from "../interop/lib/load/requests.ts";
@@ -80,10 +80,21 @@ export async function fanOut(session: Session): Promise<Measures> {
   }
 }
 
-/** One watcher, one writer, one change at a time. */
-export async function watchLatency(session: Session): Promise<Measures> {
-  const [watching, writing] = [await Connection.open(session.target), await Connection.open(session.target)];
-  const latency = new Histogram();
+export async function watchLatency({ target, quick }: Session): Promise<Measures> {
+  const { events } = await watchedPuts(
+    target,
+    quick ? { warmMs: 100, runMs: 500 } : { warmMs: 2_000, runMs: 4_000 },
+  );
+  return { p50: events.quantile(0.5), p99: events.quantile(0.99) };
+}
+
+/** One watcher, one writer, one change at a time. Both latencies count from when the put is sent. */
+export async function watchedPuts(
+  target: Target,
+  { warmMs, runMs }: Record<"warmMs" | "runMs", number>,
+): Promise<Record<"writes" | "events", Histogram>> {
+  const [watching, writing] = [await Connection.open(target), await Connection.open(target)];
+  const [writes, events] = [new Histogram(), new Histogram()];
   const state = { created: false, arrived: (_now: number): void => {}, failure: "" };
   try {
     const send = watching.stream(paths.watch, {
@@ -98,24 +109,21 @@ export async function watchLatency(session: Session): Promise<Measures> {
     send(watchCreate(keyOf(1)));
     await until(() => state.created || state.failure !== "", "the creation of the watcher", 10_000, 5);
     const request = put(keyOf(1), Buffer.alloc(256, "v"));
-    const warm = session.quick ? 100 : 1_000;
-    const rounds = warm + (session.quick ? 500 : 4_000);
-    for (let i = 0; i < rounds; i++) {
+    const warmAt = performance.now() + warmMs;
+    while (performance.now() < warmAt + runMs) {
       const sentAt = performance.now();
       const event = new Promise<number>((resolve) => {
         state.arrived = resolve;
       });
-      const reply = new Promise<void>((resolve) => {
-        writing.unary(paths.put, request, { onMessage: () => {}, onEnd: () => resolve() });
-      });
+      const reply = callOn(writing, paths.put, request).then(() => performance.now());
       const limit = setTimeout(() => state.arrived(Number.NaN), 10_000);
-      const arrivedAt = await event;
-      clearTimeout(limit);
-      await reply;
+      const [arrivedAt, repliedAt] = await Promise.all([event, reply]).finally(() => clearTimeout(limit));
       if (Number.isNaN(arrivedAt)) throw new Error(`no event within 10 s: ${state.failure}`);
-      if (i >= warm) latency.record(arrivedAt - sentAt);
+      if (sentAt < warmAt) continue;
+      writes.record(repliedAt - sentAt);
+      events.record(arrivedAt - sentAt);
     }
-    return { p50: latency.quantile(0.5), p99: latency.quantile(0.99) };
+    return { writes, events };
   } finally {
     watching.close();
     writing.close();

@@ -5,6 +5,7 @@ import { keyOf, keyPrefix, keyPrefixEnd, paths, put, range } from "../interop/li
 import type { ServerCommand } from "../interop/lib/server.ts";
 import { catchUp, failover } from "./cluster.ts";
 import { curve, day } from "./day.ts";
+import { distantFollower } from "./distant-follower.ts";
 import { type FloorOptions, floor } from "./floor/floor.ts";
 import { keepAliveStreams } from "./keepalive.ts";
 import { kubernetesWrites } from "./kubernetes-writes.ts";
@@ -91,6 +92,8 @@ export interface Workload {
   readonly tls?: boolean;
   /** 1 by default. */
   readonly members?: number;
+  /** The round trip that is added between the members. Clients reach every member without it. */
+  readonly roundTripMs?: number;
   /** The metric that is printed under the workload's name; `rate` by default. */
   readonly main?: string;
   /** The number of Cairn/etcd pairs of runs if `--pairs` is not given; 3 by default. */
@@ -230,6 +233,7 @@ export const workloads: readonly Workload[] = [
   { name: "day-light", ...dayCluster, pairs: 4, onlyByName: true, run: (session) => day(session, "light") },
   dayWorkload("ordinary", 1),
   { ...dayWorkload("ordinary", 3), floor },
+  { ...dayWorkload("ordinary", 3), name: "day-zones", roundTripMs: 2 },
   dayWorkload("busy", 1),
   dayWorkload("busy", 3),
   { name: "day-curve", tls: true, members: 3, pairs: 1, run: curve },
@@ -298,6 +302,8 @@ export const workloads: readonly Workload[] = [
     members: 3,
     run: (session) => ownRange(session, false),
   },
+  { name: "cluster-follower-2ms-own", members: 3, roundTripMs: 2, run: distantFollower },
+  { name: "cluster-follower-20ms-own", members: 3, roundTripMs: 20, run: distantFollower },
   { name: "cluster-catch-up", members: 3, main: "catchUp", run: catchUp },
   { name: "cluster-failover", members: 3, main: "failover", run: failover },
 ];

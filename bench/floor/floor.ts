@@ -12,7 +12,7 @@ import { makeRunDir, removeRunDir } from "../../interop/lib/paths.ts";
 import { killOnExit } from "../../interop/lib/process/children.ts";
 import { readTls } from "../../interop/lib/server.ts";
 import { until } from "../../interop/lib/until.ts";
-import { dayTimes, ORDINARY_RATE, usageOf, usedSince } from "../day.ts";
+import { DAYS, dayTimes, leadInOf, usageOf, usedSince } from "../day.ts";
 import type { Measures, Session } from "../session.ts";
 import { ENVELOPE_BYTES, Kind, Link, MEMBER_COUNT, type Message, RESOURCES, writeBytes } from "./link.ts";
 
@@ -42,10 +42,12 @@ export async function floor(options: FloorOptions): Promise<Measures> {
     await load.connect(ports, options.tls);
     const pids = members.map(({ pid }) => pid!);
     const { warmUp, seconds } = dayTimes(options);
-    await load.run(ORDINARY_RATE, warmUp);
+    for (const phase of leadInOf(DAYS.ordinary, { ...options, hasSpareCpu: true }))
+      await load.run(phase.rate, phase.seconds);
+    await load.run(DAYS.ordinary.rate, warmUp);
     options.log(`measuring, process ids ${pids.join(" ")}`);
     const before = usageOf(pids);
-    return usedSince(before, await load.run(ORDINARY_RATE, seconds));
+    return usedSince(before, await load.run(DAYS.ordinary.rate, seconds));
   } finally {
     load.close();
     for (const member of members) member.kill("SIGKILL");

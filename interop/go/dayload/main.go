@@ -68,6 +68,7 @@ func main() {
 	compaction := flag.Duration("compaction-interval", 5*time.Minute, "as kube-apiserver's --etcd-compaction-interval")
 	hold := flag.Bool("hold", false, "after the fill, print \"filled PID\" and wait for SIGUSR1")
 	rates := flag.String("rates", "300", "requests per second, separated by commas: one measurement each")
+	leadIn := flag.String("lead-in", "", "phases such as \"15/30s 200/20s\" that come first; each prints \"lead-in JSON\" at its end")
 	warmUp := flag.Duration("warm-up", 5*time.Second, "before each measurement, at its rate")
 	duration := flag.Duration("duration", 30*time.Second, "of each measurement")
 	busy := flag.Bool("busy", false, "also list the pods in pages, and compact")
@@ -99,6 +100,11 @@ func main() {
 	defer cancel()
 	c.stopping = stopping
 	go c.compactEvery(*compaction)
+	for phase := range strings.FieldsSeq(*leadIn) {
+		rate, length, _ := strings.Cut(phase, "/")
+		found := c.measure(must(strconv.ParseFloat(rate, 64)), must(time.ParseDuration(length)), *busy)
+		fmt.Printf("lead-in %s\n", must(json.Marshal(found)))
+	}
 	for text := range strings.SplitSeq(*rates, ",") {
 		rate := must(strconv.ParseFloat(text, 64))
 		c.measure(rate, *warmUp, false)
