@@ -37,6 +37,7 @@ import { BLOCK_BYTES, BLOCK_SHIFT, type LogFile, PAGES_PER_BLOCK } from "../file
 import type { FlushMark } from "./flush-mark.ts";
 import type { FlushPace } from "./flush-pace.ts";
 import { chunksOf, completeBlocks, type FlushPart, flushInSteps, wholePagesOf } from "./flush-part.ts";
+import { spareOffset } from "./spare-segments.ts";
 
 const BLOCK_MASK = BLOCK_BYTES - 1;
 const END_RECORD: Uint8Array = Uint8Array.of(END_BYTE);
@@ -52,7 +53,7 @@ export type AppenderOptions = {
   readonly takeSpare: () => LogFile | undefined;
   /** True while a background job writes much data: a flush could then block the main thread for long. */
   readonly isDeviceBusy: () => boolean;
-  /** Called after flushes while the current segment is over half full, so that the next segment is prepared. */
+  /** Called after flushes while the current segment is past its `spareOffset`, so that the next segment is prepared. */
   readonly wantSpare: () => void;
   /** Called when a segment is full, flushed and sealed. */
   readonly onSealed: (file: LogFile, bytesOnDisk: number) => void;
@@ -94,6 +95,7 @@ export class Appender implements LogWriter {
   /** Whether the next asynchronous flush, and the running one, have the file to themselves. */
   #isNextAlone = false;
   #isAlone = false;
+  #spareOffset: number;
   #stagedBytes = 0;
   #appendedBytes = 0;
   writtenMillis = 0;
@@ -110,6 +112,7 @@ export class Appender implements LogWriter {
     this.#options = options;
     this.#digest = options.digest;
     this.#file = file;
+    this.#spareOffset = identity === undefined ? 0 : spareOffset(identity.memberId, file);
     this.#identity = identity;
     this.#hardState = hardState;
     this.#position = Math.max(file.dataEnd, HEADER_BYTES);
@@ -415,7 +418,7 @@ export class Appender implements LogWriter {
       if (!part.sealed) continue;
       this.#options.onSealed(part.file, part.to);
     }
-    if (2 * this.#position > this.#file.allocatedBytes) this.#options.wantSpare();
+    if (this.#position > this.#spareOffset) this.#options.wantSpare();
   }
 
   #stageEntry(entry: Entry): void {
@@ -472,6 +475,7 @@ export class Appender implements LogWriter {
    */
   #stageHead(previous: number): void {
     const identity = this.#identity!;
+    this.#spareOffset = spareOffset(identity.memberId, this.#file);
     putBig(this.#scratch, FRAME_BYTES, identity.memberId);
     putBig(this.#scratch, FRAME_BYTES + 8, identity.clusterId);
     putU64(this.#scratch, FRAME_BYTES + 16, previous);

@@ -1,7 +1,7 @@
 // Prepares the next segment in advance: creates it under a temporary name, fills it with zeros, fsyncs and renames it.
 // A segment therefore has its full size from the first record on, and a write never waits for the file system to
-// allocate space. Preparation starts when the current segment is half full, not earlier, because the preparation
-// competes with flushes for the disk.
+// allocate space. Preparation starts by the time the current segment is half full, and competes with flushes for the disk.
+import type { MemberId } from "../../../base/brand.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Digest } from "../../../ports/digest.ts";
@@ -29,6 +29,14 @@ export type SpareOptions = {
 
 /** Pause after a failure. Meanwhile the current segment grows beyond its allocation. */
 const RETRY_MILLIS = 2_000;
+
+/**
+ * The offset in `file` after which its successor is prepared: between an eighth and a half of it. The offset differs by
+ * member and segment, so that a quorum of slow disks is seldom busy with zeros at the same time.
+ */
+export function spareOffset(member: MemberId, file: LogFile): number {
+  return Math.floor(file.allocatedBytes * (0.5 - Number((member * BigInt(file.number)) % 97n) / 256));
+}
 
 export class SpareSegments {
   readonly #options: SpareOptions;
