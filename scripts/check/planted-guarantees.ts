@@ -144,7 +144,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
   {
     guarantee: "If replicas on",
     name: "each row of a rival leader postpones the alarm",
-    file: "src/member/journal/rival.ts",
+    file: "src/member/journal/split-brain.ts",
     from: "this.#missed ??= {",
     to: "this.#missed = {",
     test: "src/sim/scenarios/journal-repair.test.ts",

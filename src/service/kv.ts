@@ -13,7 +13,7 @@ import { mayDelete } from "../core/apply/permitted.ts";
 import { COST_OF_LEASE, costOfPut, costOfTxn } from "../core/apply/quota.ts";
 import { hasRevisionFilters, isDefaultOrdering } from "../core/apply/range.ts";
 import { isReadOnlyTxn, isSerializableTxn, readTxn } from "../core/apply/txn.ts";
-import { mayCostMuch, readCompared } from "../core/apply/txn-cost.ts";
+import { mayBeExpensive, readCompared } from "../core/apply/txn-cost.ts";
 import { describeRange, describeTxn } from "../member/observe/describe-request.ts";
 import type { PacedWaiter } from "../member/reads/paced-work.ts";
 import type { Replica } from "../member/replica.ts";
@@ -191,7 +191,7 @@ export class KvService {
     const refused = checkTxn(message, this.#replica.options.txnOpsMax);
     if (refused !== undefined) call.fail(refused);
     else if (isReadOnlyTxn(message)) this.#readTxn(request, message);
-    else if (mayCostMuch(message)) this.#txnInSteps(request.retain(), false);
+    else if (mayBeExpensive(message)) this.#txnInSteps(request.retain(), false);
     else {
       readCompared(this.#replica.applyContext, message);
       const noSpace = this.#quota(costOfTxn(message), message);

@@ -34,7 +34,7 @@ export function holds(source: RowSource, compare: Compare, scratch: SlotList, pr
 /** Like holds(), but yields periodically. */
 export function* holdsInSteps(source: RowSource, compare: Compare, pace: Pace): Steps<boolean> {
   const rowSteps =
-    compare.target === CompareTarget.VALUE ? VALUE_STEPS + valueWanted(compare).length / BYTES_PER_STEP : 1;
+    compare.target === CompareTarget.VALUE ? VALUE_STEPS + expectedValue(compare).length / BYTES_PER_STEP : 1;
   if (pace.left <= 0) yield;
   if (isSingleKey(compare.rangeEnd)) {
     pace.left -= VALUE_STEPS + rowSteps;
@@ -81,14 +81,16 @@ function holdsForRows(source: RowSource, compare: Compare, rows: SlotList, progr
     const { view } = source;
     for (let next = progress?.rows ?? 0; next < rows.length; next++) {
       const slot = rows.slots[next] as Slot;
-      if (!error.add(view.fileOf(slot), view.offsetOf(slot), comparedBytes(view, slot, valueWanted(compare))))
+      if (
+        !error.add(view.fileOf(slot), view.offsetOf(slot), comparedBytes(view, slot, expectedValue(compare)))
+      )
         break;
     }
     throw error;
   }
 }
 
-export function valueWanted({ targetUnion }: Compare): Uint8Array {
+export function expectedValue({ targetUnion }: Compare): Uint8Array {
   return targetUnion?.case === "value" ? targetUnion.value : EMPTY;
 }
 
@@ -100,7 +102,7 @@ function comparedBytes(view: RowSource["view"], slot: Slot, wanted: Uint8Array):
 function compareRow({ view, reader }: RowSource, compare: Compare, slot: Slot): number {
   switch (compare.target) {
     case CompareTarget.VALUE: {
-      const wanted = valueWanted(compare);
+      const wanted = expectedValue(compare);
       const length = comparedBytes(view, slot, wanted);
       return compareBytes(reader.readValue(view.fileOf(slot), view.offsetOf(slot), length), wanted);
     }

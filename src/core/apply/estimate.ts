@@ -1,5 +1,6 @@
-// Estimates the steps that a request will take, from the number of keys in its ranges. An estimate only decides what waits
-// for what (base/lanes.ts), and must never change a result. It stops counting at LANE_SIZE_MAX, which keeps it cheap.
+// Estimates the steps that a request will take, from the number of keys in its ranges. An estimate only decides which
+// lane a request waits in (base/lanes.ts), and must never change a result. It stops counting at LANE_SIZE_MAX, which
+// keeps it cheap.
 import { isSingleKey } from "../../base/key.ts";
 import { LANE_SIZE_MAX } from "../../base/lanes.ts";
 import {
@@ -12,7 +13,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import { NO_SLOT } from "../mvcc/contract.ts";
 import type { Store } from "../mvcc/store.ts";
-import { BYTES_PER_STEP, VALUE_STEPS, valueWanted } from "./compare.ts";
+import { BYTES_PER_STEP, expectedValue, VALUE_STEPS } from "./compare.ts";
 import { LATER_KEYS_MIN } from "./later-range.ts";
 import { allTxns } from "./txn-tree.ts";
 
@@ -45,7 +46,7 @@ function compareSteps(store: Index, compare: Compare): number {
   return stepsOver(
     store,
     compare,
-    readsValues ? VALUE_STEPS + valueWanted(compare).length / BYTES_PER_STEP : 1,
+    readsValues ? VALUE_STEPS + expectedValue(compare).length / BYTES_PER_STEP : 1,
   );
 }
 

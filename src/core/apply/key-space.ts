@@ -21,7 +21,7 @@ import { KeyValueForm } from "../mvcc/key-value.ts";
 import { pushSlot } from "../mvcc/slot-list.ts";
 import { type ApplyContext, offsetInFile } from "./context.ts";
 import { headerOf } from "./header.ts";
-import { keysLookedAt, type LaterRange, laterRange, mustDefer, type Reads } from "./later-range.ts";
+import { keysScanned, type LaterRange, laterRange, mustDefer, type Reads } from "./later-range.ts";
 import { RESPONSE_ROWS_MAX } from "./response-budget.ts";
 import { keyValuesOf, rowBytes } from "./rows.ts";
 
@@ -187,7 +187,7 @@ function deletedRows(
 ): KeyValue[] {
   const { store, scratch } = context;
   const range = { ...createRangeRequest(), key: request.key, rangeEnd: request.rangeEnd };
-  if (!mustDefer(reads, keysLookedAt(store, range, true))) {
+  if (!mustDefer(reads, keysScanned(store, range, true))) {
     scratch.length = 0;
     store.range(request.key, request.rangeEnd, txn.readRevision, Number.MAX_SAFE_INTEGER, scratch);
     const found = soundRows(context, scratch);

@@ -50,7 +50,7 @@ export function mustDefer(reads: Reads, keys: number): boolean {
 }
 
 /** Estimates how many keys a range may scan, including deleted keys. Stops counting at about LATER_KEYS_MIN. */
-export function keysLookedAt(store: Store, request: RangeRequest, isCurrent: boolean): number {
+export function keysScanned(store: Store, request: RangeRequest, isCurrent: boolean): number {
   const { key, rangeEnd, countOnly, sortTarget } = request;
   if (isCurrent && (countOnly || isSingleKey(rangeEnd))) return 0;
   const keys = store.indexedKeysIn(key, rangeEnd, LATER_KEYS_MIN);

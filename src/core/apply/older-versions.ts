@@ -1,4 +1,4 @@
-// Where etcd 3.5 and 3.6 apply an entry that etcd 3.7 and Cairn reject, and how a proposal avoids that (decision 310).
+// Avoids proposing entries that etcd 3.5 and 3.6 would apply, but that etcd 3.7 and Cairn reject (decision 310).
 // Nothing here changes how Cairn applies an entry: these rules differ between patch releases, which the log does not
 // record.
 import { EMPTY } from "../../base/bytes.ts";

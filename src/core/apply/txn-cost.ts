@@ -15,7 +15,7 @@ import {
 } from "../../wire/generated/etcdserverpb.ts";
 import type { Slot } from "../mvcc/contract.ts";
 import { KeyValueForm } from "../mvcc/key-value.ts";
-import { BYTES_PER_STEP, holds, holdsInSteps, VALUE_STEPS, valueWanted } from "./compare.ts";
+import { BYTES_PER_STEP, expectedValue, holds, holdsInSteps, VALUE_STEPS } from "./compare.ts";
 import type { ApplyContext } from "./context.ts";
 import type { RowSource } from "./pick-rows.ts";
 import { formOf, isWanted, readRevision } from "./range.ts";
@@ -44,7 +44,7 @@ type KeyRange = { readonly key: Uint8Array; readonly rangeEnd: Uint8Array };
 const ALL_KEYS: KeyRange = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 /** Returns false for a typical txn, which uses only single keys and needs neither of the checks in this file. */
-export function mayCostMuch({ compare, success, failure }: TxnRequest): boolean {
+export function mayBeExpensive({ compare, success, failure }: TxnRequest): boolean {
   return compare.some(isOverRange) || success.some(mayUseMany) || failure.some(mayUseMany);
 }
 
@@ -144,7 +144,7 @@ function* isTooMuch({ store }: ApplyContext, work: Work, pace: Pace): Steps<bool
     const keys = yield* keysIn(each);
     keySteps += keys;
     if ("target" in each && each.target === CompareTarget.VALUE) {
-      const bytes = Math.min(store.liveBytes, keys * valueWanted(each).length);
+      const bytes = Math.min(store.liveBytes, keys * expectedValue(each).length);
       valueSteps += VALUE_STEPS * keys + bytes / BYTES_PER_STEP;
     }
     if (Math.max(keySteps, valueSteps) <= ENTRY_STEPS_MAX) continue;

@@ -22,7 +22,7 @@ import { holds } from "./compare.ts";
 import type { ApplyContext, Compared } from "./context.ts";
 import { headerOf } from "./header.ts";
 import { checkPut, deleteRange, put, revisionAfter } from "./key-space.ts";
-import { keysLookedAt, laterRange, mustDefer, type Reads, type WithLater, withLater } from "./later-range.ts";
+import { keysScanned, laterRange, mustDefer, type Reads, type WithLater, withLater } from "./later-range.ts";
 import { pickRows } from "./pick-rows.ts";
 import { formOf, readRevision } from "./range.ts";
 import { keyValuesOf } from "./rows.ts";
@@ -230,7 +230,7 @@ function runRange(context: ApplyContext, request: RangeRequest, target: Target):
   assert(!isEtcdError(requested), "the revision of a range was checked");
   const { write } = target;
   if (write === undefined) return readRange(context, request, header, requested);
-  if (!mustDefer(target, keysLookedAt(store, request, requested === current))) {
+  if (!mustDefer(target, keysScanned(store, request, requested === current))) {
     try {
       return readRange(context, request, header, requested === current ? write.readRevision : requested);
     } catch (error) {

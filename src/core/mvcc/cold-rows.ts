@@ -1,4 +1,4 @@
-// Helps a reader that has met a cold value to name the rows that it will read next, so that they are read together.
+// When a read misses the cache, lists the rows that it will need next, so that their values are prefetched together.
 import { ColdDataError } from "../../base/cold-data.ts";
 import type { Slot, SlotList, SlotView } from "./contract.ts";
 

@@ -1,5 +1,5 @@
-// The slabs of the key arena, and how sparse ones are emptied: which to drain, and where their keys have gone. An id that
-// a reader may still have must never name another key.
+// The slabs of the key arena, and how sparse ones are emptied: which to drain, and where their keys have gone. A key id
+// must not be reused while a reader may still hold it.
 import { idOf, type KeyId, NO_KEY, UNITS_BITS, UNITS_MASK } from "./key-entry.ts";
 
 /**

@@ -1,5 +1,5 @@
-// Keeps a compaction from canceling watchers, or from taking their previous values, when they are behind only because
-// values had to be read from the disk. The compaction takes effect for everyone else, and deletes its rows afterwards.
+// Protects watchers that are behind only because of slow disk reads: a compaction neither cancels them nor deletes the
+// previous values that they need. It takes effect for all other clients at once, and deletes its rows later.
 import type { ReadView } from "../mvcc/contract.ts";
 import type { Pin } from "../mvcc/pins.ts";
 

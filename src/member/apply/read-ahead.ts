@@ -1,5 +1,5 @@
-// While the store is cold, reads what an entry will need during the entry's flush: the values that it compares, and the
-// previous values for its caller and for watchers. It only saves time, so it may guess wrong.
+// While the store is cold, uses the time of an entry's flush to prefetch what applying it will need: the values that it
+// compares, and the previous values for its caller and for watchers. It only saves time, so it may guess wrong.
 import type { ColdDataError } from "../../base/cold-data.ts";
 import { NO_SLOT } from "../../core/mvcc/contract.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";

@@ -1,7 +1,7 @@
-// Saves a follower's repeated acknowledgements. A leader announces each commit with an empty MsgApp, and raft responds
-// with an index that it has already acknowledged; with sequential puts these are half of a follower's messages. That
-// response is dropped if all of its entries are committed. Any other repetition is only delayed, so that the next
-// entry's acknowledgement can replace it: the leader may be asking because it has missed the first response.
+// Suppresses a follower's repeated acknowledgements. A leader announces each commit with an empty MsgApp, and raft
+// responds with an index that it has already acknowledged; with sequential puts these are half of a follower's
+// messages. That response is dropped if all of its entries are committed. Any other repetition is only delayed, so that
+// the next entry's acknowledgement can replace it: the leader may be asking because it has missed the first response.
 import { type Millis, millis } from "../../base/brand.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { Clock } from "../../ports/clock.ts";

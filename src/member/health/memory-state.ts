@@ -1,5 +1,5 @@
-// What a member does about its own lack of memory, as one pure transition (decision 311). It never serves again before it
-// has applied what was committed when it last looked.
+// The state machine of a member that runs out of memory, as a pure function (decision 311). The member serves clients
+// again only after it has caught up with the last commit index that it saw.
 import { QUOTA_CLEAR_SHARE, type Room } from "../upkeep/alarm-raiser.ts";
 
 export type MemoryState =

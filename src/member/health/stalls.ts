@@ -1,5 +1,6 @@
-// Detects that this member's disk, or the commits of its cluster, have stalled. Reads succeed in both cases (decision 381),
-// whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is never a stall.
+// Detects that this member's disk, or the commits of its cluster, have stalled. Reads can succeed in both cases
+// (decision 381), whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is
+// never a stall.
 import { EMPTY } from "../../base/bytes.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";

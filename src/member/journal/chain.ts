@@ -168,7 +168,7 @@ export class Chain {
   /** Returns a page that proves that the database lacks this row, or undefined. */
   async pageWithout(position: Position): Promise<JournalPage | undefined> {
     const page = await this.#page(position.seq, 1);
-    return fateOf(position, page) === "lost" ? page : undefined;
+    return rowStatus(position, page) === "lost" ? page : undefined;
   }
 
   async #read(): Promise<Row[] | undefined> {
@@ -320,7 +320,7 @@ export class Chain {
     const position = this.#options.local.position ?? positionOf(head);
     const page = position.seq < head.seq ? await this.#page(position.seq, 1) : found;
     if (this.head !== head) return;
-    if (fateOf(position, page) === "lost") throw lost(position, page);
+    if (rowStatus(position, page) === "lost") throw lost(position, page);
     this.head = undefined;
     await this.#findHead();
   }
@@ -371,7 +371,7 @@ export class Chain {
     const { position, appliedIndex } = this.#options.local;
     if (position === undefined) return;
     const page = await this.#page(position.seq, 1);
-    const fate = fateOf(position, page);
+    const fate = rowStatus(position, page);
     if (fate === "lost") throw lost(position, page);
     if (fate === "kept") return;
     if (hasFewerEntries(page, appliedIndex))
@@ -413,7 +413,7 @@ export class Chain {
 }
 
 /** Whether the journal's history contains a row. `page` must have been read from that row's number. */
-export function fateOf(position: Position, page: JournalPage): "kept" | "lost" | "unknown" {
+export function rowStatus(position: Position, page: JournalPage): "kept" | "lost" | "unknown" {
   if (page.first <= position.seq) return isAt(position, page.rows[0]) ? "kept" : "lost";
   if (page.trimmedHash?.length !== SHORT_HASH_BYTES) return "unknown";
   return shortHash({ hash: page.trimmedHash }) === position.hash ? "kept" : "lost";

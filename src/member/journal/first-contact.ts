@@ -13,7 +13,7 @@ import { layoutOf } from "../directory/start-check.ts";
 import { advice, CannotContinueError } from "../membership/advice.ts";
 import type { World } from "../world.ts";
 import { backoffMillis } from "./backoff.ts";
-import { fateOf, hasFewerEntries } from "./chain.ts";
+import { hasFewerEntries, rowStatus } from "./chain.ts";
 import { readJournalFile, type SetAsideReason, setAside, writeJournalFile } from "./directory.ts";
 import { storedPosition } from "./local-log.ts";
 import { firstRow } from "./row.ts";
@@ -93,7 +93,7 @@ export async function requireVerifiable(
   if (page?.identity.clusterId !== identity.clusterId || page.identity.generation !== identity.generation)
     return;
   const index = Math.max(log.hardState?.commit ?? 0, log.checkpointMeta?.appliedIndex ?? 0);
-  if (fateOf(position, page) !== "unknown" || hasFewerEntries(page, index)) return;
+  if (rowStatus(position, page) !== "unknown" || hasFewerEntries(page, index)) return;
   const parent = `${data}/${SET_ASIDE}`;
   const earlier = ((await namesIn(world.disk, parent)) ?? []).filter((name) => name.endsWith("unverified"));
   if (earlier.length < UNVERIFIED_MAX) throw new UnverifiedError();

@@ -31,10 +31,10 @@ import {
 import { ProposalQueue } from "./proposal-queue.ts";
 import { RecentRows } from "./recent-rows.ts";
 import type { Registry } from "./registry.ts";
-import { Rival, TWO_PRIMARIES } from "./rival.ts";
 import { type Hasher, nextRow, type Proposal, type Row } from "./row.ts";
 import { BadSnapshotError } from "./snapshot-transfer.ts";
 import type { JournalSnapshots } from "./snapshots.ts";
+import { SplitBrainDetector, TWO_PRIMARIES } from "./split-brain.ts";
 import type { JournalStatus } from "./status.ts";
 import { Survey } from "./survey.ts";
 import { TAKEOVER_ELECTIONS, TakeoverRule } from "./takeover.ts";
@@ -91,7 +91,7 @@ export class JournalEngine implements Engine {
   readonly #local: LocalLog;
   readonly #recent: RecentRows;
   readonly #chain: Chain;
-  readonly #rival: Rival;
+  readonly #rival: SplitBrainDetector;
   readonly #survey: Survey;
   readonly #takeover: TakeoverRule;
   readonly #health: DatabaseHealth;
@@ -159,7 +159,7 @@ export class JournalEngine implements Engine {
         this.#progressed();
       },
     });
-    this.#rival = new Rival(clock, replica.options.electionMillis, this.#chain);
+    this.#rival = new SplitBrainDetector(clock, replica.options.electionMillis, this.#chain);
     this.#survey = new Survey({
       clock,
       electionMillis: replica.options.electionMillis,

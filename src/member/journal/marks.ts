@@ -1,6 +1,6 @@
-// Tells the replicas of this database from those of a copy of it. A copy has the same cluster id, names and addresses,
-// and even the same system identifier. So each process adds a random mark to its own database, and a peer is admitted
-// only if this replica has found the peer's mark in its database.
+// Distinguishes the replicas of this database from those of a copy of it. A copy has the same cluster id, names and
+// addresses, and even the same system identifier. So each process adds a random mark to its own database, and a peer is
+// admitted only if this replica has found the peer's mark in its database.
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { MARKS_MAX } from "../../ports/journal.ts";

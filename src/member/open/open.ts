@@ -18,14 +18,14 @@ import { moveOldSkipFile, readSkipped } from "../apply/skipped-entries.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
 import {
-  giveUpLog,
+  abandonLog,
   isDamage,
   isOwner,
   logFiles,
   refuseUnrecordedRebuild,
   resumeRebuild,
 } from "../damage/rebuild/damaged-log.ts";
-import { Holder } from "../damage/rebuild/holder.ts";
+import { LogInventory } from "../damage/rebuild/log-inventory.ts";
 import { Rebuilder } from "../damage/rebuild/rebuilder.ts";
 import { VoteFile } from "../damage/rebuild/vote-file.ts";
 import { type FoundVotes, keepVotes, type VoteKeeper } from "../damage/rebuild/vote-keeper.ts";
@@ -88,7 +88,7 @@ export async function openMember(options: MemberOptions, world: World): Promise<
     return await open();
   } catch (error) {
     if (!(error instanceof LogOpenError && (await isDamage(error, world.disk)))) throw error;
-    await giveUpLog(error, options, world);
+    await abandonLog(error, options, world);
     return open();
   }
 }
@@ -185,7 +185,7 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
     },
   });
   const engine = newEngine(member, state, { votes, guard }, world);
-  const holder = new Holder(replica, world, votes.record.lost);
+  const holder = new LogInventory(replica, world, votes.record.lost);
   const rebuilder: Rebuilder = new Rebuilder(member, {
     engine,
     votes,

@@ -8,7 +8,7 @@ import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isSame, parseTargetVersion, parseVersion } from "../../core/cluster/versions.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
 import type { Digest } from "../../ports/digest.ts";
-import type { Holder } from "../damage/rebuild/holder.ts";
+import type { LogInventory } from "../damage/rebuild/log-inventory.ts";
 import { serveCopies } from "../damage/repair/serve-copies.ts";
 import type { Health } from "../health/health.ts";
 import type { Reconfiguration } from "../membership/reconfiguration.ts";
@@ -42,10 +42,10 @@ export type PeerServiceParts = {
 export class MemberPeerService implements PeerService {
   readonly #replica: Replica;
   readonly #parts: PeerServiceParts;
-  readonly #holder: Holder | undefined;
+  readonly #holder: LogInventory | undefined;
 
   /** A replica on a journal has no `holder`. */
-  constructor(parts: PeerServiceParts, holder?: Holder) {
+  constructor(parts: PeerServiceParts, holder?: LogInventory) {
     this.#holder = holder;
     this.#replica = parts.replica;
     this.#parts = parts;

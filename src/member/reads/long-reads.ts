@@ -1,5 +1,6 @@
-// Tracks the reads whose duration a client or a peer decides, and aborts them before the rows that they keep from being
-// compacted fill a quota (decision 312). A read that holds nothing back is never aborted, however slow it is.
+// Tracks the reads that last as long as a client or a peer takes to receive them. Such a read can block compaction, so
+// it is aborted before the retained rows fill a quota (decision 312). A read that blocks nothing is never aborted,
+// however slow it is.
 import type { Revision } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { ApplyContext } from "../../core/apply/context.ts";

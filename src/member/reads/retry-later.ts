@@ -1,5 +1,5 @@
-// Work that cannot read a value has changed nothing, and is repeated: when a cold value has been read, or when a damaged
-// one has been repaired. This is all that the two have in common.
+// Retries work that could not read a value, once a cold value has been loaded or a damaged one has been repaired. The
+// work must not have changed anything before the read.
 import { asCold, type ColdCall, ColdDataError } from "../../base/cold-data.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import type { OwnDamage } from "./own-damage.ts";

@@ -65,7 +65,7 @@ export function sealRecord({ crc32 }: Digest, bytes: Uint8Array, kind: number, l
 }
 
 /** Receives a complete record. */
-export type Take = (kind: number, payload: Uint8Array) => void;
+export type RecordHandler = (kind: number, payload: Uint8Array) => void;
 
 /** Splits a body into records. Needs as much memory as the largest record so far. */
 export class RecordReader {
@@ -96,7 +96,7 @@ export class RecordReader {
    * record is complete. The payload is valid only during that call. It is aligned to eight bytes and may be modified,
    * except for a Pages payload, which may point into `chunk`.
    */
-  push(chunk: Uint8Array, from: number, take: Take): number {
+  push(chunk: Uint8Array, from: number, take: RecordHandler): number {
     const pages = this.#used === 0 ? this.#wholePages(chunk, from) : 0;
     if (pages > 0) {
       this.#give(chunk.subarray(from, from + pages), take);
@@ -133,7 +133,7 @@ export class RecordReader {
     return RECORD_HEAD_BYTES + length;
   }
 
-  #give(record: Uint8Array, take: Take): void {
+  #give(record: Uint8Array, take: RecordHandler): void {
     const head = new DataView(record.buffer, record.byteOffset, RECORD_HEAD_BYTES);
     const length = head.getUint32(4, true);
     const kind = head.getUint32(8, true);

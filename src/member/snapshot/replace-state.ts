@@ -49,7 +49,7 @@ export async function installStaged(
     await sleep(clock, FULL_PAUSE_MILLIS);
     if (replica.stopped) return;
   }
-  whenUnread(old, clock, unpin);
+  afterLastRead(old, clock, unpin);
   logger.info("applied snapshot", {
     ...fields,
     "local-member-id": hexId(membership.localId),
@@ -129,8 +129,9 @@ function restoreMembership(membership: Membership, from: Membership): void {
  * Calls back when no request reads from this store any more. Long lists are aborted after a minute, because a slow
  * client must not keep the old files forever. LongReads decides how long hashes and backups may continue.
  */
-export function whenUnread(store: Store, clock: Clock, callback: () => void, checks = 0): void {
+export function afterLastRead(store: Store, clock: Clock, callback: () => void, checks = 0): void {
   if (checks === CHECKS_MAX) store.retire();
   if (store.readers === 0 || (store.retired && !store.compactionHeld)) callback();
-  else clock.after(READERS_INTERVAL_MILLIS as Millis, () => whenUnread(store, clock, callback, checks + 1));
+  else
+    clock.after(READERS_INTERVAL_MILLIS as Millis, () => afterLastRead(store, clock, callback, checks + 1));
 }

@@ -1,6 +1,6 @@
-// The time by which leases are judged. It is the clock's time, except after a stall: renewals may then be waiting in the
-// sockets, so it stays at the start of the stall until the member has served for a while. It must never run backwards,
-// because a lease whose revocation is proposed could then be renewed.
+// The time that decides whether a lease has expired. It follows the clock, except after a stall: renewals may then be
+// waiting in the sockets, so it stays at the start of the stall until the member has served for a while. It must never
+// run backwards, because a lease whose revocation is proposed could then be renewed.
 import type { Millis } from "../../base/brand.ts";
 import type { Clock } from "../../ports/clock.ts";
 

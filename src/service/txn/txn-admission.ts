@@ -7,7 +7,7 @@ import { applySteps, plainSteps } from "../../core/apply/estimate.ts";
 import { costOfTxn } from "../../core/apply/quota.ts";
 import { txnRefusal } from "../../core/apply/refusal.ts";
 import { isReadOnlyTxn } from "../../core/apply/txn.ts";
-import { checkResponseSize, checkTxnWork, mayCostMuch, readCompared } from "../../core/apply/txn-cost.ts";
+import { checkResponseSize, checkTxnWork, mayBeExpensive, readCompared } from "../../core/apply/txn-cost.ts";
 import { isTxn } from "../../core/apply/txn-tree.ts";
 import type { Replica } from "../../member/replica.ts";
 import type { Callers } from "../../member/requests/callers.ts";
@@ -73,7 +73,7 @@ export function* admitTxn({ replica, callers, alarms }: AdmissionParts, request:
   if (isTooLarge(replica, length, caller)) return { kind: "refused", error: errors.requestTooLarge };
   const forbidden = txnRefusal(applyContext, caller, txn, cost);
   if (forbidden !== undefined) return { kind: "forbidden", error: forbidden };
-  if (!mayCostMuch(txn)) {
+  if (!mayBeExpensive(txn)) {
     readCompared(applyContext, txn);
     return { kind: "write", txn, steps: plainSteps(txn) };
   }

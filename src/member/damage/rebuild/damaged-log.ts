@@ -1,4 +1,4 @@
-// Decides at startup whether a member may give up a damaged log for a copy from its leader (decision 304). It may only
+// Decides at startup whether a member may replace a damaged log with a copy from its leader (decision 304). It may only
 // if it has other voters, and its term and vote are known for certain. Otherwise the directory is not changed.
 import type { Millis } from "../../../base/brand.ts";
 import { FormatError } from "../../../base/format-error.ts";
@@ -61,7 +61,7 @@ async function readThrough(disk: Disk, path: string): Promise<void> {
 }
 
 /** Records in the vote file that the log is given up, or rethrows `damage`. `resumeRebuild` then moves the log. */
-export async function giveUpLog(damage: LogOpenError, options: MemberOptions, world: World): Promise<void> {
+export async function abandonLog(damage: LogOpenError, options: MemberOptions, world: World): Promise<void> {
   if (options.forceNewCluster === true) throw damage;
   const { disk, clock, logger } = world;
   const files = logFiles(options, world);

@@ -1,6 +1,6 @@
-// Gets a rebuild going that no leader can serve (decision 332): the member reassembles its set-aside log with entries
-// of the others, and is reopened on the result. If that brings no leader, it says what the operator can do. It never
-// lifts the voting rule, and never changes the set-aside log.
+// Rebuilds a member when there is no leader to copy from (decision 332): it completes its set-aside log with the other
+// members' entries, and reopens on the result. If no leader is elected even then, it logs what the operator can do. It
+// never lifts the voting rule, and never changes the set-aside log.
 import { utf8ToBytes } from "../../../base/bytes.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
@@ -17,7 +17,7 @@ import { requestTimeoutMillis } from "../../options.ts";
 import type { Replica } from "../../replica.ts";
 import { EtcdFault } from "../../requests/fault.ts";
 import { ignoreDiskError } from "../repair/repair-history.ts";
-import { type Holder, logEndOf } from "./holder.ts";
+import { type LogInventory, logEndOf } from "./log-inventory.ts";
 import { type Plan, planLog, ReassemblyError, writeLog } from "./reassembled-log.ts";
 import { clearDraft, draftPath, planMove, setAsidePath, WAITING_NAME } from "./set-aside.ts";
 import { type LostLog, laterVote } from "./vote-file.ts";
@@ -34,7 +34,7 @@ const RETRY_PAUSE_MILLIS_MAX = 300_000;
 const NO_ENTRIES: EntryRange = { term: 0, first: 1, last: 0 };
 
 type ReassembledMember = { readonly replica: Replica; stop(): void };
-type ReassemblerParts = { readonly votes: VoteKeeper; readonly disk: Disk; readonly holder: Holder };
+type ReassemblerParts = { readonly votes: VoteKeeper; readonly disk: Disk; readonly holder: LogInventory };
 
 export class Reassembler {
   readonly #member: ReassembledMember;

@@ -16,7 +16,7 @@ import { advice, CannotContinueError, ReopenError } from "../../membership/advic
 import type { Replica } from "../../replica.ts";
 import { RequestField } from "../../requests/request.ts";
 import type { RepairHistory } from "../repair/repair-history.ts";
-import { type Holder, logEndOf } from "./holder.ts";
+import { type LogInventory, logEndOf } from "./log-inventory.ts";
 import { Reassembler } from "./reassembler.ts";
 import { cleanUpRebuild, planMove, setAsidePath } from "./set-aside.ts";
 import { hasOtherVoters, type LostLog } from "./vote-file.ts";
@@ -37,7 +37,7 @@ export type RebuilderParts = {
   readonly votes: VoteKeeper;
   readonly history: RepairHistory;
   readonly disk: Disk;
-  readonly holder: Holder;
+  readonly holder: LogInventory;
 };
 
 export class Rebuilder implements Job {

@@ -1,5 +1,5 @@
-// Holds back all acknowledgements of a Raft member while files of its log have lost their names, and writes deleted
-// files again (decision 331). It never stops the process, whose open files may be the only copy of the data.
+// Holds back all acknowledgements of a Raft member while files of its log are deleted or moved, and recreates the
+// deleted ones (decision 331). It never stops the process, whose open files may be the only copy of the data.
 import { errorText } from "../../../base/error-text.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { LogSource } from "../../../storage/log/contract.ts";

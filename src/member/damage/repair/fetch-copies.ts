@@ -1,5 +1,5 @@
 // Asks the other members for the values and entries that this member cannot read. Only connected members are asked,
-// because a connection shows that they have the same lineage. Decides nothing about what they return.
+// because a connection shows that they have the same lineage. The caller verifies the responses.
 import { EMPTY } from "../../../base/bytes.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { encodeSummary } from "../../../core/cluster/term-history.ts";

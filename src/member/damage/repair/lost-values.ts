@@ -1,5 +1,5 @@
-// Tells the operator how to bring back values of which no member has a sound copy. Clients choose the keys, so no key is
-// ever a part of a command: the restore finds them by itself.
+// Tells the operator how to bring back values of which no member has a sound copy. Clients choose the keys, so a
+// printed command never contains one: the restore finds them by itself.
 import { shellQuote } from "../../../base/shell-quote.ts";
 
 export function lostValueSteps(clientUrls: readonly string[]): string[] {

@@ -1,4 +1,4 @@
-// Records when this member has repaired its data, so that repairs on failing hardware come to an end, also across
+// Records when this member has repaired its data, to limit the number of repairs on failing hardware, even across
 // restarts. The record is only a counter: if it cannot be read or written, the repair goes ahead.
 import { utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
 import type { Clock } from "../../../ports/clock.ts";

@@ -1,5 +1,5 @@
-// Decides what follows when an attempt at a repair leaves bytes missing. A member that has not replied may still have a
-// sound copy, so its silence never makes a value lost.
+// Decides what to do when a repair could not recover all bytes. A member that has not responded may still have an
+// intact copy, so a value is never declared lost because of a timeout.
 import type { RepairStatus } from "../../reads/own-damage.ts";
 import type { Missing } from "./patch-file.ts";
 

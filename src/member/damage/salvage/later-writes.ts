@@ -1,4 +1,4 @@
-// The readable entries behind a gap in the log. Their effect may depend on the lost ones, so they are either only named,
+// The readable entries after a gap in the log. Their effect may depend on the lost ones, so they are either only named,
 // or applied to give a state that may never have existed (decision 333).
 import type { Millis } from "../../../base/brand.ts";
 import { latin1FromBytes } from "../../../base/bytes.ts";

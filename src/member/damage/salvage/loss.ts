@@ -1,4 +1,5 @@
-// What a salvage of a damaged data directory gives up, for Cairn's format and for etcd's. Keys are latin1 strings.
+// Describes the data that is lost when a damaged data directory is salvaged, for Cairn's format and for etcd's. Keys
+// are latin1 strings.
 
 export type Loss = {
   /** One phrase for each damaged place, beginning with the path of its file. */

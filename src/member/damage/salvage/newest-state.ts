@@ -1,5 +1,5 @@
-// Salvages the newest state that a damaged or set-aside log still proves, and names what is lost (decision 333). It never
-// writes, and a key whose value is unreadable never gets an older one.
+// Salvages the newest state that can be verified in a damaged or set-aside log, and reports what is lost (decision
+// 333). It never writes, and a key whose value is unreadable never gets an older one.
 import { clusterId, type Millis, memberId, revision } from "../../../base/brand.ts";
 import { copyBytes, EMPTY, latin1FromBytes } from "../../../base/bytes.ts";
 import { rethrowUnlessDamage } from "../../../base/damaged-data.ts";

@@ -1,5 +1,5 @@
-// Tells members what this one has of the log, in its current log and in the one that it has set aside (decision 332). Only
-// the log of the rebuild that this process has found counts, because an older one may be from before a restore.
+// Reports to other members which entries this member can still read, in its current log and in the one that it has set
+// aside (decision 332). It ignores the logs of earlier rebuilds, because they may predate a restore.
 
 import type { Index } from "../../../base/brand.ts";
 import { errors } from "../../../base/errors.ts";
@@ -42,7 +42,7 @@ export function logEndOf({ log: { raft } }: Pick<Replica, "log">): LogEnd {
   return { term: Number(raft.term(raft.lastIndex())), index: raft.lastIndex() };
 }
 
-export class Holder {
+export class LogInventory {
   /** True if another member lacks data that the set-aside log may have. As a leader, it cannot send a snapshot. */
   isNeeded = false;
   readonly #replica: Replica;

@@ -1,6 +1,6 @@
-// Notices a leader on another primary after this replica has restarted (decision 172). That leader cannot find the new
-// process's mark and takes it for a copy, but still sends its rows here. So only this side can tell, and it must stop
-// without ever stopping the other side, because it may really be a copy.
+// Detects a leader on another database primary after this replica has restarted (decision 172). That leader cannot find
+// the new process's mark and treats this replica as a copy, but still sends it rows. So only this replica can detect
+// the split. It stops itself, and never the leader, because it may really be running on a copy.
 import type { Clock } from "../../ports/clock.ts";
 import { type Chain, DivergenceError } from "./chain.ts";
 import { positionOf } from "./local-log.ts";
@@ -17,7 +17,7 @@ export const TWO_PRIMARIES: string =
   "another replica commits rows that this database lacks: there are two primaries, or this replica runs on a copy " +
   "of the database with a peer URL of the original";
 
-export class Rival {
+export class SplitBrainDetector {
   readonly #clock: Pick<Clock, "now">;
   readonly #electionMillis: number;
   readonly #chain: Chain;
