@@ -11,7 +11,7 @@ export type Accepted =
   | JournalMessage
   /** The position of an unverified replica that cannot read its database. It may cause a wait, but never an alarm. */
   | { readonly kind: "claim"; readonly seq: number }
-  /** A row from a known leader that has not admitted this process. It is evidence (rival.ts), and is never applied. */
+  /** A row from a known leader that has not admitted this process. It is evidence (split-brain.ts), and is never applied. */
   | { readonly kind: "overheard row"; readonly row: Row };
 
 /** Returns what the engine may act on, or undefined if it must ignore the message. */
