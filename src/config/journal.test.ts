@@ -66,7 +66,10 @@ test("replicas without a name get different ones, which survive a restart", () =
     assert.notEqual(other, name("pod"));
   assert.equal(name("pod", "--initial-advertise-peer-urls=http://192.0.2.1:2380"), "192.0.2.1:2380");
   assert.equal(name("pod", "--name=a"), "a");
-  assert.equal(replicaName(configOf(run([])), () => "pod"), "default");
+  assert.equal(
+    replicaName(configOf(run([])), () => "pod"),
+    "default",
+  );
 });
 
 test("flags that contradict each other are rejected, and Raft's bootstrap flags are ignored", () => {
