@@ -17,14 +17,14 @@ import { repeatWhileCold } from "../../reads/retry-later.ts";
 import type { Replica } from "../../replica.ts";
 import { EtcdFault } from "../../requests/fault.ts";
 
-type LogInventory = Pick<Replica, "log" | "store" | "engine" | "membership" | "stopped">;
+type Holder = Pick<Replica, "log" | "store" | "engine" | "membership" | "stopped">;
 type Place = Span & { readonly file: FileNumber; readonly key?: Uint8Array };
 
 /** Undefined on a journal, whose replicas compare their databases when they connect. */
 export function appliedHistory({
   engine,
   membership,
-}: Pick<LogInventory, "engine" | "membership">): LogSummary | undefined {
+}: Pick<Holder, "engine" | "membership">): LogSummary | undefined {
   const { terms } = membership;
   return terms.length === 0
     ? undefined
@@ -32,7 +32,7 @@ export function appliedHistory({
 }
 
 export async function serveCopies(
-  holder: LogInventory,
+  holder: Holder,
   { history, wanted }: CopyRequest,
   digest: Digest,
 ): Promise<Copy[]> {
@@ -45,7 +45,7 @@ export async function serveCopies(
   return copies;
 }
 
-async function copyOf(holder: LogInventory, item: Wanted, digest: Digest): Promise<Copy> {
+async function copyOf(holder: Holder, item: Wanted, digest: Digest): Promise<Copy> {
   if (holder.stopped) throw new EtcdFault(errors.stopped);
   const place = placeOf(holder, item);
   if (typeof place === "string") return { state: place, bytes: EMPTY };
@@ -54,7 +54,7 @@ async function copyOf(holder: LogInventory, item: Wanted, digest: Digest): Promi
   return place.key === undefined ? copy : { ...copy, key: place.key };
 }
 
-async function readPlace(holder: LogInventory, place: Place, digest: Digest): Promise<Copy> {
+async function readPlace(holder: Holder, place: Place, digest: Digest): Promise<Copy> {
   const { values } = holder.log;
   const bytes = new Uint8Array(place.length);
   try {
@@ -69,7 +69,7 @@ async function readPlace(holder: LogInventory, place: Place, digest: Digest): Pr
   }
 }
 
-function placeOf({ log, store }: LogInventory, item: Wanted): Place | "behind" | "compacted" {
+function placeOf({ log, store }: Holder, item: Wanted): Place | "behind" | "compacted" {
   if (item.kind === "entry") {
     if (item.index < log.raft.firstIndex()) return "compacted";
     if (log.raft.term(item.index as Index) !== item.term) return "behind";
