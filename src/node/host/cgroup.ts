@@ -1,6 +1,6 @@
 // Reads the limits and the usage of a process's cgroup, in version 2 or 1, for the member and the tools. The limit of a
 // parent, such as a pod or a systemd slice, binds as well. Nothing is cached, because limits change in place.
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { unlessRefused } from "./unless-refused.ts";
 
@@ -85,8 +85,10 @@ function memoryLimitIn(directory: string, isRoot: boolean): number | undefined {
   const texts = max ? [max, read(`${directory}/memory.high`)] : [read(`${directory}/memory.limit_in_bytes`)];
   if (texts[0] === "") return undefined;
   const limits = texts.map(Number);
-  // Version 1 also tells a container the limits of the parents that it cannot see.
-  if (isRoot && !max) limits.push(field(read(`${directory}/memory.stat`), "hierarchical_memory_limit"));
+  // Version 1 also tells a container the limits of the parents that it cannot see. The host's root, which alone has a
+  // release agent, has no parents, and its statistics are slow to read because they cover every cgroup.
+  if (isRoot && !max && !existsSync(`${directory}/release_agent`))
+    limits.push(field(read(`${directory}/memory.stat`), "hierarchical_memory_limit"));
   return Math.min(...limits.filter((bytes) => bytes > 0 && bytes < NO_LIMIT_BYTES));
 }
 
