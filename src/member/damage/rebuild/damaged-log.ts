@@ -162,6 +162,11 @@ export async function resumeRebuild(
   const names = (await namesIn(disk, directory)) ?? [];
   if (!names.some((name) => name === REBUILDING_NAME || VOTE_NAMES.includes(name)))
     return { hasOtherVoters: false };
+  // An ordinary start changes nothing here, and the log takes the lock next. Any doubt is settled under the lock.
+  const seen = names.includes(REBUILDING_NAME)
+    ? undefined
+    : await new VoteFile(files).read().catch(() => undefined);
+  if (seen !== undefined && seen.lost === undefined) return { hasOtherVoters: hasOtherVoters(seen) };
   return whileLocked(files, async () => {
     const file = new VoteFile(files);
     const record = await file.read();
