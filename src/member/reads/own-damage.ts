@@ -1,6 +1,7 @@
 // What a member knows about the repair of its own data. Work that has met damage is repeated when the repair has made
 // progress, or fails if the repair has given up. The block cache has already reported the damage by then.
 import { type EtcdError, errors } from "../../base/errors.ts";
+import { Signal } from "../../base/signal.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { CorruptionError } from "../../storage/log/errors.ts";
 import type { LogFile } from "../../storage/log/files/log-file.ts";
@@ -26,6 +27,8 @@ const REFUSALS: Readonly<Record<RepairStatus, EtcdError | undefined>> = {
 const RETRIES_PER_TURN = 16;
 
 export class OwnDamage {
+  /** Emitted when a damaged file has been replaced. */
+  readonly repaired: Signal = new Signal();
   readonly #clock: Pick<Clock, "endOfTurn">;
   readonly #files: () => readonly LogFile[];
   readonly #statuses = new WeakMap<LogFile, RepairStatus>();

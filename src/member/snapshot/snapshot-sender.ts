@@ -96,6 +96,11 @@ export class SnapshotSender {
     this.#replica = replica;
     this.#digest = digest;
     this.#raft = raft;
+    // The failures may have come from this member's own damage, and must then not delay a snapshot any longer.
+    replica.ownDamage.repaired.add(() => {
+      this.#retries.clear();
+      if (!replica.stopped) this.#next();
+    });
   }
 
   send(message: Message): void {

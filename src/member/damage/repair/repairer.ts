@@ -273,6 +273,7 @@ export class Repairer implements Job {
     const { history } = this.#parts;
     if (!isRecorded) await history.add("file");
     this.filesRepaired++;
+    this.#replica.ownDamage.repaired.emit();
     this.#replica.logger.warn("repaired a damaged file", {
       path,
       "repairs-in-24-hours": history.count("file"),
