@@ -66,7 +66,7 @@ export async function tourOfValues(page: Page): Promise<void> {
   await press(page, "4", "left of 60 min");
   await press(page, "j Enter", MARKUP);
   await press(page, "5", "Authentication is disabled");
-  await press(page, "?", "Up one folder");
+  await press(page, "?", "Go up one folder");
   await screenshot(page, "help");
   await page.keyboard.press("Escape");
 }
@@ -95,7 +95,7 @@ export async function tourOfWrites(page: Page, client: Client): Promise<void> {
   await press(page, "ControlOrMeta+a o k Tab Tab Enter", "+ ok");
   await press(page, "Tab Enter", /^2 B$/);
   await press(page, "d", "- ok");
-  await press(page, "Tab Enter", "does not exist now");
+  await press(page, "Tab Enter", "does not currently exist");
   await press(page, "h", "Changes in version 5");
   await page.keyboard.press("r");
   await page.locator("dialog ins").waitFor();

@@ -190,7 +190,7 @@ async function twoClusters(
   const tour = async (page: Page): Promise<void> => {
     await press(page, "", /^leader$/);
     await press(page, "", /^etcd 3\.7/);
-    await press(page, "", "etcd does not count prefixes");
+    await press(page, "", "etcd does not track requests");
     await press(page, "", /^healthy$/, 120_000);
     await screenshot(page, "etcd");
     await backup.stop();

@@ -61,7 +61,7 @@ export async function runDashboard({ flags, output }: Invocation): Promise<void>
   const link = `${isSecure ? "https" : "http"}://${host}/${token === "" ? "" : `#token=${token}`}`;
   const names = sources.map(({ name }) => name).join(", ");
   output.out(
-    `Dashboard of ${names} (${writable ? "writes allowed" : "read-only"}). Press Ctrl-C to stop.\n\n  ${link}\n\n`,
+    `Serving the dashboard for ${names} (${writable ? "writes allowed" : "read-only"}). Press Ctrl-C to stop.\n\n  ${link}\n\n`,
   );
   await interrupted;
   // An open channel to the parent would keep this process running.

@@ -84,7 +84,7 @@ function Header({ clusters, current }: { clusters: string[]; current: string }) 
           Sign out
         </Button>
       )}
-      <Button kind="plain" shortcut="t" label="Dark or light" press={switchTheme}>
+      <Button kind="plain" shortcut="t" label="Switch between dark and light mode" press={switchTheme}>
         <Icon name="theme" />
       </Button>
       <Help />

@@ -108,9 +108,9 @@ function Summary({ place, version, revision, value }: { place: Place } & ReturnT
       </header>
       {(version === null || place.at) && (
         <p class="notice warning">
-          {version === null && "This key does not exist now. "}
+          {version === null && "This key does not currently exist. "}
           {revision > 0
-            ? `You see it as of revision ${count(revision)}.`
+            ? `You are viewing it as of revision ${count(revision)}.`
             : "To find a deleted key, look at an earlier revision."}
         </p>
       )}

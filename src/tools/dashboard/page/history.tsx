@@ -12,7 +12,7 @@ type Props = { name: string; from: number; current: number; reveal: boolean; res
 const ENDS = {
   more: "",
   created: "The history goes back to the key's creation.",
-  compacted: "Older versions are compacted.",
+  compacted: "Older versions have been compacted.",
 };
 
 export function History(props: Props) {

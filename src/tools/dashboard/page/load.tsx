@@ -4,7 +4,7 @@ import { Bar, Card } from "./parts.tsx";
 
 const REASONS: Record<Load["missing"][number]["reason"], string> = {
   uncounted:
-    "etcd does not count prefixes and callers. cairn doctor --count-keys estimates writes by prefix.",
+    "etcd does not track requests by prefix or caller. cairn doctor --count-keys estimates writes by prefix.",
   denied: "only a user with the root role may see prefixes and callers.",
   silent: "no response.",
 };
@@ -26,7 +26,7 @@ export function LoadView({ load, methods, spanSeconds }: Overview) {
     const names = load.missing.filter((each) => each.reason === reason).map(({ name }) => name);
     return names.length === 0 ? [] : `Excludes ${names.join(", ")}: ${text}`;
   });
-  const empty = notes.length > 0 ? "None known." : "No requests.";
+  const empty = notes.length > 0 ? "No data." : "No requests.";
   const minute = "% of requests, last minute";
   return (
     <>

@@ -93,8 +93,7 @@ export function OverviewView() {
         )}
         <p class="quiet">
           * Median since the member's start. A stage with 10 to 99 operations shows their 90th percentile.
-          Cluster <code>{clusterId}</code>. The plots go back an hour, or to the start of the process that
-          serves this page.
+          Cluster <code>{clusterId}</code>. The plots go back an hour, or to when the dashboard was started.
         </p>
       </div>
     </>
@@ -125,8 +124,7 @@ function Health({
             {backup && backup.state !== "healthy" && <span class="pill critical">backup {backup.state}</span>}
           </p>
           <p class="quiet">
-            {counted(passed, "check")} passed. {undecided} need more than status and metrics: run{" "}
-            <code>cairn doctor</code>.
+            {counted(passed, "check")} passed. For the remaining {undecided}, run <code>cairn doctor</code>.
           </p>
         </div>
         <span class="live quiet">

@@ -42,10 +42,10 @@ function useTexts(before: Value | undefined, after: Value | undefined) {
     <footer class="line">
       <span class="quiet grow">
         {isFolded &&
-          (areChanged ? "Managed fields have changed, and are folded." : "Managed fields are folded.")}
+          (areChanged ? "Managed fields have changed, but are hidden." : "Managed fields are hidden.")}
       </span>
       <Button shortcut="m" press={() => setFolded(!isFolded)}>
-        {isFolded ? "Show" : "Fold"} managed fields
+        {isFolded ? "Show" : "Hide"} managed fields
       </Button>
     </footer>
   );

@@ -37,8 +37,8 @@ export function UsageView({ place }: { place: Place }) {
           <Group key={group.key} group={group} prefix={prefix} total={bytes} />
         ))}
         <footer class="quiet">
-          {rest > 0 && `Smaller folders hold ${size(rest)}. `}Sizes are those of current keys and values.
-          History takes further space until it is compacted.
+          {rest > 0 && `Smaller folders hold ${size(rest)}. `}Sizes include only current keys and values.
+          History takes additional space until it is compacted.
         </footer>
       </section>
       <Card title="Largest keys" note={scan.state !== "done" && "so far"}>

@@ -32,7 +32,7 @@ export async function backupAt(url: string): Promise<Backup> {
   };
   if (!health.ok || figure("timeline") === null) {
     const why = !page.ok ? page.error : !health.ok ? health.error : "a different service is listening there";
-    const problem = `No backup responds at ${base.replace(/^([^/]*\/\/).*@/, "$1")}: ${why}. Check that cairn backup runs with this --listen-metrics.`;
+    const problem = `The backup process is not responding at ${base.replace(/^([^/]*\/\/).*@/, "$1")}: ${why}. Check that cairn backup runs with this --listen-metrics.`;
     return { ...figures, state: "unreachable", problems: [problem] };
   }
   if (health.code === 200) return { ...figures, state: "healthy", problems: [] };

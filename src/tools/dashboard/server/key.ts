@@ -80,7 +80,7 @@ export async function write(context: Context): Promise<Responses["write"]> {
 function conflict(): Failure {
   return new Failure(
     "conflict",
-    "The key was modified concurrently, so nothing was written. Compare with its new value.",
+    "The key was modified concurrently, so nothing was written. Review its new value and try again.",
   );
 }
 

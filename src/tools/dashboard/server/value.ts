@@ -80,6 +80,6 @@ function hexDump(value: Buffer): string {
       `${at.toString(16).padStart(4, "0")}  ${hex} ${row.toString("latin1").replace(/[^ -~]/g, ".")}`,
     );
   }
-  if (value.length > DUMP_BYTES_MAX) lines.push(`… download the value for all ${value.length} bytes`);
+  if (value.length > DUMP_BYTES_MAX) lines.push(`… download the value to see all ${value.length} bytes`);
   return lines.join("\n");
 }
