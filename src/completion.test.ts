@@ -69,7 +69,7 @@ test("lessons, members and findings are completed where they are expected", asyn
   assert.deepEqual(await offered("lab start --seed 1 "), lessons);
   assert.deepEqual(await offered("lab start quorum-lost "), []);
   assert.deepEqual(await offered("lab run quorum-lost "), lessons);
-  assert.deepEqual(await offered("lab member stop "), ["a", "b", "c"]);
+  assert.deepEqual(await offered("lab member stop "), ["m1", "m2", "m3"]);
   assert.deepEqual(await offered("doctor explain "), sorted(allFindings().map(({ id }) => id)));
   assert.deepEqual(await offered("doctor --watch=f"), ["--watch=false"]);
 });

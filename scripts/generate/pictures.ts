@@ -29,8 +29,8 @@ import { terminalSvg } from "./terminal-svg.ts";
 
 const CAIRN = { label: "cairn", argv: [join(projectRoot, "bin", "cairn")] };
 const TERMINAL = { columns: 100, rows: 30 };
-/** The lesson slows down member a, but in a sentence that name reads like the article. */
-const SLOW = { member: "b", millis: 150 };
+/** The same fault as in the README's walk. */
+const SLOW = { member: "m1", millis: 150 };
 /** Requests per second, each for 10 s. The last one continues while the picture is taken. */
 const RATES = [150, 180, 240, 330, 420, 380, 290, 250, 280, 300];
 const LOAD_MILLIS = 300_000;

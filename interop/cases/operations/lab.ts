@@ -9,6 +9,7 @@ import { readText } from "../../../src/node/read-text.ts";
 import { caller } from "../../../src/tools/dashboard/testing/caller.ts";
 import { restore } from "../../../src/tools/lab/engine/backup.ts";
 import { Lab } from "../../../src/tools/lab/engine/lab.ts";
+import { degradedMembers } from "../../../src/tools/lab/engine/readiness.ts";
 import { paths, readState } from "../../../src/tools/lab-state/layout.ts";
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
 import { withDashboard } from "../../lib/dashboard.ts";
@@ -16,7 +17,7 @@ import { makeRunDir, projectRoot, removeRunDir } from "../../lib/paths.ts";
 import { needsPostgres } from "../../lib/peers/postgres.ts";
 import { killOnExit } from "../../lib/process/children.ts";
 import { buildClient, type ClientProgram, missingTool } from "../../lib/process/client-program.ts";
-import { runCommand } from "../../lib/process/command.ts";
+import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { until } from "../../lib/until.ts";
 import { peer } from "../../peers.ts";
@@ -81,15 +82,15 @@ async function isolation(): Promise<void> {
       `test -e ${canary}`,
       `test -e /proc/1/root${canary}`,
       "test -e /var/backups/snapshot.db",
-      "grep -qs ETCD_NAME=a /proc/[0-9]*/environ",
+      "grep -qs ETCD_NAME=m1 /proc/[0-9]*/environ",
       "env | grep -q CAIRN_LAB",
       "mount -n -o remount,bind,rw /usr",
       ...["/usr", "/proc/sys/kernel/panic", join(projectRoot, "bin")].map((path) => `test -w ${path}`),
     ];
     const script = forbidden.map((command) => `${command} && echo '${command}'; `).join("");
-    match((await lab("shell", "b", `${script}uname -n`)).stdout, /^b\n$/, "what node b can reach");
+    match((await lab("shell", "m2", `${script}uname -n`)).stdout, /^m2\n$/, "what node m2 can reach");
     check(!readText("/proc/self/mountinfo").includes(dir), "the host has no mount of the lab");
-    check(!readText("/proc/net/dev").includes("to-a"), "the host has no link of the lab");
+    check(!readText("/proc/net/dev").includes("to-m1"), "the host has no link of the lab");
     await withDashboard(
       [ownProgram("cairn"), "lab", `--dir=${join(dir, "lab")}`, "dashboard"],
       async (link) => {
@@ -106,6 +107,24 @@ async function isolation(): Promise<void> {
     await until(isLossSeen, "a check that fails if the backup is restored instead of the survivor", 60_000);
   } finally {
     await lab("stop");
+    removeRunDir(dir);
+  }
+}
+
+/** A member stays degraded for some seconds after its fault has ended. */
+async function recovery(...command: string[]): Promise<void> {
+  const dir = makeRunDir("lab-recovery");
+  const directory = join(dir, "lab");
+  const cairn = (...args: string[]) =>
+    mustRun([ownProgram("cairn"), "lab", `--dir=${directory}`, ...args], { timeoutMs: LIMIT_MILLIS });
+  try {
+    await cairn("start", "starved-leader");
+    const lab = Lab.open(directory);
+    await lab.until(async () => (await degradedMembers(lab)).length > 0, "a degraded member");
+    await cairn(...command);
+    equal(await degradedMembers(lab), [], `the degraded members after ${command[0]}`);
+  } finally {
+    await Lab.stop(directory);
     removeRunDir(dir);
   }
 }
@@ -133,14 +152,15 @@ async function tour(page: string, title: string, failing: readonly string[], mor
 }
 
 async function readmeTour(): Promise<void> {
-  const stdout = await tour("README.md", "Try it in ten minutes", ["cairn lab shell a 'cairn doctor'"]);
-  match(stdout, /^The disk of a takes \d+ ms for an fsync\..*member is degraded on a/ms, "the verdict");
+  const stdout = await tour("README.md", "Try it in ten minutes", ["cairn lab shell m1 'cairn doctor'"]);
+  match(stdout, /^The disk of m1 takes \d+ ms for an fsync\..*member is degraded on m1/ms, "the verdict");
   match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
+  match(stdout, /^All three members are serving requests/m, "the repair");
   match(stdout, /^Restored 1 key\.\n\/shop\/order-1\npaid$/m, "the restore");
 }
 
 async function auditTour(): Promise<void> {
-  const undo = `cairn lab shell a "$(cairn lab shell a 'cairn audit' | grep -m1 '^  cairn restore-keys.*--apply')"`;
+  const undo = `cairn lab shell m1 "$(cairn lab shell m1 'cairn audit' | grep -m1 '^  cairn restore-keys.*--apply')"`;
   const stdout = await tour("docs/audit.md", "Try it in the lab", [], `${undo}\ncairn lab check`);
   match(stdout, /by certificate "contractor" from 127\.0\.0\.1:/, "the author");
   match(stdout, /^Healed, and all \d+ acknowledged/m, "the check");
@@ -191,6 +211,16 @@ export const labCases: readonly Case[] = [
     run: readmeTour,
   },
   { name: "lab: the audit log's walk runs as printed", limitMs: LIMIT_MILLIS, run: auditTour },
+  {
+    name: "lab: repair and solve return only when no member is degraded",
+    longOnly: true,
+    limitMs: LIMIT_MILLIS,
+    alone: true,
+    run: async () => {
+      await recovery("repair", "client");
+      await recovery("solve");
+    },
+  },
   {
     name: "lab: after a power cut, the doctor's commands restore the longest log",
     longOnly: true,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { ProcessMark } from "../../node/process/process-mark.ts";
 import { replaceFile } from "./files.ts";
 
-export const MEMBER_NAMES = ["a", "b", "c"] as const;
+export const MEMBER_NAMES = ["m1", "m2", "m3"] as const;
 
 export type MemberPlan = {
   readonly name: string;

@@ -29,15 +29,16 @@ test("a lab is healed only when its fault is gone and every acknowledged write i
   t.after(() => Lab.stop(directory));
   assert.match(
     run(directory, "start", "member-down", "--seed=7", "--no-isolation"),
-    /^0 .*One member is down\. Seed 7/s,
+    /^0 .*One member is down \(seed 7\)/s,
   );
-  assert.match(run(directory, "status"), /a .* runs .*\n +b .* is down\n +c .* runs /);
-  assert.match(run(directory, "check"), /^1 .*not running: b/);
+  assert.match(run(directory, "status"), /m1 .* is running .*\n +m2 .* is down\n +m3 .* is running /);
+  assert.match(run(directory, "check"), /^1 .*m2 is not running/);
   assert.match(run(directory, "hint"), /^0 How to diagnose/);
   assert.match(run(directory, "hint"), /^0 How to fix/);
-  assert.match(run(directory, "shell", "b", "echo $ETCDCTL_ENDPOINTS; exit 3"), /^3 http:[^,]+$/);
+  assert.match(run(directory, "shell", "m2", "echo $ETCDCTL_ENDPOINTS; exit 3"), /^3 http:[^,]+$/);
   assert.match(run(directory, "repair", "network"), /^1 .*not the cause/);
-  assert.match(run(directory, "solve"), /^0 .*Healed\./s);
+  assert.match(run(directory, "solve"), /^0 .*The cluster is healed\./s);
+  assert.match(run(directory, "member", "restart", "m2"), /^0 m2 is serving requests/);
 
   const lab = Lab.open(directory);
   const { ledger } = paths(directory);

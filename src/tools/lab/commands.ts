@@ -14,12 +14,14 @@ import { controlDatabase, serveDatabase } from "./engine/database.ts";
 import { labCommand } from "./engine/environment.ts";
 import { Lab } from "./engine/lab.ts";
 import { whyNoNodes } from "./engine/namespaces.ts";
+import { awaitMember } from "./engine/readiness.ts";
 import { Supervisor } from "./engine/supervisor.ts";
 import { type ClientReport, runWork, type Work } from "./engine/work.ts";
 import type { Lesson } from "./lesson.ts";
 import { LESSONS } from "./lessons/all.ts";
 import {
-  checkHealth,
+  AFTER_REPAIR,
+  awaitHealth,
   lessonNamed,
   nodeOf,
   type PlayOptions,
@@ -32,6 +34,8 @@ import { summaryOf, summaryText } from "./summary.ts";
 import { type Outcome, runUnattended } from "./unattended.ts";
 
 const LOG_LINES = 30;
+/** The user may just have restarted a member on its node, where `systemctl` does not wait for it to serve. */
+const CHECK_TIMEOUTS = { ...AFTER_REPAIR, fault: 0, unavailable: 10_000 };
 const INTERACTIVE = "command -v bash > /dev/null && exec bash --norc; exec sh";
 
 export function list({ output, flags }: Invocation): void {
@@ -58,25 +62,28 @@ export async function start({ args, flags, output }: Invocation): Promise<void> 
   await lesson.inject(lab);
   const command = labCommand(lab.directory);
   output.out(`
-${lesson.title}. Seed ${options.seed}.
+${lesson.title} (seed ${options.seed}).
 
 What you might see
   ${lesson.see}
 
-${sharedText(options)}Log in to a node and look at it:
+${sharedText(options)}To investigate, open a shell on a node and run the doctor:
   ${command} shell ${nodeOf(lesson)}
   cairn doctor
 ${options.apiServer === "" ? "" : "  kubectl get --raw '/readyz?verbose'\n"}
-Outside of the node: ${command} status | dashboard | hint | repair | check | solve | stop
+Other commands, to run outside that shell:
+  ${command} status | dashboard | hint | repair | check | solve | stop
 `);
 }
 
 export async function status({ flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
   const { lesson, etcd, seed } = lab.state;
-  output.out(`${lesson}, on ${etcd === "" ? "Cairn" : etcd}, seed ${seed}, in ${lab.directory}\n`);
+  output.out(
+    `The lesson ${lesson} is running on ${etcd === "" ? "Cairn" : etcd} in ${lab.directory} (seed ${seed}).\n`,
+  );
   for (const { name, isRunning, pid, endpoint } of await lab.members())
-    output.out(`  ${name}  ${endpoint}  ${isRunning ? `runs (process ${pid})` : "is down"}\n`);
+    output.out(`  ${name}  ${endpoint}  ${isRunning ? `is running (process ${pid})` : "is down"}\n`);
   const client = readReport(lab.directory);
   if (client === undefined) return;
   const { acknowledged, failed, millis, error } = client;
@@ -99,34 +106,42 @@ export function hint({ flags, output }: Invocation): void {
 export async function check({ flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
   const lesson = lessonNamed(lab.state.lesson);
-  const { isHealed, why, ...counts } = await checkHealth(lab, lesson);
-  if (!isHealed) throw new ExitError(1, `not healed yet: ${why}`);
+  const { isHealed, why, ...counts } = await awaitHealth(lab, lesson, CHECK_TIMEOUTS);
+  if (!isHealed) throw new ExitError(1, `the cluster is not healed yet: ${why}`);
   output.out(`Healed, and ${writesText(counts)}.
 
 Takeaway
   ${lesson.takeaway}
 
-Clean up: ${labCommand(lab.directory)} stop
+To clean up, run: ${labCommand(lab.directory)} stop
 `);
 }
 
 export async function solve({ flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
   const lesson = lessonNamed(lab.state.lesson);
-  output.out(`${hintsOf(lesson).join("\n")}\n\nDoing it …\n`);
+  output.out(`${hintsOf(lesson).join("\n")}\n\nApplying the fix …\n`);
   await solveLesson(lab, lesson);
-  output.out(`Healed.\n\nTakeaway\n  ${lesson.takeaway}\n`);
+  output.out(`The cluster is healed.\n\nTakeaway\n  ${lesson.takeaway}\n`);
 }
 
 export async function repair({ args, flags, output }: Invocation): Promise<void> {
   const lab = Lab.open(directoryOf(flags));
-  const { byHand } = lessonNamed(lab.state.lesson);
+  const lesson = lessonNamed(lab.state.lesson);
+  const { byHand } = lesson;
   const [cause] = args;
   if (byHand?.cause !== cause) {
-    throw new ExitError(1, `that is not the cause (${cause}). Look again: cairn doctor, or cairn lab hint`);
+    throw new ExitError(
+      1,
+      `"${cause}" is not the cause of this fault. Run cairn doctor on a node, or ask for a hint: ${labCommand(lab.directory)} hint`,
+    );
   }
   await byHand!.do(lab);
-  output.out(`Done: ${byHand!.what}.\n`);
+  output.out(`Repaired: ${byHand!.what}. Waiting for the cluster to recover …\n`);
+  const { isHealed, why } = await awaitHealth(lab, lesson, AFTER_REPAIR);
+  if (!isHealed)
+    throw new ExitError(1, `the repair was made, but ${why}. Run cairn doctor on a node for the next step.`);
+  output.out("All three members are serving requests.\n");
 }
 
 export async function stop({ flags, output }: Invocation): Promise<void> {
@@ -137,14 +152,21 @@ export async function stop({ flags, output }: Invocation): Promise<void> {
 
 export function member(verb: MemberVerb): (invocation: Invocation) => Promise<void> {
   return async ({ args, flags, output }) => {
-    output.out(`${await Lab.open(directoryOf(flags)).member(verb, args[0]!)}\n`);
+    const lab = Lab.open(directoryOf(flags));
+    const text = await lab.member(verb, args[0]!);
+    output.out(`${verb === "start" || verb === "restart" ? await awaitMember(lab, args[0]!) : text}\n`);
   };
 }
 
 export function database(verb: DatabaseVerb | "serve"): (invocation: Invocation) => Promise<void> {
   return async ({ flags, output }) => {
-    if (verb === "serve") await serveDatabase(directoryOf(flags));
-    else output.out(await controlDatabase(Lab.open(directoryOf(flags)).directory, verb));
+    if (verb === "serve") return await serveDatabase(directoryOf(flags));
+    const lab = Lab.open(directoryOf(flags));
+    output.out(await controlDatabase(lab.directory, verb));
+    // After a promotion alone, writes still wait for a standby.
+    if (verb !== "attach") return;
+    const { isHealed, why } = await awaitHealth(lab, lessonNamed(lab.state.lesson), AFTER_REPAIR);
+    if (!isHealed) output.out(`The standby is attached, but ${why}.\n`);
   };
 }
 
@@ -201,7 +223,7 @@ export async function run({ args, flags, output }: Invocation): Promise<void> {
   const count = (result: Outcome["result"]): number =>
     outcomes.filter((each) => each.result === result).length;
   const impossible = count("impossible");
-  if (impossible > 0) print(`${impossible} cannot be reproduced here\n`);
+  if (impossible > 0) print(`${impossible} of the faults cannot be reproduced on this machine\n`);
   print(summaryText(summaryOf(outcomes)));
   print(`${count("passed")} passed, ${count("failed")} failed\n`);
   if (count("failed") > 0) throw new ExitError(1, "");
@@ -235,13 +257,13 @@ function lineOf(outcome: Outcome): string {
   const hands = byHand === undefined ? "" : `; by hand: ${byHand}`;
   if (result === "passed") return `ok      ${name} ${finding}: ${times}; ${writesText(outcome)}${hands}\n`;
   const commands = outcome.commands.map((command) => `          $ ${command}\n`).join("");
-  const kept = seen === undefined ? "" : `        seen: cairn doctor --from ${seen}\n`;
+  const kept = seen === undefined ? "" : `        to replay the diagnosis: cairn doctor --from ${seen}\n`;
   return `FAILED  ${name} ${times}\n        ${reason}\n${commands}${kept}`;
 }
 
 function hintsOf({ diagnose, fix, verify }: Lesson): string[] {
   const lines = (all: readonly string[]): string => all.map((line) => `  ${line}`).join("\n");
-  return [`How to diagnose\n${lines(diagnose)}`, `How to fix\n${lines(fix)}`, `Verify\n  ${verify}`];
+  return [`How to diagnose\n${lines(diagnose)}`, `How to fix\n${lines(fix)}`, `How to verify\n  ${verify}`];
 }
 
 function playOptions(flags: Invocation["flags"], owner: number): PlayOptions {

@@ -34,7 +34,7 @@ export type Lesson = {
   readonly decision?: string;
   /** The complete fix, for `cairn lab solve`. Absent if `byHand` is sufficient. */
   readonly solve?: (lab: Lab) => Promise<void>;
-  /** The node on which the on-call operator is logged in; node a by default. */
+  /** The node on which the on-call operator is logged in; node m1 by default. */
   readonly node?: string;
   /** True if the fault needs isolated nodes. */
   readonly needsIsolation?: boolean;

@@ -44,10 +44,10 @@ and the lab checks the result. It touches nothing outside of its directory, and 
 
   cairn lab list                 list the faults
   cairn lab start quorum-lost    start a cluster with this fault
-  cairn lab shell b              open a shell on the node of member b
+  cairn lab shell m2             open a shell on the node of member m2
   cairn doctor                   on the node: diagnose the fault and print the fix
   cairn lab dashboard            on the host: look at the cluster in a browser
-  cairn lab repair network       make a repair that no command can make
+  cairn lab repair network       simulate a manual repair, such as replacing a cable
   cairn lab check                check whether the fault is fixed
   cairn lab stop                 stop the lab and delete its files
 
@@ -83,7 +83,7 @@ const MEMBER: CommandSpec = {
   commands: [
     command(
       "start NAME",
-      "Starts a member with the flags in its file",
+      "Starts a member, and waits until it serves requests",
       ({ member }) => member("start"),
       MEMBER_NAME,
     ),
@@ -125,21 +125,18 @@ const LAB: CommandSpec = {
       flags: [SERVER, API_SERVER, SHARED, SEED],
     }),
     command("status", "Shows the members, and whether a client's writes succeed", ({ status }) => status),
-    command(
-      "dashboard",
-      "Serves the cluster's dashboard on this machine's loopback",
-      ({ dashboard }) => dashboard,
-    ),
-    command("hint", "Prints one more hint with each call", ({ hint }) => hint),
+    command("dashboard", "Serves the cluster's dashboard on localhost", ({ dashboard }) => dashboard),
+    command("hint", "Prints the next hint", ({ hint }) => hint),
     command(
       "repair CAUSE",
-      "Makes a manual repair, such as replacing a disk, once you have found the cause",
+      "Simulates a manual repair, such as replacing a disk, once you have found the cause",
       ({ repair }) => repair,
       {
         args: args.all(args.exactly(1), args.oneOf(REPAIR_CAUSES)),
         choices: REPAIR_CAUSES,
         long: `
-Makes a repair that no command on a member's node can make. The cause is one of:
+Simulates a manual repair, such as replacing a disk, and waits until all members serve requests.
+It fails if the cluster needs further repairs. The cause is one of:
 ${REPAIR_CAUSES.join(", ")}.`,
       },
     ),
@@ -158,8 +155,8 @@ ${REPAIR_CAUSES.join(", ")}.`,
     command("run [NAMES]", "Lets the doctor find and fix faults, unattended", ({ run }) => run, {
       long: `
 Lets the doctor find and fix faults, unattended. With --output json, the report is printed when all
-lessons have ended, and the progress goes to standard error. What the doctor saw of a fault that it
-missed is then saved in ./lab-missed.`,
+lessons have ended, and the progress goes to standard error. If the doctor misses a fault, its
+observations are saved in ./lab-missed.`,
       args: args.atLeast(0),
       choices: lessons,
       choicesRepeat: true,

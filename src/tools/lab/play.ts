@@ -1,14 +1,25 @@
 // Shared by `start` and `run`: prepares a lab with a lesson's fault, and checks whether the fault is
 // repaired.
 import { existsSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
 import { MEMBER_NAMES, paths } from "../lab-state/layout.ts";
 import { startApiServer } from "./engine/api-server.ts";
 import { Lab } from "./engine/lab.ts";
 import { acknowledged, ledgerKey, missingWrites } from "./engine/ledger.ts";
 import { whyNoPacketFilter } from "./engine/packet-filter.ts";
+import { degradedMembers } from "./engine/readiness.ts";
 import type { Lesson } from "./lesson.ts";
 import { LESSONS } from "./lessons/all.ts";
+
+/** What a cluster may still overcome without the operator, once the fault is repaired. */
+type Obstacle = "fault" | "unavailable" | "degraded";
+
+/** How long to wait for each obstacle to go away, in milliseconds. */
+type Timeouts = Readonly<Record<Obstacle, number>>;
+
+export const AFTER_REPAIR: Timeouts = { fault: 60_000, unavailable: 60_000, degraded: 60_000 };
+const POLL_MILLIS = 200;
 
 export type PlayOptions = {
   readonly directory: string;
@@ -38,13 +49,14 @@ export function whyImpossible(
 }
 
 export function nodeOf(lesson: Lesson): string {
-  return lesson.node ?? "a";
+  return lesson.node ?? "m1";
 }
 
-/** Applies the lesson's own solution. */
+/** Applies the lesson's own solution, and waits until the cluster is healthy. */
 export async function solveLesson(lab: Lab, lesson: Lesson): Promise<void> {
   await (lesson.solve ?? lesson.byHand?.do)?.(lab);
-  await lab.until(async () => (await checkHealth(lab, lesson)).isHealed, "health");
+  const { isHealed, why } = await awaitHealth(lab, lesson, AFTER_REPAIR);
+  if (!isHealed) throw new Error(`the solution was applied, but ${why}`);
 }
 
 /** Starts a healthy cluster with an ordinary client. Does not cause the fault yet. */
@@ -77,6 +89,8 @@ export async function prepare(lesson: Lesson, options: PlayOptions): Promise<Lab
 export type Health = {
   readonly isHealed: boolean;
   readonly why: string;
+  /** Undefined if the cluster is healed, or if waiting cannot help. */
+  readonly obstacle?: Obstacle | undefined;
   /** All acknowledged writes, and how many of them the fault itself destroyed. */
   readonly writes: number;
   readonly destroyed: number;
@@ -87,17 +101,47 @@ export function writesText({ writes, destroyed }: Pick<Health, "writes" | "destr
   return `${writes - destroyed} of ${writes} acknowledged writes are present; the fault destroyed ${destroyed}`;
 }
 
-/** True if the fault is repaired and all acknowledged writes exist. */
+/** Returns the health as soon as the cluster is healed, waiting cannot help, or the timeout has passed. */
+export async function awaitHealth(lab: Lab, lesson: Lesson, timeouts: Timeouts): Promise<Health> {
+  const start = performance.now();
+  for (;;) {
+    const health = await checkHealth(lab, lesson);
+    if (health.obstacle === undefined || performance.now() - start >= timeouts[health.obstacle])
+      return health;
+    await pause(POLL_MILLIS);
+  }
+}
+
+/** A cluster is healed if the fault is repaired, all members serve at full speed, and all acknowledged writes exist. */
 export async function checkHealth(lab: Lab, lesson: Lesson): Promise<Health> {
-  const no = (why: string): Health => ({ isHealed: false, why, writes: 0, destroyed: 0 });
+  const no = (why: string, obstacle?: Obstacle): Health => ({
+    isHealed: false,
+    why,
+    obstacle,
+    writes: 0,
+    destroyed: 0,
+  });
   const stopped = (await lab.members()).filter(({ isRunning }) => !isRunning).map(({ name }) => name);
-  if (stopped.length > 0) return no(`not running: ${stopped.join(", ")}`);
-  if (!(await lab.isHealthy())) return no("not every member serves reads and agrees on the leader");
-  if (lesson.isHealed !== undefined && !(await lesson.isHealed(lab).catch(() => false)))
-    return no("the cluster responds, but the fault is still present");
-  if (lesson.byHand !== undefined && !(await lesson.byHand.isDone(lab)))
-    return no("the cause of the fault is still present");
-  return await judgeWrites(lab).catch((error: unknown) => no(`reading failed: ${errorText(error)}`));
+  if (stopped.length > 0) return no(`${membersAre(stopped)} not running`);
+  try {
+    if ((await lesson.byHand?.isDone(lab)) === false)
+      return no("the cause of the fault is still present", "fault");
+    if (!(await lab.isHealthy()))
+      return no(
+        "a member is not serving reads, reports an error, or disagrees about the leader",
+        "unavailable",
+      );
+    if ((await lesson.isHealed?.(lab)) === false) return no("the fault is still present", "fault");
+    const degraded = await degradedMembers(lab);
+    if (degraded.length > 0) return no(`${membersAre(degraded)} still degraded`, "degraded");
+    return await judgeWrites(lab);
+  } catch (error) {
+    return no(`a request failed: ${errorText(error)}`, "unavailable");
+  }
+}
+
+function membersAre(names: readonly string[]): string {
+  return names.length === 1 ? `${names[0]} is` : `${names.slice(0, -1).join(", ")} and ${names.at(-1)} are`;
 }
 
 /** Checks every member, because each has its own copy of the data. */

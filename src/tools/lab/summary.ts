@@ -24,5 +24,5 @@ export function summaryOf(outcomes: readonly Outcome[]): Summary {
 }
 
 export function summaryText({ faults, diagnosed, healed, seconds }: Summary): string {
-  return `${faults} faults: ${diagnosed} diagnosed correctly, ${healed} healed; diagnosis after ${seconds.median} s (median), ${seconds.longest} s at most\n`;
+  return `${faults} faults: ${diagnosed} diagnosed correctly, ${healed} healed; the median diagnosis took ${seconds.median} s, and the longest ${seconds.longest} s\n`;
 }

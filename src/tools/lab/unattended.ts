@@ -8,6 +8,8 @@ import { MEMBER_NAMES, memberPaths } from "../lab-state/layout.ts";
 import { Lab } from "./engine/lab.ts";
 import type { Lesson } from "./lesson.ts";
 import {
+  AFTER_REPAIR,
+  awaitHealth,
   checkHealth,
   type Health,
   nodeOf,
@@ -200,7 +202,7 @@ class Trial {
     this.#commands.push(`[${node}] ${command}`);
     if (depth === CHAIN_MAX) return;
     for (const [, on, next] of `${text}${error}`.matchAll(
-      /^Next, on ([abc]): (cairn (?:restore|member) .*)$/gm,
+      /^Next, on (m\d+): (cairn (?:restore|member) .*)$/gm,
     ))
       await this.#followNext(lab, on!, next!, depth + 1);
   }
@@ -222,13 +224,8 @@ class Trial {
   }
 
   async #healed(lab: Lab): Promise<Health> {
-    const end = performance.now() + HEAL_MILLIS / ROUNDS_MAX;
-    let health = await checkHealth(lab, this.#lesson);
-    while (!health.isHealed && performance.now() < end) {
-      await pause(200);
-      health = await checkHealth(lab, this.#lesson);
-    }
-    return health;
+    const millis = HEAL_MILLIS / ROUNDS_MAX;
+    return await awaitHealth(lab, this.#lesson, { ...AFTER_REPAIR, fault: millis, unavailable: millis });
   }
 
   outcome(result: Outcome["result"], reason?: string): Outcome {

@@ -56,7 +56,7 @@ async function waitReady(lab: Lab, isReady: () => Promise<boolean>): Promise<voi
     return hasEnded || (await isReady());
   };
   try {
-    await lab.until(reached, "ready kube-apiserver", START_MILLIS);
+    await lab.until(reached, "kube-apiserver to become ready", START_MILLIS);
     if (hasEnded) throw new Error("kube-apiserver has exited");
   } catch (error) {
     const log = lastLines(paths(lab.directory).log, LOG_LINES);

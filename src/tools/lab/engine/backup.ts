@@ -6,7 +6,7 @@ import type { Lab } from "./lab.ts";
 
 /** The backup contains all writes that have been acknowledged so far. */
 export async function backUp(lab: Lab): Promise<void> {
-  await operate(lab, "a", ["etcdctl", "snapshot", "save", lab.pathsOn("a").backup]);
+  await operate(lab, "m1", ["etcdctl", "snapshot", "save", lab.pathsOn("m1").backup]);
 }
 
 /**
@@ -17,8 +17,8 @@ export async function restore(lab: Lab, bump: boolean): Promise<void> {
   await Promise.all(MEMBER_NAMES.map((name) => lab.member("kill", name)));
   for (const name of MEMBER_NAMES) {
     const { data, backup } = lab.pathsOn(name);
-    if (name !== "a")
-      copyFileSync(memberPaths(lab.directory, "a").backup, memberPaths(lab.directory, name).backup);
+    if (name !== "m1")
+      copyFileSync(memberPaths(lab.directory, "m1").backup, memberPaths(lab.directory, name).backup);
     const flags = lab.readFlags(name);
     await lab.wipe(name);
     const identity = ["name", "initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token"].map(

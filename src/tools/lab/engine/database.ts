@@ -39,7 +39,7 @@ export async function serveDatabase(directory: string): Promise<void> {
     if (request.op === "database") await change(pair, request.verb);
     const lines = (["primary", "standby"] as const).map(
       (role) =>
-        `${role}  ${ROUTER}:${pair[role].port}  ${pair[role].pid === undefined ? "is down" : "runs"}\n`,
+        `${role}  ${ROUTER}:${pair[role].port}  ${pair[role].pid === undefined ? "is down" : "is running"}\n`,
     );
     return { text: lines.join("") };
   });

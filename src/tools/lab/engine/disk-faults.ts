@@ -20,6 +20,7 @@ const VOLUME_MEGABYTES = 200;
 async function slowDown(lab: Lab, name: string, delay: DiskDelay): Promise<void> {
   await lab.ask({ op: "wrap", name, prefix: lab.state.etcd === "" ? importing(delay) : tracing(delay) });
   await lab.member("restart", name);
+  await lab.until(() => lab.isHealthy(), "three healthy members");
 }
 
 /** Slows a member's disk down and writes steadily, so that the delays show. */
@@ -78,6 +79,7 @@ export async function moveToSmallVolume(lab: Lab, name: string): Promise<string>
   // The host still sees the directory that the volume hides on the node.
   execFileSync("cp", ["-a", memberPaths(lab.directory, name).data, volume]);
   await lab.member("start", name);
+  await lab.until(() => lab.isHealthy(), "three healthy members");
   return volume;
 }
 

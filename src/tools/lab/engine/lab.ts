@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../../base/error-text.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
-import type { TlsOptions } from "../../../client/transport/secure-context.ts";
 import { ownCommand } from "../../../node/process/own-files.ts";
 import { isRunning, signalGroup } from "../../../node/process/process-mark.ts";
 import { lastLines } from "../../lab-state/files.ts";
@@ -67,7 +66,7 @@ export class Lab {
     if (old !== undefined && isRunning(old))
       throw new Error("a lab is already running; stop it with: cairn lab stop");
     await Lab.stop(directory);
-    if (memberPaths(directory, "a").unitSocket.length > SOCKET_PATH_MAX)
+    if (memberPaths(directory, "m1").unitSocket.length > SOCKET_PATH_MAX)
       throw new Error(`the path of ${directory} is too long for a socket; choose a shorter one with --dir`);
     const lab = new Lab(directory, await createLab(options));
     supervise(options);
@@ -86,7 +85,7 @@ export class Lab {
       for (const name of MEMBER_NAMES) lab.changeFlags(name, { "initial-cluster-state": "existing" });
       return lab;
     } catch (error) {
-      const log = lastLines(memberPaths(directory, "a").log, 3) || lastLines(paths(directory).log, 3);
+      const log = lastLines(memberPaths(directory, "m1").log, 3) || lastLines(paths(directory).log, 3);
       await Lab.stop(directory);
       throw new Error(`${errorText(error)}\nlast lines of the log:\n${log}`);
     }
@@ -162,7 +161,7 @@ export class Lab {
     }
   }
 
-  tls(): TlsOptions | undefined {
+  tls(): Record<"ca" | "cert" | "key" | "serverName", string> | undefined {
     if (!this.state.tls) return undefined;
     const read = (name: string): string => readFileSync(join(paths(this.directory).pki, name), "utf8");
     return { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key"), serverName: "localhost" };
@@ -195,10 +194,13 @@ export class Lab {
         const old = members.find((member) => member.name === name || member.peerUrls[0] === peerUrls[0]);
         // etcd rejects the removal until the members have been connected for a few seconds.
         if (old !== undefined)
-          await this.until(async () => (await cluster.memberRemove(old.id)) !== undefined, "removal");
+          await this.until(
+            async () => (await cluster.memberRemove(old.id)) !== undefined,
+            "the member to be removed",
+          );
         await this.until(
           async () => (await cluster.memberAdd(peerUrls, { isLearner })) !== undefined,
-          "new member",
+          "the member to be added",
         );
       },
       ...others,
@@ -241,7 +243,8 @@ export class Lab {
   async until(reached: () => Promise<boolean>, what: string, millis: number = START_MILLIS): Promise<void> {
     const end = performance.now() + millis;
     while (!(await reached().catch(() => false))) {
-      if (performance.now() > end) throw new Error(`no ${what} within ${millis / 1000} s`);
+      if (performance.now() > end)
+        throw new Error(`timed out after ${millis / 1000} s while waiting for ${what}`);
       await pause(POLL_MILLIS);
     }
   }
@@ -277,7 +280,7 @@ export class Lab {
       }, leader);
       return false;
     };
-    await this.until(moved, `leadership of ${name}`);
+    await this.until(moved, `${name} to become the leader`);
   }
 
   /** Waits until the ordinary client has made some more writes, so that data loss would be detected. */

@@ -6,25 +6,31 @@ import { isolate, linkState, shiftClock } from "./link-rules.ts";
 
 test("rules for one direction add up, and leave the other alone", () => {
   const rules = [
-    { from: "a", to: "b", effect: { kind: "delay", millis: 30 } },
-    { from: "*", to: "b", effect: { kind: "delay", millis: 20 } },
-    { from: "a", to: "*", effect: { kind: "throttle", bytesPerSecond: 1000 } },
-    { from: "a", to: "b", effect: { kind: "throttle", bytesPerSecond: 500 } },
+    { from: "m1", to: "m2", effect: { kind: "delay", millis: 30 } },
+    { from: "*", to: "m2", effect: { kind: "delay", millis: 20 } },
+    { from: "m1", to: "*", effect: { kind: "throttle", bytesPerSecond: 1000 } },
+    { from: "m1", to: "m2", effect: { kind: "throttle", bytesPerSecond: 500 } },
   ] as const;
-  const out = linkState(rules, "a", "b");
+  const out = linkState(rules, "m1", "m2");
   assert.equal(out.delayMillis, 50);
   assert.equal(out.bytesPerSecond, 500);
   assert.equal(out.rejects || out.drops, false);
-  const back = linkState(rules, "b", "a");
+  const back = linkState(rules, "m2", "m1");
   assert.equal(back.delayMillis, 0);
   assert.equal(back.bytesPerSecond, Number.POSITIVE_INFINITY);
 });
 
 test("an isolated member is cut off in both directions, and clients and other members are unaffected", () => {
-  const rules = isolate("a", ["a", "b", "c"], { kind: "reject" });
+  const rules = isolate("m1", ["m1", "m2", "m3"], { kind: "reject" });
   const rejects = (from: string, to: string): boolean => linkState(rules, from, to).rejects;
   assert.deepEqual(
-    [rejects("a", "b"), rejects("b", "a"), rejects("c", "a"), rejects("b", "c"), rejects("client", "a")],
+    [
+      rejects("m1", "m2"),
+      rejects("m2", "m1"),
+      rejects("m3", "m1"),
+      rejects("m2", "m3"),
+      rejects("client", "m1"),
+    ],
     [true, true, true, false, false],
   );
 });

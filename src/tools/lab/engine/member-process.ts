@@ -122,7 +122,7 @@ export class MemberProcess {
     const { name, linkAddress, clientPort } = this.plan;
     const end = performance.now() + LISTEN_MILLIS;
     while (this.#child !== undefined && performance.now() < end) {
-      if (await listens(linkAddress, clientPort)) return `${name} runs (process ${this.mark?.pid}).`;
+      if (await listens(linkAddress, clientPort)) return `${name} is running (process ${this.mark?.pid}).`;
       await pause(POLL_MILLIS);
     }
     if (this.#child === undefined)

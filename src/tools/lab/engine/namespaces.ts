@@ -53,7 +53,7 @@ export function whyNoNodes(): string | undefined {
   const root = mkdtempSync(join(tmpdir(), "cairn-node-"));
   try {
     const link = 'nsenter --version && ip link add name near type veth peer name far && exec "$@"';
-    const [command, ...args] = [...AS_ROUTER, "sh", "-c", link, "sh", ...initCommand(root, "a", [])];
+    const [command, ...args] = [...AS_ROUTER, "sh", "-c", link, "sh", ...initCommand(root, "m1", [])];
     const { status, stderr, error } = spawnSync(command!, args, { env, input: "", encoding: "utf8" });
     if (status === 0) return undefined;
     const said = error?.message ?? stderr.trim().split("\n").at(-1);

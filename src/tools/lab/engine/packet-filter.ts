@@ -21,8 +21,8 @@ export function filterPackets(filters: readonly PacketFilter[]): void {
 export function whyNoPacketFilter(): string | undefined {
   const [command, ...args] = AS_ROUTER;
   const rules = ruleset([
-    { node: "a", lossPercent: 1 },
-    { node: "a", mtu: 1400 },
+    { node: "m1", lossPercent: 1 },
+    { node: "m1", mtu: 1400 },
   ]);
   const { status } = spawnSync(command!, [...args, "nft", rules], { env });
   return status === 0 ? undefined : "user namespaces and nftables are required";

@@ -28,8 +28,8 @@ async function proxied(): Promise<{
   const proxy = new PortProxy({
     listen: { host, port },
     target: { host, port: target },
-    member: "b",
-    whoIs: () => "a",
+    member: "m2",
+    whoIs: () => "m1",
     link,
   });
   await proxy.open();
@@ -51,7 +51,7 @@ async function closing(socket: Socket): Promise<string> {
 
 test("all bytes arrive in order, including those sent just before a close", async () => {
   const { dial, apply } = await proxied();
-  apply([{ from: "a", to: "b", effect: { kind: "delay", millis: 5 } }]);
+  apply([{ from: "m1", to: "m2", effect: { kind: "delay", millis: 5 } }]);
   const socket = dial();
   const sent = Buffer.alloc(3_000_000, "0123456789abcdef-");
   socket.end(sent);
@@ -66,7 +66,7 @@ test("a rejecting rule breaks connections and refuses new ones, until it is remo
   socket.write("x");
   await once(socket, "data");
   const broken = closing(socket);
-  apply([{ from: "a", to: "b", effect: { kind: "reject" } }]);
+  apply([{ from: "m1", to: "m2", effect: { kind: "reject" } }]);
   assert.equal(await broken, "ECONNRESET");
   assert.equal(await closing(dial()), "ECONNRESET");
   apply([]);
@@ -81,7 +81,7 @@ test("dropped bytes never arrive, and the connection breaks when the link is fix
   const socket = dial();
   socket.write("x");
   await once(socket, "data");
-  apply([{ from: "b", to: "a", effect: { kind: "drop" } }]);
+  apply([{ from: "m2", to: "m1", effect: { kind: "drop" } }]);
   const seen: string[] = [];
   socket.on("data", (bytes) => seen.push(String(bytes)));
   const broken = closing(socket);

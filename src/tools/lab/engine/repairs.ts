@@ -18,14 +18,14 @@ export type RepairCause =
 
 export type Repair = {
   readonly cause: RepairCause;
-  /** The result as a statement, such as "the firewall rule is corrected". */
+  /** The result as a statement, such as "the firewall rule was corrected". */
   readonly what: string;
   readonly do: (lab: Lab) => Promise<void>;
   /** Checks the state of the lab, because a learner may have made the repair in another way. */
   readonly isDone: (lab: Lab) => Promise<boolean>;
 };
 
-export function repairNetwork(what = "the network is repaired", cause: Repair["cause"] = "network"): Repair {
+export function repairNetwork(what = "the network was fixed", cause: Repair["cause"] = "network"): Repair {
   return {
     ...{ cause, what },
     do: (lab) => lab.links([]),
@@ -47,7 +47,7 @@ export function stopClient(id: string, what: string): Repair {
 
 export function replaceDisk(name: string): Repair {
   return {
-    ...{ cause: "disk", what: "the member's disk is replaced" },
+    ...{ cause: "disk", what: "the member's disk was replaced" },
     do: (lab) => speedUp(lab, name),
     isDone: async (lab) => !(await lab.members()).some(({ isWrapped }) => isWrapped),
   };
@@ -70,7 +70,7 @@ export function correctFlags(
   right: (lab: Lab) => Readonly<Record<string, string | undefined>>,
 ): Repair {
   return {
-    ...{ cause: "flags", what: "the member's flags are corrected" },
+    ...{ cause: "flags", what: "the member's flags were corrected" },
     do: async (lab) => {
       lab.changeFlags(name, right(lab));
       await lab.member("restart", name);

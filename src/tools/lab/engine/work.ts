@@ -156,7 +156,7 @@ async function watchWithoutReading(
   lab: Lab,
   { watchers, prefix }: Extract<Work, { kind: "stalled-watchers" }>,
 ): Promise<void> {
-  const client = lab.client("a");
+  const client = lab.client("m1");
   const held = Array.from({ length: watchers }, () => client.watch(prefix, { prefix: true }));
   // A second client writes a key. When every watcher has received an event, this process blocks and stops reading.
   await Promise.all(held.map((watcher) => watcher.next()));

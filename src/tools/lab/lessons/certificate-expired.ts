@@ -8,7 +8,7 @@ export const certificateExpired: Lesson = {
   name: "certificate-expired",
   title: "The members' certificates have expired",
   see: "Suddenly new connections to all members fail: `certificate has expired`. Old connections keep working.",
-  diagnose: ["cairn doctor", "cairn cert list /etc/etcd/pki/a.crt"],
+  diagnose: ["cairn doctor", "cairn cert list /etc/etcd/pki/m1.crt"],
   fix: [
     "Renew the certificates. With kubeadm: kubeadm certs renew all, then restart the control plane's pods.",
     "In the lab: cairn lab repair certificates",
@@ -22,5 +22,5 @@ export const certificateExpired: Lesson = {
     for (const name of MEMBER_NAMES)
       certify(lab.directory, name, { validity: { fromDays: -366, toDays: -1 } });
   },
-  byHand: renewCertificates("the certificates are renewed"),
+  byHand: renewCertificates("the certificates were renewed"),
 };

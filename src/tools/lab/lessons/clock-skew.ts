@@ -8,7 +8,7 @@ export const clockSkew: Lesson = {
   see: "Nothing at first. Then certificates that are `not yet valid`, leases that expire at odd times after a leader change, and log timestamps that do not match.",
   diagnose: [
     "cairn doctor",
-    "The members' logs say `prober found high clock drift`: cairn lab member logs a",
+    "The members' logs say `prober found high clock drift`: cairn lab member logs m1",
   ],
   fix: [
     "Start time synchronisation on that host: systemctl restart chronyd && chronyc makestep",
@@ -17,6 +17,6 @@ export const clockSkew: Lesson = {
   verify: "chronyc tracking   # System time within milliseconds",
   takeaway: "Consensus does not depend on clocks, but certificates, tokens and log timestamps do.",
   expected: ["net.clock"],
-  inject: (lab) => lab.links([{ from: "b", to: "*", effect: { kind: "clock", seconds: 600 } }]),
-  byHand: repairNetwork("the clock is set", "clock"),
+  inject: (lab) => lab.links([{ from: "m2", to: "*", effect: { kind: "clock", seconds: 600 } }]),
+  byHand: repairNetwork("the clock was set", "clock"),
 };

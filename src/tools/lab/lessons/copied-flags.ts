@@ -1,4 +1,4 @@
-// Member b was started with a copy of a's command line, in which one flag was not adapted.
+// Member m2 was started with a copy of m1's command line, in which one flag was not adapted.
 import { correctFlags } from "../engine/repairs.ts";
 import type { Lesson } from "../lesson.ts";
 
@@ -8,16 +8,17 @@ export const copiedFlags: Lesson = {
   see: "Nothing until a member fails. Then clients that discover endpoints from the member list are missing one address.",
   diagnose: ["cairn doctor", "etcdctl member list -w table   # two members with the same CLIENT ADDRS"],
   fix: [
-    "Give the member its own --advertise-client-urls (in the lab: /etc/default/etcd on b), and restart it: cairn member restart --apply",
+    "Give the member its own --advertise-client-urls (in the lab: /etc/default/etcd on m2), and restart it: cairn member restart --apply",
     "Or, in the lab: cairn lab repair flags",
   ],
   verify: "etcdctl endpoint health --cluster   # three different endpoints",
   takeaway: "Clients learn addresses from the member list. Check it after every new member.",
-  node: "b",
+  node: "m2",
   expected: ["member.advertise"],
   inject: async (lab) => {
-    lab.changeFlags("b", { "advertise-client-urls": lab.endpoint("a") });
-    await lab.member("restart", "b");
+    lab.changeFlags("m2", { "advertise-client-urls": lab.endpoint("m1") });
+    await lab.member("restart", "m2");
+    await lab.until(() => lab.isHealthy(), "three healthy members");
   },
-  byHand: correctFlags("b", (lab) => ({ "advertise-client-urls": lab.endpoint("b") })),
+  byHand: correctFlags("m2", (lab) => ({ "advertise-client-urls": lab.endpoint("m2") })),
 };

@@ -14,7 +14,7 @@ const WRONG = "y".repeat(64);
 
 export const corruptData: Lesson = {
   name: "corrupt-data",
-  title: "One member's data differs from the other members",
+  title: "One member's data differs from that of the others",
   see: "The same read returns different results on different members, or one member refuses to serve requests.",
   diagnose: [
     "cairn doctor",
@@ -22,20 +22,20 @@ export const corruptData: Lesson = {
     "etcdctl alarm list",
   ],
   fix: [
-    "Two members agree, and the values on b are wrong. Tell the doctor which copy is right: cairn doctor --keep a",
-    "On b, give up its copy and get the data from the others: cairn member join --accept-loss --apply",
+    "Two members agree, and the values on m2 are wrong. Tell the doctor which copy is right: cairn doctor --keep m1",
+    "On m2, discard its copy and fetch the data from the others: cairn member join --accept-loss --apply",
   ],
   verify: "etcdctl endpoint hashkv --cluster -w table   # equal hashes",
   takeaway:
-    "Only a comparison of the members finds this, and etcd makes none by default. No checksum shows which copy is right, so a person decides.",
-  node: "b",
-  decision: "--keep a",
+    "You can find this only by comparing the members, which etcd does not do by default. No checksum shows which copy is right, so you have to decide.",
+  node: "m2",
+  decision: "--keep m1",
   expected: ["data.hash-differs", "data.corrupt-alarm"],
   inject: async (lab) => {
     await lab.with((client) => fill(client, { prefix: PREFIX, values: 50, valueBytes: RIGHT.length }));
-    await lab.with(({ kv }) => kv.get(PREFIX), "b");
-    await (lab.state.etcd === "" ? changeCairn : changeEtcd)(lab, memberPaths(lab.directory, "b").data);
-    await lab.member("start", "b").catch(() => undefined);
+    await lab.with(({ kv }) => kv.get(PREFIX), "m2");
+    await (lab.state.etcd === "" ? changeCairn : changeEtcd)(lab, memberPaths(lab.directory, "m2").data);
+    await lab.member("start", "m2").catch(() => undefined);
   },
   isHealed: async (lab) => {
     const hashes = await Promise.all(
@@ -44,7 +44,7 @@ export const corruptData: Lesson = {
     return new Set(hashes).size === 1;
   },
   solve: async (lab) => {
-    await lab.replaceMember("b");
+    await lab.replaceMember("m2");
     await lab.with(async ({ maintenance }) => void (await maintenance.alarmDisarm()));
   },
 };
@@ -61,15 +61,15 @@ async function hashOf({ maintenance }: ReturnType<Lab["client"]>, lab: Lab): Pro
 
 /** etcd's database stores values verbatim. Its WAL is not modified. */
 async function changeEtcd(lab: Lab, directory: string): Promise<void> {
-  await lab.member("stop", "b");
+  await lab.member("stop", "m2");
   const path = join(directory, "member", "snap", "db");
   writeFileSync(path, readFileSync(path, "latin1").replaceAll(RIGHT, WRONG), "latin1");
 }
 
 async function changeCairn(lab: Lab, directory: string): Promise<void> {
   await lab.moreWrites();
-  await lab.member("kill", "b");
+  await lab.member("kill", "m2");
   forgeValue(directory, RIGHT);
   // Otherwise the member would notice the difference, and refuse to start.
-  lab.changeFlags("b", { "feature-gates": "InitialCorruptCheck=false" });
+  lab.changeFlags("m2", { "feature-gates": "InitialCorruptCheck=false" });
 }

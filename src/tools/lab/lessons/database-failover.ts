@@ -18,7 +18,7 @@ export const databaseFailover: Lesson = {
   ],
   verify: "etcdctl endpoint health --cluster   # without a restart of any replica",
   takeaway:
-    "List all servers in --journal-url, and do not restart the replicas. Promote a synchronous standby: what a lagging one lacks, only a running replica can restore. With a second standby, writes need not wait for a new one.",
+    "List all servers in --journal-url, and do not restart the replicas. Promote a synchronous standby: if a standby lags behind, only a running replica can restore the missing writes. With a second standby, writes need not wait for a new one.",
   expected: ["journal.unreachable"],
   flags: { "journal-url": JOURNAL_URL },
   needsIsolation: true,
@@ -29,7 +29,7 @@ export const databaseFailover: Lesson = {
   inject: async ({ directory }) => void (await controlDatabase(directory, "crash")),
   byHand: {
     cause: "database",
-    what: "the standby is promoted, and has a new standby",
+    what: "the standby was promoted, and a new one was attached",
     do: async ({ directory }) => {
       if (/^primary.*is down/.test(await controlDatabase(directory, "status")))
         await controlDatabase(directory, "promote");

@@ -24,12 +24,12 @@ export const deletedKeys: Lesson = {
   title: "Somebody has deleted the keys of a namespace",
   see: "The namespace shop has lost its ConfigMaps and its Secret. Kubernetes' audit log shows nothing, and the cluster is healthy.",
   diagnose: [
-    "cairn doctor   # finds no fault, so ask who it was",
-    "On a: cairn audit   # the policy records all but the API server",
-    `On a: cairn audit --exact-key ${SECRET}   # the Secret was also read`,
+    "cairn doctor   # finds no fault, so check the audit log",
+    "On m1: cairn audit   # the policy records every client except the API server",
+    `On m1: cairn audit --exact-key ${SECRET}   # the Secret was also read`,
   ],
   fix: [
-    "On a: run the dry run that cairn audit prints for both deletions, read its keys, and add --apply.",
+    "On m1: run the dry run that cairn audit prints for both deletions, review the keys, and add --apply.",
     "In a real cluster, also change the password in that Secret, and revoke the certificate.",
   ],
   verify: `cairn audit --exact-key ${SECRET}   # or kubectl -n shop get secrets,configmaps`,
@@ -41,11 +41,11 @@ export const deletedKeys: Lesson = {
   inject: async (lab) => {
     for (const name of MEMBER_NAMES) await enableAudit(lab, name);
     await createObjects(lab);
-    const { pki } = lab.pathsOn("a");
+    const { pki } = lab.pathsOn("m1");
     const as = (name: string): string[] => [
       ...[
         "env",
-        `ETCDCTL_ENDPOINTS=${lab.readFlags("a")["listen-client-urls"]!.replace("0.0.0.0", "127.0.0.1")}`,
+        `ETCDCTL_ENDPOINTS=${lab.readFlags("m1")["listen-client-urls"]!.replace("0.0.0.0", "127.0.0.1")}`,
       ],
       ...[
         `ETCDCTL_CACERT=${pki}/ca.crt`,
@@ -54,35 +54,35 @@ export const deletedKeys: Lesson = {
       ],
     ];
     const backUp = [...as("client"), "cairn", "backup", "run", "--store", storeOf(lab), "--once"];
-    await operate(lab, "a", backUp);
-    const files = memberPaths(lab.directory, "a").pki;
+    await operate(lab, "m1", backUp);
+    const files = memberPaths(lab.directory, "m1").pki;
     writePair(files, CULPRIT, issue(readCa(paths(lab.directory).pki), CULPRIT));
-    await operate(lab, "a", [...as(CULPRIT), "etcdctl", "get", SECRET]);
+    await operate(lab, "m1", [...as(CULPRIT), "etcdctl", "get", SECRET]);
     for (const prefix of DELETED)
-      await operate(lab, "a", [...as(CULPRIT), "etcdctl", "del", "--prefix", prefix]);
+      await operate(lab, "m1", [...as(CULPRIT), "etcdctl", "del", "--prefix", prefix]);
     for (const extension of ["crt", "key"]) rmSync(join(files, `${CULPRIT}.${extension}`));
     // A continuous backup would have these revisions too.
-    await operate(lab, "a", backUp);
+    await operate(lab, "m1", backUp);
   },
   isHealed: async (lab) => {
     const found = await Promise.all(KEYS.map((key) => lab.with(({ kv }) => kv.get(key))));
     return found.every(({ kvs }) => kvs.length === 1);
   },
   solve: async (lab) => {
-    const place = lab.state.isIsolated ? "" : ` '${auditPath(lab, "a")}' --store '${storeOf(lab)}'`;
-    const { text, error } = await lab.execute("a", `cairn audit${place}`);
+    const place = lab.state.isIsolated ? "" : ` '${auditPath(lab, "m1")}' --store '${storeOf(lab)}'`;
+    const { text, error } = await lab.execute("m1", `cairn audit${place}`);
     const command = /^ {2}(cairn restore-keys .*)/m.exec(text)?.[1];
     const lines = text.split("\n");
     const author = lines[lines.findIndex((line) => line.endsWith(`get "${SECRET}"`)) - 1];
     const isReadNamed = author?.includes(`"${CULPRIT}" from 127.0.0.1:`) === true;
     if (command === undefined || !isReadNamed) throw new Error(`cairn audit has printed:\n${text}${error}`);
-    await operate(lab, "a", ["sh", "-c", command]);
-    await operate(lab, "a", ["sh", "-c", `${command} --apply`]);
+    await operate(lab, "m1", ["sh", "-c", command]);
+    await operate(lab, "m1", ["sh", "-c", `${command} --apply`]);
   },
 };
 
 function storeOf(lab: Lab): string {
-  return join(dirname(lab.pathsOn("a").backup), "etcd");
+  return join(dirname(lab.pathsOn("m1").backup), "etcd");
 }
 
 function auditPath(lab: Lab, name: string): string {

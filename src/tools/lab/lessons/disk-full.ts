@@ -12,18 +12,18 @@ export const diskFull: Lesson = {
   name: "disk-full",
   title: "A member's disk is full",
   see: "An etcd member exits with `no space left on device`. A Cairn member keeps running but cannot write to its log. The other members continue.",
-  diagnose: ["cairn doctor", "df -h on the data directory", "cairn lab member logs b"],
+  diagnose: ["cairn doctor", "On m2: df -h /var/lib/etcd/default", "cairn lab member logs m2"],
   fix: [
     "Find the largest files on that volume and delete those that do not belong to etcd: du -xah DIRECTORY | sort -rh | head",
-    "Start the member on b: cairn member start --apply",
+    "Start the member on m2: cairn member start --apply",
   ],
   verify: "df -h   # more than 20 % free; etcdctl endpoint health --cluster",
   takeaway: "Give etcd a dedicated volume, and alert at 80 %. Never delete files below its data directory.",
-  node: "b",
+  node: "m2",
   expected: ["disk.full"],
   needsIsolation: true,
   inject: async (lab) => {
-    const volume = await moveToSmallVolume(lab, "b");
+    const volume = await moveToSmallVolume(lab, "m2");
     // dd writes until the volume is full, so it is expected to fail.
     const file = join(volume, FILLER_FILE);
     execFileSync("sh", ["-c", `dd if=/dev/zero of='${file}' bs=64k 2>/dev/null; true`]);
@@ -37,15 +37,15 @@ export const diskFull: Lesson = {
   },
   byHand: {
     cause: "disk",
-    what: "the core dump that filled the volume is deleted",
+    what: "the core dump that filled the volume was deleted",
     do: async (lab) => {
       await lab.ask({ op: "end", id: "writes" });
-      rmSync(join(volumeOf(lab, "b"), FILLER_FILE), { force: true });
+      rmSync(join(volumeOf(lab, "m2"), FILLER_FILE), { force: true });
     },
-    isDone: async (lab) => !existsSync(join(volumeOf(lab, "b"), FILLER_FILE)),
+    isDone: async (lab) => !existsSync(join(volumeOf(lab, "m2"), FILLER_FILE)),
   },
   solve: async (lab) => {
     await diskFull.byHand!.do(lab);
-    await lab.member("restart", "b");
+    await lab.member("restart", "m2");
   },
 };

@@ -6,11 +6,11 @@ import type { Lesson } from "../lesson.ts";
 export const diskSlow: Lesson = {
   name: "disk-slow",
   title: "A member's disk is slow",
-  see: "On etcd, writes through this member are slow, and all writes if it leads. On Cairn, writes stay fast, even if it leads, and the member logs that it is degraded.",
+  see: "On etcd, writes through this member are slow, and if it is the leader, all writes are. On Cairn, writes stay fast, and the member logs that it is degraded.",
   diagnose: [
     "cairn doctor",
     "Compare etcd_disk_wal_fsync_duration_seconds between the members: one of them is high.",
-    "On Cairn, cairn member list shows it as degraded. Stop a healthy member, and see every write wait for the slow disk.",
+    "On Cairn, cairn member list shows it as degraded. If you stop a healthy member, every write waits for the slow disk.",
   ],
   fix: [
     "Move the member to a dedicated local SSD, or give the volume more IOPS.",
@@ -19,9 +19,9 @@ export const diskSlow: Lesson = {
   ],
   verify: "cairn doctor   # p99 fsync latency below 10 ms",
   takeaway:
-    "A write is acknowledged only after a majority has fsynced it, so one slow disk uses up the margin of three members. Choose disks for latency, not throughput.",
+    "A write is acknowledged only after a majority has fsynced it, so a cluster of three can hide only one slow disk. Choose disks for latency, not throughput.",
   expected: ["disk.fsync-slow"],
   impossible: whyNoSlowDisk,
-  inject: (lab) => writeToSlowDisk(lab, "a", { millis: 150, every: 1 }),
-  byHand: replaceDisk("a"),
+  inject: (lab) => writeToSlowDisk(lab, "m1", { millis: 150, every: 1 }),
+  byHand: replaceDisk("m1"),
 };

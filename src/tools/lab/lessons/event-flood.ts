@@ -27,5 +27,5 @@ export const eventFlood: Lesson = {
       ...{ prefix, rate: 200 },
     });
   },
-  byHand: stopClient("events", "the crash-looping pods are stopped"),
+  byHand: stopClient("events", "the crash-looping pods were stopped"),
 };

@@ -7,7 +7,7 @@ const CHURN = { prefix: "/lab/churn/", values: 120, valueBytes: 1_000_000 };
 export const fragmented: Lesson = {
   name: "fragmented",
   title: "Most of the database file is empty",
-  see: "A file of many gigabytes for little data; slow restarts, slow snapshots, and a database size close to the quota.",
+  see: "The file takes many gigabytes but holds little data. Restarts and snapshots are slow, and the database is close to its quota.",
   diagnose: ["cairn doctor", "etcdctl endpoint status --cluster -w table   # compare DB SIZE with IN USE"],
   fix: ["Defragment one member at a time, the leader last: etcdctl defrag --endpoints=…"],
   verify: "etcdctl endpoint status --cluster -w table   # IN USE near DB SIZE",

@@ -6,17 +6,17 @@ export const learnerLeft: Lesson = {
   title: "A new member was never promoted",
   see: "Three members are running, but losing one voter stops the cluster.",
   diagnose: ["cairn doctor", "etcdctl member list -w table   # IS LEARNER is true"],
-  fix: ["On c: cairn member join --apply"],
+  fix: ["On m3: cairn member join --apply"],
   verify: "etcdctl member list -w table   # no learner",
   takeaway: "A learner replicates all data but does not vote. Promotion is the last step of adding a member.",
   expected: ["learner.left"],
   inject: async (lab) => {
-    await lab.replaceMember("c", true);
+    await lab.replaceMember("m3", true);
     const hasJoined = async (): Promise<boolean> => {
-      const { members } = await lab.with(({ cluster }) => cluster.memberList(), "a", "b");
+      const { members } = await lab.with(({ cluster }) => cluster.memberList(), "m1", "m2");
       return members.every(({ name }) => name !== "");
     };
-    await lab.until(hasJoined, "learner");
+    await lab.until(hasJoined, "the learner to join");
   },
   isHealed: (lab) =>
     lab.with(async ({ cluster }) => !(await cluster.memberList()).members.some(({ isLearner }) => isLearner)),
@@ -25,6 +25,9 @@ export const learnerLeft: Lesson = {
       const { members } = await cluster.memberList();
       const learner = members.find(({ isLearner }) => isLearner);
       if (learner !== undefined)
-        await lab.until(async () => (await cluster.memberPromote(learner.id)) !== undefined, "promotion");
+        await lab.until(
+          async () => (await cluster.memberPromote(learner.id)) !== undefined,
+          "the learner to be promoted",
+        );
     }),
 };

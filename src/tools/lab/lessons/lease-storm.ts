@@ -16,5 +16,5 @@ export const leaseStorm: Lesson = {
     "An expiring lease costs a write for each of its keys. Renew leases instead of creating new ones.",
   expected: ["lease.storm"],
   inject: (lab) => lab.work("leases", { kind: "leases", perSecond: 1500, ttlSeconds: 2 }),
-  byHand: stopClient("leases", "the client that creates the leases is stopped"),
+  byHand: stopClient("leases", "the client that creates the leases was stopped"),
 };

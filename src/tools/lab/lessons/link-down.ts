@@ -9,7 +9,7 @@ export const linkDown: Lesson = {
   see: "Nothing, until the leader changes: then elections take longer, or the cluster stalls.",
   diagnose: [
     "cairn doctor",
-    "The members' logs name the peer that they cannot reach: cairn lab member logs b",
+    "The members' logs name the peer that they cannot reach: cairn lab member logs m2",
   ],
   fix: [
     "Open port 2380 between these two members, in both directions.",

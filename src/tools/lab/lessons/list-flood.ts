@@ -20,7 +20,8 @@ export const listFlood: Lesson = {
     "In the lab: cairn lab repair client",
   ],
   verify: "cairn doctor   # no large lists",
-  takeaway: "A list costs as much as all the objects in it. One client that polls can slow down every other.",
+  takeaway:
+    "A list costs as much as all the objects in it. One client that polls can slow down all the others.",
   expected: ["api.list-flood"],
   needsApiServer: true,
   inject: async (lab) => {
@@ -35,5 +36,5 @@ export const listFlood: Lesson = {
     const request = { method: "GET", path: "/api/v1/secrets" };
     await lab.work("lists", { kind: "api-requests", clients: 32, pauseMillis: 0, request });
   },
-  byHand: stopClient("lists", "the controller that lists all Secrets is stopped"),
+  byHand: stopClient("lists", "the controller that lists all Secrets was stopped"),
 };

@@ -11,12 +11,12 @@ export const memberFrozen: Lesson = {
   ],
   fix: [
     "Look for what blocks the process: a paused virtual machine, a debugger, or an unresponsive disk.",
-    "On b: cairn member stop --apply, then cairn member start --apply",
+    "On m2: cairn member stop --apply, then cairn member start --apply",
   ],
   verify: "etcdctl endpoint health --cluster   # three healthy endpoints",
   takeaway: "An open port does not prove that a member works. Check its health with a read.",
-  node: "b",
+  node: "m2",
   expected: ["member.down", "member.hangs"],
-  inject: async (lab) => void (await lab.ask({ op: "freeze", name: "b", stopMillis: 1, runMillis: 0 })),
-  solve: async (lab) => void (await lab.member("restart", "b")),
+  inject: async (lab) => void (await lab.ask({ op: "freeze", name: "m2", stopMillis: 1, runMillis: 0 })),
+  solve: async (lab) => void (await lab.member("restart", "m2")),
 };

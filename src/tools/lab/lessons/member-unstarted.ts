@@ -15,7 +15,10 @@ export const memberUnstarted: Lesson = {
   inject: (lab) =>
     lab.with(async ({ cluster }) => {
       const peerUrls = ["http://127.0.0.1:1"];
-      await lab.until(async () => (await cluster.memberAdd(peerUrls)) !== undefined, "fourth member");
+      await lab.until(
+        async () => (await cluster.memberAdd(peerUrls)) !== undefined,
+        "a fourth member to be added",
+      );
     }),
   isHealed: async (lab) => (await lab.with(unstarted)).length === 0,
   solve: (lab) =>

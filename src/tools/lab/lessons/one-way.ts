@@ -20,5 +20,5 @@ export const oneWay: Lesson = {
     const others = MEMBER_NAMES.filter((name) => name !== follower);
     await lab.links(others.map((to) => ({ from: follower, to, effect: { kind: "reject" } }) as const));
   },
-  byHand: repairNetwork("the firewall rule is corrected"),
+  byHand: repairNetwork("the firewall rule was corrected"),
 };

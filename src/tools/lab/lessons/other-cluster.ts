@@ -1,4 +1,5 @@
 // A member was started with the data directory of another cluster.
+import { awaitMember } from "../engine/readiness.ts";
 import type { Lesson } from "../lesson.ts";
 
 export const otherCluster: Lesson = {
@@ -6,24 +7,25 @@ export const otherCluster: Lesson = {
   title: "A member's directory belongs to another cluster",
   see: "One member is running and responds, but is not connected to the others: `cluster ID mismatch`.",
   diagnose: ["cairn doctor", "etcdctl endpoint status -w json   # cluster_id differs"],
-  fix: ["On b, give up the other cluster's data and join again: cairn member join --apply"],
+  fix: ["On m2, discard the other cluster's data and join again: cairn member join --apply"],
   verify: "etcdctl endpoint status --cluster -w table   # three members, one leader",
   takeaway:
     "A copied or old data directory keeps the ID of its original cluster. A member with an empty directory gets the ID from its peers.",
-  node: "b",
-  // Clients avoid b, because no repair could merge writes that two clusters have acknowledged.
-  clientVia: ["a", "c"],
+  node: "m2",
+  // Clients avoid m2, because no repair could merge writes that two clusters have acknowledged.
+  clientVia: ["m1", "m3"],
   expected: ["member.cluster-id"],
   inject: async (lab) => {
-    await lab.wipe("b");
-    const right = lab.readFlags("b");
-    lab.changeFlags("b", {
-      "initial-cluster": `b=${right["initial-advertise-peer-urls"]}`,
+    await lab.wipe("m2");
+    const right = lab.readFlags("m2");
+    lab.changeFlags("m2", {
+      "initial-cluster": `m2=${right["initial-advertise-peer-urls"]}`,
       "initial-cluster-state": "new",
       "initial-cluster-token": "another-cluster",
     });
-    await lab.member("start", "b");
-    lab.changeFlags("b", right);
+    await lab.member("start", "m2");
+    await awaitMember(lab, "m2");
+    lab.changeFlags("m2", right);
   },
-  solve: (lab) => lab.replaceMember("b"),
+  solve: (lab) => lab.replaceMember("m2"),
 };

@@ -12,7 +12,7 @@ export const overloadReads: Lesson = {
     "The log says `apply request took too long` with a response size of many megabytes.",
   ],
   fix: [
-    "Find the client: in Kubernetes by user agent in the API server's audit log, else by its connections.",
+    "Find the client: in Kubernetes by user agent in the API server's audit log, otherwise by its connections.",
     "Make the client paginate (limit), or use a watch instead of repeated lists.",
     "In the lab: cairn lab repair client",
   ],
@@ -23,5 +23,5 @@ export const overloadReads: Lesson = {
     await lab.with((client) => fill(client, { prefix: "/lab/objects/", values: 3000, valueBytes: 10_000 }));
     await lab.work("reads", { kind: "big-reads", clients: 6, prefix: "/lab/objects/" });
   },
-  byHand: stopClient("reads", "the client that lists everything is stopped"),
+  byHand: stopClient("reads", "the client that lists everything was stopped"),
 };

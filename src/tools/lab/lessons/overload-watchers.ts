@@ -19,5 +19,5 @@ export const overloadWatchers: Lesson = {
     await lab.work("writes", { kind: "writes", clients: 4, valueBytes: 4096, keys: 50, prefix, rate: 40 });
     await lab.work("watchers", { kind: "stalled-watchers", watchers: 1000, prefix });
   },
-  byHand: stopClient("watchers", "the client that does not read is stopped"),
+  byHand: stopClient("watchers", "the client that does not read was stopped"),
 };

@@ -17,5 +17,5 @@ export const overloadWrites: Lesson = {
   expected: ["writes.flood", "load.apply-lag"],
   inject: (lab) =>
     lab.work("writes", { kind: "writes", clients: 500, valueBytes: 40_000, keys: 20, prefix: "/lab/loop/" }),
-  byHand: stopClient("writes", "the client that writes too much is stopped"),
+  byHand: stopClient("writes", "the client that writes too much was stopped"),
 };

@@ -20,5 +20,5 @@ export const packetLoss: Lesson = {
   expected: ["net.loss"],
   filtersPackets: true,
   inject: async (lab) => lab.links([], [{ node: await lab.follower(), lossPercent: 20 }]),
-  byHand: repairNetwork("the faulty cable is replaced"),
+  byHand: repairNetwork("the faulty cable was replaced"),
 };

@@ -6,11 +6,11 @@ export const restoreBackup: Lesson = {
   name: "restore-backup",
   title: "Two of three disks are lost, and a backup exists",
   see: "The cluster is unavailable, and two members cannot be started: their data directories are empty.",
-  diagnose: ["cairn doctor", "ls the data directories: two are gone"],
+  diagnose: ["cairn doctor", "On each node: ls /var/lib/etcd/default   # missing on two of them"],
   fix: [
-    "Do not restore the backup: member a has newer data. On b and c: cairn member stop --apply",
-    "On a: cairn restore --from-member --apply",
-    "On b, then on c: cairn member join --apply",
+    "Do not restore the backup: member m1 has newer data. On m2 and m3: cairn member stop --apply",
+    "On m1: cairn restore --from-member --apply",
+    "On m2, then on m3: cairn member join --apply",
   ],
   verify: "etcdctl endpoint status --cluster -w table   # three members",
   takeaway: "A backup is the last resort: a single intact member also has the writes made since the backup.",
@@ -18,12 +18,12 @@ export const restoreBackup: Lesson = {
   inject: async (lab) => {
     await backUp(lab);
     await lab.moreWrites();
-    // As the leader, member a has every acknowledged write; a follower may be missing the last write.
-    await lab.makeLeader("a");
-    for (const name of ["b", "c"]) await lab.wipe(name);
+    // As the leader, member m1 has every acknowledged write; a follower may be missing the last write.
+    await lab.makeLeader("m1");
+    for (const name of ["m2", "m3"]) await lab.wipe(name);
   },
   solve: async (lab) => {
-    await operate(lab, "a", ["cairn", "restore", "--from-member", "--apply"]);
-    for (const name of ["b", "c"]) await operate(lab, name, ["cairn", "member", "join", "--apply"]);
+    await operate(lab, "m1", ["cairn", "restore", "--from-member", "--apply"]);
+    for (const name of ["m2", "m3"]) await operate(lab, name, ["cairn", "member", "join", "--apply"]);
   },
 };

@@ -25,7 +25,7 @@ export const starvedLeader: Lesson = {
   },
   byHand: {
     cause: "client",
-    what: "other workloads are moved off the host",
+    what: "other workloads were moved off the host",
     do: async (lab) => {
       for (const name of MEMBER_NAMES) await lab.ask({ op: "freeze", name, stopMillis: 0, runMillis: 0 });
     },

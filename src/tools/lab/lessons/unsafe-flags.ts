@@ -8,17 +8,18 @@ export const unsafeFlags: Lesson = {
   see: "Nothing; the member is even faster than the others. After a power failure it loses acknowledged writes.",
   diagnose: ["cairn doctor", "ps -fC etcd   # the member's command line"],
   fix: [
-    "Remove the flag (in the lab: from /etc/default/etcd on b), and restart the member: cairn member restart --apply",
+    "Remove the flag (in the lab: from /etc/default/etcd on m2), and restart the member: cairn member restart --apply",
     "Or, in the lab: cairn lab repair flags",
   ],
   verify: "cairn doctor   # no unsafe flag",
   takeaway:
     "--unsafe-no-fsync and --force-new-cluster are meant for a single test or recovery. Remove them afterwards.",
-  node: "b",
+  node: "m2",
   expected: ["data.unsafe-flags"],
   inject: async (lab) => {
-    lab.changeFlags("b", { "unsafe-no-fsync": "true" });
-    await lab.member("restart", "b");
+    lab.changeFlags("m2", { "unsafe-no-fsync": "true" });
+    await lab.member("restart", "m2");
+    await lab.until(() => lab.isHealthy(), "three healthy members");
   },
-  byHand: correctFlags("b", () => ({ "unsafe-no-fsync": undefined })),
+  byHand: correctFlags("m2", () => ({ "unsafe-no-fsync": undefined })),
 };

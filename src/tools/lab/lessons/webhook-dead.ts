@@ -58,12 +58,12 @@ export const webhookDead: Lesson = {
         body: { metadata: { name: "policy" }, webhooks: [hook] },
       },
     });
-    await lab.until(async () => !(await canWrite(lab)), "rejected write");
+    await lab.until(async () => !(await canWrite(lab)), "a write to be rejected");
     await lab.work("deployments", { kind: "api-requests", clients: 1, pauseMillis: 500, request: WRITE });
   },
   byHand: {
     cause: "webhook",
-    what: "the webhook's server runs again",
+    what: "the webhook's server was started",
     do: (lab) => lab.work("webhook", { kind: "webhook" }),
     isDone: canWrite,
   },

@@ -27,5 +27,5 @@ export const wrongMtu: Lesson = {
       via: MEMBER_NAMES.filter((name) => name !== follower),
     });
   },
-  byHand: repairNetwork("the MTU is corrected"),
+  byHand: repairNetwork("the MTU was corrected"),
 };

@@ -15,9 +15,9 @@ export const wrongRestore: Lesson = {
     "etcdctl endpoint status -w json   # the revision is lower than what clients have seen",
   ],
   fix: [
-    "Give the present data a higher revision. On b and c: cairn member stop --apply",
-    "On a: cairn restore --from-member --apply",
-    "On b, then on c: cairn member join --apply",
+    "Give the current data a higher revision. On m2 and m3: cairn member stop --apply",
+    "On m1: cairn restore --from-member --apply",
+    "On m2, then on m3: cairn member join --apply",
   ],
   verify: "etcdctl endpoint status --cluster -w json   # the revision is far above the old one",
   takeaway:
@@ -28,7 +28,7 @@ export const wrongRestore: Lesson = {
     await backUp(lab);
     await lab.with((client) => fill(client, { prefix: "/lab/after/", values: 500, valueBytes: 10 }));
     await restore(lab, false);
-    await lab.until(() => lab.isHealthy(), "health after the restore");
+    await lab.until(() => lab.isHealthy(), "three healthy members");
     // Write more keys, which a second restore of the old backup would lose. Then stop the client, to imitate stalled
     // Kubernetes controllers.
     await lab.moreWrites();
@@ -39,7 +39,7 @@ export const wrongRestore: Lesson = {
   },
   byHand: {
     cause: "backup",
-    what: "a new snapshot is restored, with a bumped revision",
+    what: "a new snapshot was restored with a bumped revision",
     do: async (lab) => {
       await backUp(lab);
       await restore(lab, true);
