@@ -8,7 +8,7 @@ import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import type { LocalMember } from "../host/procedure/local-member.ts";
 import { keepNewestData } from "../host/procedure/newest-data.ts";
 import { enforce, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type Procedure, startSteps } from "../host/procedure/procedure.ts";
+import { cannotStart, type Procedure, startSteps } from "../host/procedure/procedure.ts";
 import { signal } from "../host/procedure/programs.ts";
 import { isRunning, processesOf, restartMillisOf, waitForExit } from "../host/procedure/service.ts";
 import { checkRestart, checkStop } from "./checks.ts";
@@ -89,14 +89,18 @@ export async function restart(procedure: Procedure): Promise<void> {
     );
   const handOver = handOverSteps(procedure, found);
   if (local.service === undefined) {
-    print(
-      "Neither the kubelet nor systemd runs this member. With --stop-command and --start-command, this command restarts it.",
-    );
+    if (!procedure.applies)
+      print(
+        "Neither the kubelet nor systemd runs this member. With --stop-command and --start-command, this command restarts it.",
+      );
     const next = [
       { on: local.name, command: "restart the member with its usual flags" },
       here("member list"),
     ];
-    return await runPlan({ steps: handOver, next: () => next }, procedure);
+    return await runPlan(
+      { steps: handOver, next: () => next, shortfall: cannotStart(local, "restarted") },
+      procedure,
+    );
   }
   const steps = [
     ...handOver,

@@ -80,6 +80,14 @@ test("a join prints its plan, and an unknown or empty node is refused", async (t
   assert.equal((await one.client().cluster.memberList()).members.length, 1);
 });
 
+test("a command that leaves its whole job to the operator fails, but its dry run does not", async () => {
+  const words = `start --bootstrap --no-copy ${NEW_NODE}`;
+  assert.equal((await member(words)).code, 0);
+  const { code, text } = await member(`${words} --apply`);
+  assert.match(text, /new was not started.*--start-command.*^Next, on new: start the member/ms);
+  assert.equal(code, 1);
+});
+
 test("no command starts a member whose settings would remove the others", async () => {
   const file = `${temporaryDirectory()}/etcd.yaml`;
   writeFileSync(file, `name: new\ndata-dir: ${temporaryDirectory()}\nforce-new-cluster: true\n`);

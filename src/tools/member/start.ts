@@ -15,7 +15,13 @@ import { type Caller, doctorOn, listedOf } from "../host/procedure/caller.ts";
 import { endSteps, sameCluster } from "../host/procedure/end.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { enforce, type Next, Refusal, runPlan, type Step, waitUntil } from "../host/procedure/plan.ts";
-import { type Procedure, type Reach, startByHand, startSteps } from "../host/procedure/procedure.ts";
+import {
+  cannotStart,
+  type Procedure,
+  type Reach,
+  startByHand,
+  startSteps,
+} from "../host/procedure/procedure.ts";
 import { etcdDatabaseBytes } from "../host/procedure/room.ts";
 import { safetyCopySteps } from "../host/procedure/safety-copy.ts";
 import { isRunning } from "../host/procedure/service.ts";
@@ -82,7 +88,7 @@ export async function start(procedure: Procedure): Promise<void> {
     ...apiServer,
     ...(isJoining ? [] : await sameClusterSteps(procedure, found, { mayLackQuorum: true })),
   ];
-  await runPlan({ steps, next }, procedure);
+  await runPlan({ steps, next, shortfall: isStarted ? undefined : cannotStart(local, "started") }, procedure);
 }
 
 /**

@@ -10,7 +10,7 @@ import { listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
 import { storedIn } from "../host/procedure/local-data.ts";
 import { enforce, type Next, type Plan, Refusal, runPlan, type Step } from "../host/procedure/plan.ts";
-import { type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
+import { cannotStart, type Procedure, startByHand, stopSteps } from "../host/procedure/procedure.ts";
 import { runProgram, tryProgram } from "../host/procedure/programs.ts";
 import { serverArgs } from "../host/settings/flags.ts";
 import { checkSettingsForCairn } from "./cairn-settings.ts";
@@ -149,6 +149,7 @@ async function inPlace(
         ? []
         : await sameClusterSteps(procedure, found, { mayLackQuorum: true })),
     ],
+    shortfall: cannotStart(local, "switched"),
     next: () =>
       local.service === undefined
         ? startByHand(local)

@@ -28,6 +28,8 @@ export type Plan = {
   readonly confirmations?: readonly string[];
   /** Lines about a way to lose less. They are printed until the loss is accepted. */
   readonly alternative?: readonly string[] | undefined;
+  /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
+  readonly shortfall?: string | undefined;
   /** Called after the last step. */
   readonly next: () => readonly Next[] | Promise<readonly Next[]>;
 };
@@ -61,7 +63,7 @@ export function enforce(refusal: Refusal | undefined): void {
 
 /** Prints the plan, and with --apply carries it out. */
 export async function runPlan(
-  { steps, loss, unknownLoss, isLossless, confirmations = [], alternative = [], next }: Plan,
+  { steps, loss, unknownLoss, isLossless, confirmations = [], alternative = [], shortfall, next }: Plan,
   { print, applies, acceptsLoss, again, onStep }: Run,
 ): Promise<void> {
   if (steps.length > 0) {
@@ -86,6 +88,7 @@ export async function runPlan(
     await run((line) => print(`      ${line}`));
   }
   const left = await next();
+  if (applies && shortfall !== undefined) throw new Refusal(shortfall, ...left);
   print(left.length === 0 ? "\nDone. Nothing is left to do." : "");
   printNext(left, print);
 }

@@ -49,7 +49,7 @@ export const CONNECTION_FLAGS: readonly FlagSpec[] = GLOBAL_FLAGS.map((flag) =>
     : { ...flag, hidden: !CONNECTION.includes(flag.name) },
 );
 export const APPLY = bool("apply", "carry out the plan; without this flag, nothing is changed");
-export const ACCEPT_LOSS = bool("accept-loss", "with --apply: give up the data that the plan names as lost");
+export const ACCEPT_LOSS = bool("accept-loss", "with --apply: accept the data loss that the plan describes");
 export const GONE: FlagSpec = strings("gone", "unreachable members whose machines are off or destroyed");
 /** The flags that `withLocalMember` needs. */
 export const PROCEDURE_FLAGS: readonly FlagSpec[] = [...LOCAL_MEMBER_FLAGS, ...CONNECTION_FLAGS];
@@ -332,4 +332,10 @@ export function startSteps(
 /** What the operator of a bare member does after its data was changed. */
 export function startByHand({ name, service }: LocalMember): Next[] {
   return service === undefined ? [{ on: name, command: "start the member with its usual flags" }] : [];
+}
+
+/** The `shortfall` of a command whose whole job is to start the member. Undefined if it is able to. */
+export function cannotStart({ name, service }: LocalMember, outcome: string): string | undefined {
+  if (service !== undefined) return undefined;
+  return `${name} was not ${outcome}, because neither the kubelet nor systemd runs it. Do it yourself, or specify --stop-command and --start-command`;
 }
