@@ -24,12 +24,12 @@ async function offered(line: string): Promise<string[]> {
 
 test("the commands are those of cairn --help, and their subcommands and flags those of their help", async () => {
   const commands = await offered("");
-  assert.deepEqual(commands, sorted(cairn("--help").match(/(?<=^ {2})(?!version)[a-z-]+/gm)));
+  assert.deepEqual(commands, sorted(cairn("--help").match(/(?<=^ {2})[a-z-]+/gm)));
   for (const command of commands.filter((name) => name !== "serve")) {
     const children = (await offered(`${command} `)).filter(() => command !== "completion");
     const paths = [[command], ...children.map((child) => [command, child])];
     const helps = runLines(
-      [command, "main"],
+      [command === "version" ? "completion" : command, "main"],
       paths.map((path) => [...path, "--help"]),
     );
     const listed = /^Available Commands:\n(.*?)\n\n/ms.exec(helps[0]!.stdout)?.[1] ?? "";

@@ -1,18 +1,24 @@
-// Implements `cairn completion`, and the `cairn __complete` command that the completion scripts call. Candidates come
-// from the tools' command trees and the server's flag table. Completion must never run a command.
+// The full command tree of `cairn`, and what has no tool of its own: shell completion, `cairn version`, and the error for
+// an unknown command. Neither a completion nor a suggestion may ever run a command.
 
+import { CAIRN_RELEASE, SERVER_VERSION } from "./base/version.ts";
+import { commandSuggestion } from "./cli/advice.ts";
 import { args, Command, type CommandSpec } from "./cli/command.ts";
 import { COMPLETE, complete, completionScript } from "./cli/completion.ts";
+import { Exit } from "./cli/exit.ts";
 import type { FlagSpec } from "./cli/flag.ts";
+import { outputFlag, wantsJson } from "./cli/output-flag.ts";
 import { runCommands } from "./cli/run-commands.ts";
 import { FEATURE_GATE_NAMES } from "./config/feature-gates.ts";
 import { FLAGS, type FlagDefinition } from "./config/flag-table.ts";
+import { versionText } from "./config/parse.ts";
 import { reportUnexpected } from "./node/process/unexpected.ts";
 import { ROOT as AUDIT } from "./tools/audit/main.ts";
 import { ROOT as BACKUP } from "./tools/backup/main.ts";
 import { ROOT as CERT } from "./tools/cert/main.ts";
 import { ROOT as DASHBOARD } from "./tools/dashboard/main.ts";
 import { ROOT as DOCTOR } from "./tools/doctor/main.ts";
+import { etcdctl } from "./tools/etcdctl/commands.ts";
 import { ROOT as EXPORT } from "./tools/export/main.ts";
 import { ROOT as ENTRY } from "./tools/inspect/entry.ts";
 import { ROOT as INSPECT } from "./tools/inspect/main.ts";
@@ -42,7 +48,17 @@ etcdctl and etcdutl have a completion command too.`,
   choices: SHELLS,
   run: ({ args: [shell], output }) => output.out(completionScript(shell!, "cairn")),
 };
-const ROOT: CommandSpec = { use: "cairn", commands: [COMPLETION] };
+const VERSION: CommandSpec = {
+  use: "version",
+  short: "Shows Cairn's version, and the etcd version it is compatible with",
+  args: args.none,
+  flags: [outputFlag()],
+  run({ flags, output }) {
+    const versions = { cairn: CAIRN_RELEASE, etcd: SERVER_VERSION, node: process.versions.node };
+    output.out(wantsJson(flags) ? `${JSON.stringify(versions, undefined, 2)}\n` : versionText("cairn"));
+  },
+};
+const ROOT: CommandSpec = { use: "cairn", commands: [COMPLETION, VERSION] };
 
 function serverFlag({ name, kind, usage, choices }: FlagDefinition): FlagSpec {
   const gates = FEATURE_GATE_NAMES.flatMap((gate) => [`${gate}=true`, `${gate}=false`]);
@@ -52,7 +68,7 @@ function serverFlag({ name, kind, usage, choices }: FlagDefinition): FlagSpec {
   return { ...spec, choices: kind === "gates" ? gates : choices };
 }
 
-/** The full command tree of `cairn`, used only for completion and docs/commands.md: bin/cairn starts the server and the tools. */
+/** The full command tree of `cairn`, for completion, suggestions and docs/commands.md. bin/cairn starts the server and the tools. */
 export function cairnTree(): Command {
   const flags = FLAGS.map(serverFlag);
   const serve = { use: "serve", short: "Starts a server", args: args.none, flags, run: () => undefined };
@@ -85,8 +101,29 @@ export function completeCairn(args: readonly string[]): Promise<string> {
   return complete(cairnTree(), args[0]?.startsWith("-") ? ["serve", ...args] : args);
 }
 
+function suggestionFor(word: string): string | undefined {
+  if (/^(upgrade|downgrade|rollback)$/.test(word))
+    return "Install the other release, and run cairn member restart on each node in turn. See docs/upgrading.md.";
+  const names = new Command(etcdctl, {}).commands.map(({ name }) => name);
+  if (word !== "check" && [...names, "compact"].includes(word))
+    return `That is an etcdctl command, and etcdctl comes with Cairn: etcdctl ${word} --help`;
+  return commandSuggestion(word, cairnTree());
+}
+
+function rejectCommand(word: string): number {
+  const lines = [
+    // A misplaced URL or variable may contain a password.
+    `Error: unknown command ${JSON.stringify(word.replace(/([:=]).+/s, "$1*"))} for "cairn"`,
+    suggestionFor(word),
+    "Run 'cairn --help' for usage.\n",
+  ];
+  process.stderr.write(lines.filter(Boolean).join("\n"));
+  return Exit.Usage;
+}
+
 export async function main(args: readonly string[]): Promise<number> {
-  if (args[0] !== COMPLETE) return await runCommands(ROOT, args);
+  if (args[0] === "completion" || args[0] === "version") return await runCommands(ROOT, args);
+  if (args[0] !== COMPLETE) return rejectCommand(args[0]!);
   reportUnexpected("cairn completion");
   process.stdout.write(await completeCairn(args.slice(1)));
   return 0;

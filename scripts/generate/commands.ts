@@ -20,7 +20,11 @@ This page lists the commands and flags of \`cairn\`. \`cairn COMMAND --help\` pr
 [few differences](differences.md).
 
 A flag without a type is a switch; \`--flag=false\` turns it off. A value of the type \`strings\` is a list separated by
-commas, and a flag of the type \`stringArray\` can be repeated. A \`duration\` is written like \`90s\` or \`1h30m\`.`;
+commas, and a flag of the type \`stringArray\` can be repeated. A \`duration\` is written like \`90s\` or \`1h30m\`.
+Commands that can print JSON do so with \`--output json\`; \`etcdctl\` and \`etcdutl\` keep etcd's \`--write-out json\`.
+
+A command exits with 0 if it has done its work or finished a dry run, with 1 if it has failed or found a problem, and with 2
+if the command line is invalid. [The doctor](#cairn-doctor) and [the server](member-does-not-start.md) also use 2 in other cases.`;
 
 const SERVE = `\`\`\`
 cairn [serve] [flags]

@@ -2,6 +2,7 @@
 // unique prefixes of command names, and cobra's error messages. It writes only to the given Output, and returns the
 // exit code instead of exiting.
 import { goQuote } from "../base/go/quote.ts";
+import { editDistance } from "../base/similar-names.ts";
 import type { Choices, Flag, FlagSpec } from "./flag.ts";
 import { makeFlag, standsAlone } from "./flag.ts";
 import { FlagSet } from "./flag-set.ts";
@@ -212,20 +213,6 @@ export class Command {
 
 /** Largest edit distance at which a command is suggested. */
 const EDITS_MAX = 2;
-
-/** Returns the Levenshtein distance between two names. */
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replaced = row[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(replaced, row[j]! + 1, next[j - 1]! + 1));
-    }
-    row = next;
-  }
-  return row[b.length]!;
-}
 
 /**
  * Returns cobra's "Did you mean this?" text, which follows an "unknown command" error; empty without a

@@ -1,8 +1,9 @@
 // Builds a command tree and runs a command line on it, with cobra's error messages.
 import { must } from "../base/assert.ts";
 import { hideInMessage } from "../node/process/hidden-passwords.ts";
+import { adviceFor, suggestionFor } from "./advice.ts";
 import { Command, type CommandSpec, type Outcome, type Output, type RootOptions } from "./command.ts";
-import { ExitError } from "./exit.ts";
+import { Exit, ExitError } from "./exit.ts";
 import { helpText, usageText } from "./usage.ts";
 
 /** Builds the command tree, and adds cobra's `help` command. */
@@ -26,9 +27,9 @@ export function commandTree(spec: CommandSpec, options: RootOptions = {}): Comma
 function refusal(command: Command): string | undefined {
   const wrong = command.spec.args?.(command.flags.args, command);
   if (wrong !== undefined) return wrong;
+  if (!command.runnable) return "a subcommand is required";
   // The tools inherit this flag with etcdctl's connection flags, and must not ignore it.
-  if (command.path().startsWith("cairn") && command.flags.changed("write-out"))
-    return "--write-out is a flag of etcdctl, and this command prints only text";
+  if (isCairn(command) && command.flags.changed("write-out")) return "unknown flag: --write-out";
   const missing = command.flags.all().filter((flag) => flag.spec.required === true && !flag.changed);
   if (missing.length === 0) return undefined;
   return `required flag(s) "${missing.map((flag) => flag.spec.name).join('", "')}" not set`;
@@ -36,24 +37,34 @@ function refusal(command: Command): string | undefined {
 
 /**
  * Whether to show the help of a command group. etcd's tools also do so for an unknown subcommand, unless the group has
- * an `args` check, which rejects it.
+ * an `args` check, which rejects it. `cairn` fails instead, so that a script does not take the help for a backup.
  */
 function isGroupAlone(command: Command): boolean {
-  return !command.runnable && command.spec.args?.(command.flags.args, command) === undefined;
+  return (
+    !isCairn(command) && !command.runnable && command.spec.args?.(command.flags.args, command) === undefined
+  );
 }
 
-/** cobra prints the whole usage, but a long list of flags would push the error off the screen. */
-function adviceFor(error: string, command: Command): string {
-  const { commonFlags, example } = command.spec;
-  const dryRun = command.flags.lookup("apply") && {
-    "dry-run": "Without --apply, this command is a dry run.",
-  };
-  const flagHints = { ...dryRun, ...command.spec.flagHints };
-  if (commonFlags === undefined) return usageText(command);
-  const hint = Object.entries(flagHints).find(([name]) => error === `unknown flag: --${name}`)?.[1];
-  const way =
-    hint ?? example?.replace(/^/, "Examples:\n") ?? `Usage: ${command.parent!.path()} ${command.spec.use}`;
-  return `${way}\nRun '${command.path()} --help' for all flags.`;
+/** The tools of `cairn` have their own usage errors. All other programs keep cobra's. */
+function isCairn(command: Command): boolean {
+  return command.path().startsWith("cairn");
+}
+
+function usageError(error: string, command: Command, given: readonly string[], output: Output): Outcome {
+  if (!isCairn(command)) {
+    output.err(`Error: ${error}\n${usageText(command)}\n`);
+    return { code: Exit.Error, error };
+  }
+  output.err(`Error: ${hideInMessage(error, given)}\n${adviceFor(error, command)}\n`);
+  return { code: Exit.Usage, error };
+}
+
+function failed({ message, code }: ExitError, command: Command, output: Output): Outcome {
+  output.err(`Error: ${message}\n`);
+  if (!isCairn(command)) return { code, error: undefined };
+  const suggestion = suggestionFor(message, command);
+  if (suggestion !== undefined) output.err(`${suggestion}\n`);
+  return { code: code === Exit.BadArgs ? Exit.Usage : code, error: undefined };
 }
 
 /** Only URLs are masked, because a key or an image may look like a login, and printed commands must work. */
@@ -70,7 +81,7 @@ function withoutUrlPasswords(output: Output, args: readonly string[]): Output {
 export async function execute(root: Command, given: readonly string[], output: Output): Promise<Outcome> {
   const { command, rest, error } = root.find(given);
   // etcd's tools quote their arguments unchanged, and scripts may compare that output.
-  const hiddenArgs = root.path().startsWith("cairn") ? given : [];
+  const hiddenArgs = isCairn(root) ? given : [];
   if (error !== undefined) {
     output.err(`Error: ${hideInMessage(error, hiddenArgs)}\nRun '${command.path()} --help' for usage.\n`);
     return { code: 1, error };
@@ -82,17 +93,13 @@ export async function execute(root: Command, given: readonly string[], output: O
     return { code: 0, error: undefined };
   }
   const refused = parseError ?? refusal(command);
-  if (refused !== undefined) {
-    output.err(`Error: ${hideInMessage(refused, hiddenArgs)}\n${adviceFor(refused, command)}\n`);
-    return { code: 1, error: refused };
-  }
+  if (refused !== undefined) return usageError(refused, command, given, output);
   const masked = withoutUrlPasswords(output, hiddenArgs);
   try {
     await command.spec.run!({ command, flags: command.flags, args: command.flags.args, output: masked });
   } catch (failure) {
     if (!(failure instanceof ExitError)) throw failure;
-    masked.err(`Error: ${failure.message}\n`);
-    return { code: failure.code, error: undefined };
+    return failed(failure, command, masked);
   }
   return { code: 0, error: undefined };
 }

@@ -29,7 +29,10 @@ export const Exit = {
   InvalidInput: 3,
   BadFeature: 4,
   Interrupted: 5,
+  /** An invalid command line. In `cairn`, which shares code with etcdctl, `execute` turns it into `Usage`. */
   BadArgs: 128,
+  /** The exit code of every usage error of `cairn`, as in Go's flag package. 1 would mean an unhealthy cluster. */
+  Usage: 2,
 } as const;
 
 export function fail(code: number, message: string): never {

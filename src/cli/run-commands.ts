@@ -4,12 +4,8 @@ import type { CommandSpec } from "./command.ts";
 import { commandTree, execute } from "./execute.ts";
 import { SilentExit } from "./exit.ts";
 
-/** Returns the exit code, which is `usageCode` for an invalid command line. */
-export async function runCommands(
-  root: CommandSpec,
-  args: readonly string[],
-  usageCode = 1,
-): Promise<number> {
+/** Returns the exit code. */
+export async function runCommands(root: CommandSpec, args: readonly string[]): Promise<number> {
   reportUnexpected(`cairn ${args[0]}`);
   const tree = commandTree(root);
   const output = {
@@ -18,8 +14,7 @@ export async function runCommands(
     err: (text: string) => void process.stderr.write(text === "Error: \n" ? "" : text),
   };
   try {
-    const { code, error } = await execute(tree, args, output);
-    return error === undefined ? code : usageCode;
+    return (await execute(tree, args, output)).code;
   } catch (error) {
     if (error instanceof SilentExit) return error.code;
     throw error;

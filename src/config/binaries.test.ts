@@ -64,10 +64,8 @@ test(
   },
 );
 
-test("cairn prints its help and rejects unknown commands", () => {
+test("cairn prints its help, and does not take a flag's value for a command", () => {
   const directory = packageWith("console.log('served');");
   assert.match(run(directory, "cairn", ["--help"]).text, /^Usage:/);
-  const unknown = run(directory, "cairn", ["frobnicate"]);
-  assert.equal(unknown.status, 2);
-  assert.match(unknown.text, /^cairn: unknown command "frobnicate"/);
+  assert.equal(run(directory, "cairn", ["--name", "backup"]).text, "served\n");
 });

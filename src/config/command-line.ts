@@ -10,7 +10,7 @@ import type { FlagValues } from "./flag-values.ts";
 export type CommandLine =
   | { readonly kind: "parsed"; readonly rest: readonly string[] }
   | { readonly kind: "help" }
-  | { readonly kind: "wrong"; readonly message: string };
+  | { readonly kind: "wrong"; readonly message: string; readonly unknownFlag?: string };
 
 /** Stores each flag in `values`, except --experimental-* flags, which go to `experimental` as typed. */
 export function readCommandLine(
@@ -30,7 +30,11 @@ export function readCommandLine(
     const kind = flagKind(flag.name);
     if (kind === undefined) {
       if (flag.name === "help" || flag.name === "h") return { kind: "help" };
-      return wrong(`flag provided but not defined: -${flag.name}`);
+      return {
+        kind: "wrong",
+        message: `flag provided but not defined: -${flag.name}`,
+        unknownFlag: flag.name,
+      };
     }
     let value = flag.value;
     if (value === undefined && kind === "switch") value = "true";

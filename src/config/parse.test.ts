@@ -390,9 +390,6 @@ test("a terminal gets readable log lines, unless a log format or a log file is c
   assert.equal(format({ args: "--config-file=x", file: "log-format: json" }), "json");
   assert.equal(format({ args: "--log-outputs=stdout" }), "json");
   assert.equal(format({ args: "--log-outputs=/tmp/x.log" }), "json");
-  const wrong = run({ isTerminal: true, args: "--nosuch" });
-  assert(wrong.kind === "printed" && wrong.exitCode === 2);
-  assert.equal(wrong.stderr, "flag provided but not defined: -nosuch\nRun etcd --help for all flags.\n");
 });
 
 test("no flag value makes the parser throw", () => {

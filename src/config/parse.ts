@@ -1,12 +1,13 @@
 // Parses arguments, environment and file into a Config, in etcd's order: flags, then environment or file,
 // then checks. Pure: text to print, lines to log and the exit code are returned as the outcome.
 
-import { basename } from "node:path";
 import { goQuote } from "../base/go/quote.ts";
+import { didYouMean, similarNames } from "../base/similar-names.ts";
 import { CAIRN_RELEASE, SERVER_VERSION } from "../base/version.ts";
 import type { LevelName } from "../node/logger/format.ts";
 import { DEFAULT_LOGGING, type LoggingOptions } from "../node/logger/logger.ts";
 import { hideInMessage, hidePasswords } from "../node/process/hidden-passwords.ts";
+import { isStartedAsCairn } from "../node/process/process-name.ts";
 import type { Fields } from "../ports/logger.ts";
 import { buildConfig, startProblem, startWarnings } from "./build.ts";
 import { readCommandLine } from "./command-line.ts";
@@ -15,6 +16,7 @@ import { readConfigFile } from "./config-file.ts";
 import { applyDefaultHost } from "./default-host.ts";
 import { asksForFips, type Environment, readEnvironment } from "./environment.ts";
 import { applyExperimental, experimentalWarning } from "./experimental-flags.ts";
+import { FLAGS } from "./flag-table.ts";
 import { FlagValues } from "./flag-values.ts";
 import { helpText, usageText } from "./help.ts";
 import type { LogLine } from "./log-line.ts";
@@ -46,8 +48,9 @@ export type Sources = {
 };
 
 const CALLER = "config/parse.ts";
-/** Printed on a terminal instead of the usage text, which would scroll the error out of view. */
-export const HELP_HINT = "Run etcd --help for all flags.\n";
+/** `cairn` prints this instead of the usage text, which would scroll the error out of view. */
+export const HELP_HINT =
+  "Run 'cairn serve --help' for the server's flags, or 'cairn --help' for other commands.\n";
 const PARSE_FAILED = "failed to verify flags";
 
 export function parseConfig(sources: Sources): Outcome {
@@ -56,21 +59,34 @@ export function parseConfig(sources: Sources): Outcome {
   const experimental = new Map<string, string>();
   const line = readCommandLine(args, values, experimental);
   if (line.kind === "help") return { kind: "printed", exitCode: 0, stdout: helpText(), stderr: usageText() };
-  if (line.kind === "wrong") {
-    const help = sources.isTerminal === true ? HELP_HINT : usageText();
-    return {
-      kind: "printed",
-      exitCode: 2,
-      stdout: "",
-      stderr: `${hideInMessage(line.message, args)}\n${help}`,
-    };
-  }
+  const isCairn = isStartedAsCairn(sources.args[0] ?? "");
+  const usageError = (message: string, unknownFlag?: string): Outcome => ({
+    kind: "printed",
+    exitCode: 2,
+    stdout: "",
+    stderr: `${hideInMessage(message, args)}\n${isCairn ? adviceFor(unknownFlag) : usageText()}`,
+  });
+  if (line.kind === "wrong") return usageError(line.message, line.unknownFlag);
   const attempt = new Attempt(sources, values, experimental);
-  const positional = line.rest[0];
-  if (positional !== undefined) return attempt.fail(`${goQuote(positional)} is not a valid flag`);
+  if (line.rest[0] !== undefined) {
+    const message = `${goQuote(line.rest[0])} is not a valid flag`;
+    return isCairn ? usageError(`${PARSE_FAILED}: ${message}`) : attempt.fail(message);
+  }
   if (values.bool("version"))
     return { kind: "printed", exitCode: 0, stdout: versionText(sources.args[0] ?? ""), stderr: "" };
   return attempt.run();
+}
+
+function adviceFor(unknownFlag: string | undefined): string {
+  if (unknownFlag === undefined) return HELP_HINT;
+  const suggestion = didYouMean(
+    similarNames(
+      unknownFlag,
+      FLAGS.map(({ name }) => `--${name}`),
+    ),
+  );
+  const otherwise = "If the flag belongs to another command, put that command first: cairn COMMAND [flags]";
+  return [suggestion, otherwise, HELP_HINT].filter(Boolean).join("\n");
 }
 
 /** Reads all sources once. Collects log lines, and stops at the first error. */
@@ -255,10 +271,10 @@ class Attempt {
  * Returns etcd's four version lines; scripts parse the first. If the program is named `cairn`, Cairn's own version
  * precedes them.
  */
-function versionText(program: string): string {
+export function versionText(program: string): string {
   const architecture = process.arch === "x64" ? "amd64" : process.arch;
   return [
-    ...(basename(program).startsWith("cairn") ? [`Cairn Version: ${CAIRN_RELEASE}`] : []),
+    ...(isStartedAsCairn(program) ? [`Cairn Version: ${CAIRN_RELEASE}`] : []),
     `etcd Version: ${SERVER_VERSION}`,
     `Git SHA: Not provided (Cairn ${CAIRN_RELEASE})`,
     `Go Version: none (Node ${process.version})`,

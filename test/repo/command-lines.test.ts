@@ -16,6 +16,7 @@ import { GATEWAY } from "../../src/server/proxy/gateway.ts";
 import { GRPC_PROXY } from "../../src/server/proxy/grpc-proxy.ts";
 import { etcdctl } from "../../src/tools/etcdctl/commands.ts";
 import { ETCDUTL } from "../../src/tools/etcdutl/commands.ts";
+import { serverArgs } from "../../src/tools/host/settings/flags.ts";
 
 const ROOT = projectFile("/");
 const CAIRN = cairnTree();
@@ -65,7 +66,7 @@ function mistakesIn(program: string, line: string, isCode: boolean): string[] {
     if (child !== undefined) command = child;
     else if (command.commands.length > 0 && ![word, words[at - 1]].some((one) => one?.startsWith("-"))) {
       const isSentence =
-        !isCode || /^(and|or|under|always|version)$/.test(word) || PLAIN_WORD.test(words[at + 1] ?? "");
+        !isCode || /^(and|or|under|always)$/.test(word) || PLAIN_WORD.test(words[at + 1] ?? "");
       return isSentence || !PLAIN_WORD.test(word) ? [] : [`${command.path()} has no command "${word}"`];
     }
   }
@@ -128,17 +129,23 @@ test("unknown commands, and unknown or hidden flags, are found in code blocks an
 test("a wrong guess leads to the right command", () => {
   for (const [line, advice] of [
     ["doctr", /Did you mean cairn doctor\?/],
-    ["snapshot save a.db", /etcdctl snapshot --help/],
     ["restore --namespace shop", /use cairn restore-keys/],
     ["restore a.db --dry-run", /Without --apply/],
     ["member add m4", /Run it on the member's node/],
-    ["member list -w json", /--write-out is a flag of etcdctl/],
+    ["member list -w json", /--output json/],
   ] as const) {
     const { status, stderr } = spawnSync(process.execPath, [builtFile("bin/cairn"), ...line.split(" ")], {
       encoding: "utf8",
     });
-    assert.notEqual(status, 0, line);
+    assert.equal(status, 2, line);
     assert.match(stderr, advice);
+  }
+});
+
+test("a tool whose flags come first is not taken for a running member", () => {
+  for (const { name } of CAIRN.commands) {
+    assert.equal(serverArgs(["cairn", "--data-dir", "d", name]) !== undefined, name === "serve", name);
+    assert.deepEqual(serverArgs(["cairn", "--name", name]), ["--name", name]);
   }
 });
 

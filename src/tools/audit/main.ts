@@ -15,18 +15,18 @@ import { search } from "./search.ts";
 import { restoreCommand, undoAllText } from "./undo.ts";
 
 const LONG = `
-Shows who has read, written or deleted keys, from the files that members write with
+Shows who has read, written or deleted keys, based on the logs that members write with
 --audit-log-path. Without FILE, it reads the log of the member on this machine.
 
-Each member records only the requests that it has received, so give it the files of all members.
-The rotated files beside a FILE are read too, also compressed ones. A directory stands for all
-files below it, and - for standard input.
+Each member records only the requests that it has received, so pass the files of all members.
+Rotated files next to a FILE are read too, even if compressed. Pass a directory to read every file
+in it, or - to read standard input.
 
 With --since and --until, it also shows the watches that were opened earlier and were still open.
 
-For a deletion, it prints a dry run of cairn restore-keys, which brings the keys back from a backup.
-It changes nothing itself. In --exact-key and --prefix, \\xNN is a byte, and a backslash is written
-twice. --output json prints the lines as they are in the files.`;
+For a deletion, it prints a dry-run command for cairn restore-keys, which brings the keys back from
+a backup. It changes nothing itself. In --exact-key and --prefix, \\xNN is a byte, and a backslash
+is written twice. --output json prints the lines as they are in the files.`;
 
 export const ROOT: CommandSpec = {
   use: "cairn",
@@ -40,14 +40,17 @@ export const ROOT: CommandSpec = {
   cairn audit a/audit.log b/audit.log c/audit.log --prefix /shop/ --deletions
   cairn audit --by-user admin --since 2h`,
       flags: [
-        repeatable("exact-key", "only requests that include this key, also as part of a range"),
+        repeatable("exact-key", "only requests that touch this key, directly or through a range"),
         repeatable("prefix", "only requests that include a key with this prefix"),
-        repeatable("by-user", "only requests of this user, or with this common name in their certificate"),
+        repeatable("by-user", "only requests from this user or certificate common name"),
         choice("kind", `only requests of this kind: ${KINDS.join(", ")}`, KINDS),
         bool("deletions", "only requests that have deleted keys"),
         string("since", "only from this time on: 2026-03-01T09:30:00Z, or a duration such as 2h"),
-        string("until", "only up to this time, in the form of --since"),
-        string("revision", "only the write that created this revision, or those of FIRST..LAST"),
+        string("until", "only up to this time, in the same format as --since"),
+        string(
+          "revision",
+          "only the write that created this revision, or the writes in the range FIRST..LAST",
+        ),
         uint32("limit", "show this many of the newest requests; 0 shows all", 100),
         outputFlag(),
         ...STORE_FLAGS.map((flag) => ({ ...flag, usage: `for the printed commands: ${flag.usage}` })),

@@ -2,12 +2,12 @@
 
 import { readFileSync } from "node:fs";
 import type { Invocation } from "../../cli/command.ts";
-import { Exit, ExitError, fileCall } from "../../cli/exit.ts";
+import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import type { FlagSpec } from "../../cli/flag.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { Run } from "../../cli/specs.ts";
 import { duration, uint } from "../../cli/specs.ts";
-import { BackupError, isExpected, withAdvice } from "./errors.ts";
+import { isExpected, withAdvice } from "./errors.ts";
 import { type Key, parseKey } from "./format/key.ts";
 import { progressLines, type Work } from "./progress.ts";
 import { Repository } from "./repository.ts";
@@ -29,7 +29,7 @@ export const RETENTION_FLAGS: readonly FlagSpec[] = [
 ];
 
 export function retentionOf(flags: FlagSet): Retention {
-  if (flags.durationMillis("window") < 0) throw new BackupError("--window must not be negative");
+  if (flags.durationMillis("window") < 0) fail(Exit.BadArgs, "--window must not be negative");
   return {
     windowMillis: flags.durationMillis("window"),
     hourly: flags.number("keep-hourly"),
@@ -61,6 +61,8 @@ export async function openRepository(url: string, flags: FlagSet): Promise<Repos
 /** Opens the repository for a command, and turns its errors into exit code 1. */
 export function withRepository(run: (task: Task) => Promise<void>): Run {
   return withTask(async (task) => {
+    if (task.flags.string("store") === "")
+      fail(Exit.BadArgs, "--store must be a directory, or s3://BUCKET/PREFIX");
     const repository = await openRepository(task.flags.string("store"), task.flags);
     await run({ ...task, repository }).finally(() => repository.store.close());
   });

@@ -2,11 +2,9 @@
 // found a problem must never exit with 0.
 
 import { args, type CommandSpec } from "../../cli/command.ts";
-import { Exit, fail } from "../../cli/exit.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string } from "../../cli/specs.ts";
-import { usageText } from "../../cli/usage.ts";
 import { Catalog } from "./catalog.ts";
 import { changeLines } from "./changes.ts";
 import { BackupError } from "./errors.ts";
@@ -75,7 +73,7 @@ const PRUNE: CommandSpec = {
 
 const UNPIN: CommandSpec = {
   use: "unpin NUMBER --store STORE",
-  short: "Clears the alarm after an accident, and lets its pinned point expire",
+  short: "Clears the alarm after an accident, and lets the pinned restore point expire",
   args: args.exactly(1),
   run: withRepository(async ({ repository, args: [number], print }) => {
     await releasePin(await Catalog.existing(repository), Number(number));
@@ -93,7 +91,6 @@ export const ROOT: CommandSpec = {
       persistentFlags: STORE_FLAGS,
       commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, UNPIN],
       // Fail without a subcommand, because a script would mistake exit code 0 for a successful backup.
-      run: ({ command }) => fail(Exit.BadArgs, `a subcommand is required\n${usageText(command)}`),
     },
   ],
 };

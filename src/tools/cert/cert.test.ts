@@ -173,10 +173,10 @@ test("a rotation neither merges separate CAs nor drops an unrelated one", async 
   fs.copyFileSync(host.path("peers.crt"), host.path("former.pem"));
   fs.appendFileSync(host.path("peers.crt"), host.read("other.crt"));
   const before = host.contents();
-  assert.match(await host.run(rotate("trust"), 128), /separate CAs/);
+  assert.match(await host.run(rotate("trust"), 2), /separate CAs/);
   const ofPeers = (phase: string): string => `${rotate(phase)} --port peer`;
   for (const phase of ["trust", "reissue"]) await host.run(ofPeers(phase));
-  assert.match(await host.run(ofPeers("drop"), 128), /--old-ca/);
+  assert.match(await host.run(ofPeers("drop"), 2), /--old-ca/);
   await host.run(`${ofPeers("drop")} --old-ca @/former.pem`);
   assert.equal(host.read("peers.crt"), before["other.crt"]! + before["next.crt"]);
   for (const name of ["clients.crt", "client.crt"]) assert.equal(host.read(name), before[name]);

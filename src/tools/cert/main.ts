@@ -95,10 +95,10 @@ procedure instead.`,
   commonFlags: ["apply", "add-hosts", "days"],
   flags: [
     string("dir", "renew the certificates in this directory"),
-    string("ca", "the certificate file of the CA that signs (default: the CA that signed before)"),
+    string("ca", "the certificate file of the signing CA (default: the original issuer)"),
     CA_KEY,
     strings("add-hosts", "IP addresses and host names to add"),
-    days("days of validity (default: as many as before)"),
+    days("days of validity (default: the same as before)"),
     APPLY,
     ...MEMBER,
   ],
@@ -119,14 +119,14 @@ certificate and key to every member. Then run each phase on every member:
 
   trust     adds the new CA to the member's trusted CA files
   reissue   signs the member's certificates with the new CA, once all members accept it
-  drop      removes the old CA, once all members serve certificates of the new one
+  drop      removes the old CA, once all members serve certificates issued by the new one
 
-Each run ends with the next command and its host, and can be repeated. Previous files are kept as
-FILE.old-HASH. etcd reads its CA files only at startup, so it needs a restart after trust and after
-drop. Cairn needs none.
+Each phase is safe to repeat, and prints which command to run next and where. Previous files are
+kept as FILE.old-HASH. etcd reads its CA files only at startup, so it needs a restart after trust
+and after drop. Cairn needs none.
 
-The command cannot check clients. They must trust both CAs before reissue, and have certificates of
-the new CA before drop.`,
+The command cannot check clients. They must trust both CAs before reissue, and have certificates
+from the new CA before drop.`,
   example: "  cairn cert rotate-ca trust --new-ca /etc/etcd/ca-2.crt --apply",
   args: args.all(args.exactly(1), args.oneOf(PHASES)),
   choices: PHASES,

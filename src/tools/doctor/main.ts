@@ -6,7 +6,6 @@ import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, duration, lazily, string, strings } from "../../cli/specs.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
-import { DoctorExit } from "./exit.ts";
 import { FORMATS } from "./report/formats.ts";
 
 type Commands = typeof import("./command.ts");
@@ -146,6 +145,4 @@ were counted.`,
 
 export const ROOT: CommandSpec = { use: "cairn", short: "etcd, rewritten", commands: [DOCTOR] };
 
-/** Code 1 means an unhealthy cluster, so a wrong flag returns a different code. */
-export const main = (words: readonly string[]): Promise<number> =>
-  runCommands(ROOT, words, DoctorExit.CouldNotLook);
+export const main = (words: readonly string[]): Promise<number> => runCommands(ROOT, words);

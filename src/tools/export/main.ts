@@ -75,16 +75,16 @@ const EXPORT: CommandSpec = {
   use: "export (--data-dir DIR | --store STORE | --journal-url URL | --kine-endpoint SOURCE) FILE",
   short: "Saves a stopped member, a backup, a journal or kine's table as a snapshot file",
   long: `
-Saves data as a snapshot file of etcd, which cairn restore, cairn journal import and the etcdutl of
-etcd or Cairn can load. The source is only read. For a running cluster, use "etcdctl snapshot save".
+Saves data as an etcd snapshot file, which cairn restore, cairn journal import and etcdutl can load.
+The source is never modified. For a running cluster, use "etcdctl snapshot save".
 
---data-dir reads a stopped member of Cairn or etcd. It may be behind the other members: compare
-them with cairn inspect. From a damaged or set-aside directory, the command recovers the newest
-state that the files prove, and names what is lost. It then saves the snapshot only with
---accept-loss, at a raised revision that is marked as compacted.
+--data-dir reads a stopped Cairn or etcd member. It may be behind the other members: compare them
+with cairn inspect. From a damaged or set-aside directory, the command recovers the newest state
+that it can verify, and reports what is lost. It then saves the snapshot only with --accept-loss, at
+a raised revision that is marked as compacted.
 
---store reads the newest point of a backup made by cairn backup, or that of --revision or --time.
-The file has the history and the original revisions.
+--store reads the newest point of a backup made by cairn backup, or the one selected by --revision
+or --time. The file has the history and the original revisions.
 
 --journal-url reads from PostgreSQL, and verifies the hash of each row that it uses. Replicas can
 keep running. The file contains every write that was acknowledged before the command started. Put

@@ -22,21 +22,20 @@ import {
 import { settingsOf } from "../host/settings/discovery.ts";
 
 const LONG = `
-Shows the contents of a data directory of Cairn or etcd: its member and cluster, its last log entry,
+Shows the contents of a Cairn or etcd data directory: its member and cluster, its last log entry,
 its revision and number of keys, whether it is intact, who owns it, and whether a process has it
 open. The member may be running. Nothing is changed.
 
-Of two copies of one cluster, the newer has the higher term in "last entry", or with equal
-terms the higher index. For a damaged or set-aside directory, it also shows what cairn restore
---from-member would keep and lose. With several directories, it names the one that has the most;
-the JSON is then an array, in which that one has "hasMost". In JSON, ids are hexadecimal, and
-unknown values are omitted.
+To tell which of two copies is newer, compare "last entry": first the term, then the index. For a
+damaged or set-aside directory, it also shows what cairn restore --from-member would keep and lose.
+With several directories, it reports which one has the most data; the JSON output is then an array,
+with that directory marked "hasMost". In JSON, ids are hexadecimal, and unknown values are omitted.
 
 The exit code is 0 if every directory is intact ("whole"), otherwise 1.`;
 
 const INSPECT: CommandSpec = {
   use: "inspect DIR...",
-  short: "Shows the contents of a data directory of Cairn or etcd",
+  short: "Shows the contents of a Cairn or etcd data directory",
   long: LONG,
   example: "  sudo cairn inspect /var/lib/etcd",
   flags: [

@@ -95,5 +95,5 @@ export async function runWithDatabaseUrl(root: CommandSpec, args: readonly strin
   process.stderr.write(
     "Error: a URL is accepted only after --journal-url, or after --kine-endpoint or --store of cairn export\n",
   );
-  return Exit.BadArgs;
+  return Exit.Usage;
 }

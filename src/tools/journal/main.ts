@@ -4,7 +4,6 @@ import { Exit, fail } from "../../cli/exit.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import { outputFlag, wantsJson } from "../../cli/output-flag.ts";
 import { bool, string } from "../../cli/specs.ts";
-import { usageText } from "../../cli/usage.ts";
 import { schemaSql } from "../../node/postgres/schema.ts";
 import { JOURNAL_FLAGS, runWithDatabaseUrl, SCHEMA_FLAG, setting, withJournal, withTask } from "./flags.ts";
 import { recoverFromDirectory, recoverFromJournal } from "./recover.ts";
@@ -14,7 +13,7 @@ import { printStatus } from "./status.ts";
 
 const SAVE_FLAG = string(
   "save-to",
-  "the new file in which the replaced content is saved (default ./journal-replaced-TIME.db)",
+  "a new file to save the replaced data in (default ./journal-replaced-TIME.db)",
 );
 
 function savePathOf(flags: FlagSet): string {
@@ -26,7 +25,7 @@ function savePathOf(flags: FlagSet): string {
 
 const SCHEMA: CommandSpec = {
   use: "schema",
-  short: "Prints the SQL that creates or upgrades the tables, for a role that is not allowed to do that",
+  short: "Prints the SQL that creates or upgrades the tables, in case Cairn's role is not allowed to",
   example: "  cairn journal schema --journal-schema prod | psql",
   args: args.none,
   flags: [SCHEMA_FLAG],
@@ -38,8 +37,7 @@ const SCHEMA: CommandSpec = {
 const STATUS: CommandSpec = {
   use: "status",
   short: "Shows rows, snapshots, sizes and alarms",
-  long: `Shows rows, snapshots, sizes and alarms, from the database alone. With an alarm it names the next
-step and exits with 1. It does not check the hashes of the rows; cairn export does.`,
+  long: `Shows rows, snapshots, sizes and alarms, using only the database. If an alarm is active, it prints the next step and exits with 1. It does not check the hashes of the rows; cairn export does.`,
   example: "  cairn journal status --journal-url postgres://cairn@db/cairn",
   args: args.none,
   flags: [...JOURNAL_FLAGS, outputFlag()],
@@ -48,9 +46,9 @@ step and exits with 1. It does not check the hashes of the rows; cairn export do
 
 const IMPORT: CommandSpec = {
   use: "import FILE",
-  short: "Loads a snapshot of etcd or Cairn into a journal",
-  long: `Loads a snapshot of etcd or Cairn into a journal: keys with their history, leases, users and roles.
-Then reads the journal back and compares. Stop all replicas first.`,
+  short: "Loads an etcd or Cairn snapshot into a journal",
+  long: `Loads an etcd or Cairn snapshot into a journal: keys with their history, leases, users and roles.
+It then reads the journal back to verify it. Stop all replicas first.`,
   example: "  cairn journal import backup.db --journal-url postgres://cairn@db/cairn",
   args: args.exactly(1),
   flags: [
@@ -84,7 +82,7 @@ With --data-dir the cluster continues from that replica's data; cairn journal st
 up-to-date replica. With --accept-loss it continues from the data in the database. With both, it
 continues from the directory even if a newer copy is known.
 
-The journal's content is saved to a file first, and the directory is only read. If writes may be
+The journal's content is saved to a file first, and the directory is not modified. If writes may be
 lost, the revision is raised and marked compacted, so that watchers list again.`,
   example: "  cairn journal recover --data-dir /var/lib/etcd --journal-url postgres://cairn@db/cairn",
   args: args.none,
@@ -118,7 +116,6 @@ Put passwords in PGPASSWORD or ~/.pgpass. TMPDIR needs free space for three time
 To save a journal or kine's table as a snapshot file, use cairn export.`,
       args: args.none,
       commands: [SCHEMA, STATUS, IMPORT, RECOVER],
-      run: ({ command }) => fail(Exit.BadArgs, `a subcommand is required\n${usageText(command)}`),
     },
   ],
 };

@@ -239,7 +239,7 @@ export async function work({ args, flags }: Invocation): Promise<void> {
 
 function knownMember(name: string): string {
   if (MEMBER_NAMES.some((each) => each === name)) return name;
-  throw new ExitError(1, `the lab has no member ${JSON.stringify(name)}; it has ${MEMBER_NAMES.join(", ")}`);
+  throw new ExitError(2, `the lab has no member ${JSON.stringify(name)}; it has ${MEMBER_NAMES.join(", ")}`);
 }
 
 function sharedText({ whyShared }: PlayOptions): string {

@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { errorText } from "../../base/error-text.ts";
+import { Exit, fail } from "../../cli/exit.ts";
 import { MEMBER_NAMES, paths } from "../lab-state/layout.ts";
 import { startApiServer } from "./engine/api-server.ts";
 import { Lab } from "./engine/lab.ts";
@@ -35,7 +36,7 @@ export type PlayOptions = {
 export function lessonNamed(name: string): Lesson {
   const lesson = LESSONS.find((each) => each.name === name);
   if (lesson === undefined)
-    throw new Error(`there is no lesson ${JSON.stringify(name)}; cairn lab list shows all lessons`);
+    fail(Exit.BadArgs, `there is no lesson ${JSON.stringify(name)}; cairn lab list shows all lessons`);
   return lesson;
 }
 

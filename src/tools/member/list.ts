@@ -1,7 +1,7 @@
 // `cairn member list`: shows the survey, and compares the data of the members that serve.
 import { errors } from "../../base/errors.ts";
 import type { Invocation } from "../../cli/command.ts";
-import { Exit, fail } from "../../cli/exit.ts";
+import { wantsJson } from "../../cli/output-flag.ts";
 import { RpcError } from "../../client/errors.ts";
 import { type Access, orProblem, withClient } from "../host/cluster/ask.ts";
 import { describeTolerance, faultTolerance, impairmentOf } from "../host/cluster/health.ts";
@@ -14,14 +14,10 @@ import { type Procedure, withLocalMember } from "../host/procedure/procedure.ts"
 import { areReplicas, lookAround, servingCluster } from "./cluster.ts";
 import { allPeers, NO_OTHER_IS_KNOWN } from "./surroundings.ts";
 
-export const LIST_FORMATS = ["text", "json"];
-
 /** With --output=json, the text goes to stderr. */
 export function list(invocation: Invocation): Promise<void> {
   const { flags, output } = invocation;
-  const format = flags.string("output");
-  if (!LIST_FORMATS.includes(format)) fail(Exit.BadArgs, "--output must be text or json");
-  if (format === "text") return withLocalMember("list", checkMembers)(invocation);
+  if (!wantsJson(flags)) return withLocalMember("list", checkMembers)(invocation);
   const report = (json: object): void => output.out(`${JSON.stringify(json, undefined, 2)}\n`);
   return withLocalMember("list", (procedure) => checkMembers(procedure, report))({
     ...invocation,

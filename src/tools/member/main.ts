@@ -1,14 +1,13 @@
 // `cairn member`: the commands that stop, start, replace and move the member of this node, for Cairn and for etcd.
 import { type ArgsCheck, args, type CommandSpec } from "../../cli/command.ts";
-import { Exit, fail } from "../../cli/exit.ts";
+import { outputFlag } from "../../cli/output-flag.ts";
 import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, strings } from "../../cli/specs.ts";
-import { usageText } from "../../cli/usage.ts";
 import { ACCEPT_LOSS, APPLY, GONE, PROCEDURE_FLAGS, withLocalMember } from "../host/procedure/procedure.ts";
 import { NO_COPY } from "../host/procedure/safety-copy.ts";
 import { join } from "./join.ts";
 import { restart, stop } from "./lifecycle.ts";
-import { LIST_FORMATS, list } from "./list.ts";
+import { list } from "./list.ts";
 import { remove } from "./remove.ts";
 import { setAddress } from "./set-address.ts";
 import { start } from "./start.ts";
@@ -24,13 +23,13 @@ const noName: ArgsCheck = (given) =>
 const COMMANDS: readonly CommandSpec[] = [
   {
     use: "list",
-    short: "Shows the members, their releases and conditions, and how many more may fail",
+    short: "Shows the members, their releases and conditions, and the remaining fault tolerance",
     long: `
-Shows the members, their releases and conditions, and how many more may fail. It exits with 1 unless
-all of them serve and can write, which it tests with a log entry that changes no data.`,
+Shows the members, their releases and conditions, and the remaining fault tolerance. It exits with 1
+unless all members are serving and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
     commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
-    flags: [{ ...string("output", "the format: text or json", "text"), short: "o", choices: LIST_FORMATS }],
+    flags: [outputFlag()],
     run: list,
   },
   {
@@ -42,7 +41,7 @@ Stops the member, removes its old entry from the cluster, adds it as a learner, 
 data, starts it, and promotes it once it has caught up. The member's settings stay as they are:
 its --initial-cluster flags are not used. The other members must have a quorum without it.
 
-If the cluster does not contain everything that this node has, the plan names what would be lost,
+If the cluster does not contain everything that this node has, the plan lists what would be lost,
 and --apply needs --accept-loss. For a member that is healthy, the command does nothing.`,
     example: `  cairn member join
   cairn member join --endpoints https://10.0.0.1:2379 --apply`,
@@ -53,11 +52,12 @@ and --apply needs --accept-loss. For a member that is healthy, the command does 
   },
   {
     use: "remove NAME",
-    short: "Removes a member whose machine is gone, or that was stopped",
+    short: "Removes a member that is stopped or whose machine is gone",
     long: `
 Removes the member with this name, id or peer URL. Run it on any other node, or elsewhere with
---endpoints. The cluster must have a quorum, and the member must not be serving. If this node cannot
-reach it, and the other members' metrics cannot show that they do not either, name it in --gone.`,
+--endpoints. The cluster must have a quorum, and the member must not be serving. If it is
+unreachable from here, and the other members' metrics do not confirm that it is down, list it in
+--gone.`,
     example: "  cairn member remove cp3 --apply",
     args: args.exactly(1),
     commonFlags: ["apply", "endpoints", "user", "gone"],
@@ -69,8 +69,9 @@ reach it, and the other members' metrics cannot show that they do not either, na
     short: "Moves this node's member to the node's new IP address or host name",
     long: `
 Adds the address to the member's certificates, changes its settings, restarts it, and updates the
-cluster's member list. On a kubeadm node, the API server and the kubeconfig files move with it.
-Old files are kept. If all addresses have changed, run it on every node; it then names the rest.`,
+cluster's member list. On a kubeadm node, the API server and the kubeconfig files move with it. Old
+files are kept. If all addresses have changed, run it on every node; it then prints the remaining
+steps.`,
     example: "  cairn member set-address 10.0.1.3 --apply",
     args: args.exactly(1),
     commonFlags: ["apply", "ca-key"],
@@ -86,9 +87,9 @@ Old files are kept. If all addresses have changed, run it on every node; it then
     use: "restart",
     short: "Restarts this node's member, if all other voters are healthy",
     long: `
-Transfers the leadership if this member has it, restarts the member, and waits until it counts for
-the quorum again. The next member can then be restarted. It refuses if another voter is down or
-cannot write, and warns if one is degraded.`,
+Transfers leadership if this member is the leader, restarts it, and waits until it counts toward the
+quorum again. The next member can then be restarted. It refuses if another voter is down or cannot
+write, and warns if one is degraded.`,
     args: noName,
     commonFlags: ["apply", "stop-command", "start-command"],
     flags: [APPLY, GONE, NO_COPY],
@@ -110,8 +111,8 @@ on a voter that runs but cannot write, or if the newest data may exist only in t
     short: "Starts this node's member, unless it would form a second cluster",
     long: `
 Starts this node's member. It refuses if the member has no data, if it is not in the cluster that
-the others serve, or if it has data that they lack. If no other member is seen to have its data, it
-keeps a copy in the data directory first.`,
+the others serve, or if it has data that they lack. Unless another member is known to have the same
+data, it saves a copy in the data directory first.`,
     args: noName,
     commonFlags: ["apply", "bootstrap"],
     flags: [
@@ -124,15 +125,16 @@ keeps a copy in the data directory first.`,
   },
   {
     use: "switch etcd|cairn",
-    short: "Goes back to etcd on this node, or moves it to Cairn",
+    short: "Switches this node's member from etcd to Cairn, or back",
     long: `
 Changes the image of the static pod, or the program of the systemd unit. Cairn imports etcd's data
-in place. etcd joins as a new member and gets its data from the others; if they have no quorum,
-the command names the restore that converts the data. For etcd 3.5 or 3.6, it first lowers the
+in place. etcd joins as a new member and gets its data from the others; if they have no quorum, you
+are shown the restore command that converts the data. For etcd 3.5 or 3.6, it first lowers the
 cluster's version. Switch one node at a time.
 
-Before a unit moves to Cairn, and in a dry run too, a temporary member is tried with the unit's user,
-sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it needs.`,
+Before switching a unit to Cairn, even in a dry run, it starts a temporary member with the unit's
+user, sandbox and limits. If it fails, the command changes nothing, and prints the drop-in that it
+needs.`,
     example: `  cairn member switch etcd --image registry.k8s.io/etcd:3.7.5-0 --apply
   cairn member switch etcd --program /usr/bin/etcd --apply`,
     args: (given, command) =>
@@ -157,16 +159,16 @@ export const ROOT: CommandSpec = {
   commands: [
     {
       use: "member <subcommand>",
-      short: "Stops, starts, replaces and moves the member of this node, for Cairn and for etcd",
+      short: "Stops, starts, replaces and moves this node's Cairn or etcd member",
       long: `
-Each command finds the member of this node in its static pod, its systemd unit or its process. It
-prints its plan and what would be lost, acts only with --apply, and ends with the next command and
-its node. If it is interrupted, run it again. No command deletes data, or starts a member whose
-settings are dangerous. After a start it checks the result, and exits with 1 if that is wrong. The commands need Linux.`,
+Each command detects this node's member from its static pod, systemd unit or process. It prints its
+plan and what would be lost, makes changes only with --apply, and then says which command to run
+next and where. If it is interrupted, run it again. No command deletes data, or starts a member
+whose settings are dangerous. A command exits with 1 if the member fails its checks after starting,
+or if --apply could only tell you to start or restart it yourself. The commands need Linux.`,
       args: args.none,
       persistentFlags: PROCEDURE_FLAGS,
       commands: COMMANDS,
-      run: ({ command }) => fail(Exit.BadArgs, `a subcommand is required\n${usageText(command)}`),
     },
   ],
 };

@@ -14,8 +14,8 @@ const SELECTORS: readonly FlagSpec[] = [
   { ...repeatable("namespace", "this Kubernetes namespace and its objects"), short: "n" },
   repeatable("prefix", "the keys with this prefix"),
   repeatable("exact-key", "this key"),
-  repeatable("range", "the keys of START..END, without END"),
-  strings("deleted-at", "the keys that these revisions have deleted"),
+  repeatable("range", "the keys in the range START..END, excluding END"),
+  strings("deleted-at", "the keys that were deleted at these revisions"),
 ];
 
 const SELECTED_KEYS_FLAGS: readonly FlagSpec[] = [
@@ -31,18 +31,18 @@ const RESTORE_KEYS: CommandSpec = {
   use: "restore-keys --store STORE (--namespace NAME | --prefix PREFIX)",
   short: "Brings deleted keys or a Kubernetes namespace back from a backup into the running cluster",
   long: `
-Writes the selected keys of a backup made by cairn backup into a running cluster of Cairn or etcd.
-All other keys stay as they are, and existing keys are changed only with --overwrite. Without
---apply it only prints what it would write.
+Writes the selected keys of a backup made by cairn backup into a running Cairn or etcd cluster. All
+other keys stay as they are, and existing keys are changed only with --overwrite. Without --apply it
+only prints what it would write.
 
-The keys come from the newest point of the backup, or that of --revision or --time. By default a
-namespace is restored from just before its deletion. --deleted-at undoes the deletions of some
-revisions, except for keys that were deleted again later. In a key or prefix, \\xNN is a byte,
-and a backslash is written twice.
+The keys come from the newest point of the backup, or the one selected by --revision or --time. By
+default a namespace is restored from just before its deletion. --deleted-at undoes the deletions
+made at the given revisions, except for keys that were deleted again later. In a key or prefix,
+\\xNN is a byte, and a backslash is written twice.
 
-With --lost-values, it writes the keys whose value is damaged on disk and has no sound copy. They
-can also come from a snapshot FILE. If the backup has an older value of such a key, or none, the
-key is set to that value or deleted only with --accept-loss.`,
+With --lost-values, it writes the keys whose value is damaged on disk and has no intact copy. They
+can also come from a snapshot FILE. If the backup has an older value of such a key, or none, the key
+is set to that value or deleted only with --accept-loss.`,
   example: `  cairn restore-keys --store /backup --namespace shop
   cairn restore-keys --store /backup --prefix /shop/ --time 2026-03-01T09:30:00Z --apply
   cairn restore-keys snapshot.db --lost-values --endpoints 10.0.0.1:2379`,
@@ -52,7 +52,7 @@ key is set to that value or deleted only with --accept-loss.`,
     ...SELECTED_KEYS_FLAGS,
     bool("lost-values", "the keys whose value is damaged on disk"),
     ...LOST_VALUES_FLAGS,
-    bool("adopt", "restore the keys into a cluster that this backup is not from"),
+    bool("adopt", "restore the keys into a cluster other than the one that was backed up"),
     ...BACKUP_FLAGS,
     ...CONNECTION_FLAGS.map((flag) =>
       flag.name === "endpoints"

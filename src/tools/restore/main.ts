@@ -19,11 +19,14 @@ const CLUSTER_FLAGS: readonly FlagSpec[] = [
   bool("from-member", "restore from this member's own data, after damage or a permanent loss of quorum"),
   KEEP_LATER_WRITES,
   SKIP_HASH_CHECK,
-  uint("bump-revision", "add this to the restored revision, as etcdutl does (default: follow the clock)"),
+  uint(
+    "bump-revision",
+    "add this to the restored revision, as etcdutl does (default: based on the current time)",
+  ),
   // It is accepted because etcdutl requires it with --bump-revision.
   { ...bool("mark-compacted", "always true", true), hidden: true },
   GONE,
-  bool("only-here", "confirm that no other node is restored, for a member that you start by hand"),
+  bool("only-here", "confirm that only this node is being restored, if you start the member by hand"),
   ACCEPT_LOSS,
   bool("again", "restore once more from the same source as the last restore"),
   ...LOCAL_MEMBER_FLAGS,
@@ -37,20 +40,20 @@ const RESTORE: CommandSpec = {
   short: "Restores a cluster from a snapshot file, a backup, or a surviving member",
   long: `
 Restores Cairn or etcd from a snapshot FILE, from a backup made by cairn backup (its newest point,
-or that of --revision or --time), or with --from-member from this node's own data.
+or the one selected by --revision or --time), or with --from-member from this node's own data.
 
 Run it on one node only. The other members must be stopped with cairn member stop, or named in
---gone. This member becomes a cluster of one with a new id, and the command prints how the others
-join it. Without --apply it only prints its plan and what would be lost. If it is interrupted, run
-it again. Restoring a cluster needs Linux.
+--gone. This member becomes a single-member cluster with a new id, and the command prints how to
+join the others to it. Without --apply it only prints its plan and what would be lost. If it is
+interrupted, run it again. Restoring a cluster needs Linux.
 
-The revision is raised and marked as compacted, so that running clients such as kube-apiserver
-list again. It follows the clock, and stays below 10^14 unless it was above that already. The old
-data is renamed, but only after the new data is verified.
+The revision is raised and marked as compacted, so that running clients such as kube-apiserver list
+again. The new revision is derived from the current time, and stays below 10^14 unless it was above
+that already. The old data is renamed, but only after the new data is verified.
 
-If the member's data is damaged or set aside, --from-member recovers the newest state that the files
-prove, names the revisions and keys that are lost, and needs --accept-loss. A key whose value is
-unreadable is left out. cairn inspect shows which member has the most.
+If the member's data is damaged or set aside, --from-member recovers the newest state that it can
+verify, lists the revisions and keys that are lost, and needs --accept-loss. A key whose value is
+unreadable is left out. cairn inspect shows which member has the most data.
 
 To bring only some keys or a namespace back, use cairn restore-keys. For replicas on PostgreSQL,
 write a file with cairn export and load it with cairn journal import.`,

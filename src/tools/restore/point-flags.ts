@@ -10,8 +10,8 @@ import { STORE_FLAGS } from "../backup/store/flags.ts";
 
 export const BACKUP_FLAGS: readonly FlagSpec[] = [
   ...STORE_FLAGS,
-  uint("revision", "the revision to take from the backup (default: the newest)"),
-  string("time", "the time to take from the backup, with its zone: 2026-03-01T09:30:00Z"),
+  uint("revision", "the revision to read from the backup (default: the newest)"),
+  string("time", "the point in time to read from the backup, with a time zone: 2026-03-01T09:30:00Z"),
   uint("timeline", "the timeline, if several contain that revision (default: the newest)"),
   uint("full-snapshot", "the full snapshot to start from (default: the nearest)"),
 ];

@@ -6,7 +6,7 @@ export const STORE_FLAGS: readonly FlagSpec[] = [
   string("store", "the backup location: a directory, or s3://BUCKET/PREFIX"),
   string(
     "encryption-key-file",
-    "the age identity with which the backup is encrypted; create one with age-keygen -o FILE",
+    "the age identity file that encrypts the backup; create one with age-keygen -o FILE",
   ),
   string("s3-endpoint", "the URL of an S3-compatible server (default: AWS)"),
   string("s3-region", "the bucket's region (default: from AWS's settings)"),

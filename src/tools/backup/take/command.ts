@@ -6,6 +6,7 @@ import { splitHostPort } from "../../../base/host-port.ts";
 import { args, type CommandSpec } from "../../../cli/command.ts";
 import { currentTls, openContext } from "../../../cli/connection/context.ts";
 import { GLOBAL_FLAGS } from "../../../cli/connection/global-flags.ts";
+import { Exit, fail } from "../../../cli/exit.ts";
 import { bool, duration, string, uint } from "../../../cli/specs.ts";
 import { firstAddress } from "../../../node/dns/resolver.ts";
 import { createHttpServer, type HttpServer } from "../../../node/http1/server.ts";
@@ -25,12 +26,12 @@ const CHECK_MILLIS = 10_000;
 
 export const RUN: CommandSpec = {
   use: "run --store STORE --endpoints URLS",
-  short: "Backs up a cluster of Cairn or etcd continuously",
+  short: "Backs up a Cairn or etcd cluster continuously",
   long: `
 Stores periodic full snapshots, and every change as deltas, until it is stopped. It reads from a
 follower among the endpoints, and resumes after the last stored revision. It periodically restores
 the backup into a temporary file (in TMPDIR) and compares its HashKV with the cluster's; only then
-does it delete expired data. The connection flags and ETCDCTL_ variables are etcdctl's.`,
+does it delete expired data. It takes the same connection flags and ETCDCTL_ variables as etcdctl.`,
   example: "  cairn backup run --store /backup --endpoints 127.0.0.1:2379 --listen-metrics 127.0.0.1:2384",
   args: args.none,
   commonFlags: ["store", "endpoints", "cacert", "cert", "key", "once", "window", "encryption-key-file"],
@@ -39,7 +40,7 @@ does it delete expired data. The connection flags and ETCDCTL_ variables are etc
     ...RETENTION_FLAGS,
     duration("flush-interval", "how often new changes are stored", 2),
     duration("full-snapshot-interval", "how often a full snapshot is taken", 3600),
-    duration("verify-interval", "how often a test restore and a clean-up run", 3600),
+    duration("verify-interval", "how often to run a test restore and delete expired data", 3600),
     uint("snapshot-rate", "MiB per second at which snapshots are read; 0 for no limit", 50),
     uint(
       "vanished-keys-percent",
@@ -49,7 +50,7 @@ does it delete expired data. The connection flags and ETCDCTL_ variables are etc
     bool("prune", "delete expired snapshots and deltas; false for stores that forbid deletion", true),
     bool(
       "accept-loss",
-      "let a cluster with another id take over the store, even if it lacks writes of the old one",
+      "let a cluster with another id take over the store, even if it is missing some of the old cluster's writes",
     ),
     bool(
       "once",
@@ -63,7 +64,7 @@ does it delete expired data. The connection flags and ETCDCTL_ variables are etc
 function settingsOf({ flags, print }: Task): BackupSettings {
   const interval = (name: string): number => {
     if (flags.durationMillis(name) > 0) return flags.durationMillis(name);
-    throw new BackupError(`--${name} must be greater than 0`);
+    fail(Exit.BadArgs, `--${name} must be greater than 0`);
   };
   return {
     print: (line) => print(`${timeText(Date.now())} ${line}`),
@@ -109,7 +110,7 @@ async function run(task: Task): Promise<void> {
 async function serveMetrics(text: string, health: Health): Promise<HttpServer> {
   const address = splitHostPort(text);
   if (address.problem !== undefined)
-    throw new BackupError(`--listen-metrics must be HOST:PORT: ${address.problem}`);
+    fail(Exit.BadArgs, `--listen-metrics must be HOST:PORT: ${address.problem}`);
   const metrics = new MetricsRegistry();
   health.register(metrics);
   const server = createHttpServer(({ url }, response) => {

@@ -21,7 +21,7 @@ import { type Reading, stateContents } from "./replay.ts";
 
 export const KEEP_LATER_WRITES = bool(
   "keep-later-writes",
-  "with a damaged log: also apply the readable writes behind a gap, although that state may never have existed",
+  "with a damaged log: also apply the readable writes after a gap, even though that state may never have existed",
 );
 const DAMAGE_LINES_MAX = 20;
 

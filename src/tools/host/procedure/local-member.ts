@@ -3,6 +3,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, isAbsolute, resolve } from "node:path";
+import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { string } from "../../../cli/specs.ts";
@@ -30,15 +31,12 @@ export type LocalMember = DataPlace & {
 
 /** etcd's flags that describe a member that cannot be found, or select one of several. */
 const DESCRIBING_FLAGS = [
-  string("name", "the member's --name, if this node has several members or the member cannot be found"),
-  string(
-    "data-dir",
-    "the member's --data-dir, if this node has several members or the member cannot be found",
-  ),
-  string("wal-dir", "the --wal-dir of a member that cannot be found"),
-  string("initial-advertise-peer-urls", "the peer URLs of a member that cannot be found"),
-  string("advertise-client-urls", "the client URLs of a member that cannot be found"),
-  string("config-file", "the configuration file of a member that cannot be found"),
+  string("name", "the member's --name, if it is not detected or this node has several members"),
+  string("data-dir", "the member's --data-dir, if it is not detected or this node has several members"),
+  string("wal-dir", "the member's --wal-dir, if it is not detected"),
+  string("initial-advertise-peer-urls", "the member's peer URLs, if they are not detected"),
+  string("advertise-client-urls", "the member's client URLs, if they are not detected"),
+  string("config-file", "the member's configuration file, if it is not detected"),
   // These are accepted because operators paste a member's command line.
   ...[
     "initial-cluster",
@@ -51,8 +49,8 @@ const DESCRIBING_FLAGS = [
 
 export const LOCAL_MEMBER_FLAGS: readonly FlagSpec[] = [
   ...DESCRIBING_FLAGS,
-  string("stop-command", "a shell command that stops a member that neither the kubelet nor systemd runs"),
-  string("start-command", "a shell command that starts that member in the background"),
+  string("stop-command", "a shell command that stops the member, if neither the kubelet nor systemd runs it"),
+  string("start-command", "a shell command that starts the member in the background; needs --stop-command"),
 ];
 
 /**
@@ -214,7 +212,7 @@ async function identityOf(
 function chooseService(settings: MemberSettings, place: DataPlace, flags: FlagSet): Service | undefined {
   const [stop, start] = [flags.string("stop-command"), flags.string("start-command")];
   if ((stop === "") !== (start === ""))
-    throw new Refusal("--stop-command and --start-command are needed together");
+    fail(Exit.BadArgs, "--stop-command and --start-command are needed together");
   if (stop !== "") return commandService(stop, start, place);
   const { CAIRN_LAB_COMMAND: lab, CAIRN_LAB_MEMBER: name } = process.env;
   if (lab !== undefined)

@@ -15,7 +15,7 @@ import { ownerOf } from "../data-directory/inspect.ts";
 import { type Next, Refusal, type Step } from "./plan.ts";
 import { LOG_BYTES, lackOfRoom } from "./room.ts";
 
-export const NO_COPY = bool("no-copy", "start the member without a copy of data that may exist nowhere else");
+export const NO_COPY = bool("no-copy", "skip the safety copy, even if no other member has this data");
 const LABEL = "before-start-";
 /** The files of a --wal-dir that belong to a member, and not to an earlier repair. */
 const LOG_FILE = /^cairn(\/|$)|^[^/]+\.wal$/;

@@ -12,6 +12,9 @@ export type Launch = {
   readonly hostPath: (path: string) => string;
 };
 
+const TOOL =
+  /^(audit|backup|cert|completion|dashboard|doctor|entry|export|inspect|journal|lab|member|restore(-keys)?|version)$/;
+
 /**
  * The arguments of a server's command line: `etcd …`, `cairn …`, `node …/bin/etcd …`. Undefined for
  * everything else.
@@ -27,6 +30,9 @@ export function serverArgs(args: readonly string[]): readonly string[] | undefin
   const at = /^node/.test(basename(all[0] ?? "")) ? all.findIndex(isScript) : 0;
   if (!isServer(all[at])) return undefined;
   const [first, ...rest] = all.slice(at + 1);
+  // As in bin/cairn, flags may precede a tool. `cairn --data-dir DIR member stop` must not take itself for the member.
+  const command = all.find((word, i) => i > at && !word.startsWith("-") && !/^-[^=]+$/.test(all[i - 1]!));
+  if (basename(all[at]!).startsWith("cairn") && TOOL.test(command ?? "")) return undefined;
   if (first === "serve") return rest;
   return first === undefined || first.startsWith("-") ? all.slice(at + 1) : undefined;
 }
