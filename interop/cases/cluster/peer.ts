@@ -79,16 +79,27 @@ async function withPair(
   }
 }
 
-async function moveLeaderToUs({ ours, etcdctl, ourId }: Pair): Promise<void> {
+/** A new leader serves leases only when it has applied the first entry of its term, which a linearizable read waits for. */
+async function awaitFirstEntry({ ours, etcdctl }: Pair): Promise<void> {
+  const { engine } = ours.member.replica;
+  await mustRun([...etcdctl, "get", "any"]);
+  await until(() => engine.appliedIndex === engine.committedIndex, "Cairn to apply the first entry of the term");
+}
+
+async function moveLeaderToUs(pair: Pair): Promise<void> {
+  const { ours, etcdctl, ourId } = pair;
   const { engine } = ours.member.replica;
   if (!engine.isLeader) await mustRun([...etcdctl, "move-leader", ourId.toString(16)]);
   await until(() => engine.isLeader, "the leadership transfer to Cairn");
+  await awaitFirstEntry(pair);
 }
 
-async function moveLeaderToEtcd({ ours, etcdId }: Pair): Promise<void> {
+async function moveLeaderToEtcd(pair: Pair): Promise<void> {
+  const { ours, etcdId } = pair;
   const { engine } = ours.member.replica;
   if (engine.isLeader) engine.transferLeader(etcdId);
   await until(() => engine.leader === etcdId, "the leadership transfer to etcd");
+  await awaitFirstEntry(pair);
 }
 
 /** Writes through the real member; both members must commit the entry, whichever leads. */
