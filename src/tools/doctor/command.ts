@@ -1,7 +1,6 @@
 // The commands of `cairn doctor`: collect or read an observation, diagnose it, print the report. They only
 // read, except that `collect` writes its file.
 
-import { fstatSync } from "node:fs";
 import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
@@ -10,7 +9,8 @@ import { writeArchive } from "./archive.ts";
 import { type Request, readRequest } from "./attempt/request.ts";
 import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
 import { readBackupStore } from "./collect/backup-store.ts";
-import { takeLooks } from "./collect/looks.ts";
+import { Cutoff } from "./collect/deadline.ts";
+import { takeLooks, USUAL_LOOKS } from "./collect/looks.ts";
 import { ownClock } from "./collect/own-delay.ts";
 import { type Diagnosis, diagnose } from "./diagnose.ts";
 import { knownErrorOf } from "./errors/table.ts";
@@ -33,16 +33,19 @@ import { type Asked, findOnMachine } from "./target.ts";
 import { changesText } from "./watch.ts";
 
 type Flags = Invocation["flags"];
-
+type Collector = (cutoff: Cutoff) => Promise<Observation>;
 type Format = (typeof FORMATS)[number];
 /** The time for one look with --logs, because a search takes a while. */
 const LOGS_MILLIS = 60_000;
 /** The timeout for a cluster that responds late. */
-const SLOW_MILLIS = 45_000;
+const SLOW_MILLIS = 40_000;
+/** A diagnosis ends after a minute, or this long after a timeout that would not fit into one. */
+const CUTOFF_MILLIS = { usual: 60_000, afterTimeout: 20_000 };
 const LOGS_PRICE =
   "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
 const REDUCED =
-  'In a file, words that the doctor does not know become "…". --keep-text keeps them, and any secret among them.\n';
+  'In the file, words that the doctor does not know become "…". --keep-text keeps them, and any secret among them.\n';
+const PARSER = /error (parsing|converting YAML)|(^| )yaml: /;
 const COLUMNS = { usual: 100, most: 120 } as const;
 
 export async function runDoctor({ flags, output }: Invocation): Promise<void> {
@@ -69,41 +72,30 @@ export async function runDoctor({ flags, output }: Invocation): Promise<void> {
   const known = machinesOf(observation).map(({ name }) => name);
   for (const name of [...decided.gone, decided.keep ?? []].flat().filter((each) => !known.includes(each)))
     output.err(`Warning: no member is named ${name}. The members are: ${known.join(", ") || "unknown"}.\n`);
-  const judge = (seen: Observation): Diagnosis =>
-    diagnose({ ...seen, decided }, findings, { isStrict: flags.bool("strict") });
-  const isLive = from.length === 0 && flags.string("root") === "" && !isReduced(flags);
-  const shown = forReport(
-    isLive
-      ? { ...observation, seen: await takeLooks(looksOf(judge(observation), observation)) }
-      : observation,
-    flags,
-  );
-  if (isReduced(flags)) output.err(REDUCED);
-  const diagnosis = judge(shown);
+  const shown = forReport(observation, flags);
+  const diagnosis = diagnose({ ...shown, decided }, findings, { isStrict: flags.bool("strict") });
   show(diagnosis, shown);
   const code = exitCode(diagnosis);
   if (code !== DoctorExit.Healthy) throw new ExitError(code, "");
 }
 
-/** The looks that the faults ask for on this machine. */
-function looksOf({ problems }: Diagnosis, observation: Observation): Look[] {
+/** The looks for this machine: none without a fault. */
+function looksOf(observation: Observation): Look[] {
+  const { problems, status } = diagnose(observation, allFindings());
   const here = nodesOf(observation).map(({ memberName }) => memberName);
   return problems
     .flatMap(({ occurrence }) => (occurrence.severity === "info" ? [] : occurrence.fix))
-    .flatMap(({ look, on }) => (look && (on === undefined || here.includes(on)) ? look : []));
+    .flatMap(({ look, on }) => (look && (on === undefined || here.includes(on)) ? look : []))
+    .concat(status !== "healthy" && (observation.node ?? observation.processes) ? USUAL_LOOKS : []);
 }
 
-function isReduced(flags: Flags): boolean {
-  return !flags.bool("keep-text") && fstatSync(process.stdout.fd).isFile();
-}
-
-/** JSON and Markdown are made to be stored, and a program that cannot parse the user's input quotes it. */
+/** A program that cannot parse the user's input quotes it. Other errors may too, and JSON and Markdown get stored. */
 function forReport(observation: Observation, flags: Flags): Observation {
-  if (isReduced(flags)) return withKnownText(observation);
   const { attempt } = observation;
-  if (attempt === undefined || flags.bool("keep-text") || formatOf(flags) === "text") return observation;
+  if (attempt === undefined || flags.bool("keep-text")) return observation;
   const { row } = knownErrorOf(attempt) ?? {};
-  const mayQuoteInput = row === undefined || row.hop === "command" || row.meaning.includes("parsed");
+  const isDoubtful = formatOf(flags) !== "text" && (row === undefined || row.hop === "command");
+  const mayQuoteInput = isDoubtful || row?.meaning.includes("parsed") || PARSER.test(attempt.error ?? "");
   return mayQuoteInput ? { ...observation, attempt: withKnownError(attempt) } : observation;
 }
 
@@ -117,7 +109,7 @@ export function runExplain({ args, output }: Invocation): void {
 
 export async function runCollect({ flags, args, output }: Invocation): Promise<void> {
   const path = args[0]!;
-  const observation = await collectObservation(flags, await readRequest(flags));
+  const { seen: _, ...observation } = await collectObservation(flags, await readRequest(flags));
   const bytes = writeArchive(path, flags.bool("keep-text") ? observation : withKnownText(observation));
   const reached = observation.members.filter(({ reachable }) => reachable).length;
   const server = observation.kubernetes === undefined ? "" : `, ${observation.kubernetes.server}`;
@@ -139,7 +131,7 @@ async function watch(
   const findings = allFindings();
   let before: Diagnosis | undefined;
   for (;;) {
-    const observation = forReport(await withOwnDelay(lookAgain), flags);
+    const observation = forReport(await inTime(lookAgain, flags), flags);
     const diagnosis = diagnose(observation, findings, { isStrict: flags.bool("strict") });
     if (before === undefined) show(diagnosis, observation);
     else print(changesText(before, diagnosis, observation.takenAt));
@@ -149,7 +141,7 @@ async function watch(
 }
 
 async function collectObservation(flags: Flags, request: Request): Promise<Observation> {
-  const observation = await withOwnDelay(await collectorOf(flags, request));
+  const observation = await inTime(await collectorOf(flags, request), flags);
   const log = flags.string("log-file");
   const isElsewhere =
     log !== "" && observation.node === undefined && !observation.members.some(({ reachable }) => reachable);
@@ -158,13 +150,22 @@ async function collectObservation(flags: Flags, request: Request): Promise<Obser
     : observation;
 }
 
-async function withOwnDelay(collect: () => Promise<Observation>): Promise<Observation> {
+async function inTime(collect: Collector, flags: Flags): Promise<Observation> {
+  const cutoff = new Cutoff(Math.max(CUTOFF_MILLIS.usual, timeoutOf(flags) + CUTOFF_MILLIS.afterTimeout));
   const [began, stop] = [performance.now(), ownClock.watch()];
   let seconds = 0;
-  const observation = await collect().finally(() => {
+  const observation = await collect(cutoff).finally(() => {
     seconds = stop() / 1000;
   });
-  return { ...observation, ownDelay: { seconds, ofSeconds: (performance.now() - began) / 1000 } };
+  const ownDelay = { seconds, ofSeconds: (performance.now() - began) / 1000 };
+  const [isCutShort, gaps] = [cutoff.gaps.length > 0, [...observation.gaps, ...cutoff.gaps]];
+  // The looks have a limit of a few seconds, and say most when the machine is so busy that the time is up.
+  const seen = await takeLooks(flags.string("root") === "" ? looksOf(observation) : []);
+  return { ...observation, ownDelay, isCutShort, gaps, seen };
+}
+
+function timeoutOf(flags: Flags): number {
+  return flags.bool("logs") && !flags.changed("timeout") ? LOGS_MILLIS : flags.durationMillis("timeout");
 }
 
 async function withStore(looking: Promise<Observation>, flags: Flags, isHere: boolean): Promise<Observation> {
@@ -176,7 +177,7 @@ async function withStore(looking: Promise<Observation>, flags: Flags, isHere: bo
 }
 
 /** Determines the target only once, because this may ask for a password. */
-async function collectorOf(flags: Flags, request: Request): Promise<() => Promise<Observation>> {
+async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
   const name = flags.string("eks");
   const options = optionsOf(flags, request);
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
@@ -184,7 +185,7 @@ async function collectorOf(flags: Flags, request: Request): Promise<() => Promis
     const { root, configFile, dataDirectory } = options.node;
     const target = await findOnMachine(await askedTarget(flags), root, configFile, dataDirectory);
     const attempt = attemptOf(request, options, target.auth.password);
-    return () => withStore(look(target, { ...options, attempt }), flags, true);
+    return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }
   const { lookAtEks } = await import("./look-eks.ts");
   const cluster = { name, ...options.aws };
@@ -226,7 +227,7 @@ function optionsOf(flags: Flags, { line }: Request): LookOptions {
     throw new ExitError(DoctorExit.CouldNotLook, "--logs costs money with each look: use it without --watch");
   const root = flags.string("root").replace(/(?<!\/)\/+$/, "");
   return {
-    timeoutMillis: logs && !flags.changed("timeout") ? LOGS_MILLIS : flags.durationMillis("timeout"),
+    timeoutMillis: timeoutOf(flags),
     extension: flags.changed("timeout") ? undefined : { millis: SLOW_MILLIS, onGrant: announceExtension },
     node: {
       root,

@@ -8,7 +8,7 @@ import { sqlDatastore } from "./facts/route-facts.ts";
 import type { Observation } from "./observation.ts";
 import type { Problem } from "./order.ts";
 import { portionLabel } from "./report/bars.ts";
-import { sentence } from "./report/text.ts";
+import { sentence, warningOf } from "./report/text.ts";
 import type { Scene } from "./symptoms/effects.ts";
 import type { Symptom } from "./symptoms/symptom.ts";
 
@@ -39,7 +39,8 @@ function withFault(faults: readonly Problem[], { observation, symptoms, complain
   if (isUnexplained) return { status, verdict: `${say(symptom.summary)} ${unexplained(symptom)}` };
   const { finding, occurrence, isCause, delay } = first!;
   const [{ summary }, [step]] = [occurrence, occurrence.fix];
-  const next = step === undefined || step.caution ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
+  // A step that needs a warning must not be read without it.
+  const next = step === undefined || warningOf(step) ? "" : ` Now: ${step.text.replace(/\.$/, "")}.`;
   const asked = complaint !== undefined && isChosen(complaint.attempt) ? complaint : undefined;
   const felt = finding.id.startsWith("request.")
     ? undefined
@@ -91,6 +92,7 @@ function isOnlySilence(symptoms: readonly Symptom[], { members }: Observation): 
 function withoutFault(observation: Observation): Conclusion {
   const { members } = observation;
   const unknown = (verdict: string): Conclusion => ({ status: "unknown", verdict });
+  if (observation.isCutShort) return unknown("No fault was found, but the doctor ran out of time.");
   // One member is enough: member.down reports every other one of its list that does not answer.
   if (members.some(({ reachable, memberList }) => reachable && memberList !== undefined))
     return { status: "healthy", verdict: "No problem was found." };

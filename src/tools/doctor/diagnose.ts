@@ -11,10 +11,11 @@ import { type Conclusion, decide, namesIn } from "./decision.ts";
 import { evidence, secondsText } from "./evidence.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
 import { appliesTo } from "./facts/journal-facts.ts";
-import { nodesOf } from "./facts/node-facts.ts";
+import { nodeOf, nodesOf } from "./facts/node-facts.ts";
 import { type Finding, type Occurrence, type Step, type Verdict, worstFirst } from "./finding.ts";
 import { releaseOf } from "./judge.ts";
 import { checkWithLogs } from "./logs/log-verdict.ts";
+import { SIGNATURES } from "./logs/signatures.ts";
 import type { Gap, Observation } from "./observation.ts";
 import { type Found, inOrder, type Problem } from "./order.ts";
 import type { Symptom } from "./symptoms/symptom.ts";
@@ -29,6 +30,8 @@ export type Diagnosis = Conclusion & {
   readonly names: readonly string[];
   /** The newest changes on the members' machines, as clauses. */
   readonly changes: readonly string[];
+  /** What the doctor has seen on its machine, beyond the evidence of the first problem, as clauses. */
+  readonly standsOut: readonly string[];
   /** A sentence that says what the members run. It is absent if that is known of none. */
   readonly releases?: string;
   /** Risks that are no fault of the running cluster; one entry for each finding. */
@@ -71,7 +74,10 @@ export function diagnose(
   return {
     ...decision,
     symptoms: scene.symptoms,
-    problems,
+    problems: problems.map((one, at) => (at === 0 ? withCommonError(observation, one) : one)),
+    standsOut: (observation.seen ?? [])
+      .filter(({ at }) => !problems[0]?.occurrence.evidence.some(({ what }) => what === at))
+      .flatMap(({ at, lines }) => (lines.length === 0 ? [] : `${at}: ${lines.join("; ")}`)),
     names: namesIn(observation),
     changes: changesIn(observation),
     ...releasesIn(observation),
@@ -103,6 +109,25 @@ function changesIn(observation: Observation): string[] {
     const texts = changes.map(({ what, at }) => `${what} ${ago(at)} ago`);
     return texts.length === 0 ? [] : [`the last changes on ${hostname}: ${texts.join(", ")}`];
   });
+}
+
+/** The member's own words often have the address or the file that no finding names. */
+function withCommonError(observation: Observation, problem: Problem): Problem {
+  const { occurrence } = problem;
+  const { log, memberName } = nodeOf(observation, occurrence.subject ?? "") ?? observation.node ?? {};
+  if (log?.commonError === undefined || occurrence.severity === "info") return problem;
+  const { text, count } = log.commonError;
+  const shows = Object.values(SIGNATURES).find(({ texts }) => texts?.test(text))?.report?.shows;
+  const what = `most repeated error of ${memberName}${shows ? `, which shows ${shows}` : ""}`;
+  const quote = evidence(what, text, undefined, `${count} times`);
+  return { ...problem, occurrence: { ...occurrence, evidence: [...occurrence.evidence, quote] } };
+}
+
+/** An old log line or an unfinished observation is no reason to give up data. A plan is withheld as a whole. */
+function withProvenSteps({ isCutShort }: Observation, occurrence: Occurrence): Occurrence {
+  if (!(isCutShort || occurrence.isPast) || !occurrence.fix.some((step) => step.losesData)) return occurrence;
+  const text = `leave the data alone, and run the doctor again${isCutShort ? " with --timeout 5m" : ""}.`;
+  return { ...occurrence, fix: [{ text }] };
 }
 
 /** Replaces each step that the doctor has taken itself with what it has seen. */
@@ -184,7 +209,7 @@ function checked(finding: Finding, observation: Observation): Verdict {
     const occurrences = verdict.occurrences.map((one) =>
       withLooks(observation, withoutControlPlane(observation, forThisMachine(observation, one))),
     );
-    return { ...verdict, occurrences };
+    return { ...verdict, occurrences: occurrences.map((one) => withProvenSteps(observation, one)) };
   } catch (error) {
     return { occurrences: [], missing: [`this check failed: ${errorText(error)}`] };
   }

@@ -23,9 +23,9 @@ export function eachMember(observation: Observation, judge: (member: MemberView)
   return verdictOf(up.length === 0 ? [NO_MEMBER] : up.map(judge));
 }
 
-/** The check of a finding that has one occurrence at most. */
-export function judged(judge: (observation: Observation) => Judgement): Finding["check"] {
-  return (observation) => verdictOf([judge(observation)]);
+/** The check of a finding that makes one judgement or several. */
+export function judged(judge: (seen: Observation) => Judgement | readonly Judgement[]): Finding["check"] {
+  return (observation) => verdictOf([judge(observation)].flat());
 }
 
 export const NO_MEMBER = "no member responds";

@@ -30,6 +30,7 @@ function marked(): Observation {
       ...logged.node!.log!,
       rejection: quote,
       unknownError: quote,
+      commonError: quote,
       endings: [{ reason: "unknown", text }],
     },
   });

@@ -1,4 +1,4 @@
-// Reduces an observation to text that is known to be safe, before it goes into a file. Programs quote their input in
+// Reduces an observation to text that is known to be safe, before it goes into an archive. Programs quote their input in
 // errors, so no list of secrets can be complete. Instead a word stays only if the doctor's own tables have it, or if it is
 // a name, an address or a path that the doctor has read as such. A field that is not listed here is reduced.
 import { errors } from "../../base/errors.ts";
@@ -19,7 +19,7 @@ const NUMBER = /^(\d{1,5}|(\d+(ms|µs|s|m|h))+|\d\dT\d\d|\d+Z)$/;
 /** Fields whose texts are names, addresses, paths, ids, times or the doctor's own words, with all that they contain. */
 const NAMED = new Set(
   `takenAt foundBy kind endpoint endpoints etcdctlFlags supervisor name id memberId clusterId leader version
-  storageVersion downgradeTarget alarm peerUrls clientUrls state stalledAt layer refusedBy largeLost withoutCertificate
+  downgradeTarget alarm peerUrls clientUrls state stalledAt layer refusedBy largeLost withoutCertificate
   certificate certificates clientCertificate from to url host hostname memberName dataDirectory walDirectory neighbours
   distribution settings condition conditions format owner use removed clusterVersion reason path paths modified at changes remote
   filesystem details lastSeen last caller role unit manifest memoryLimit datastore server context kubectl priorityLevel

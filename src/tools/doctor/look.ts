@@ -4,12 +4,13 @@ import { hostname } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { readCaFile, readKeyPair } from "../../cli/connection/tls-files.ts";
 import { ExitError } from "../../cli/exit.ts";
+import { unlessRefused } from "../../node/host/unless-refused.ts";
 import { type Listed, sharesUrl } from "../host/cluster/peer.ts";
 import type { Program } from "../host/settings/programs.ts";
 import type { Attempt } from "./attempt.ts";
 import { certificateView } from "./collect/certificate.ts";
 import type { Connection } from "./collect/connection.ts";
-import { Deadline, type Extension } from "./collect/deadline.ts";
+import { Cutoff, Deadline, type Extension } from "./collect/deadline.ts";
 import { hintsAfter, localEntry, type Stored } from "./collect/hints.ts";
 import { historyOf, readHistory } from "./collect/history.ts";
 import { withKeys } from "./collect/key-sizes.ts";
@@ -35,6 +36,7 @@ export type LookOptions = {
   readonly timeoutMillis: number;
   /** The longer timeout for a slow cluster. Absent if the operator has chosen the timeout. */
   readonly extension?: Extension | undefined;
+  readonly cutoff?: Cutoff;
   readonly node: NodeOptions;
   /** The URL of a Prometheus server with the members' metrics; "" = none. */
   readonly prometheus: string;
@@ -49,7 +51,9 @@ export type LookOptions = {
 
 export async function look(found: Found, options: LookOptions): Promise<Observation> {
   const scope = await scopeOf(found, options.kubernetes);
-  return await withAttempt(options.attempt?.(scope), observe(found, scope, options));
+  const { cutoff = new Cutoff(Number.POSITIVE_INFINITY) } = options;
+  const trying = cutoff.run("details", "your command", () => options.attempt?.(scope));
+  return await withAttempt(trying, observe(found, scope, options, cutoff));
 }
 
 /** Waits for both, and removes their secrets. */
@@ -61,13 +65,13 @@ export async function withAttempt(
   return withoutSecrets({ ...observation, ...(attempt && { attempt }) });
 }
 
-async function observe(found: Found, scope: Scope, options: LookOptions): Promise<Observation> {
-  let deadline = new Deadline(options.timeoutMillis, options.extension);
-  if (scope.eks !== undefined) return await lookAtAws(scope, options, deadline);
+async function observe(found: Found, scope: Scope, options: LookOptions, cutoff: Cutoff) {
+  if (scope.eks !== undefined) return await lookAtAws(scope, options);
   const { root = "" } = options.node;
+  const { prometheus } = options;
   const isLab = process.env["CAIRN_LAB_COMMAND"] !== undefined;
   const isControlPlane = found.by === "machine" && !isLab && isOfThisMachine(scope, options.kubernetes);
-  const followRoute = await deadline.suspended(() => routeOf(scope, root, options.timeoutMillis));
+  const followRoute = await routeOf(scope, root, options.timeoutMillis);
   const programs = isControlPlane ? await Processes.begin(root) : undefined;
   const machine = new Nodes(options.node);
   const sockets = scope.etcd ? readSockets() : Promise.resolve(undefined);
@@ -81,16 +85,14 @@ async function observe(found: Found, scope: Scope, options: LookOptions): Promis
           hints,
           peerTls: own[0] && peerTlsOf(own[0].flags, options.node.root),
         });
-  const here = await deadline.suspended(() => machine.at(scope.etcd ? found.target.endpoints : []));
-  const [first, api, past] = await Promise.all([
-    ask(here, []),
-    followRoute?.(deadline),
-    options.prometheus === "" ? { gaps: [] } : readHistory(options.prometheus, deadline),
+  const here = await machine.at(scope.etcd ? found.target.endpoints : []);
+  let deadline = new Deadline(options.timeoutMillis, options.extension);
+  const [first = NO_MEMBERS, api, past = { gaps: [] }] = await Promise.all([
+    cutoff.run("servers", "the members", () => ask(here, [])),
+    cutoff.run("servers", "the API server", () => followRoute?.(deadline)),
+    cutoff.run("servers", "Prometheus", () => (prometheus ? readHistory(prometheus, deadline) : undefined)),
   ]);
-  // Reading a directory takes as long as its size demands.
-  const locals = await deadline.suspended(() =>
-    machine.own(scope.etcd ? found.target.endpoints : [], first.members),
-  );
+  const locals = await machine.own(scope.etcd ? found.target.endpoints : [], first.members, cutoff);
   const { extendedFor } = deadline;
   const hasSecret = Boolean(found.auth.username ?? found.auth.token);
   const hints = hintsAfter(first.survey, locals, hasSecret, api?.kubernetes?.etcdUrls);
@@ -102,9 +104,10 @@ async function observe(found: Found, scope: Scope, options: LookOptions): Promis
   const asksAgain = hints.some(isNew);
   if (asksAgain)
     deadline = new Deadline(options.timeoutMillis, extendedFor === undefined ? options.extension : undefined);
-  const { members, survey, gaps } = asksAgain ? await ask(locals, hints) : first;
+  const second = asksAgain && (await cutoff.run("servers", "further members", () => ask(locals, hints)));
+  const { members, survey, gaps } = second || first;
   const own = historyOf("history" in past ? past.history : undefined, members);
-  // The remaining steps have short limits of their own, and must run even if a remote member has used up the time.
+  // The local logs are read even after the cutoff: that is quick, and without them the report may have nothing to say.
   const rest = (): Deadline => new Deadline(options.timeoutMillis);
   const [local, running, peerConnections] = await Promise.all([
     machine.end(locals, members, rest()),
@@ -112,7 +115,7 @@ async function observe(found: Found, scope: Scope, options: LookOptions): Promis
     locals.length === 0 ? undefined : peerConnectionsSince(sockets, members),
   ]);
   const [node, ...otherNodes] = local.nodes;
-  const seen = known<Observation>({
+  let seen = known<Observation>({
     format: OBSERVATION_FORMAT,
     takenAt: new Date().toISOString(),
     target: scope.etcd
@@ -139,32 +142,31 @@ async function observe(found: Found, scope: Scope, options: LookOptions): Promis
     ),
   });
   const apiServer = programs?.programs.find(({ role }) => role === "apiserver");
-  const observation = await withDirectRequests(seen, apiServer, api?.access?.tls);
-  if (connection === undefined) return observation;
-  const audited = await withAuditLog(await withKubeadmObjects(observation, connection, rest(), root), root);
-  const probed = await withLoad(await withPaths(audited, connection, rest(), root), connection);
-  return await withKeys(probed, allFindings(), connection, rest(), options.keys);
+  const add = async (what: string, step: () => Promise<Observation> | Observation): Promise<void> => {
+    seen = (await cutoff.run("details", what, step)) ?? seen;
+  };
+  // The paths come first, because they explain most in an outage.
+  if (connection) await add("the network paths", () => withPaths(seen, connection, rest(), root));
+  await add("each API server", () => withDirectRequests(seen, apiServer, api?.access?.tls));
+  if (connection === undefined) return seen;
+  await add("kubeadm's objects", () => withKubeadmObjects(seen, connection, rest(), root));
+  await add("the clients", async () => withLoad(await withAuditLog(seen, root), connection));
+  await add("the keys", () => withKeys(seen, allFindings(), connection, rest(), options.keys));
+  return seen;
 }
 
 /** The kubeconfig leads to a cluster of EKS. */
-async function lookAtAws(
-  { eks, kubernetes }: Scope,
-  { aws }: LookOptions,
-  deadline: Deadline,
-): Promise<Observation> {
+async function lookAtAws({ eks, kubernetes }: Scope, options: LookOptions): Promise<Observation> {
   const { lookAtEks } = await import("./look-eks.ts");
+  const { aws, timeoutMillis } = options;
   const { name, region, profile } = eks!;
   const asked = { name, region: aws.region || region, profile: aws.profile || profile, logs: aws.logs };
-  return await lookAtEks(asked, deadline.left(), { foundBy: kubernetes!.foundBy, kubeconfig: kubernetes! });
+  return await lookAtEks(asked, timeoutMillis, { foundBy: kubernetes!.foundBy, kubeconfig: kubernetes! });
 }
 
 function clientCertificateOf({ tls }: Connection, { files }: Found): CertificateView | undefined {
-  if (tls?.cert === undefined) return undefined;
-  try {
-    return certificateView(Buffer.from(tls.cert), files.cert);
-  } catch {
-    return undefined; // the connections fail for it, and say so
-  }
+  // If it is malformed, the connections fail and say so.
+  return unlessRefused(() => certificateView(Buffer.from(tls?.cert ?? ""), files.cert));
 }
 
 const NO_MEMBERS: CollectedMembers = { members: [], survey: [], gaps: [] };

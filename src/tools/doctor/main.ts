@@ -80,9 +80,13 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
     "prometheus",
     "URL of a Prometheus that scrapes the members, to diagnose hours of metrics instead of seconds",
   ),
-  bool("keep-text", "write unknown words of errors and logs to files too, although they may be secrets"),
+  bool("keep-text", "keep all words of errors and logs, although they may be secrets"),
   bool("count-keys", "count keys, writes and bytes by prefix, also when the database is healthy"),
-  duration("timeout", "time for one diagnosis; unless given, 45s on a slow cluster and 1m0s with --logs", 15),
+  duration(
+    "timeout",
+    "time to wait for servers; unless given, 40s if they are slow and 1m0s with --logs",
+    15,
+  ),
 ];
 
 const command = (

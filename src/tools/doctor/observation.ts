@@ -33,13 +33,13 @@ export type Look = {
   readonly at:
     | "firewall rules that drop packets" | "processes that use the disks most" | "processes that use the CPUs most"
     | "largest directories" | "directories with the most files" | "processes that have these files open"
-    | "processes at its ports" | "errors of the kernel in the last hour";
+    | "deleted files that are still open" | "processes at its ports" | "errors of the kernel in the last hour";
   readonly of?: string;
 };
 export type Seen = Required<Look> & { readonly lines: readonly string[] };
 
 export type Observation = {
-  /** The results of the looks that a first diagnosis has asked for. Archives do not have them. */
+  /** The results of the looks that are taken after any fault. Archives do not have them. */
   readonly seen?: readonly Seen[];
   readonly attempt?: Attempt;
   readonly format: typeof OBSERVATION_FORMAT;
@@ -65,6 +65,8 @@ export type Observation = {
   readonly peerConnections?: readonly PeerConnections[];
   /** Why the doctor has waited longer than usual. */
   readonly extendedFor?: string;
+  /** The deadline ended a step, which `gaps` names. */
+  readonly isCutShort?: boolean;
   /** For how long the doctor itself was stalled, of the whole collection. No measured time includes the stalls. */
   readonly ownDelay?: { readonly seconds: number; readonly ofSeconds: number };
   readonly kubernetes?: KubernetesView;
@@ -249,7 +251,6 @@ export type StatusView = {
   readonly revision: number;
   readonly isLearner: boolean;
   readonly errors: readonly string[];
-  readonly storageVersion: string;
   readonly downgradeTarget?: string;
   /** Milliseconds until the response. */
   readonly millis: number;
@@ -377,7 +378,6 @@ export type NodeView = Usage & {
     /** `10.0.0.2:2379` */
     readonly remote: string;
     readonly retransmits: number;
-    readonly queuedBytes: number;
   }[];
   readonly isRunning?: boolean;
   /** Only a saved log was read, not the machine. */
@@ -472,6 +472,8 @@ export type LogView = {
   readonly rejection?: Rejection;
   /** The most frequent error that matches no signature. */
   readonly unknownError?: Rejection;
+  /** The most frequent error of the last minute, known or not. */
+  readonly commonError?: Rejection;
   /** Why the runs exited since the member last served, newest first. Absent if the last run serves. */
   readonly endings?: readonly StartFault[];
 };
@@ -707,8 +709,6 @@ export type KeysView = {
   }[];
   /** Most written first. */
   readonly busiest: readonly { readonly key: string; readonly writes: number }[];
-  /** True if all prefixes were read before the deadline. */
-  readonly isComplete: boolean;
 };
 
 /** The key prefixes and the clients with the largest shares of the load. */

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnose } from "./diagnose.ts";
 import { allFindings } from "./findings/all.ts";
+import { logView } from "./logs/log-view.ts";
 import type { NodeView, Observation } from "./observation.ts";
 import { ORDER } from "./order.ts";
 import { terminalReport } from "./report/terminal.ts";
@@ -202,4 +203,47 @@ test("a member that listens only on localhost is told to change that flag", () =
     printed({ ...withNode(WELL, { flags, isRunning: true }), paths }),
     /Now: add \S+ to\s+--listen-client-urls/,
   );
+});
+
+test("a slow disk comes before the API server's complaint about etcd", () => {
+  const http = { "/readyz?verbose": { code: 500, body: "[-]etcd failed: reason withheld\n", millis: 1 } };
+  const unready = withKubernetes(WELL, { replicas: [{ ...WELL.kubernetes!.replicas[0]!, http }] });
+  const firstOf = (one: Observation) => diagnose(one, FINDINGS).problems[0]!.finding.id;
+  assert.equal(firstOf(unready), "api.etcd-unready");
+  assert.equal(
+    firstOf(withTimes(unready, "a", "etcd_disk_wal_fsync_duration_seconds", 2)),
+    "disk.fsync-stall",
+  );
+});
+
+function logging(level: string, msg: string, error: string): Observation {
+  const line = JSON.stringify({ level, ts: WELL.takenAt, msg, error });
+  return withNode(withDown(WELL, "a"), { log: logView([line, line, line], Date.parse(WELL.takenAt), false) });
+}
+
+test("any fault shows what stands out, and the member's most repeated error", () => {
+  const seen = [{ at: "firewall rules that drop packets", of: "", lines: ["tcp dport 2380 drop"] }] as const;
+  const text = printed({ ...logging("warn", "no luck", "with 10.0.0.101"), seen });
+  assert.match(text, /most repeated error of a: no luck: with 10\.0\.0\.101 \(3 times\)/);
+  assert.match(text, /What stands out\n.*tcp dport 2380 drop/);
+});
+
+test("no finding takes an error of the machine for damaged data", () => {
+  const errors = [
+    "no space left on device",
+    "permission denied",
+    "too many open files",
+    "cannot allocate memory",
+    "read-only file system",
+  ];
+  for (const message of [
+    "failed to read WAL, cannot be repaired",
+    "failed to recover v3 backend from snapshot",
+  ]) {
+    const isDamage = (error: string): boolean =>
+      diagnose(logging("fatal", message, error), FINDINGS).problems.some(
+        ({ stage, occurrence }) => stage === "data" || occurrence.fix.some(({ losesData }) => losesData),
+      );
+    assert.deepEqual([...errors, "unexpected EOF"].filter(isDamage), ["unexpected EOF"], message);
+  }
 });

@@ -3,6 +3,7 @@
 // fits the user's error: that only decides whether the report may call it the cause.
 import type { Complaint } from "./complaint.ts";
 import type { Hop } from "./errors/row.ts";
+import { nameOf } from "./facts/cluster-facts.ts";
 import { type Finding, type Occurrence, SEVERITIES } from "./finding.ts";
 import { API_SERVER } from "./symptoms/api-symptoms.ts";
 import { type Delay, delayBy, isEtcdDown, makesTimeOut, type Scene } from "./symptoms/effects.ts";
@@ -107,7 +108,6 @@ export const ORDER: readonly Row[] = [
   { stage: "host", ids: "tls.ca-not-loaded tls.expired tls.untrusted tls.san", link: any(stopsEtcd, all(badCertificate, critical)) },
   { stage: "host", ids: "member.cannot-start disk.lock net.port net.dns tls.peer", link: stopsEtcd },
   { stage: "host", ids: "net.mtu net.loss", when: critical, link: stopsEtcd },
-  { stage: "host", ids: `${LOAD} ${RESOURCES}`, when: timesOut, link: unanswered },
   { stage: "host", ids: "net.asymmetric net.partition net.peer-path net.client-path journal.cut-off", link: stopsEtcd },
   { stage: "host", ids: "tls.client-cert", when: critical, link: any(stopsEtcd, badCertificate) },
   // Data
@@ -139,7 +139,8 @@ export const ORDER: readonly Row[] = [
   { stage: "client", ids: "client.rejected", when: (_, { complaint }) => complaint === undefined },
   // The user's error
   { stage: "request", ids: "request.fails request.finalizers" },
-  // Slowness and load. Among these, the largest measured delay comes first.
+  // Slowness and load. What makes requests time out comes first, and then the largest measured delay.
+  { stage: "slowness", ids: `${LOAD} ${RESOURCES}`, when: timesOut, link: unanswered },
   { stage: "slowness", ids: "request.slow" },
   { stage: "slowness", ids: LOAD },
   { stage: "slowness", ids: `${RESOURCES} process.limit api.webhook-slow api.name-lookup api.address api.authentication` },
@@ -176,7 +177,7 @@ const SHARE_OF_A_FAULT = 0.5;
 /** The problems in the order of the report: faults, then notes. Findings that the table does not list are risks. */
 export function inOrder(found: readonly Found[], scene: Scene): Problem[] {
   const graded = withSeverities(found, scene);
-  const placed = graded.map((one) => place(one, scene));
+  const placed = graded.map((one) => place(one, graded, scene));
   // The user's error needs no entry of its own if a measurement says where it comes from.
   const isAnswered = placed.some(({ problem }) => problem.isCause);
   return placed
@@ -211,10 +212,21 @@ function rowOf(found: Found, scene: Scene): Row | undefined {
   return ORDER.find(({ ids, when }) => lists(ids, found.finding.id) && (when?.(found, scene) ?? true));
 }
 
-function place(found: Found, scene: Scene): { problem: Problem; key: number[] } {
+/** A member that is slow enough looks like an outage. That explains nothing if another member is unreachable. */
+function followsFromSlowness({ finding: { id } }: Found, cause: Found, scene: Scene): boolean {
+  if (!lists("member.down quorum.lost process.waits api.etcd-unready api.down", id)) return false;
+  const [row, { subject, severity }] = [rowOf(cause, scene), cause.occurrence];
+  if (row?.stage !== "slowness" || severity === "info") return false;
+  if (scene.observation.members.some((one) => !one.reachable && nameOf(one) !== subject)) return false;
+  return row.when === timesOut || (id === "api.etcd-unready" && lists(RESOURCES, cause.finding.id));
+}
+
+function place(found: Found, others: readonly Found[], scene: Scene): { problem: Problem; key: number[] } {
   const { finding, occurrence } = found;
   const row = rowOf(found, scene);
-  const { stage = "risk", isSign = false, ids = "" } = row ?? {};
+  const isEffect = row !== undefined && others.some((one) => followsFromSlowness(found, one, scene));
+  const stage = isEffect ? "slowness" : (row?.stage ?? "risk");
+  const { isSign = isEffect, ids = "" } = row ?? {};
   const isNote = occurrence.severity === "info";
   const delay = isNote ? undefined : delayBy(PARTS[finding.id], occurrence, scene);
   const isCause =
@@ -223,13 +235,12 @@ function place(found: Found, scene: Scene): { problem: Problem; key: number[] } 
       ? delay !== undefined
       : (row?.link?.(found, scene) ?? false) || (delay?.isOnUsersPath ?? false));
   const isBroken = STAGES.indexOf(stage) < STAGES.indexOf("request");
-  // Load and a slow resource can both make requests time out, and only their delays tell them apart.
-  const isByDelay = stage === "slowness" || row?.when === timesOut;
+  const isByDelay = stage === "slowness";
   const position = row === undefined ? ORDER.length : ORDER.indexOf(row);
   const key = [
     Number(isNote),
     STAGES.indexOf(stage),
-    isBroken ? position : 0,
+    isBroken ? position : row?.when === timesOut ? -1 : Number(isSign && delay === undefined),
     isByDelay ? -(isSign ? Number(delay !== undefined) / 1e6 : (delay?.seconds ?? 0)) : 0,
     isBroken ? 0 : -Number(isCause),
     position,

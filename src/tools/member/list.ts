@@ -63,12 +63,12 @@ async function checkMembers(procedure: Procedure, report?: (json: object) => voi
   if (cluster === undefined) throw new Refusal("the cluster has no quorum", doctor);
   if (missing.length > 0)
     throw new Refusal(
-      `the cluster has a quorum, but these members do not serve: ${missing.join(", ")}`,
+      `the cluster has a quorum, but ${missing.join(", ")} ${missing.length === 1 ? "does" : "do"} not serve`,
       doctor,
     );
   const impaired = peers.filter((peer) => impairmentOf(peer) !== undefined).map(nameOf);
   if (impaired.length > 0)
-    throw new Refusal(`these members serve reads, but cannot store writes: ${impaired.join(", ")}`, doctor);
+    throw new Refusal(`${impaired.join(", ")} can serve reads, but cannot store writes`, doctor);
   const difference = await differenceAmong(procedure.access, peers, procedure.print);
   if (difference !== undefined) throw new Refusal(difference, doctor);
   for (const learner of peers.filter(({ isLearner }) => isLearner))

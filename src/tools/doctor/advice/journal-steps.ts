@@ -1,8 +1,9 @@
 // Advice for replicas on PostgreSQL. It never changes the membership and never deletes a directory. Commands for the
 // database are in the texts, because an observation does not have its credentials.
 import { etcdctl } from "../facts/cluster-facts.ts";
-import { answers, troublesOf } from "../facts/journal-facts.ts";
+import { troublesOf } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
+import { answers } from "../facts/path-facts.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import { startStep, stopStep } from "./member-commands.ts";

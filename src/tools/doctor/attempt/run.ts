@@ -18,7 +18,7 @@ import { type CommandLine, parseCommand } from "./command-line.ts";
 import { errorIn } from "./error-output.ts";
 
 /** How much longer than its time limit a command may take if it is short of CPU. */
-const STARVED_MILLIS = 30_000;
+const STARVED_MILLIS = 15_000;
 const FINALIZERS_MAX = 10;
 /**
  * A kuberc file could add flags that were not checked. With `true` as its diff program, kubectl diff exits with 0 even

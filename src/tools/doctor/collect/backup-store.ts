@@ -1,10 +1,11 @@
 // Reads the state of a store of `cairn backup`. It never writes there, and a failure becomes a gap.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
+import { readText } from "../../../node/read-text.ts";
 import { Catalog } from "../../backup/catalog.ts";
 import { openRepository } from "../../backup/flags.ts";
 import { statusOf } from "../../backup/status.ts";
@@ -49,11 +50,7 @@ export async function readBackupStore(
 /** Where deploy/cairn-backup.service keeps its store on this machine. */
 export function unitStore(root: string): string {
   const usual = "/var/lib/cairn-backup";
-  try {
-    return variablesIn(readFileSync(`${root}/etc/default/cairn-backup`, "utf8"))["BACKUP_STORE"] || usual;
-  } catch {
-    return usual;
-  }
+  return variablesIn(readText(`${root}/etc/default/cairn-backup`))["BACKUP_STORE"] || usual;
 }
 
 async function viewOf(catalog: Catalog, url: string, flags: FlagSet): Promise<BackupStoreView> {

@@ -1,11 +1,12 @@
-// The time that is left for a whole collection. Every step that waits asks it for its limit, so that no collector
-// runs longer than --timeout, apart from the doctor's own delay.
+// The doctor's time limits. A Deadline is the time that servers have to respond, without the doctor's own delay. The
+// Cutoff ends the whole diagnosis in real time, and must never make a server look silent.
+import type { Gap } from "../observation.ts";
 import { ownClock } from "./own-delay.ts";
 
 /** The default of --timeout, for which the collectors choose the limits of their steps. */
 const USUAL_MILLIS = 15_000;
 
-/** The longer timeout for a slow cluster. */
+/** The longer timeout for a slow cluster. It runs in real time, so that it ends before the cutoff. */
 export type Extension = {
   readonly millis: number;
   /** Called once, when the extension is granted. */
@@ -13,8 +14,9 @@ export type Extension = {
 };
 
 export class Deadline {
-  #start = ownClock.now();
-  #millis: number;
+  readonly #start = ownClock.now();
+  readonly #realStart = performance.now();
+  readonly #millis: number;
   readonly #extension: Extension | undefined;
   #extendedFor: string | undefined;
 
@@ -28,8 +30,11 @@ export class Deadline {
    * --timeout raises `most` as well: otherwise it would not help on a slow network or a busy machine.
    */
   left(most = Number.POSITIVE_INFINITY): number {
-    const stretch = Math.max(1, this.#millis / USUAL_MILLIS);
-    return Math.max(1, Math.ceil(Math.min(most * stretch, this.#start + this.#millis - ownClock.now())));
+    const longer = this.#extendedFor === undefined ? 0 : this.#extension!.millis;
+    const stretch = Math.max(USUAL_MILLIS, this.#millis, longer) / USUAL_MILLIS;
+    const usual = this.#start + this.#millis - ownClock.now();
+    const left = Math.max(usual, this.#realStart + longer - performance.now());
+    return Math.max(1, Math.ceil(Math.min(most * stretch, left)));
   }
 
   /** Grants the longer timeout because a server is alive but late. False if there is none to grant. */
@@ -37,7 +42,6 @@ export class Deadline {
     if (this.#extension === undefined) return false;
     if (this.#extendedFor === undefined) {
       this.#extendedFor = why;
-      this.#millis = Math.max(this.#millis, this.#extension.millis);
       this.#extension.onGrant?.(why);
     }
     return true;
@@ -51,12 +55,30 @@ export class Deadline {
   get extendedFor(): string | undefined {
     return this.#extendedFor;
   }
+}
 
-  /** Runs local work whose duration must not be taken from the time that remote servers have to respond. */
-  async suspended<T>(work: () => Promise<T>): Promise<T> {
-    const began = ownClock.now();
-    const result = await work();
-    this.#start += ownClock.now() - began;
-    return result;
+/** The milliseconds that each phase leaves to the later ones, so that a server that hangs cannot use up all time. */
+const RESERVES = { servers: 12_000, details: 3000 };
+
+export class Cutoff {
+  /** The steps that were abandoned. */
+  readonly gaps: Gap[] = [];
+  readonly #end: number;
+
+  constructor(millis: number) {
+    this.#end = performance.now() + millis;
+  }
+
+  /** Resolves to undefined if the phase ends before `work` does. */
+  async run<T>(phase: keyof typeof RESERVES, what: string, work: () => T): Promise<Awaited<T> | undefined> {
+    const left = Math.min(this.#end - RESERVES[phase] - performance.now(), 2 ** 31 - 1);
+    const advice = "run it again with --timeout 5m";
+    const giveUp = () => void this.gaps.push({ what, why: "the doctor ran out of time", advice });
+    if (left <= 0) return giveUp();
+    let timer: NodeJS.Timeout | undefined;
+    const expired = new Promise((resolve) => {
+      timer = setTimeout(resolve, left);
+    });
+    return await Promise.race([work(), expired.then(giveUp)]).finally(() => clearTimeout(timer));
   }
 }

@@ -2,6 +2,7 @@
 // the doctor itself only observes for seconds.
 
 import { httpGet } from "../../../client/transport/http-get.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { hostOf, hostsOf } from "../addresses.ts";
 import { MEMBER_METRICS } from "../facts/metric-catalog.ts";
 import type { Gap, HistoryView, MemberView } from "../observation.ts";
@@ -80,12 +81,8 @@ export function historyOf(
 }
 
 function rowsIn(body: string): readonly Row[] | undefined {
-  try {
-    const { data } = JSON.parse(body) as { readonly data?: { readonly result?: readonly Row[] } };
-    return Array.isArray(data?.result) ? data.result : undefined;
-  } catch {
-    return undefined;
-  }
+  const rows: unknown = unlessRefused(() => JSON.parse(body).data.result);
+  return Array.isArray(rows) ? rows : undefined;
 }
 
 function labelsOf(metric: Row["metric"]): string {

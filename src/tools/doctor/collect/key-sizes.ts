@@ -150,7 +150,6 @@ export async function countKeys(
       .sort((a, b) => b.writes - a.writes)
       .slice(0, BUSIEST)
       .map(({ key, writes }) => ({ key: text(key), writes })),
-    isComplete,
   };
 }
 

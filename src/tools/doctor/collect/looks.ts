@@ -1,16 +1,20 @@
 // Runs the harmless commands that a report would otherwise ask its reader to run. None goes through a shell, because
 // their arguments come from the flags of other processes.
+import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { openFiles, processIds } from "../../../node/host/processes.ts";
 import { readText } from "../../../node/read-text.ts";
 import { bytesText } from "../evidence.ts";
 import type { Look, Seen } from "../observation.ts";
+import { withoutSecrets } from "../secrets.ts";
 import { runChild } from "./child.ts";
 
 const LOOK_MILLIS = 4000;
 const SAMPLE_MILLIS = 1000;
 const LINES_MAX = 4;
+/** Less than this does not stand out: bytes per second, percent of a CPU, and bytes of a file. */
+const NOTABLE = { io: 100_000, stat: 10, file: 1_000_000 };
 
 /** Each returns lines, the most telling first, or undefined if it cannot look. */
 const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | undefined>>> = {
@@ -35,6 +39,7 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     processes()
       .filter((pid) => openFiles(pid).some((file) => file.path.startsWith(`${path}/`)))
       .map(nameOf),
+  "deleted files that are still open": deletedFiles,
   "processes at its ports": async (ports) =>
     (await output("ss", "-Hltnp"))?.filter((line) =>
       ports.split("|").some((port) => line.includes(`:${port} `)),
@@ -42,6 +47,14 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
   "errors of the kernel in the last hour": async () =>
     (await output("dmesg", "-T", "--level=err,crit,alert,emerg", "--since=1 hour ago"))?.reverse(),
 };
+
+/** The looks for any fault. The others wait for a finding that asks for them: du, for one, loads the disk. */
+export const USUAL_LOOKS: readonly Look[] = [
+  { at: "firewall rules that drop packets" },
+  { at: "processes that use the disks most" },
+  { at: "processes that use the CPUs most" },
+  { at: "errors of the kernel in the last hour" },
+];
 
 /** Never rejects. A look that is not possible here is left out, so its step stays in the report. */
 export async function takeLooks(looks: readonly Look[]): Promise<Seen[]> {
@@ -54,7 +67,7 @@ export async function takeLooks(looks: readonly Look[]): Promise<Seen[]> {
       return lines === undefined ? [] : [{ at, of, lines: lines.slice(0, LINES_MAX) }];
     }),
   );
-  return seen.flat();
+  return withoutSecrets(seen.flat());
 }
 
 async function output(...argv: readonly string[]): Promise<string[] | undefined> {
@@ -73,14 +86,27 @@ async function largest(path: string, unit: string, format: (size: number) => str
     .map(([size, directory]) => `${directory} ${format(size)}`);
 }
 
+/** They take space on the volume of `directory`, but du cannot see them. */
+async function deletedFiles(directory: string): Promise<string[] | undefined> {
+  const volume = await stat(directory).catch(() => undefined);
+  const sizes = new Map<string, number>();
+  for (const pid of processes())
+    for (const { path, link } of openFiles(pid).filter((file) => file.path.endsWith(" (deleted)"))) {
+      const { dev, blocks = 0 } = (await stat(link).catch(() => undefined)) ?? {};
+      if (dev === volume?.dev && 512 * blocks >= NOTABLE.file)
+        sizes.set(`${path.replace(/\p{Cc}| \(deleted\)$/gu, "")}, held by ${nameOf(pid)}`, 512 * blocks);
+    }
+  return volume && [...sizes].sort(([, a], [, b]) => b - a).map(([file, n]) => `${bytesText(n)} in ${file}`);
+}
+
 /** The other processes whose counter in /proc/PID/FILE grows most within a second. */
-async function busiest(file: string, count: (text: string) => number): Promise<[string, number][]> {
+async function busiest(file: "io" | "stat", count: (text: string) => number): Promise<[string, number][]> {
   const read = (pid: number): number => count(readText(`/proc/${pid}/${file}`));
   const before = processes().map((pid) => [pid, read(pid)] as const);
   await pause(SAMPLE_MILLIS);
   return before
     .map(([pid, first]): [string, number] => [nameOf(pid), read(pid) - first])
-    .filter(([, growth]) => growth > 0)
+    .filter(([, growth]) => growth >= NOTABLE[file])
     .sort(([, a], [, b]) => b - a);
 }
 

@@ -157,7 +157,6 @@ export function statusView(status: StatusResponse, millis: number): StatusView {
     revision: header?.revision ?? 0,
     isLearner: status.isLearner,
     errors: status.errors,
-    storageVersion: status.storageVersion,
     ...(downgradeInfo?.enabled === true ? { downgradeTarget: downgradeInfo.targetVersion } : {}),
     millis,
   };

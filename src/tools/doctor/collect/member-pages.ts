@@ -16,7 +16,7 @@ import { adviceFor } from "./why.ts";
 /**
  * Rates need two readings of a counter. With a shorter interval, single events would look like a high rate.
  */
-const READINGS_APART_MILLIS = 5000;
+export const READINGS_APART_MILLIS = 5000;
 /** The part of --timeout that is reserved for the second reading and the hashes. */
 const RESERVE_MILLIS = 1500;
 const HEALTH_PATHS = ["/health", "/livez", "/readyz?verbose"] as const;

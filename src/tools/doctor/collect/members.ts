@@ -3,6 +3,7 @@
 // refuses is a result, not a failure.
 
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { type Access, askPeerPort } from "../../host/cluster/ask.ts";
 import { conditionsAtPeerPort } from "../../host/cluster/ask-health.ts";
 import { dial } from "../../host/cluster/dial.ts";
@@ -21,7 +22,7 @@ import { isUp } from "../../host/cluster/rules.ts";
 import { surveyWith } from "../../host/cluster/survey.ts";
 import { probeAccess } from "../../host/path-probe.ts";
 import { withoutScheme } from "../addresses.ts";
-import type { CertificateView, Gap, MemberView } from "../observation.ts";
+import type { Gap, MemberView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
 import type { Connection } from "./connection.ts";
 import { Deadline } from "./deadline.ts";
@@ -206,7 +207,8 @@ function begin(endpoint: string, connection: Connection, deadline: Deadline): Vi
   );
   const view = async (): Promise<MemberView> => {
     const { failure: error, certificate: raw } = await dialled;
-    const certificate = raw && viewIfReadable(raw, endpoint);
+    // A malformed certificate is reported by the connection's error.
+    const certificate = raw && unlessRefused(() => certificateView(raw, endpoint));
     const pageGaps: Gap[] = [];
     // After a failed dial the pages are only a last resort, which gets no extension.
     const limit =
@@ -261,15 +263,6 @@ async function withRetry<T>(
   if (failure !== undefined) return isLate(failure) && deadline.extend(why) ? await attempt() : result;
   if (elapsed() > LATE_MILLIS) deadline.extend(why);
   return result;
-}
-
-/** A malformed certificate is reported by the connection's error. */
-function viewIfReadable(raw: Buffer, endpoint: string): CertificateView | undefined {
-  try {
-    return certificateView(raw, endpoint);
-  } catch {
-    return undefined;
-  }
 }
 
 /**

@@ -8,6 +8,7 @@ import { stuckConnections } from "../../../node/host/connections.ts";
 import { type CpuTime, cpuTime, pressure } from "../../../node/host/load.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { pathInside } from "../../../node/host/processes.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { neighboursOf } from "../../host/procedure/neighbours.ts";
 import { isAt } from "../../host/settings/client-access.ts";
 import { startBlockersOf } from "../../host/settings/hazards.ts";
@@ -17,7 +18,7 @@ import { apiServerFlags } from "../../host/settings/static-pods.ts";
 import { logView } from "../logs/log-view.ts";
 import type { CertificateView, FilesystemView, Gap, MemberView, NodeView } from "../observation.ts";
 import { certificateView } from "./certificate.ts";
-import type { Deadline } from "./deadline.ts";
+import type { Cutoff, Deadline } from "./deadline.ts";
 import { directoryView, waitingIn } from "./directory.ts";
 import type { Stored } from "./hints.ts";
 import { known } from "./known.ts";
@@ -98,7 +99,11 @@ export class Nodes {
   }
 
   /** The local members of the cluster, with the directories of those that do not answer. This can take long. */
-  async own(endpoints: readonly string[], members: readonly MemberView[]): Promise<Candidate[]> {
+  async own(
+    endpoints: readonly string[],
+    members: readonly MemberView[],
+    cutoff: Cutoff,
+  ): Promise<Candidate[]> {
     const urls = members.flatMap(({ memberList = [] }) =>
       memberList.flatMap(({ clientUrls, peerUrls }) => [...clientUrls, ...peerUrls]),
     );
@@ -112,8 +117,8 @@ export class Nodes {
         viewOf(flags, members)?.reachable === true ||
         pid === process.pid ||
         (pid !== undefined && urls.length > 0 && isLarge(place.dataDirectory));
-      const directory =
-        isSpared && waitingIn(place) === undefined ? undefined : await directoryView(place, shown);
+      const read = () => cutoff.run("details", shown.dataDirectory, () => directoryView(place, shown));
+      const directory = isSpared && waitingIn(place) === undefined ? undefined : await read();
       const stored = directory?.members?.find(({ id }) => id === directory.memberId);
       const isNameKnown = flags["name"] !== undefined && !member.isAssumed;
       // A member that is known only by its directory would otherwise be looked for at the default address.
@@ -247,7 +252,7 @@ function lastChanges(
   root: string,
 ): NodeView["changes"] {
   const others = SETTINGS_DIRECTORIES.flatMap((path) =>
-    (unlessDenied(() => readdirSync(root + path)) ?? []).map((name) => join(path, name)),
+    (unlessRefused(() => readdirSync(root + path)) ?? []).map((name) => join(path, name)),
   );
   const files = new Map([
     ...[file?.path ?? [], others].flat().map((path) => [path, root + path] as const),
@@ -255,7 +260,7 @@ function lastChanges(
     ...(pid === undefined ? [] : [["the member's program", `/proc/${pid}/exe`] as const]),
   ]);
   const written = [...files].flatMap(([what, path]) => {
-    const stat = unlessDenied(() => statSync(path));
+    const stat = unlessRefused(() => statSync(path));
     // The kernel sets ctime also for a file that is moved or copied into place with its old mtime.
     return stat?.isFile() ? [{ what, millis: stat.ctimeMs }] : [];
   });
@@ -263,14 +268,6 @@ function lastChanges(
     .sort((a, b) => b.millis - a.millis)
     .slice(0, CHANGES_MAX)
     .map(({ what, millis }) => ({ what, at: new Date(millis).toISOString() }));
-}
-
-function unlessDenied<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined; // It does not exist, or only root may read it.
-  }
 }
 
 function isLarge(directory: string): boolean {

@@ -4,6 +4,7 @@
 import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import type { TlsOptions } from "../../../client/transport/secure-context.ts";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { probePath } from "../../host/path-probe.ts";
 import { withoutScheme } from "../addresses.ts";
 import { cluster, nameOf } from "../facts/cluster-facts.ts";
@@ -132,11 +133,7 @@ function peerFiles(flags: NodeView["flags"]): Files {
 /** Undefined if the member has no peer certificate, or if it cannot be read, which `withPaths` reports. */
 export function peerTlsOf(flags: NodeView["flags"], root = ""): TlsOptions | undefined {
   const files = peerFiles(flags);
-  try {
-    return files.cert ? credentials(files, root).tls : undefined;
-  } catch {
-    return undefined;
-  }
+  return unlessRefused(() => (files.cert ? credentials(files, root).tls : undefined));
 }
 
 function apiServerPaths(

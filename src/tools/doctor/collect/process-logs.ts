@@ -70,7 +70,7 @@ export async function kernelKills(name: string, root: string, timeoutMillis: num
   return buffer.ok ? buffer.output.split("\n").filter((line) => isKill(line) && isRecent(line)) : [];
 }
 
-function tail(path: string): string[] {
+export function tail(path: string): string[] {
   const file = openSync(path, "r");
   try {
     const { size } = fstatSync(file);

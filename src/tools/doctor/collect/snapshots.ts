@@ -1,7 +1,8 @@
 // Finds backups on this machine: files of `etcdctl snapshot save`, k3s and RKE2 in the usual directories.
 import { createHash } from "node:crypto";
-import { closeSync, openSync, readdirSync, readSync, type Stats, statSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { unlessRefused } from "../../../node/host/unless-refused.ts";
 import { BoltFile } from "../../../storage/bbolt/reader.ts";
 import { KeyCursor } from "../../../storage/etcdfile/key-cursor.ts";
 import type { NodeView } from "../observation.ts";
@@ -32,19 +33,19 @@ export function findSnapshots(
   dataDirectory: string,
   root: string,
 ): NonNullable<NodeView["snapshots"]> {
-  const device = statOf(dataDirectory)?.dev;
+  const device = unlessRefused(() => statSync(dataDirectory))?.dev;
   const usual = USUAL_PLACES.map((path) => root + path);
   const places = [...directories, ...usual, join(dirname(dataDirectory), "etcd-backup")];
   const paths = new Set(places.flatMap(snapshotFiles));
   const newestFirst = [...paths]
     .flatMap((path) => {
-      const stat = statOf(path);
+      const stat = unlessRefused(() => statSync(path));
       return stat?.isFile() === true ? [{ path, stat }] : [];
     })
     .sort((a, b) => b.stat.mtimeMs - a.stat.mtimeMs)
     .slice(0, FILES_MAX);
   return newestFirst.map(({ path, stat }, at) => {
-    const intact = isIntact(path, stat.size, at === 0);
+    const intact = unlessRefused(() => isIntact(path, stat.size, at === 0));
     return {
       path,
       modified: stat.mtime.toISOString(),
@@ -57,39 +58,31 @@ export function findSnapshots(
 }
 
 function snapshotFiles(directory: string): string[] {
-  try {
-    return readdirSync(directory)
-      .filter((name) => /\.(db|snapshot|snap)(\.part)?$|^etcd-snapshot-/.test(name))
-      .map((name) => join(directory, name));
-  } catch {
-    return [];
-  }
+  return (unlessRefused(() => readdirSync(directory)) ?? [])
+    .filter((name) => /\.(db|snapshot|snap)(\.part)?$|^etcd-snapshot-/.test(name))
+    .map((name) => join(directory, name));
 }
 
 /** A snapshot consists of a database in whole pages and its SHA-256. Undefined if the file was not read. */
 function isIntact(path: string, bytes: number, isNewest: boolean): boolean | undefined {
   if (path.endsWith(".part") || bytes % PAGE_BYTES !== HASH_BYTES) return false;
   if (!isNewest || bytes > HASHED_BYTES_MAX) return undefined;
+  const file = openSync(path, "r");
   try {
-    const file = openSync(path, "r");
-    try {
-      const hash = createHash("sha256");
-      const chunk = Buffer.alloc(CHUNK_BYTES);
-      const end = bytes - HASH_BYTES;
-      for (let at = 0; at < end; ) {
-        const read = readSync(file, chunk, 0, Math.min(CHUNK_BYTES, end - at), at);
-        if (read === 0) return false;
-        hash.update(chunk.subarray(0, read));
-        at += read;
-      }
-      const trailer = Buffer.alloc(HASH_BYTES);
-      readSync(file, trailer, 0, HASH_BYTES, end);
-      return hash.digest().equals(trailer);
-    } finally {
-      closeSync(file);
+    const hash = createHash("sha256");
+    const chunk = Buffer.alloc(CHUNK_BYTES);
+    const end = bytes - HASH_BYTES;
+    for (let at = 0; at < end; ) {
+      const read = readSync(file, chunk, 0, Math.min(CHUNK_BYTES, end - at), at);
+      if (read === 0) return false;
+      hash.update(chunk.subarray(0, read));
+      at += read;
     }
-  } catch {
-    return undefined;
+    const trailer = Buffer.alloc(HASH_BYTES);
+    readSync(file, trailer, 0, HASH_BYTES, end);
+    return hash.digest().equals(trailer);
+  } finally {
+    closeSync(file);
   }
 }
 
@@ -110,13 +103,5 @@ function revisionOf(path: string, size: number): { revision?: number } {
     return {};
   } finally {
     if (file !== undefined) closeSync(file);
-  }
-}
-
-function statOf(path: string): Stats | undefined {
-  try {
-    return statSync(path);
-  } catch {
-    return undefined;
   }
 }

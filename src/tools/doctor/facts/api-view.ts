@@ -1,7 +1,5 @@
 // Functions for findings about the Kubernetes API server: its metrics over all replicas, and kubectl commands.
 
-import type { Finding } from "../finding.ts";
-import { type Judgement, verdictOf } from "../judge.ts";
 import type { KubernetesView, MetricsView, Observation } from "../observation.ts";
 import { type ApiMetric, type KEPT, type KEPT_BUCKETS, labelOf } from "./api-metrics.ts";
 import { type Labels, quantile } from "./metrics-view.ts";
@@ -47,11 +45,6 @@ export function ofRates<T>(read: (replicas: Replicas, observation: Observation) 
     const replicas = all.filter(({ seconds }) => seconds > 0);
     return replicas.length === 0 ? `${NO_METRICS} over some seconds` : read(replicas, observation);
   });
-}
-
-/** Turns one of these functions into the `check` of a finding. */
-export function judged(judge: (observation: Observation) => readonly Judgement[]): Finding["check"] {
-  return (observation) => verdictOf(judge(observation));
 }
 
 /** The growth of a counter between the two readings, summed over the replicas. */

@@ -1,8 +1,9 @@
 // Types of AWS's responses about an EKS cluster, as far as findings use them, and shared functions: limits of
 // the tier, recent metrics, and `aws` commands.
 import type { Finding, Occurrence } from "../finding.ts";
+import { judged } from "../judge.ts";
 import type { Observation } from "../observation.ts";
-import { judged, type Measure, type Results, sum } from "./api-view.ts";
+import { type Measure, type Results, sum } from "./api-view.ts";
 
 /** Times are ISO 8601. Every field may be missing: AWS adds and removes some. */
 export type EksCluster = {
@@ -36,12 +37,7 @@ export type EksUpdate = {
   readonly status?: string;
   readonly type?: string;
   readonly createdAt?: string;
-  readonly params?: readonly { readonly type?: string; readonly value?: string }[];
-  readonly errors?: readonly {
-    readonly errorCode?: string;
-    readonly errorMessage?: string;
-    readonly resourceIds?: readonly string[];
-  }[];
+  readonly errors?: readonly { readonly errorMessage?: string; readonly resourceIds?: readonly string[] }[];
 };
 
 export type EksVersion = {

@@ -6,6 +6,7 @@ import { nameOf } from "./cluster-facts.ts";
 import type { Metric } from "./metric-catalog.ts";
 import { gauge } from "./metrics-view.ts";
 import { nodesOf } from "./node-facts.ts";
+import { answers } from "./path-facts.ts";
 
 const PREFIX = "journal: ";
 /** These count votes, change the membership, or take a local disk for the only copy. */
@@ -93,10 +94,6 @@ export function troublesOf(observation: Observation, ...reasons: readonly string
   return [...observation.members.flatMap((member) => troubleOf(member) ?? []), ...unstarted].filter(
     ({ reason }) => reasons.includes(reason),
   );
-}
-
-export function answers({ members }: Observation, name: string): boolean {
-  return members.some((member) => member.reachable && member.name === name);
 }
 
 function labelOf(

@@ -75,6 +75,8 @@ function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occu
   const shortages = worstFirst(all);
   const [worst] = shortages;
   if (worst === undefined) return [];
+  const possible = shortages.map(({ fix }) => fix).filter((fix) => fix !== RUN_THERE || !isLocal);
+  const fixes = possible.length > 0 ? possible : [MOVE_AWAY];
   return [
     {
       severity: worst.severity!,
@@ -82,16 +84,8 @@ function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occu
       summary: `${name} waits for a CPU: ${worst.text}`,
       evidence: shortages.map((one) => one.evidence),
       fix: [
-        ...(shortages.some(({ fix }) => fix.includes("other programs")) ? [{ ...TOP, on: name }] : []),
-        ...shortages
-          .filter(({ fix }) => fix !== RUN_THERE || !isLocal)
-          .map(({ fix }) => ({ text: fix, on: name })),
-        ...(isLocal && shortages.every(({ fix }) => fix === RUN_THERE)
-          ? [
-              { ...TOP, on: name },
-              { text: MOVE_AWAY, on: name },
-            ]
-          : []),
+        ...(fixes.some((fix) => fix.includes("other programs")) ? [{ ...TOP, on: name }] : []),
+        ...fixes.map((text) => ({ text, on: name })),
       ],
       verify: "cairn doctor",
     },

@@ -35,6 +35,12 @@ export function reasonIn(text: string): ReasonId | undefined {
   });
 }
 
+/** etcd says "cannot be repaired" whatever has failed, so with an error of the machine the line proves no damage. */
+export function isFalseDamage(signature: string, line: string): boolean {
+  const isDamage = Object.values(REASONS).some((one) => one.kind === "damage" && one.signature === signature);
+  return isDamage && /^(space|device|permission|locked|descriptors|memory)$/.test(reasonIn(line) ?? "");
+}
+
 /** The first match counts. Errors of the machine are first: "failed to open WAL: permission denied" is not damage. */
 export const REASONS: Readonly<Record<ReasonId, Reason>> = {
   // These quote PostgreSQL, whose disk and permissions are not this machine's.

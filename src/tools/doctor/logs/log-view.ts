@@ -2,7 +2,7 @@
 // that repeat. It must never store a key or a password.
 import { withoutPort } from "../../../base/host-port.ts";
 import type { LogView, Rejection } from "../observation.ts";
-import { signatureOf } from "./exit-reasons.ts";
+import { isFalseDamage, signatureOf } from "./exit-reasons.ts";
 import { exitsOf } from "./exits.ts";
 import { isForeign, quoteOf, redacted, timeIn, unwrapped } from "./lines.ts";
 import { READY, SIGNATURES, STARTING } from "./signatures.ts";
@@ -24,6 +24,7 @@ const REJECTED =
   /"msg":"(embed: )?(rejected connection|invalid auth token|failed to parse a JWT|invalid password)/;
 /** Port checks, connections that end early, and the doctor's own probe without a certificate. */
 const HARMLESS = /EOF|reset by peer|broken pipe|i\/o timeout|closed network|didn't provide a certificate/;
+const isPortCheck = (line: string): boolean => REJECTED.test(line) && HARMLESS.test(line);
 const REJECTIONS_MIN = 4;
 const ERROR =
   /"level": ?"(error|fatal|panic)"|"error": ?"[^"]|^[EF]\d{4} |level=(error|fatal)|^(ERRO|FATA)\[|^[Ee]rror\b|^Unable to /;
@@ -83,7 +84,7 @@ function viewOf(
   const details: Record<string, string> = {};
   const lastSeen: Record<string, string> = {};
   const add = (id: string, line: Line, count: number, detail: string | undefined): void => {
-    if (isIgnored(id, line)) return;
+    if (isIgnored(id, line) || isFalseDamage(id, line.text)) return;
     counts[id] = (counts[id] ?? 0) + count;
     samples[id] = line.text;
     lastSeen[id] = isoOf(line.millis);
@@ -118,6 +119,8 @@ function viewOf(
     ...repeats(unknown.filter(({ text }) => ERROR.test(text))),
     ...repeats(unknown.filter(({ text }) => WARNING.test(text))).filter(({ count }) => count >= WARNINGS_MIN),
   ].sort((a, b) => b.count - a.count);
+  const errors = recent.filter(({ text }) => ERROR.test(text) && !isForeign(text) && !isPortCheck(text));
+  const [commonError] = repeats(errors).sort((a, b) => b.count - a.count);
   return {
     lines: window.length,
     from: isoOf(window[0]?.millis ?? end),
@@ -128,6 +131,7 @@ function viewOf(
     lastSeen,
     ...(rejection && { rejection }),
     ...(unknownError && { unknownError }),
+    ...(commonError && commonError.count >= WARNINGS_MIN && { commonError }),
     ...(endings.length > 0 && { endings }),
     ...(largest > 0 && { largestResponseBytes: largest }),
   };

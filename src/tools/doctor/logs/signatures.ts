@@ -66,6 +66,11 @@ const RENEW = "check the clock, then renew the certificate and restart what uses
 const DEVICE = "read the kernel's messages (dmesg), and check how the volume is mounted.";
 export const HARDWARE =
   "look for disk and memory errors (dmesg -T, smartctl -a, edac-util), and replace what is failing.";
+const SLOW_READ_INDEX = warning(
+  "read.index-slow",
+  "that reads wait for the leader, because of a slow disk or network",
+  "check the leader's disk, and the round trip between the members.",
+);
 const KEEP = "keep every data directory, and do not disarm the alarm yet.";
 
 /** The ids are stored by `collect`. Of several signatures for one finding, the first is reported. */
@@ -319,22 +324,13 @@ export const SIGNATURES: Readonly<Record<string, Signature>> = {
     ),
   },
   "slow-agreement": {
-    report: warning(
-      "read.index-slow",
-      "that reads wait for the leader, because of a slow disk or network",
-      "check the leader's disk, and the round trip between the members.",
-    ),
+    report: SLOW_READ_INDEX,
   },
   "read-index-slow": {
     texts:
       /waiting for ReadIndex response took too long|timed out waiting for read index|ignored out-of-date read index/,
     isStartNoise: true,
-    report: warning(
-      "read.index-slow",
-      "that reads wait for the leader, because of a slow disk or network",
-      "check the leader's disk, and the round trip between the members.",
-      REPEATED,
-    ),
+    report: { ...SLOW_READ_INDEX, ...REPEATED },
   },
   "heartbeat-late": {
     texts: /failed to send out heartbeat on time|server is likely overloaded/,

@@ -9,7 +9,7 @@ import type { Problem } from "../order.ts";
 export const REPORT_FORMAT = 2;
 
 export function jsonReport(
-  { verdict, status, changes, symptoms, problems, advisories, gaps, undecided, healthy }: Diagnosis,
+  { verdict, status, changes, standsOut, symptoms, problems, advisories, gaps, ...checks }: Diagnosis,
   { takenAt, target, attempt, extendedFor, members, survey = [] }: Observation,
 ): string {
   const report = {
@@ -27,13 +27,14 @@ export function jsonReport(
       why: peer.failure?.text,
     })),
     changes,
+    standsOut,
     symptoms: symptoms.map(({ kind, subject, summary, portions }) => ({ kind, subject, summary, portions })),
     findings: problems.map(plain),
     advisories: advisories.map(plain),
     couldNotLook: gaps,
     extendedFor,
-    undecided,
-    healthyChecks: healthy,
+    undecided: checks.undecided,
+    healthyChecks: checks.healthy,
   };
   return `${JSON.stringify(report, undefined, 2)}\n`;
 }

@@ -8,14 +8,14 @@ import { onePerReason } from "./gaps.ts";
 import { headingOf, machineOf, sentence, warningOf } from "./text.ts";
 
 export function markdownReport(
-  { verdict, changes, symptoms, problems, advisories, names, gaps, waited, releases }: Diagnosis,
+  { verdict, changes, standsOut, symptoms, problems, advisories, names, gaps, waited, releases }: Diagnosis,
   { takenAt }: Observation,
 ): string {
   const parts = [
     `**${verdict}**`,
     `Observed at ${takenAt}.`,
     ...(releases ? [releases] : []),
-    ...changes.map((text) => sentence(text)),
+    ...[...standsOut, ...changes].map((text) => sentence(text)),
     ...(waited ? [waited] : []),
   ];
   for (const { summary, bars } of charts({ symptoms, problems })) {

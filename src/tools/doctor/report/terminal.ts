@@ -58,12 +58,13 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
   );
   const advised = look.all ? [] : advisories.filter(isFault);
   const later = laterFaults(look.all ? [] : faults, look, names);
+  const standsOut = [...diagnosis.standsOut, ...later.brief].map((text) => wrap(sentence(text, names)));
   const parts = [
     paint(status, wrapText(verdict, look.width)),
     ...section("Then, in this order, if the doctor still finds them", later.lines),
-    ...(later.brief.length === 0 ? [] : [wrapText(`Also seen: ${later.brief.join(". ")}.`, look.width)]),
     ...section("Symptoms", symptomLines(diagnosis, look)),
     ...detailed.map((one) => problemLines(one, look, paint, diagnosis).join("\n")),
+    ...section("What stands out", standsOut),
     ...section(
       "What differs or has changed",
       status === "healthy" ? [] : [...differences, ...diagnosis.changes.map((text) => wrap(sentence(text)))],
@@ -124,7 +125,7 @@ function laterFaults(
       const text = `${MARKS[occurrence.severity]} ${sentence(short(occurrence.summary), names)}${link}${repair} (${finding.id})`;
       return wrapText(text, width, "    ").slice(2);
     });
-  const brief = new Set(later.filter(isBrief).map((one) => headingOf(one, names)));
+  const brief = new Set(later.filter(isBrief).map(({ occurrence }) => short(occurrence.summary)));
   return { lines, brief: [...brief] };
 }
 

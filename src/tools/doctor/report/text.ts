@@ -34,6 +34,8 @@ export function machineOf(member: string): string {
 export function headingOf({ finding, occurrence: { subject } }: Found, names: readonly string[]): string {
   if (subject === undefined) return finding.title;
   const isMember = subject.split(/,? /).some((word) => names.includes(word)) || subject.includes("://");
+  if (names.includes(subject) && /^(A|The) member /.test(finding.title))
+    return finding.title.replace(/^\w+ member/, () => `Member ${subject}`);
   return `${finding.title}${isMember ? " on" : ":"} ${isMember ? machineOf(subject) : subject}`;
 }
 

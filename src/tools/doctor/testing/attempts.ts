@@ -42,6 +42,11 @@ export function checkReports(incidents: readonly Observation[]): Examples["repor
     const findings = all.filter(
       ({ id, check }) => id.startsWith("request.") || check(incident).occurrences.length > 0,
     );
+    const unfinished = diagnose({ ...incident, isCutShort: true }, findings);
+    if (unfinished.status === "healthy") broken.add("an unfinished observation proves no health");
+    for (const { finding, occurrence } of unfinished.problems)
+      if (occurrence.fix.some(({ losesData }) => losesData))
+        broken.add(`an unfinished observation is no reason to lose data: ${finding.id}`);
     for (const [name, attempt] of Object.entries({ unchanged: incident.attempt, ...ATTEMPTS })) {
       const observation = { ...incident, ...(attempt && { attempt }) };
       const diagnosis = diagnose(observation, findings);

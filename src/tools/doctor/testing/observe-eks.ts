@@ -78,9 +78,9 @@ export function healthyAnswers(now: number): EksAnswers {
       resourcesVpcConfig: { endpointPublicAccess: true, publicAccessCidrs: ["0.0.0.0/0"] },
     },
     DescribeUpdate: [
-      { id: "u3", status: "Successful", type: "ConfigUpdate", createdAt: at(-20), params: [], errors: [] },
-      { id: "u2", status: "Successful", type: "VersionUpdate", createdAt: at(-30), params: [], errors: [] },
-      { id: "u1", status: "Failed", type: "LoggingUpdate", createdAt: at(-90), params: [], errors: [] },
+      { id: "u3", status: "Successful", type: "ConfigUpdate", createdAt: at(-20), errors: [] },
+      { id: "u2", status: "Successful", type: "VersionUpdate", createdAt: at(-30), errors: [] },
+      { id: "u1", status: "Failed", type: "LoggingUpdate", createdAt: at(-90), errors: [] },
     ],
     DescribeClusterVersions: [
       {

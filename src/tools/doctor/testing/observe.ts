@@ -147,7 +147,6 @@ function healthyStatus(): StatusView {
     revision: REVISION,
     isLearner: false,
     errors: [],
-    storageVersion: "3.7.0",
     millis: 2,
   };
 }

@@ -28,6 +28,19 @@ const BROKEN: Record<keyof typeof RULES, Report> = {
     ...FAULTY,
     findings: [{ ...finding, fix: [{ caution: "Unsafe." }, {}] }],
   },
+  "a destructive step is never the headline": {
+    ...FAULTY,
+    verdict: "It is full. Now: restore it.",
+    findings: [{ ...finding, fix: [{ destructive: true }] }],
+  },
+  "a step that loses data needs present evidence of a fault": {
+    ...FAULTY,
+    findings: [{ ...finding, isPast: true, evidence: [{}], fix: [{ losesData: true }] }],
+  },
+  "a warning does not begin with a step that loses data": {
+    ...FAULTY,
+    findings: [{ ...finding, severity: "warning", evidence: [{}], fix: [{ losesData: true }] }],
+  },
   "a bypass has a caution": {
     ...FAULTY,
     findings: [{ ...finding, fix: [{ command: `${command} --insecure-skip-tls-verify` }] }],

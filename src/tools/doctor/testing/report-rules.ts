@@ -17,7 +17,14 @@ export type Report = {
     readonly summary: string;
     readonly isCause: boolean;
     readonly verify: string;
-    readonly fix: readonly { readonly command?: string; readonly caution?: string }[];
+    readonly isPast?: boolean;
+    readonly evidence?: readonly unknown[];
+    readonly fix: readonly {
+      readonly command?: string;
+      readonly caution?: string;
+      readonly destructive?: boolean;
+      readonly losesData?: boolean;
+    }[];
   }[];
 };
 
@@ -59,6 +66,16 @@ export const RULES = {
     report.findings.every(({ isCause, verify }) => !isCause || verify === report.attempt?.command),
   "a repair comes before a bypass": ({ findings }) =>
     findings.every(({ fix }) => fix[0]?.caution === undefined),
+  "a destructive step is never the headline": ({ verdict, findings }) =>
+    !verdict.includes(" Now: ") || !findings.find(({ severity }) => severity !== "info")?.fix[0]?.destructive,
+  "a step that loses data needs present evidence of a fault": ({ findings }) =>
+    findings.every(
+      ({ fix, severity, isPast, evidence = [] }) =>
+        !fix.some(({ losesData, caution }) => losesData && !caution) ||
+        (severity !== "info" && !isPast && evidence.length > 0),
+    ),
+  "a warning does not begin with a step that loses data": ({ findings }) =>
+    findings.every(({ fix, severity }) => severity === "critical" || !fix[0]?.losesData),
   "a bypass has a caution": ({ findings }) =>
     findings.every(({ fix }) => fix.every(({ command = "", caution }) => caution || !BYPASS.test(command))),
 } satisfies Record<string, (report: Report) => boolean>;

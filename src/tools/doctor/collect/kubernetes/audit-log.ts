@@ -1,12 +1,12 @@
 // Counts the clients in the audit log of this machine's API server. Only users, user agents, verbs and resources are
 // kept, never the objects that an audit event may contain.
-import { open } from "node:fs/promises";
 import { join } from "node:path";
+import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import type { ApiClient, Observation } from "../../observation.ts";
+import { tail } from "../process-logs.ts";
 import { asFields, fieldsIn, textOf } from "./fields.ts";
 
 const CLIENTS_MAX = 30;
-const AUDIT_BYTES = 2 << 20;
 /** Older entries of the audit log say nothing about the present load. */
 const AUDIT_MILLIS = 120_000;
 
@@ -17,7 +17,7 @@ export async function withAuditLog(observation: Observation, root = "/"): Promis
   const { kubernetes, node, takenAt } = observation;
   const path = node?.apiServerFlags?.["audit-log-path"];
   if (kubernetes === undefined || path === undefined) return observation;
-  const seen = (await tailOf(join(root, path))).split("\n").flatMap((line): Sighting[] => {
+  const seen = (unlessRefused(() => tail(join(root, path))) ?? []).flatMap((line): Sighting[] => {
     const event = fieldsIn(line) ?? {};
     const age = Date.parse(takenAt) - Date.parse(textOf(event, "stageTimestamp"));
     if (event["stage"] !== "ResponseComplete" || !(age < AUDIT_MILLIS)) return [];
@@ -28,20 +28,6 @@ export async function withAuditLog(observation: Observation, root = "/"): Promis
   });
   const clients = [...tally("audit log", seen), ...(kubernetes.clients ?? [])];
   return { ...observation, kubernetes: { ...kubernetes, clients } };
-}
-
-async function tailOf(path: string): Promise<string> {
-  const file = await open(path).catch(() => undefined);
-  if (file === undefined) return "";
-  try {
-    const position = Math.max(0, (await file.stat()).size - AUDIT_BYTES);
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(AUDIT_BYTES), 0, AUDIT_BYTES, position);
-    return buffer.toString("utf8", 0, bytesRead);
-  } catch {
-    return "";
-  } finally {
-    await file.close();
-  }
 }
 
 /** Counts lists and writes by client and resource, most frequent first. */

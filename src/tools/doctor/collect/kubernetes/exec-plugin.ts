@@ -5,6 +5,7 @@ import { errorText } from "../../../../base/error-text.ts";
 import type { Gap } from "../../observation.ts";
 import { type Ended, runChild } from "../child.ts";
 import { STRETCH_MAX } from "../own-delay.ts";
+import { asFields, fieldsIn } from "./fields.ts";
 import type { ExecPlugin, KubeTls } from "./kubeconfig.ts";
 
 export type Credentials = { readonly token?: string; readonly tls?: Pick<KubeTls, "cert" | "key"> };
@@ -59,12 +60,7 @@ function clusterInfo(cluster: Readonly<Record<string, unknown>>): Record<string,
 }
 
 function credentialsIn(output: string): Credentials | undefined {
-  let status: Readonly<Record<string, unknown>>;
-  try {
-    status = JSON.parse(output).status ?? {}; // also throws for "null"
-  } catch {
-    return undefined;
-  }
+  const status = asFields(fieldsIn(output)?.["status"]);
   const { token, clientCertificateData: cert, clientKeyData: key } = status;
   const hasPair = typeof cert === "string" && typeof key === "string" && cert !== "";
   // Other characters cannot be sent in a header.

@@ -1,4 +1,5 @@
 // Reads JSON and YAML of unknown shape: a missing or strange value is an empty one, and nothing throws.
+import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -18,9 +19,5 @@ export function textOf(fields: Fields, name: string): string {
 
 /** Undefined if the text is not JSON. */
 export function fieldsIn(json: string): Fields | undefined {
-  try {
-    return asFields(JSON.parse(json));
-  } catch {
-    return undefined;
-  }
+  return unlessRefused(() => asFields(JSON.parse(json)));
 }

@@ -6,6 +6,7 @@ import { delimiter, dirname, join, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
 import { shellQuote } from "../../../../base/shell-quote.ts";
 import { parseYaml } from "../../../../config/yaml-text.ts";
+import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import type { Gap } from "../../observation.ts";
 import { asFields, asList, type Fields, textOf } from "./fields.ts";
 
@@ -123,19 +124,11 @@ export function readContexts(source: KubeSource): KubeAccess[] {
   try {
     const merged = mergeFiles(source);
     return [...merged.contexts.keys()].flatMap((context) => {
-      const read = attempt(() => accessOf(merged, { ...source, context }));
+      const read = unlessRefused(() => accessOf(merged, { ...source, context }));
       return read !== undefined && "access" in read ? [read.access] : [];
     });
   } catch {
     return []; // Reading the chosen context reports the reason.
-  }
-}
-
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
   }
 }
 

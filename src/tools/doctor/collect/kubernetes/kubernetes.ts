@@ -4,6 +4,7 @@
 import { objectCounts } from "../../facts/api-load.ts";
 import type { Gap, KubernetesView } from "../../observation.ts";
 import type { Deadline } from "../deadline.ts";
+import { READINGS_APART_MILLIS } from "../member-pages.ts";
 import type { ApiLogin } from "./api-connection.ts";
 import { sampleFieldManagers, sampleRequestsInFlight } from "./clients.ts";
 import { eksInKubeconfig } from "./eks-cluster.ts";
@@ -17,10 +18,6 @@ import { withCertificates } from "./webhooks.ts";
 
 const HANDSHAKE_MILLIS = 1500;
 const PLUGIN_MILLIS = 6000;
-/**
- * Rates need two readings of a counter. With a shorter interval, single events would look like a high rate.
- */
-const READINGS_APART_MILLIS = 5000;
 
 /** `pluginMillis` is how long the credential plugin has waited. */
 export type Login = (ApiLogin & { readonly pluginMillis?: number }) | { readonly problem: Gap };

@@ -1,6 +1,7 @@
 // Finds the kubeconfig that the user's own kubectl would read on a control-plane node.
 import { existsSync, realpathSync } from "node:fs";
 import { basename, delimiter, join } from "node:path";
+import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import { readText } from "../../../../node/read-text.ts";
 import type { Gap } from "../../observation.ts";
 import type { KubeSource } from "./kubeconfig.ts";
@@ -63,9 +64,5 @@ export function sudoCaller({
 }
 
 function realPath(path: string): string {
-  try {
-    return realpathSync(path);
-  } catch {
-    return path; // Reading the file reports what is wrong.
-  }
+  return unlessRefused(() => realpathSync(path)) ?? path; // Reading the file reports what is wrong.
 }

@@ -13,7 +13,6 @@ import { evidence, percentText } from "../../evidence.ts";
 import {
   apiSpan,
   growth,
-  judged,
   kubectl,
   ofApi,
   ofRates,
@@ -30,7 +29,7 @@ import {
   namedServer,
 } from "../../facts/route-facts.ts";
 import type { Evidence, Finding, Occurrence, Step } from "../../finding.ts";
-import type { Judgement } from "../../judge.ts";
+import { type Judgement, judged } from "../../judge.ts";
 import type { KubernetesView, Observation } from "../../observation.ts";
 import { failedEtcdChecks } from "../../symptoms/api-time.ts";
 import { type Measured, threshold } from "../../thresholds.ts";

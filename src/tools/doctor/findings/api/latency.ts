@@ -11,7 +11,6 @@ import {
   growth,
   growthBy,
   highestBy,
-  judged,
   kubectl,
   ofApi,
   ofRates,
@@ -24,7 +23,7 @@ import {
 } from "../../facts/api-view.ts";
 import { hopOfOwn } from "../../facts/route-facts.ts";
 import type { Finding, Occurrence, Step } from "../../finding.ts";
-import { grade } from "../../judge.ts";
+import { grade, judged } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 import {
   apiTroubles,

@@ -7,7 +7,6 @@ import {
   apiSpan,
   growth,
   growthBy,
-  judged,
   kubectl,
   ofRates,
   perSecondText,
@@ -17,6 +16,7 @@ import {
 } from "../../facts/api-view.ts";
 import { fullest } from "../../facts/space-facts.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
+import { judged } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";
 import { apiTroubles, REQUEST_TIME } from "../../symptoms/api-time.ts";
 import { threshold } from "../../thresholds.ts";
@@ -137,7 +137,6 @@ function eventsFlood(observation: Observation): Occurrence | string | undefined 
     severity: isHarmful ? "warning" : "info",
     summary: `${percentText(events / all)} of all writes are Events`,
     evidence: [evidence("writes of Events", `${events} of ${all}`, "below 50 %", span)],
-    against: ["Events are deleted after an hour: a short burst does no lasting harm"],
     fix: [
       {
         text: "see which objects cause most of them, and fix those first.",

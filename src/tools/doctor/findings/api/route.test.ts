@@ -266,13 +266,13 @@ test("the error of an earlier run does not outrank a request that has just succe
   assert.equal(status, "healthy");
 });
 
-test("an API server that has exited for lack of etcd is only named, unless --all is given", () => {
+test("an API server that has exited for lack of etcd is quoted without its steps, unless --all is given", () => {
   const observation = withDown(withDown(exits("context deadline exceeded"), "b"), "c");
   const diagnosis = diagnose(observation, allFindings());
   const report = (all: boolean): string =>
     terminalReport(diagnosis, { width: 1000, colours: false, all, here: "b" });
   assert.equal(diagnosis.problems[0]!.finding.id, "quorum.lost");
-  assert.doesNotMatch(report(false), /exits with an error|could not be decided|\(on b\)/);
+  assert.doesNotMatch(report(false), /process\.waits|could not be decided|\(on b\)/);
   assert.match(report(true), /kube-apiserver exits with an error/);
   assert.ok(!diagnosis.names.includes(""));
 });

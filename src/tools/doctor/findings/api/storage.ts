@@ -14,7 +14,6 @@ import { bulkyResources } from "../../facts/api-load.ts";
 import {
   growth,
   highestBy,
-  judged,
   kubectl,
   ofMetrics,
   type Replicas,
@@ -24,7 +23,7 @@ import {
 import { databaseUse } from "../../facts/eks-facts.ts";
 import { gauge, increase, quantile } from "../../facts/metrics-view.ts";
 import type { Finding, Occurrence } from "../../finding.ts";
-import type { Judgement } from "../../judge.ts";
+import { type Judgement, judged } from "../../judge.ts";
 import type { MetricsView, Observation } from "../../observation.ts";
 import { STORAGE_TIME } from "../../symptoms/api-time.ts";
 import { threshold } from "../../thresholds.ts";
@@ -219,7 +218,6 @@ function hiddenEtcd(replicas: Replicas, observation: Observation): Judgement {
     severity: quota !== undefined || failed > ERRORS.share || isSlow ? "warning" : "info",
     summary: `the API server shows of etcd: ${facts.map(({ what, value }) => `${what} ${value}`).join("; ")}`,
     evidence: facts,
-    against: quota === undefined ? [] : ["the quota may be larger, and part of the file may be free"],
     fix: [
       { text: "see which resources have the most objects.", command: showObjectCounts(observation) },
       EXAMINE_NODE,

@@ -198,7 +198,9 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
 }
 
 function pendingFlags({ memberName, flags, nextFlags = flags, settings }: NodeView): Occurrence | undefined {
-  const changed = Object.keys(nextFlags).filter((flag) => nextFlags[flag] !== flags[flag]);
+  // A member that has data ignores the flags with which a cluster is founded.
+  const effective = Object.keys(nextFlags).filter((flag) => !flag.startsWith("initial-cluster"));
+  const changed = effective.filter((flag) => nextFlags[flag] !== flags[flag]);
   if (changed.length === 0) return undefined;
   return {
     severity: "info",

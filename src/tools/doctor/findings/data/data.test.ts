@@ -160,6 +160,14 @@ const OTHERS: readonly FindingCase[] = [
     }),
     says: "warning",
   },
+  {
+    finding: "data.revision-fell",
+    when: "when the API server has followed today's restore",
+    observation: withMetrics(withStatus(cacheAt(500_000), "all", { raftIndex: 900 }), "all", {
+      process_start_time_seconds: Date.parse(TAKEN_AT) / 1000 - 600,
+    }),
+    says: "info",
+  },
   { finding: "data.revision-fell", when: "without an earlier revision", observation: WELL, says: "missing" },
   {
     finding: "data.revision-fell",

@@ -24,6 +24,8 @@ const RACE_REVISIONS = 20;
 const BUMPED_REVISION = 1_000_000_000;
 /** After this time, the old cluster's clients have been restarted or have exited. */
 const RECENT_SECONDS = 86_400;
+const RESTART_CLIENTS =
+  "find the clients that have run since before the restore. If you can restart them all, nothing else is needed.";
 
 export const dataFindings: readonly Finding[] = [
   {
@@ -207,7 +209,10 @@ function loweredRevision(observation: Observation): Judgement {
     summary,
     evidence: [proof],
     against: [against],
-    fix: recoverySteps(observation, { kind: "revision" }),
+    fix: [
+      ...(severity === "critical" ? [] : [{ text: RESTART_CLIENTS }]),
+      ...(severity === "info" ? [] : recoverySteps(observation, { kind: "revision" })),
+    ],
     verify: etcdctl(
       observation,
       "endpoint status --cluster -w json   # a revision above any that clients have seen",
@@ -248,7 +253,8 @@ function loweredRevision(observation: Observation): Judgement {
   );
   if (restored !== undefined && (uptimeSeconds(observation, restored) ?? 0) <= RECENT_SECONDS)
     return found(
-      "warning",
+      // An API server whose cache is not ahead of etcd has dropped the old history.
+      cached > 0 && seen <= revision + SLACK_REVISIONS ? "info" : "warning",
       `a snapshot was restored without a higher revision: it is ${revision}`,
       evidence(
         "revisions and entries of the log",

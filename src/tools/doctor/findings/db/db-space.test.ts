@@ -115,7 +115,7 @@ test("a full database names what fills it, and has objects deleted first if a co
     ];
     return findingOf("db.nospace").check({
       ...alarmed("etcd", 0.99),
-      keys: { sinceRevision: 0, prefixes, busiest: [], isComplete: true },
+      keys: { sinceRevision: 0, prefixes, busiest: [] },
       load: { written: { name: "/blobs/", share: 1 }, writers: { name: "10.0.0.7", share: 1 } },
     }).occurrences[0]!;
   };

@@ -29,7 +29,6 @@ const KEYS: KeysView = {
     { prefix: "/registry/pods/", keys: 100, writes: 100 },
   ],
   busiest: [{ key: "/registry/events/default/x", writes: 50 }],
-  isComplete: true,
 };
 
 const etcd = healthy();

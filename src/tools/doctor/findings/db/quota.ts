@@ -303,7 +303,6 @@ function judgeMemory(observation: Observation, member: MemberView): Judgement {
       evidence("memory limit", bytesText(limit), `≥ ${bytesText(needed)}`),
       evidence("used of the memory quota", percentText(used)),
     ],
-    against: hasLargeValues ? ["the present values are large enough to reach the quota first"] : [],
     fix: [
       {
         text: `restart the member with ${Math.ceil(needed / 1024 ** 2)} MiB of memory, or lower --quota-backend-bytes on all members; see docs/sizing.md.`,

@@ -315,6 +315,13 @@ function fullHere(
       fix: [
         usageStep(filesystem?.mountPoint ?? dataDirectory, name),
         { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.` },
+        {
+          text: "see which deleted files are still open.",
+          command: "find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20",
+          look: { at: "deleted files that are still open", of: filesystem?.mountPoint ?? dataDirectory },
+          on: name,
+        },
+        { text: "if a process holds a deleted file open, restart it: only that frees the space." },
         ...(isDown ? [startStep(observation, name, `start ${name} again.`)] : []),
         { text: "give etcd a dedicated volume, so that others cannot fill it." },
       ],

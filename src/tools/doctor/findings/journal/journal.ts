@@ -4,7 +4,6 @@ import { logStep, showMetric, startStep, stopAndStartSteps } from "../../advice/
 import { bytesText, evidence, secondsText } from "../../evidence.ts";
 import { cluster, etcdctl, isPortClosed, nameOf } from "../../facts/cluster-facts.ts";
 import {
-  answers,
   durabilityOf,
   expectsStandby,
   isDatabaseWell,
@@ -14,6 +13,7 @@ import {
 } from "../../facts/journal-facts.ts";
 import { gauge, gaugeBefore, lasting, quantile } from "../../facts/metrics-view.ts";
 import { nodesOf } from "../../facts/node-facts.ts";
+import { answers } from "../../facts/path-facts.ts";
 import type { Finding, Occurrence, Step, Verdict } from "../../finding.ts";
 import { eachMember, verdictOf } from "../../judge.ts";
 import type { Observation } from "../../observation.ts";

@@ -114,7 +114,7 @@ const events = (first: number, last: number): Observation =>
     ],
   });
 const stuck = (retransmits: number): Observation =>
-  withNode(WELL, { stuckConnections: [{ remote: "10.0.0.3:2379", retransmits, queuedBytes: 90 }] });
+  withNode(WELL, { stuckConnections: [{ remote: "10.0.0.3:2379", retransmits }] });
 const container = (restarts: number, livenessPath: string): Observation =>
   withNode(WELL, { container: { restarts, livenessPath } });
 

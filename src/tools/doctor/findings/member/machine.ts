@@ -7,7 +7,7 @@ import { cluster, etcdctl, impairmentsOf, nameOf } from "../../facts/cluster-fac
 import { durabilityOf } from "../../facts/journal-facts.ts";
 import { gauge, increase } from "../../facts/metrics-view.ts";
 import { isOutOfMemory } from "../../facts/space-facts.ts";
-import type { Finding } from "../../finding.ts";
+import type { Finding, Step } from "../../finding.ts";
 import {
   eachMember,
   grade,
@@ -25,7 +25,11 @@ import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 const DEGRADED = "cairn_member_degraded";
-const DMESG = "dmesg -T | tail -50";
+const DMESG: Step = {
+  text: "read the kernel's messages about the device.",
+  command: "dmesg -T | tail -50",
+  look: { at: "errors of the kernel in the last hour" },
+};
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
 const SETTLED_SECONDS = 45;
@@ -107,7 +111,7 @@ export const machineFindings: readonly Finding[] = [
               "then find the client that reads so much: look for slow requests with a large size.",
             ),
           ],
-          verify: "cat /sys/fs/cgroup/memory.events   # oom_kill no longer grows",
+          verify: "grep oom_kill /proc/vmstat   # no longer grows",
         }
       );
     }),
@@ -174,12 +178,7 @@ export const machineFindings: readonly Finding[] = [
         ],
         against: filesystem?.readOnly === false ? ["the volume is still mounted writable"] : [],
         fix: [
-          {
-            text: "read the kernel's messages about the device.",
-            command: DMESG,
-            on: name,
-            look: { at: "errors of the kernel in the last hour" },
-          },
+          { ...DMESG, on: name },
           ...(mayBeTorn
             ? [TORN_PAGES, ...recoverySteps(observation, { kind: "unusable", member: name })]
             : [REPLACE_DISK]),
@@ -294,12 +293,7 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
     ],
     fix: [
       ...(member.status?.leader === "0" ? rescueSteps(observation, member) : []),
-      {
-        text: "look for errors of the device.",
-        command: DMESG,
-        on: name,
-        look: { at: "errors of the kernel in the last hour" },
-      },
+      { ...DMESG, on: name },
       {
         text:
           stalled > 0

@@ -193,7 +193,6 @@ export const quorumFindings: readonly Finding[] = [
           evidence("index in the log", `${index} of ${newest}`, percentText(READY_SHARE)),
           evidence("refused promotions", `${refused}`, undefined, "since the leader started"),
         ],
-        against: isLate ? [] : ["it started a short time ago"],
         fix: [
           { text: "wait, and check that the share grows. If it does not, lower the write load." },
           ...recoverySteps(observation, { kind: "promote", member: view.id }),
@@ -230,7 +229,6 @@ export const quorumFindings: readonly Finding[] = [
             "15 min",
           ),
         ],
-        against: isOld || isReady ? [] : ["it may still be copying the data"],
         fix: recoverySteps(observation, { kind: "promote", member: view.id }),
         verify: etcdctl(observation, LIST),
       };
@@ -317,7 +315,6 @@ function withoutLeader(observation: Observation): Occurrence | undefined {
     severity: "critical",
     summary: `the quorum is lost: there is no leader on ${names.join(" or ")}`,
     evidence: names.map((name) => evidence(`etcd_server_has_leader of ${name}`, "0", "1")),
-    against: ["without the member list, this may be a minority that is cut off from a working cluster"],
     fix: [
       {
         text: "check that the other members run, and that they reach each other's peer ports (usually 2380).",
@@ -370,7 +367,6 @@ function memberDown(
         evidence(clientUrls.join(", "), error),
         evidence(peerUrls.join(", "), "accepts connections"),
       ],
-      against: ["a member that is starting opens its peer port first"],
       fix: [
         {
           text: `check that --listen-client-urls of ${name} covers ${clientUrls.join(", ")}, and that no firewall rejects connections there.`,

@@ -99,9 +99,6 @@ function blockedPeers(
     subject: first.from,
     summary: `${first.from} cannot reach the peer port of ${names.join(", ")}: ${pathReason(first)}`,
     evidence: blocked.map(pathEvidence),
-    against: isServing
-      ? ["the members serve: older connections still work, or they use another network than the doctor"]
-      : [],
     fix: [
       ...[...new Set([first, ...blocked].map(pathAdvice))].map((text) => ({ text })),
       ...(isCertificateFault(first) ? [] : [FIREWALL_STEP]),

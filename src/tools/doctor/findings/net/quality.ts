@@ -118,7 +118,6 @@ function packetLoss(observation: Observation, suspect: Suspect): Occurrence {
     subject: name,
     summary: `the network of ${name} loses packets: ${percentText(loss)} of the round trips ${whereText(suspect, observation)}`,
     evidence: paths.flatMap(measured),
-    against: eitherEnd(suspect, observation),
     fix: [
       {
         text: `look for errors and drops on the interfaces of ${name}.`,
@@ -195,7 +194,6 @@ function starvedFollowers(observation: Observation): Verdict {
         evidence("entries that the leader committed", String(written), undefined, overReadings(leader)),
         evidence(`entries that reached ${nameOf(member)}`, "0", "as many", overReadings(member)),
       ],
-      against: ["a disk that hangs stops a follower too"],
       fix: [{ text: SAME_MTU }],
       verify: etcdctl(observation, "endpoint status --cluster -w table   # equal raft indexes"),
     })),
@@ -286,7 +284,6 @@ function longRoundTrips(observation: Observation): Verdict {
         ),
         evidence("the fastest round trip", `at least ${secondsText(fastestSeconds)}`),
       ],
-      against: source === "the kernel" ? [] : ["a machine that is short of CPU responds late too"],
       fix: [
         { text: `measure the round trip from ${nameOf(from)} to ${nameOf(to)}.`, command, on: nameOf(from) },
         {
@@ -369,7 +366,6 @@ function snapshotLoops(observation: Observation): Verdict {
           evidence("failed transfers to it", String(failures), "0", "since the leader started"),
           ...(slowLog?.count ? [slowLog.evidence] : []),
         ],
-        against: failures === 0 ? ["the first transfer after a long absence is normal"] : [],
         fix: [
           { text: "lower the write load until the member has caught up." },
           { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },

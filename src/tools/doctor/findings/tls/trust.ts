@@ -89,10 +89,6 @@ function untrusted(observation: Observation): Verdict {
       subject: name,
       summary: `the certificate of ${name} was signed by a CA that is not trusted: ${issuer}`,
       evidence: [evidence(`issuer of ${name}'s certificate`, issuer, expected ?? "the CA in --cacert")],
-      against:
-        expected === undefined
-          ? ["no member is trusted: --cacert may be missing, or name the wrong file"]
-          : [],
       fix: [
         ...(expected === undefined ? [{ text: checkOwnCa }] : []),
         {
@@ -194,7 +190,6 @@ function refusedClients(observation: Observation): Verdict {
       severity: "critical",
       summary: `the doctor's client certificate is refused by ${[...new Set(refused.map(({ to }) => to))].join(", ")}`,
       evidence: refused.map(pathEvidence),
-      against: ["other clients may have a good one: only this certificate was tried"],
       fix: [{ text: pathAdvice(refused[0]!) }],
       verify,
     };
@@ -207,7 +202,6 @@ function refusedClients(observation: Observation): Verdict {
       subject: hit.name,
       summary: `${hit.name} refuses a client's certificate repeatedly`,
       evidence: [hit.evidence],
-      against: ["a load balancer's health check without a certificate looks the same"],
       fix: [
         { text: "the log names the client's address: correct its certificate.", on: hit.name },
         {
@@ -241,9 +235,6 @@ function openPort(observation: Observation, member: MemberView): Judgement {
       evidence("a call without certificate and password", "accepted", "refused"),
       evidence("encryption", isPlain ? "none" : "TLS", "TLS"),
     ],
-    against: isLocal
-      ? ["the address is reached from this machine only"]
-      : ["a firewall may protect the port; this was not checked"],
     fix: [
       {
         text: "give the members certificates from `cairn cert issue` (--cert-file, --key-file, --trusted-ca-file, https:// in their client URLs) and set --client-cert-auth; until then let a firewall pass only the API servers.",
