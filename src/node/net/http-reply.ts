@@ -7,6 +7,8 @@ export type Handler = (request: IncomingMessage, response: ServerResponse, query
 const TEXT = "text/plain; charset=utf-8";
 /** The Location header is limited, because a redirect contains the path twice, and escaping multiplies its length. */
 const LOCATION_LENGTH_MAX = 32_768;
+/** As in Go's net/url. */
+const QUERY_PARAMETERS_MAX = 10_000;
 
 /**
  * Responds like Go's http.Error: the text with a line feed, and a header that stops browsers from guessing the content
@@ -76,4 +78,11 @@ export function cleanPath(path: string): string {
   const clean = `/${parts.join("/")}`;
   const slash = path.endsWith("/") && clean !== "/";
   return slash ? `${clean}/` : clean;
+}
+
+/** Like Go, ignores a query with too many parameters. Parsing them would hold the thread. */
+export function parseQuery(query = ""): URLSearchParams {
+  if (query.split("&", QUERY_PARAMETERS_MAX + 1).length > QUERY_PARAMETERS_MAX) return new URLSearchParams();
+  // URLSearchParams would concatenate a string for each "+", which takes over 100 ms if there are a million.
+  return new URLSearchParams(query.split("+").join(" "));
 }

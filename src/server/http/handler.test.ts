@@ -142,6 +142,11 @@ test("a healthy member is healthy, live and ready", async () => {
   assert.equal(one.headers["access-control-allow-origin"], "*");
 });
 
+test("a query with more than 10,000 parameters is ignored, as in etcd", async () => {
+  await expectAnswer(`/livez?verbose${"&".repeat(9_999)}`, 200, "[+]serializable_read ok\nok\n");
+  await expectAnswer(`/livez?verbose${"&".repeat(10_000)}`, 200, "ok\n");
+});
+
 test("an alarm makes /health false unless it is excluded, and only CORRUPT makes the member unready", async () => {
   member.alarmList = [{ memberId: "ff", name: "NOSPACE" }];
   const reply = await expectAnswer("/health", 503, '{"health":"false","reason":"ALARM NOSPACE"}\n');

@@ -11,6 +11,7 @@ import {
   allowGet,
   cleanPath,
   type Handler,
+  parseQuery,
   send,
   sendError,
   sendJson,
@@ -97,8 +98,7 @@ function splitTarget(request: IncomingMessage): Target | undefined {
   const at = target.indexOf("?");
   const rawPath = (at < 0 ? target : target.slice(0, at)) || "/";
   const rawQuery = at < 0 ? "" : target.slice(at + 1);
-  // URLSearchParams would concatenate a string for each "+", which takes over 100 ms if there are a million.
-  const query = new URLSearchParams(rawQuery.split("+").join(" "));
+  const query = parseQuery(rawQuery);
   try {
     return { path: decodeURIComponent(rawPath), rawPath, query, rawQuery };
   } catch {

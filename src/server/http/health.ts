@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { EtcdError } from "../../base/errors.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../member/health/conditions.ts";
-import { allowGet, type Handler, sendError, sendText } from "../../node/net/http-reply.ts";
+import { allowGet, type Handler, parseQuery, sendError, sendText } from "../../node/net/http-reply.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Counter, Metrics } from "../../ports/metrics.ts";
 import type { HealthSource } from "./health-source.ts";
@@ -78,7 +78,7 @@ export function answerWhileStarting(
   response: ServerResponse,
 ): boolean {
   const [path, query] = url.split("?", 2);
-  const isOldProbe = path === "/health" && new URLSearchParams(query).get("serializable") === "true";
+  const isOldProbe = path === "/health" && parseQuery(query).get("serializable") === "true";
   if (method !== "GET" || (path !== "/livez" && !isOldProbe)) return false;
   sendText(response, isOldProbe ? HEALTHY : "ok\n");
   return true;
