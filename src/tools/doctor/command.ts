@@ -5,6 +5,7 @@ import { hostname } from "node:os";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
+import { withWatchdog } from "../../node/process/watchdog.ts";
 import { writeArchive } from "./archive.ts";
 import { type Request, readRequest } from "./attempt/request.ts";
 import { notRun, tryCommand, tryDefault } from "./attempt/run.ts";
@@ -45,6 +46,8 @@ const LOGS_PRICE =
   "--logs searches the control plane's logs of 15 minutes three times. AWS charges for it by the gigabyte, about half a US cent each.\n";
 const REDUCED =
   'In the file, words that the doctor does not know become "…". --keep-text keeps them, and any secret among them.\n';
+const HUNG =
+  "Error: a file system has not responded for 40 s. Check the mounts of the member's data, logs and backups (dmesg, findmnt), or run the doctor on another machine with --endpoints.\n";
 const PARSER = /error (parsing|converting YAML)|(^| )yaml: /;
 const COLUMNS = { usual: 100, most: 120 } as const;
 
@@ -154,7 +157,7 @@ async function inTime(collect: Collector, flags: Flags): Promise<Observation> {
   const cutoff = new Cutoff(Math.max(CUTOFF_MILLIS.usual, timeoutOf(flags) + CUTOFF_MILLIS.afterTimeout));
   const [began, stop] = [performance.now(), ownClock.watch()];
   let seconds = 0;
-  const observation = await collect(cutoff).finally(() => {
+  const observation = await withWatchdog(SLOW_MILLIS, HUNG, () => collect(cutoff)).finally(() => {
     seconds = stop() / 1000;
   });
   const ownDelay = { seconds, ofSeconds: (performance.now() - began) / 1000 };
@@ -183,7 +186,10 @@ async function collectorOf(flags: Flags, request: Request): Promise<Collector> {
   if (options.aws.logs) process.stderr.write(LOGS_PRICE);
   if (name === "") {
     const { root, configFile, dataDirectory } = options.node;
-    const target = await findOnMachine(await askedTarget(flags), root, configFile, dataDirectory);
+    const asked = await askedTarget(flags);
+    const target = await withWatchdog(SLOW_MILLIS, HUNG, () =>
+      findOnMachine(asked, root, configFile, dataDirectory),
+    );
     const attempt = attemptOf(request, options, target.auth.password);
     return (cutoff) => withStore(look(target, { ...options, attempt, cutoff }), flags, true);
   }
@@ -232,6 +238,7 @@ function optionsOf(flags: Flags, { line }: Request): LookOptions {
     node: {
       root,
       dataDirectory: flags.string("data-dir"),
+      walDirectory: flags.string("wal-dir"),
       configFile: flags.string("config-file"),
       logFile: flags.string("log-file"),
       backupDirectories: flags.strings("backup-dir"),
@@ -269,7 +276,7 @@ export async function askedTarget(flags: Flags): Promise<Asked> {
 function formatOf(flags: Flags): Format {
   const format = flags.string("output") as Format;
   if (FORMATS.includes(format)) return format;
-  throw new ExitError(DoctorExit.CouldNotLook, `--output is one of ${FORMATS.join(", ")}`);
+  throw new ExitError(DoctorExit.CouldNotLook, `--output must be one of: ${FORMATS.join(", ")}`);
 }
 
 function reportText(diagnosis: Diagnosis, observation: Observation, format: Format, all: boolean): string {

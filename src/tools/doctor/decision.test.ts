@@ -21,7 +21,7 @@ test("no problem is found only where members were seen", () => {
   assert.equal(judged(WELL).verdict, "No problem was found.");
   assert.equal(judged(withKubernetes(UNSEEN)).status, "unknown");
   assert.match(judged(withKubernetes({ ...WELL, members: [] })).verdict, /were not seen/);
-  assert.match(printed(UNSEEN), /^Nothing could be looked at/);
+  assert.match(printed(UNSEEN), /^Nothing could be checked/);
   assert.doesNotMatch(printed(UNSEEN), /are fine/);
 });
 

@@ -103,7 +103,7 @@ function withoutFault(observation: Observation): Conclusion {
   if (isControlPlaneObserved(observation))
     return members.length + nodesOf(observation).length === 0
       ? { status: "healthy", verdict: "The control plane shows no fault. The members of etcd were not seen." }
-      : unknown("The API server works, but no member of etcd answered; see below what to do.");
+      : unknown("The API server works, but no member of etcd answered. See the steps below.");
   if (
     members.some(({ metrics }) => metrics !== undefined) ||
     nodesOf(observation).some(({ log }) => log?.lines)
@@ -115,7 +115,7 @@ function withoutFault(observation: Observation): Conclusion {
     members.length > 0 && observation.node === undefined
       ? " For a member that is started by hand, add its --data-dir: that works even if it is down."
       : "";
-  return unknown(`Nothing could be looked at; see below what to do.${hint}`);
+  return unknown(`Nothing could be checked. See the steps below.${hint}`);
 }
 
 function isControlPlaneObserved({ kubernetes, eks }: Observation): boolean {

@@ -107,7 +107,7 @@ function changesIn(observation: Observation): string[] {
     const ago = (at: string): string =>
       secondsText(Math.max(1, (Date.parse(observation.takenAt) - Date.parse(at)) / 1000));
     const texts = changes.map(({ what, at }) => `${what} ${ago(at)} ago`);
-    return texts.length === 0 ? [] : [`the last changes on ${hostname}: ${texts.join(", ")}`];
+    return texts.length === 0 ? [] : [`recent changes on ${hostname}: ${texts.join(", ")}`];
   });
 }
 

@@ -18,9 +18,8 @@ commands fix it. It changes nothing: it times reads, and sends writes to the API
 runs. It supports etcd 3.5 and later.
 
 Put the kubectl or etcdctl command that fails after "--". The doctor runs it, and starts from its
-error. A write of kubectl becomes a server-side dry run, and a command that is not known to be
-harmless is not run: give its error with --error instead. Without either, the doctor tries
-"kubectl get nodes" if it examines Kubernetes.
+error. kubectl writes run as server-side dry runs. Commands that are not known to be safe are
+skipped; pass their error with --error. On Kubernetes, the default command is "kubectl get nodes".
 
 Without flags it finds the cluster by itself: ETCDCTL_* variables, then the member of this machine,
 running or not (kubeadm, k3s, RKE2, MicroK8s, k0s, OpenShift, systemd), then 127.0.0.1:2379. On a
@@ -28,16 +27,14 @@ machine where a member runs, it also checks the disk, the log, the certificates 
 limits; run it as root for that.
 
 It checks the Kubernetes API server if --kubeconfig or --context is given, and on a control-plane
-node of kubeadm or k3s. There it also checks your own kubeconfig, and the programs on the way to etcd.
+node of kubeadm or k3s. On such a node it also checks your kubeconfig and the components in front of
+etcd. If it finds no etcd, it checks the API server of the current context. For an Amazon EKS cluster
+it also queries AWS with your AWS CLI credentials; docs/eks.md lists the packages and permissions.
 
-The report begins with what is certainly broken, from the host up to the client. Repair the first
-entry first. Your command's error comes next, and slowness last.
+Confirmed failures are listed first, from the host up to the client. Fix them in that order. Your
+command's error follows, and then performance problems.
 
-If it finds no etcd, it checks the API server of the kubeconfig's current context. For a
-cluster of Amazon EKS it also queries AWS, with the credentials of the aws command. docs/eks.md
-names the packages and the permissions that this needs.
-
-Exit code: 0 healthy, 1 something is wrong or slow, 2 too little was seen to tell.`;
+Exit codes: 0 healthy, 1 something is wrong or slow, 2 inconclusive or a usage error.`;
 
 const EXAMPLE = `  cairn doctor
   cairn doctor -- kubectl apply -f ingress.yaml
@@ -65,28 +62,22 @@ const TARGET_FLAGS: NonNullable<CommandSpec["flags"]> = [
   ...CONNECTION_FLAGS,
   string("error", "start from this error message instead of running a command; - is standard input"),
   string("data-dir", "data directory of a member on this machine, if it is not found"),
+  string("wal-dir", "WAL directory of that member, if it has a separate one"),
   string("config-file", "configuration file of a member on this machine, if it is not found"),
   string("root", "where this machine's file system is mounted, if the doctor runs in a container: /host"),
   string("log-file", "log of the member on this machine, if it is not found"),
   strings("backup-dir", "directories on this machine that contain backups"),
   ...STORE_FLAGS,
-  string("eks", "name of an EKS cluster, if the kubeconfig does not lead to it"),
+  string("eks", "name of an EKS cluster, if it is not detected from the kubeconfig"),
   string("region", "AWS region, if neither kubeconfig nor profile names it"),
   string("profile", "AWS profile, if the kubeconfig does not name it"),
   bool("logs", "also search the logs of an EKS control plane, for which AWS charges"),
   string("kubeconfig", "check the Kubernetes API server that this file names"),
   string("context", "context of the kubeconfig, instead of the current one"),
-  string(
-    "prometheus",
-    "URL of a Prometheus that scrapes the members, to diagnose hours of metrics instead of seconds",
-  ),
-  bool("keep-text", "keep all words of errors and logs, although they may be secrets"),
-  bool("count-keys", "count keys, writes and bytes by prefix, also when the database is healthy"),
-  duration(
-    "timeout",
-    "time to wait for servers; unless given, 40s if they are slow and 1m0s with --logs",
-    15,
-  ),
+  string("prometheus", "URL of a Prometheus that scrapes the members, to diagnose past hours"),
+  bool("keep-text", "do not redact errors and logs (may expose secrets)"),
+  bool("count-keys", "count keys, writes and bytes by prefix, even if the database is healthy"),
+  duration("timeout", "server timeout; if unset, 40s for slow servers and 1m with --logs", 15),
 ];
 
 const command = (
@@ -103,12 +94,9 @@ const DOCTOR: CommandSpec = {
     outputFlag(FORMATS),
     bool("strict", "let advisories decide the verdict and the exit code too"),
     bool("all", "show the steps of every finding, the notes and the undecided checks"),
-    strings(
-      "from",
-      "diagnose logs, metrics pages, files of cairn doctor collect, or folders of them; - is standard input",
-    ),
-    strings("gone", "members whose machines are off for good: plan the recovery without them"),
-    string("keep", "the member with the right data: plan to give up the copies that differ from it"),
+    strings("from", "diagnose saved logs, metrics, collected files or folders; - is standard input"),
+    strings("gone", "permanently lost members; the recovery plan leaves them out"),
+    string("keep", "member whose data to keep; the recovery plan discards copies that differ"),
     bool("watch", "repeat the diagnosis, and print what changes"),
     duration("interval", "pause between the diagnoses of --watch", 10),
   ],

@@ -31,9 +31,9 @@ export const SHARED_FLAGS: readonly string[] = [
 export type Look = {
   // biome-ignore format: a list
   readonly at:
-    | "firewall rules that drop packets" | "processes that use the disks most" | "processes that use the CPUs most"
+    | "firewall rules that drop packets" | "top disk users" | "top CPU users" | "suspended processes"
     | "largest directories" | "directories with the most files" | "processes that have these files open"
-    | "deleted files that are still open" | "processes at its ports" | "errors of the kernel in the last hour";
+    | "deleted files that are still open" | "processes at its ports" | "kernel errors in the last hour";
   readonly of?: string;
 };
 export type Seen = Required<Look> & { readonly lines: readonly string[] };

@@ -145,6 +145,8 @@ test("a password is removed from a URL that is malformed or has no scheme", () =
     { "datastore-endpoint": "mysql://u:planted-a/ planted-b@tcp(h)/d" },
     "cannot reach https://u:planted-a@planted-b@h:1",
     "cannot reach https://u:planted-a/planted-b@h:1",
+    'parse "postgres://u:planted-a/b@h": invalid port ":planted-a" after host',
+    "env DB_PASS=planted-a is not allowed",
     "history at u:planted-a@h:1",
     "started with postgres://h?p%61ssword=planted-a",
   ])

@@ -18,11 +18,12 @@ const PATTERNS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/((?:^| )[\w.-]+:)(?!\/\/|\d+[/,])[^\s"]+@(?!sha256:)/g, `$1${MARK}@`],
   [/(journal[-_]url=)[^\s"]+/gi, `$1${MARK}`],
   [/([-_]user=[^\s:=]*:)[^\s"]+/gi, `$1${MARK}`],
+  [/(invalid port \\?":)[^"\\]+/g, `$1${MARK}`],
   // JSON web tokens, and the value of an Authorization header.
   [/\beyJ(?:(?!-eyJ)[\w-])*?\.[\w-]+(\.[\w-]*)?/g, MARK],
   [/\b(Bearer|Basic) [\w+/=.~-]{8,}/g, `$1 ${MARK}`],
   [
-    /((?:password|passwd|secret|token)[\\"']*\s*[=:]\s*[\\"']*)(?!no such file|permission denied)[^\\"'\s,;&]+/gi,
+    /((?:password|passwd|_pass|_pwd|api_?key|secret|token)[\\"']*\s*[=:]\s*[\\"']*)(?!no such file|permission denied)[^\\"'\s,;&]+/gi,
     `$1${MARK}`,
   ],
 ];

@@ -7,6 +7,9 @@ import { findMembers } from "../host/settings/discovery.ts";
 import { startBlockersOf } from "../host/settings/hazards.ts";
 import { localMembers } from "./collect/local-members.ts";
 import { exitsOf } from "./logs/exits.ts";
+import { logView } from "./logs/log-view.ts";
+import { findingOf } from "./testing/finding-cases.ts";
+import { healthy, withDown, withNode } from "./testing/observe.ts";
 
 const PODS = "/etc/kubernetes/manifests";
 const pod = (...command: string[]): string => JSON.stringify({ spec: { containers: [{ command }] } });
@@ -102,4 +105,20 @@ test("--config-file names a member that is not found otherwise", async () => {
     members.map(({ flags }) => flags["name"]),
     ["named"],
   );
+});
+
+test("after a clean stop, a missing WAL counts as damage only if its place is known", () => {
+  const log = logView(['{"level":"info","msg":"received signal; shutting down"}'], 0, false);
+  const directory = {
+    dataDirectory: "/d",
+    walDirectory: "",
+    condition: "damaged",
+    isLogMissing: true,
+  } as const;
+  const verdict = (flags: Record<string, string>): string => {
+    const seen = withNode(withDown(healthy(), "a"), { isRunning: false, flags, log, directory });
+    return JSON.stringify(findingOf("member.cannot-start").check(seen));
+  };
+  assert.doesNotMatch(verdict({}), /damaged|restore|member join/);
+  assert.match(verdict({ "wal-dir": "/wal" }), /is damaged/);
 });

@@ -27,3 +27,14 @@ test("root sees the largest directory and who has its file open, and other users
     new RegExp(`^\\S+large; true .*iB\\n.* \\(pid ${holder.pid}\\)$`),
   );
 });
+
+test("a list that is cut short says so", async () => {
+  const of = temporaryDirectory(
+    Object.fromEntries([..."abcdef"].map((name) => [`${name}/x`, "x".repeat(1 << 18)])),
+  );
+  const [seen] = await takeLooks([{ at: "largest directories", of }]);
+  assert.equal(
+    seen?.lines.at(-1),
+    process.platform === "linux" && process.getuid?.() === 0 ? "and 2 more" : undefined,
+  );
+});

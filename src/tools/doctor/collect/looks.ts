@@ -3,7 +3,7 @@
 import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { openFiles, processIds } from "../../../node/host/processes.ts";
+import { openFiles, processIds, processState } from "../../../node/host/processes.ts";
 import { readText } from "../../../node/read-text.ts";
 import { bytesText } from "../evidence.ts";
 import type { Look, Seen } from "../observation.ts";
@@ -22,13 +22,16 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     const lists = [await output("iptables-save"), await output("nft", "list", "ruleset")];
     if (lists.every((lines) => lines === undefined)) return undefined;
     const rules = lists.flatMap((lines) => lines ?? []).filter((line) => /\b(drop|reject)\b/i.test(line));
-    return rules.filter((line) => !/KUBE-|cali-|CILIUM|kubernetes/.test(line));
+    const own = rules.filter((line) => !/KUBE-|cali-|CILIUM|kubernetes/.test(line));
+    return own.sort((a, b) => Number(b.includes("dport")) - Number(a.includes("dport")));
   },
-  "processes that use the disks most": async () =>
+  "suspended processes": async () =>
+    processes().flatMap((id) => (processState(id)?.isFrozen ? nameOf(id) : [])),
+  "top disk users": async () =>
     (await busiest("io", (text) => sum(text.match(/(?<=^(?:read|write)_bytes: )\d+/gm)))).map(
       ([name, bytes]) => `${name} ${bytesText(bytes)}/s`,
     ),
-  "processes that use the CPUs most": async () =>
+  "top CPU users": async () =>
     // utime and stime count hundredths of a second.
     (await busiest("stat", (text) => sum(text.slice(text.lastIndexOf(")")).split(" ").slice(12, 14)))).map(
       ([name, percent]) => `${name} ${percent} %`,
@@ -44,16 +47,17 @@ const LOOKS: Readonly<Record<Look["at"], (of: string) => Promise<string[] | unde
     (await output("ss", "-Hltnp"))?.filter((line) =>
       ports.split("|").some((port) => line.includes(`:${port} `)),
     ),
-  "errors of the kernel in the last hour": async () =>
+  "kernel errors in the last hour": async () =>
     (await output("dmesg", "-T", "--level=err,crit,alert,emerg", "--since=1 hour ago"))?.reverse(),
 };
 
 /** The looks for any fault. The others wait for a finding that asks for them: du, for one, loads the disk. */
 export const USUAL_LOOKS: readonly Look[] = [
   { at: "firewall rules that drop packets" },
-  { at: "processes that use the disks most" },
-  { at: "processes that use the CPUs most" },
-  { at: "errors of the kernel in the last hour" },
+  { at: "top disk users" },
+  { at: "top CPU users" },
+  { at: "suspended processes" },
+  { at: "kernel errors in the last hour" },
 ];
 
 /** Never rejects. A look that is not possible here is left out, so its step stays in the report. */
@@ -64,7 +68,8 @@ export async function takeLooks(looks: readonly Look[]): Promise<Seen[]> {
   const seen = await Promise.all(
     distinct.map(async ({ at, of = "" }) => {
       const lines = await LOOKS[at](of);
-      return lines === undefined ? [] : [{ at, of, lines: lines.slice(0, LINES_MAX) }];
+      const more = lines?.splice(LINES_MAX).length;
+      return lines === undefined ? [] : [{ at, of, lines: more ? [...lines, `and ${more} more`] : lines }];
     }),
   );
   return withoutSecrets(seen.flat());

@@ -36,6 +36,7 @@ export type NodeOptions = {
   readonly root?: string;
   /** Observes the member of this directory, even if it is not running. */
   readonly dataDirectory: string;
+  readonly walDirectory?: string;
   /** The same, for the member of this configuration file. */
   readonly configFile?: string;
   readonly logFile: string;
@@ -78,15 +79,13 @@ export class Nodes {
   }
 
   async #find(): Promise<readonly Candidate[]> {
-    const { dataDirectory } = this.#options;
-    const { members: found, problems } = await localMembers(
-      this.#options.root ?? "",
-      this.#options.configFile,
-    );
+    const { dataDirectory, walDirectory, root = "", configFile } = this.#options;
+    const { members: found, problems } = await localMembers(root, configFile);
     this.#problems.push(...problems);
     const named = found.filter((member) => usesDirectory(member, dataDirectory));
+    const flags = { "data-dir": dataDirectory, ...(walDirectory && { "wal-dir": walDirectory }) };
     const chosen: readonly LocalMember[] =
-      dataDirectory === "" ? found : named.length > 0 ? named : [{ flags: { "data-dir": dataDirectory } }];
+      dataDirectory === "" ? found : named.length > 0 ? named : [{ flags }];
     return chosen.map((member) => ({
       ...member,
       meter: member.pid === undefined ? undefined : new UsageMeter(member.pid),
@@ -257,7 +256,7 @@ function lastChanges(
   const files = new Map([
     ...[file?.path ?? [], others].flat().map((path) => [path, root + path] as const),
     ...CERTIFICATE_FLAGS.flatMap((name) => flags[name] || []).map((path) => [path, inside(path)] as const),
-    ...(pid === undefined ? [] : [["the member's program", `/proc/${pid}/exe`] as const]),
+    ...(pid === undefined ? [] : [["the server binary", `/proc/${pid}/exe`] as const]),
   ]);
   const written = [...files].flatMap(([what, path]) => {
     const stat = unlessRefused(() => statSync(path));
@@ -271,12 +270,9 @@ function lastChanges(
 }
 
 function isLarge(directory: string): boolean {
-  try {
-    const names = readdirSync(directory, { recursive: true, encoding: "utf8" });
-    return names.reduce((sum, name) => sum + statSync(join(directory, name)).size, 0) > RUNNING_BYTES_MAX;
-  } catch {
-    return false; // the reader says what is wrong
-  }
+  const add = (sum: number, name: string): number => sum + statSync(join(directory, name)).size;
+  const size = () => readdirSync(directory, { recursive: true, encoding: "utf8" }).reduce(add, 0);
+  return (unlessRefused(size) ?? 0) > RUNNING_BYTES_MAX;
 }
 
 function clientPorts(members: readonly MemberView[]): ReadonlySet<number> {

@@ -82,3 +82,9 @@ test("no advice has a gap, or switches off TLS verification first", () => {
     assert.doesNotMatch(advice.cause?.fix[0]?.command ?? "", /insecure/, text);
   }
 });
+
+test("kubectl's pointer to its help does not replace the error", () => {
+  const error =
+    "error: exactly one NAME is required, got 2\nSee 'kubectl create secret generic -h' for help and examples";
+  assert.match(lookUpError(error)!.line, /^error: exactly one NAME/);
+});

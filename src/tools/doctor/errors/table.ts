@@ -50,8 +50,8 @@ export function knownErrorOf({ error = "", row: stored }: Attempt): KnownError |
 export function lookUpError(output: string): KnownError | undefined {
   const lines = stripVTControlCharacters(output.slice(-CHARACTERS_MAX))
     .replace(/\\{1,7}"/g, '"')
-    .split("\n")
-    .map((line) => line.trim());
+    .split(/\n(?!See ')/)
+    .map((line) => line.replaceAll("\n", ". ").trim());
   const printed = lines.filter((line) => !LOGGED.test(line));
   const logged = lines.filter((line) => LOGGED.test(line));
   const known = firstRow([...printed, logged.findLast((line) => REASON.test(line)) ?? ""].join("\n").trim());

@@ -22,7 +22,7 @@ const ADVICE: readonly (readonly [resource: RegExp, text: string])[] = [
 export type Content = {
   /** A key prefix, or a resource of Kubernetes. */
   readonly name: string;
-  /** 0 in a file of an earlier version, which has only counts. */
+  /** 0 if only the keys were counted. */
   readonly bytes: number;
   /** A clause that can stand alone. */
   readonly text: string;

@@ -61,7 +61,7 @@ const MOVE_AWAY = "move other programs away, or give the member a higher CPU wei
 const TOP: Step = {
   text: "see what else runs there.",
   command: "top -b -n 1 | head -15",
-  look: { at: "processes that use the CPUs most" },
+  look: { at: "top CPU users" },
 };
 
 type Shortage = {

@@ -24,7 +24,7 @@ const REJECTED =
   /"msg":"(embed: )?(rejected connection|invalid auth token|failed to parse a JWT|invalid password)/;
 /** Port checks, connections that end early, and the doctor's own probe without a certificate. */
 const HARMLESS = /EOF|reset by peer|broken pipe|i\/o timeout|closed network|didn't provide a certificate/;
-const isPortCheck = (line: string): boolean => REJECTED.test(line) && HARMLESS.test(line);
+const isRoutine = (line: string): boolean => (REJECTED.test(line) ? HARMLESS : /context canceled/).test(line);
 const REJECTIONS_MIN = 4;
 const ERROR =
   /"level": ?"(error|fatal|panic)"|"error": ?"[^"]|^[EF]\d{4} |level=(error|fatal)|^(ERRO|FATA)\[|^[Ee]rror\b|^Unable to /;
@@ -119,7 +119,7 @@ function viewOf(
     ...repeats(unknown.filter(({ text }) => ERROR.test(text))),
     ...repeats(unknown.filter(({ text }) => WARNING.test(text))).filter(({ count }) => count >= WARNINGS_MIN),
   ].sort((a, b) => b.count - a.count);
-  const errors = recent.filter(({ text }) => ERROR.test(text) && !isForeign(text) && !isPortCheck(text));
+  const errors = recent.filter(({ text }) => ERROR.test(text) && !isForeign(text) && !isRoutine(text));
   const [commonError] = repeats(errors).sort((a, b) => b.count - a.count);
   return {
     lines: window.length,

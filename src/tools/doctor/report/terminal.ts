@@ -66,7 +66,7 @@ export function terminalReport(diagnosis: Diagnosis, look: Look): string {
     ...detailed.map((one) => problemLines(one, look, paint, diagnosis).join("\n")),
     ...section("What stands out", standsOut),
     ...section(
-      "What differs or has changed",
+      "Differences and changes",
       status === "healthy" ? [] : [...differences, ...diagnosis.changes.map((text) => wrap(sentence(text)))],
     ),
     // During an incident, a difference is listed above.

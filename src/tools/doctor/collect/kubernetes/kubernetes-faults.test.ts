@@ -16,7 +16,7 @@ import { collectKubernetes } from "./kubernetes.ts";
 import { type ApiServer, serveApi } from "./testing/api-server.ts";
 
 const LIMIT_MILLIS = 300_000;
-const NOTHING = /Nothing could be looked at/;
+const NOTHING = /Nothing could be checked/;
 
 let answer: RequestListener = () => {};
 let server: ApiServer;

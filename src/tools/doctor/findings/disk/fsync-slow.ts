@@ -37,11 +37,11 @@ export const diskFsyncSlow: Finding = {
           {
             text: "see what else uses the disk, with pidstat (package sysstat).",
             command: "pidstat -d 1 5",
-            look: { at: "processes that use the disks most" },
+            look: { at: "top disk users" },
             on: name,
           },
           {
-            text: "stop or move what else uses the disk, or give etcd one of its own: a local SSD, or a cloud volume with more IOPS.",
+            text: "move other workloads off this disk, or give the member a dedicated one, such as a local SSD or a volume with more IOPS.",
           },
           // A slow disk never costs Cairn its leader.
           ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),

@@ -28,7 +28,7 @@ const DEGRADED = "cairn_member_degraded";
 const DMESG: Step = {
   text: "read the kernel's messages about the device.",
   command: "dmesg -T | tail -50",
-  look: { at: "errors of the kernel in the last hour" },
+  look: { at: "kernel errors in the last hour" },
 };
 /** From so many restarts or stalls on, a finding is critical. */
 const MANY = 3;
@@ -261,7 +261,7 @@ function degradation(observation: Observation, member: MemberView): Judgement {
   return {
     severity: "warning",
     subject: name,
-    summary: `${name} has ${what.join(" and ")} than the others, which work without it`,
+    summary: `${name} has ${what.join(" and ")} than the others, so the cluster does not wait for it`,
     evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
       { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },

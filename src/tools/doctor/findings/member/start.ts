@@ -143,7 +143,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
 
 /** The log's advice covers every kind of cluster, whereas the steps are for this one. */
 function withoutAdvice(text: string): string {
-  return text.split(`. ${RESTORE_STEP.split(". ")[0]}`)[0]!;
+  return text.split(`. ${RESTORE_STEP.split(". ")[0]}`)[0]!.split(". If it is lost")[0]!;
 }
 
 /** Ends after a sentence if it can, and otherwise shows that the text was cut. */
@@ -155,10 +155,12 @@ function shortened(text: string): string {
 
 /** The machine as it is now counts before the log, which describes the past. */
 function faultsOf(
-  { obstacles = [], log, directory, isRunning, distribution }: NodeView,
+  { obstacles = [], log, directory, isRunning, distribution, settings, flags }: NodeView,
   isAnyUp: boolean,
 ): StartFault[] {
   const exit = log?.endings?.slice(0, 1) ?? [];
+  // Without the settings, a missing WAL is no proof of damage: the member may have a --wal-dir.
+  if (directory?.isLogMissing && !settings && !flags["wal-dir"] && exit[0]?.reason === "stopped") return exit;
   const { isNewer, condition, salvage, waiting, problem = "" } = directory ?? {};
   const reason = isNewer ? "newer-format" : (condition === "damaged" || salvage !== undefined) && "damaged";
   const stored: StartFault[] =
