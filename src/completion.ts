@@ -2,7 +2,7 @@
 // an unknown command. Neither a completion nor a suggestion may ever run a command.
 
 import { CAIRN_RELEASE, SERVER_VERSION } from "./base/version.ts";
-import { commandSuggestion } from "./cli/advice.ts";
+import { commandSuggestion, pairSuggestion } from "./cli/advice.ts";
 import { args, Command, type CommandSpec } from "./cli/command.ts";
 import { COMPLETE, complete, completionScript } from "./cli/completion.ts";
 import { Exit } from "./cli/exit.ts";
@@ -101,20 +101,24 @@ export function completeCairn(args: readonly string[]): Promise<string> {
   return complete(cairnTree(), args[0]?.startsWith("-") ? ["serve", ...args] : args);
 }
 
-function suggestionFor(word: string): string | undefined {
+function suggestionFor(word: string, next: string): string | undefined {
+  if (word === "snapshot" && next === "restore") return "Did you mean cairn restore?";
   if (/^(upgrade|downgrade|rollback)$/.test(word))
     return "Install the other release, and run cairn member restart on each node in turn. See docs/upgrading.md.";
+  const tree = cairnTree();
+  const pair = /^[a-z][a-z-]+$/.test(next) ? pairSuggestion(word, next, tree) : undefined;
+  if (pair !== undefined) return pair;
   const names = new Command(etcdctl, {}).commands.map(({ name }) => name);
   if (word !== "check" && [...names, "compact"].includes(word))
     return `That is an etcdctl command, and etcdctl comes with Cairn: etcdctl ${word} --help`;
-  return commandSuggestion(word, cairnTree());
+  return commandSuggestion(word, tree) ?? commandSuggestion(next, tree);
 }
 
-function rejectCommand(word: string): number {
+function rejectCommand(word: string, next = ""): number {
   const lines = [
     // A misplaced URL or variable may contain a password.
     `Error: unknown command ${JSON.stringify(word.replace(/([:=]).+/s, "$1*"))} for "cairn"`,
-    suggestionFor(word),
+    suggestionFor(word, next),
     "Run 'cairn --help' for usage.\n",
   ];
   process.stderr.write(lines.filter(Boolean).join("\n"));
@@ -123,7 +127,7 @@ function rejectCommand(word: string): number {
 
 export async function main(args: readonly string[]): Promise<number> {
   if (args[0] === "completion" || args[0] === "version") return await runCommands(ROOT, args);
-  if (args[0] !== COMPLETE) return rejectCommand(args[0]!);
+  if (args[0] !== COMPLETE) return rejectCommand(args[0]!, args[1]);
   reportUnexpected("cairn completion");
   process.stdout.write(await completeCairn(args.slice(1)));
   return 0;

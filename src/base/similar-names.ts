@@ -28,6 +28,7 @@ export function similarNames(typed: string, names: readonly string[]): string[] 
     (name) => editDistance(word, name) === 1 || letters(word) === letters(name),
     (name) => word.length > 1 && (name.startsWith(word) || word.startsWith(name)),
     (name) => word.length >= TWO_EDITS_LENGTH_MIN && editDistance(word, name) === 2,
+    (name) => letters(`${word}s`) === letters(name),
     (name) => word.length > 2 && name.includes(word),
   ];
   const matches = closestFirst.map((isClose) => names.filter((name) => isClose(plain(name))));

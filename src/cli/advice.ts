@@ -6,7 +6,7 @@ import { listedFlags } from "./flag.ts";
 
 /** Each row has words that other programs use for the same command. */
 const COMMAND_SYNONYMS = [
-  ["list", "ls", "show", "status", "info", "health"],
+  ["list", "ls", "ps", "get", "describe", "show", "status", "info", "health"],
   ["doctor", "status", "health", "check", "diagnose"],
   ["remove", "rm", "delete", "del", "leave"],
   ["serve", "start", "run", "up"],
@@ -16,6 +16,13 @@ const COMMAND_SYNONYMS = [
   ["verify", "check", "test"],
   ["dashboard", "ui", "web"],
 ];
+/** The same for flags. */
+const FLAG_SYNONYMS = [
+  ["cacert", "ca-file", "trusted-ca-file", "certificate-authority"],
+  ["endpoints", "server", "host", "url", "address"],
+  ["namespace", "n"],
+  ["store", "dir", "to", "from", "bucket", "repo"],
+];
 const JSON_FLAGS = ["json", "format", "write-out", "w", "output", "o"];
 const APPLY_FLAGS = ["dry-run", "yes", "y", "confirm"];
 
@@ -23,15 +30,36 @@ function subcommands(command: Command): Command[] {
   return command.commands.filter(({ available }) => available);
 }
 
-/** Suggests the subcommands of `command` that `typed` may stand for, or else commands one level further down. */
-export function commandSuggestion(typed: string, command: Command): string | undefined {
-  const namesOf = ({ name, spec }: Command): string[] => [name, ...(spec.aliases ?? [])];
-  const named = (commands: Command[], names: string[]): string[] =>
-    commands.filter((one) => namesOf(one).some((name) => names.includes(name))).map((one) => one.path());
+function namesOf({ name, spec }: Command): string[] {
+  return [name, ...(spec.aliases ?? [])];
+}
+
+function named(commands: readonly Command[], names: readonly string[]): Command[] {
+  return commands.filter((one) => namesOf(one).some((name) => names.includes(name)));
+}
+
+/** Returns the subcommands of `command` that `typed` may stand for, or else commands one level further down. */
+function commandsLike(typed: string, command: Command): Command[] {
   const children = subcommands(command);
+  const further = children.flatMap(subcommands);
   const synonyms = COMMAND_SYNONYMS.filter((row) => row.includes(typed)).flat();
-  const known = [...named(children, synonyms), ...named(children.flatMap(subcommands), [typed])];
-  return didYouMean(known) ?? didYouMean(named(children, similarNames(typed, children.flatMap(namesOf))));
+  const closestFirst = [
+    [...named(children, [typed, ...synonyms]), ...named(further, [typed])],
+    named(children, similarNames(typed, children.flatMap(namesOf))),
+    named(further, synonyms.slice(0, 1)),
+  ];
+  return closestFirst.find(({ length }) => length > 0) ?? [];
+}
+
+export function commandSuggestion(typed: string, command: Command): string | undefined {
+  return didYouMean(commandsLike(typed, command).map((one) => one.path()));
+}
+
+/** Suggests a command that both words stand for. They may come in either order, as in kubectl's "get members". */
+export function pairSuggestion(one: string, other: string, root: Command): string | undefined {
+  const paths = (noun: string, verb: string): string[] =>
+    commandsLike(noun, root).flatMap((group) => commandsLike(verb, group).map((each) => each.path()));
+  return didYouMean(paths(one, other)) ?? didYouMean(paths(other, one));
 }
 
 function flagSuggestion(typed: string, command: Command): string | undefined {
@@ -43,7 +71,10 @@ function flagSuggestion(typed: string, command: Command): string | undefined {
     return names.includes("output") ? "Did you mean --output json?" : "This command prints only text.";
   if (APPLY_FLAGS.includes(typed) && names.includes("apply"))
     return "Without --apply, this command is a dry run.";
-  return didYouMean(similarNames(typed, names).map((name) => `--${name}`));
+  const synonyms = FLAG_SYNONYMS.flatMap((row) =>
+    row.includes(typed) && names.includes(row[0]!) ? row[0]! : [],
+  );
+  return didYouMean((synonyms.length > 0 ? synonyms : similarNames(typed, names)).map((name) => `--${name}`));
 }
 
 /** Returns one line that says what was probably meant, if `error` is about an unknown command or flag. */

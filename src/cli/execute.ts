@@ -88,7 +88,8 @@ export async function execute(root: Command, given: readonly string[], output: O
   }
   const parseError = command.flags.parse(rest);
   for (const notice of command.flags.notices) output.err(`${notice}\n`);
-  if (parseError === undefined && (command.flags.bool("help") || isGroupAlone(command))) {
+  const isMistyped = isCairn(command) && !command.runnable && command.flags.args.length > 0;
+  if (parseError === undefined && !isMistyped && (command.flags.bool("help") || isGroupAlone(command))) {
     output.out(helpText(command));
     return { code: 0, error: undefined };
   }

@@ -13,6 +13,6 @@ export function outputFlag(formats: readonly string[] = FORMATS): FlagSpec {
 /** @throws ExitError for a format other than text and json. */
 export function wantsJson(flags: FlagSet): boolean {
   const format = flags.string("output");
-  if (!FORMATS.includes(format)) fail(Exit.BadArgs, `--output is one of ${FORMATS.join(", ")}`);
+  if (!FORMATS.includes(format)) fail(Exit.BadArgs, `--output must be one of: ${FORMATS.join(", ")}`);
   return format === "json";
 }

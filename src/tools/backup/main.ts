@@ -73,7 +73,7 @@ const PRUNE: CommandSpec = {
 
 const UNPIN: CommandSpec = {
   use: "unpin NUMBER --store STORE",
-  short: "Clears the alarm after an accident, and lets the pinned restore point expire",
+  short: "Releases the pinned restore point, and clears its alarm",
   args: args.exactly(1),
   run: withRepository(async ({ repository, args: [number], print }) => {
     await releasePin(await Catalog.existing(repository), Number(number));

@@ -100,7 +100,7 @@ const MEMBER: CommandSpec = {
 
 const DATABASE: CommandSpec = {
   use: "database",
-  short: "Operates PostgreSQL in the lesson database-failover",
+  short: "Controls PostgreSQL in the database-failover lesson",
   args: args.none,
   commands: [
     command("status", "Shows the primary and the standby", ({ database }) => database("status")),

@@ -23,9 +23,9 @@ const noName: ArgsCheck = (given) =>
 const COMMANDS: readonly CommandSpec[] = [
   {
     use: "list",
-    short: "Shows the members, their releases and conditions, and the remaining fault tolerance",
+    short: "Shows the members, their versions and health, and the remaining fault tolerance",
     long: `
-Shows the members, their releases and conditions, and the remaining fault tolerance. It exits with 1
+Shows the members, their versions and health, and the remaining fault tolerance. It exits with 1
 unless all members are serving and can write, which it tests with a log entry that changes no data.`,
     args: args.none,
     commonFlags: ["endpoints", "cacert", "cert", "key", "user", "output"],
@@ -161,11 +161,13 @@ export const ROOT: CommandSpec = {
       use: "member <subcommand>",
       short: "Stops, starts, replaces and moves this node's Cairn or etcd member",
       long: `
-Each command detects this node's member from its static pod, systemd unit or process. It prints its
-plan and what would be lost, makes changes only with --apply, and then says which command to run
-next and where. If it is interrupted, run it again. No command deletes data, or starts a member
-whose settings are dangerous. A command exits with 1 if the member fails its checks after starting,
-or if --apply could only tell you to start or restart it yourself. The commands need Linux.`,
+Each command detects this node's member from its static pod, systemd unit or process. A command that
+changes something first prints its plan and what would be lost, and needs --apply to carry it out.
+If it is interrupted, run it again. No command deletes data, or starts a member whose settings are
+dangerous. A command exits with 1 if the member fails its checks after starting, or if you must start
+or restart it manually. The commands need Linux.`,
+      example: `  cairn member list
+  cairn member restart --apply`,
       args: args.none,
       persistentFlags: PROCEDURE_FLAGS,
       commands: COMMANDS,

@@ -13,7 +13,7 @@ import { restorePart } from "./part.ts";
 const SELECTORS: readonly FlagSpec[] = [
   { ...repeatable("namespace", "this Kubernetes namespace and its objects"), short: "n" },
   repeatable("prefix", "the keys with this prefix"),
-  repeatable("exact-key", "this key"),
+  repeatable("exact-key", "a single key to restore"),
   repeatable("range", "the keys in the range START..END, excluding END"),
   strings("deleted-at", "the keys that were deleted at these revisions"),
 ];
@@ -41,8 +41,8 @@ made at the given revisions, except for keys that were deleted again later. In a
 \\xNN is a byte, and a backslash is written twice.
 
 With --lost-values, it writes the keys whose value is damaged on disk and has no intact copy. They
-can also come from a snapshot FILE. If the backup has an older value of such a key, or none, the key
-is set to that value or deleted only with --accept-loss.`,
+can also come from a snapshot FILE. Restoring an older value, or deleting a key that is not in the
+backup, requires --accept-loss.`,
   example: `  cairn restore-keys --store /backup --namespace shop
   cairn restore-keys --store /backup --prefix /shop/ --time 2026-03-01T09:30:00Z --apply
   cairn restore-keys snapshot.db --lost-values --endpoints 10.0.0.1:2379`,

@@ -230,6 +230,7 @@ class PartialRestore {
         if (outcome !== "same") print(`  ${outcome.padEnd(8)} ${quoted(each.key)}${this.#versionText(each)}`);
         if (outcome === "create" || outcome === "replace") writes.push(each);
       }
+    if (counts.size > 0) print("In total:");
     for (const [outcome, count] of counts)
       print(`${outcome.padEnd(9)} ${countOf(count, "key")} ${OUTCOMES[outcome]}`);
     return writes;

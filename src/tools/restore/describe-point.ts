@@ -57,7 +57,7 @@ export async function describePoint(
     catalog.hasLog(full) || revision > full.revision
       ? `${revision - full.revision} revisions from deltas`
       : "no deltas: it is older than the window";
-  const text = `Point     revision ${revision}, received ${timeText(time)}, of timeline ${full.timeline}${others}\nFrom      full snapshot ${full.number} and ${log}`;
+  const text = `Point     revision ${revision}, backed up at ${timeText(time)}, in timeline ${full.timeline}${others}\nFrom      full snapshot ${full.number} and ${log}`;
   if (wish.time === 0) return text;
   const [next] = await nextChanges(catalog, point);
   if (next !== undefined && next.time - time <= SILENCE_MILLIS) return text;

@@ -145,7 +145,7 @@ export class Backup {
     const last = catalog.records.timelines.find((each) => each.number === number - 1);
     let reason: string;
     if (last === undefined)
-      reason = number === 1 ? "the first backup" : "the record of the last timeline is lost";
+      reason = number === 1 ? "this is the first backup" : "the record of the last timeline is lost";
     else if (last.clusterId !== head.clusterId) reason = `the cluster's id is now ${head.clusterId}`;
     else if (last.number === this.#ended?.timeline) reason = this.#ended.error.message;
     else {

@@ -185,6 +185,6 @@ export class Upkeep {
     const { retention, print } = this.#settings;
     if (retention === undefined) return;
     const deleted = await prune(await Catalog.load(this.#repository), retention, run);
-    if (deleted > 0) print(`cleaned up: ${countOf(deleted, "object")} deleted`);
+    if (deleted > 0) print(`cleaned up ${countOf(deleted, "backup file")} that no restore point needs`);
   }
 }
