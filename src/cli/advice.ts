@@ -14,6 +14,8 @@ const COMMAND_SYNONYMS = [
   ["issue", "create", "new", "generate"],
   ["set-address", "move", "update"],
   ["verify", "check", "test"],
+  ["changes", "log", "history", "diff"],
+  ["run", "save", "create", "take"],
   ["dashboard", "ui", "web"],
 ];
 /** The same for flags. */
@@ -63,12 +65,12 @@ export function pairSuggestion(one: string, other: string, root: Command): strin
 }
 
 function flagSuggestion(typed: string, command: Command): string | undefined {
-  const { flagHints = {} } = command.spec;
-  if (Object.hasOwn(flagHints, typed)) return flagHints[typed];
   const names = listedFlags(command.flags.all()).map(({ spec }) => spec.name);
   if (!command.runnable) return `Put the subcommand before its flags. ${synopsis(command)}`;
   if (JSON_FLAGS.includes(typed))
-    return names.includes("output") ? "Did you mean --output json?" : "This command prints only text.";
+    return names.includes("output")
+      ? "Use --output json, or no flag for text."
+      : "This command prints only text.";
   if (APPLY_FLAGS.includes(typed) && names.includes("apply"))
     return "Without --apply, this command is a dry run.";
   const synonyms = FLAG_SYNONYMS.flatMap((row) =>
@@ -80,8 +82,11 @@ function flagSuggestion(typed: string, command: Command): string | undefined {
 /** Returns one line that says what was probably meant, if `error` is about an unknown command or flag. */
 export function suggestionFor(error: string, command: Command): string | undefined {
   const flag = /^unknown (?:flag: --|shorthand flag: '.' in -)([\w-]+)/.exec(error)?.[1];
-  if (flag !== undefined) return flagSuggestion(flag, command);
   const word = /^unknown command "([\w-]+)"/.exec(error)?.[1];
+  const { hints = {} } = command.spec;
+  const typed = flag ?? word ?? "";
+  if (Object.hasOwn(hints, typed)) return hints[typed];
+  if (flag !== undefined) return flagSuggestion(flag, command);
   return word === undefined ? undefined : commandSuggestion(word, command);
 }
 

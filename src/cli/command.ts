@@ -41,8 +41,8 @@ export type CommandSpec = {
   readonly persistentFlags?: readonly FlagSpec[];
   /** The names of the flags that most uses need. The help lists them first, in this order. */
   readonly commonFlags?: readonly string[];
-  /** What to use instead, by the name of a flag that people expect here, but that belongs to another job. */
-  readonly flagHints?: Readonly<Record<string, string>>;
+  /** What to say about an unknown flag or subcommand, by its name, if it belongs to another command. */
+  readonly hints?: Readonly<Record<string, string>>;
   readonly flagsInUseLine?: boolean;
   readonly commands?: readonly CommandSpec[];
   readonly run?: (invocation: Invocation) => void | Promise<void>;

@@ -39,6 +39,8 @@ for (const [line, advice] of [
   ["member lst", "cairn member list"],
   ["help member lst", "cairn member list"],
   ["get members", "cairn member list"],
+  ["backup restore", "cairn restore or"],
+  ["restore keys -n shop", "cairn restore-keys"],
   ["ps", "cairn member list"],
   ["rollout restart", "cairn member restart"],
   ["snapshot restore a.db", "cairn restore?"],

@@ -56,7 +56,7 @@ export const ROOT: CommandSpec = {
         ...STORE_FLAGS.map((flag) => ({ ...flag, usage: `for the printed commands: ${flag.usage}` })),
       ],
       commonFlags: ["exact-key", "prefix", "by-user", "deletions", "since"],
-      flagHints: {
+      hints: {
         key: "To search for a key, use --exact-key.",
         user: "To search for a user, use --by-user.",
       },

@@ -89,6 +89,7 @@ export const ROOT: CommandSpec = {
       short: "Backs up Cairn or etcd continuously, to a directory or to S3. To restore, use cairn restore",
       args: args.none,
       persistentFlags: STORE_FLAGS,
+      hints: { restore: "Did you mean cairn restore or cairn restore-keys?" },
       commands: [RUN, STATUS, CHANGES, VERIFY, PRUNE, UNPIN],
       // Fail without a subcommand, because a script would mistake exit code 0 for a successful backup.
     },

@@ -101,6 +101,7 @@ const DOCTOR: CommandSpec = {
     duration("interval", "pause between the diagnoses of --watch", 10),
   ],
   commonFlags: ["endpoints", "cacert", "cert", "key", "user", "context", "error", "all", "output"],
+  hints: { n: "Put -- before your command: cairn doctor -- kubectl get pods -n NAMESPACE" },
   run: command(({ runDoctor }) => runDoctor),
   commands: [
     {

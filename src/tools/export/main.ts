@@ -100,7 +100,7 @@ resourceVersion. Older revisions count as compacted, versions start at 1, and TT
   args: args.exactly(1),
   flags: FLAGS,
   commonFlags: ["data-dir", "store", "time", "revision", "journal-url", "kine-endpoint"],
-  flagHints: { endpoints: `${FOR_RUNNING}.` },
+  hints: { endpoints: `${FOR_RUNNING}.` },
   run: async (invocation) => {
     const source = sourceOf(invocation.flags);
     const path = invocation.args[0]!;

@@ -63,7 +63,8 @@ write a file with cairn export and load it with cairn journal import.`,
   args: args.atMost(1),
   flags: [...CLUSTER_FLAGS, ...BACKUP_FLAGS, ...CONNECTION_FLAGS],
   commonFlags: ["store", "time", "revision", "from-member", "gone", "apply", "accept-loss"],
-  flagHints: {
+  hints: {
+    n: FOR_KEYS,
     namespace: FOR_KEYS,
     prefix: FOR_KEYS,
     "exact-key": FOR_KEYS,
