@@ -3,7 +3,6 @@
 //
 //   node dist/scripts/generate/format-fixtures.js RELEASE [BUILT-CHECKOUT]
 //
-// Between releases, RELEASE can be journal-N: that writes only the journal, of format N.
 // It needs PostgreSQL's server. Paths are relative, so that no fixture contains a host path.
 import {
   existsSync,
@@ -99,7 +98,7 @@ async function memberAndBackups(): Promise<void> {
     ...server.clientFlags,
   );
   const seen = JSON.parse(gunzipSync(readFileSync("doctor/seen.json.gz")).toString());
-  if (seen.node !== undefined) seen.node.hostname = "node";
+  for (const part of [seen, seen.node ?? {}]) part.hostname = "node";
   writeFileSync("doctor/seen.json.gz", gzipSync(JSON.stringify(seen)));
   const report = ["doctor", "--from", "doctor/seen.json.gz", "--output", "json"];
   writeFileSync("doctor/report.json", (await runCommand([join(root, "bin/cairn"), ...report])).stdout);
@@ -155,15 +154,12 @@ async function journal(): Promise<void> {
 
 const work = mkdtempSync(join(tmpdir(), "cairn-fixtures-"));
 process.chdir(work);
-const isJournalOnly = release.startsWith("journal-");
-const formats = [...(isJournalOnly ? [] : ["directory", "backup", "transfer", "doctor"]), "journal"];
+const formats = ["directory", "backup", "transfer", "doctor", "journal"];
 for (const format of formats) mkdirSync(format);
 await firstSnapshot();
-if (!isJournalOnly) {
-  await memberAndBackups();
-  await notes();
-  await transfers();
-}
+await memberAndBackups();
+await notes();
+await transfers();
 await journal();
 for (const format of formats) {
   // Omits the reserve file, which contains only zeros and is recreated at startup.

@@ -3,7 +3,7 @@
 // be lost in a failover. Only the result "committed" from `append` proves that the row and all earlier rows are
 // durable.
 
-/** The format version of the tables and row bodies. A newer journal is rejected. */
+/** The format version of the tables and row bodies. A journal of another version is rejected. */
 export const JOURNAL_FORMAT = 3;
 
 /** The journal keeps the start of the hashes of this many trimmed rows. That takes 32 MB. */
@@ -113,7 +113,7 @@ export class JournalError extends Error {
 /**
  * Every call times out when it stalls, and rejects only with a JournalError. Calls are never retried internally;
  * after a failure, the next call reconnects, starting with the next host. A write resolves only after a commit without
- * warnings that is as durable as required. A journal of an older format can be read, and the first write upgrades it.
+ * warnings that is as durable as required.
  */
 export interface Journal {
   /** Creates missing tables. */

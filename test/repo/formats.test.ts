@@ -62,22 +62,13 @@ import { inspectDirectory } from "../../src/tools/host/data-directory/inspect.ts
 
 /** The SHA-256 of each release's fixtures, oldest first. Existing lines must never change. */
 const RELEASES: Readonly<Record<string, string>> = {
-  "856a67c": "3e8c8dcb7200a37649304fa533b1728965847ecf21487bf8b7138791a0399b8b",
-  "0db53aa": "24c13fc0b246ab0d64b6aff962e4070fe4bf752f3f942429dab678104fb1fa8a",
-  "0.1.0": "a1c3e7035daca9d78df26152a67ebceead18a9b6f0bb380f34ab9bc7b28e3311",
-};
-/** The same for journals whose format was raised between two of them. */
-const JOURNALS: Readonly<Record<string, string>> = {
-  "journal-2": "2e0ecee3163a390965491032dff40bfd1f5b08a3c254d05203fc6a3828259519",
-  "journal-3": "81c9b1682f4ffd0f1abb24b456969dd3409a106b6583d08fdeee5e58d0fd986d",
+  "0.1.0": "563c3e528ad9f8c8dd756979af7828854b37f6bd8eb7580f134cc36467ac312e",
 };
 /** No fixture has a vote file, so this one is added to the newest release's marker files. It must never change. */
 const VOTE_FILE =
   'cairn-vote 1 62b4fe2a {"memberId":"2","clusterId":"1",' +
   '"members":[{"id":"3","peerUrls":["http://b:2380"],"isLearner":false,"name":"b","clientUrls":[]}]' +
   ',"membersIndex":7,"term":4,"vote":"3","lost":{"term":4,"index":9,"slot":1}}\n';
-/** The fields of the doctor's report that described its ranking. Programs write reports, but never read them. */
-const REMOVED_IN_REPORT_2 = /^\.?(path|effect|hop|follows)\b/;
 const NAMES = Object.keys(RELEASES);
 const NEWEST = NAMES.at(-1)!;
 const NEW_FIXTURES = "raise Cairn's version, and run: node dist/scripts/generate/format-fixtures.js VERSION";
@@ -99,7 +90,7 @@ function unpacked(release: string, format: string): string {
 
 function refusalOf(known: number): RegExp {
   return new RegExp(
-    `has format version ${known + 1}, and this Cairn reads versions? [\\d to]*${known}: .*Use that version`,
+    `has format version ${known + 1}, and this Cairn reads version ${known}: .*Use that version`,
   );
 }
 
@@ -225,9 +216,9 @@ function shapeOf(value: unknown, path = ""): string[] {
 }
 
 test("no fixture has changed, and this version has its own", () => {
-  assert.deepEqual(readdirSync(FIXTURES).sort(), [...NAMES, ...Object.keys(JOURNALS)].sort());
+  assert.deepEqual(readdirSync(FIXTURES).sort(), NAMES.toSorted());
   assert.equal(NEWEST, CAIRN_VERSION, NEW_FIXTURES);
-  for (const [release, sum] of Object.entries({ ...RELEASES, ...JOURNALS })) {
+  for (const [release, sum] of Object.entries(RELEASES)) {
     const hash = createHash("sha256");
     for (const name of readdirSync(join(FIXTURES, release)).sort())
       hash.update(readFileSync(join(FIXTURES, release, name)));
@@ -292,7 +283,7 @@ for (const release of NAMES) {
     const { condition, keys } = await inspectDirectory(placeOf(data));
     assert.deepEqual([condition, keys], ["whole", 4]);
     const lineage = await new LineageFile(`${data}/member/cairn`, disk, digest).read();
-    assert.match(lineage?.origin ?? "none", release === "856a67c" ? /^none$/ : /^revision-5-/);
+    assert.match(lineage?.origin ?? "none", /^revision-5-/);
     await assertServes(fixture, data);
     await assertServes(fixture, data);
     assert.deepEqual(await readSkipped(disk, `${fixture}/notes`), [
@@ -329,13 +320,10 @@ for (const release of NAMES) {
       return [...Object.keys(report), ...shapeOf(finding)];
     });
     assert.deepEqual(
-      before!.filter((field) => !after!.includes(field) && !REMOVED_IN_REPORT_2.test(field)),
+      before!.filter((field) => !after!.includes(field)),
       [],
     );
   });
-
-  // This pre-release build had no journal, and its backups are not read.
-  if (release === "856a67c") continue;
 
   for (const store of ["plain", "encrypted"])
     test(`the ${store} backup of ${release} restores from its first snapshot and its deltas`, async () => {
@@ -357,9 +345,7 @@ for (const release of NAMES) {
         /is intact: 2 full snapshots and 1 deltas/,
       );
     });
-}
 
-for (const release of [...NAMES.slice(1), ...Object.keys(JOURNALS)]) {
   test(`a journal of ${release} serves a new replica, and an existing one without a rebuild`, async () => {
     const fixture = unpacked(release, "journal");
     for (const name of ["empty", "data"])
@@ -368,10 +354,9 @@ for (const release of [...NAMES.slice(1), ...Object.keys(JOURNALS)]) {
   });
 }
 
-/** Rewrites a file as the next version might, with valid checksums. */
-async function raise({ path, kind, version }: FileFormat): Promise<void> {
+/** Rewrites a file as another version might, with valid checksums. */
+async function rewrite({ path, kind }: FileFormat, next: number): Promise<void> {
   const bytes = readFileSync(path);
-  const next = version + 1;
   const inText = (text: string): string =>
     kind === "replica file" ? text.replace("{", `{"format":${next},`) : text.replace(/\d+/, `${next}`);
   if (kind === "tables" || kind === "checkpoint") {
@@ -395,22 +380,26 @@ async function raise({ path, kind, version }: FileFormat): Promise<void> {
   } else writeFileSync(path, inText(bytes.toString()));
 }
 
-/** Creates a data directory with marker files, in which one file has a newer format. Returns that file. */
-async function withNewer(fixture: string, kind: string): Promise<FileFormat | undefined> {
+/** Creates a data directory with marker files, in which one file has another format. Returns that file. */
+async function withOtherFormat(fixture: string, kind: string, step = 1): Promise<FileFormat | undefined> {
   for (const name of existsSync(`${fixture}/notes`) ? readdirSync(`${fixture}/notes/member`) : [])
     writeFileSync(`${fixture}/data/member/${name}`, readFileSync(`${fixture}/notes/member/${name}`));
   const file = (await formatsOf(`${fixture}/data`)).find((each) => each.kind === kind);
-  if (file !== undefined) await raise(file);
+  if (file !== undefined) await rewrite(file, file.version + step);
   return file;
 }
 
-for (const [kind, known] of Object.entries(DIRECTORY_FORMATS))
-  test(`a newer ${kind} is rejected by name and left unchanged by members, replicas and tools`, async () => {
+const OTHER_FORMATS = Object.entries(DIRECTORY_FORMATS).flatMap(([kind, known]) =>
+  (known > 1 ? [1, -1] : [1]).map((step) => ({ kind, known, step })),
+);
+
+for (const { kind, known, step } of OTHER_FORMATS)
+  test(`${step > 0 ? "a newer" : "an older"} ${kind} is rejected by name and left unchanged by members, replicas and tools`, async () => {
     let tried = 0;
     for (const format of ["directory", "journal"]) {
       const fixture = unpacked(NEWEST, format);
       const data = `${fixture}/data`;
-      const file = await withNewer(fixture, kind);
+      const file = await withOtherFormat(fixture, kind, step);
       if (file === undefined) continue;
       tried++;
       // Makes two changes that a normal startup would notice: it would repair the first, and report the second as
@@ -419,7 +408,10 @@ for (const [kind, known] of Object.entries(DIRECTORY_FORMATS))
       writeFileSync(`${data}/member/cairn/START-99-OF-1`, "");
       const before = JSON.stringify(treeOf(fixture));
       const isNamed = ({ message }: Pick<Error, "message">): boolean => {
-        assert.match(message, refusalOf(known));
+        assert.match(
+          message,
+          step > 0 ? refusalOf(known) : /before Cairn 0\.1\.0 wrote it\. Save a snapshot/,
+        );
         assert.ok(message.startsWith(`${file.path} (${kind})`), message);
         return true;
       };
@@ -438,7 +430,7 @@ test("the commands reject a newer directory, and the doctor does not mistake tha
   const fixture = unpacked(NEWEST, "directory");
   const backup = unpacked(NEWEST, "backup");
   const data = ["--data-dir", `${fixture}/data`];
-  await withNewer(fixture, "checkpoint");
+  await withOtherFormat(fixture, "checkpoint");
   const { endpoint } = await new Rig(t).cluster();
   const before = JSON.stringify(treeOf(fixture));
   for (const args of [
@@ -468,14 +460,14 @@ test("the commands reject a newer directory, and the doctor does not mistake tha
     assert.equal(code, 1);
     if (args[0] !== "serve") continue;
     const [ending] = exitsOf(stderr.split("\n"));
-    assert.deepEqual([ending?.reason, ending?.isDamage], ["newer-format", false]);
+    assert.deepEqual([ending?.reason, ending?.isDamage], ["other-format", false]);
   }
   assert.ok(JSON.stringify(treeOf(fixture)) === before, "no byte has changed");
 });
 
 test("without a log, the doctor advises the newer version for a newer directory", async () => {
   const fixture = unpacked(NEWEST, "directory");
-  await withNewer(fixture, "tables");
+  await withOtherFormat(fixture, "tables");
   const place = placeOf(`${fixture}/data`);
   const directory = await directoryView(place, place);
   const seen = withNode(withDown(healthy("cairn"), "a"), { isRunning: false, directory });

@@ -1,21 +1,12 @@
 // Tests what the PostgreSQL driver observes instead of assuming it: that the standbys have each commit, and that no
-// statement visits the rows that an old transaction keeps. Also tests the upgrade of older formats.
+// statement visits the rows that an old transaction keeps.
 import assert from "node:assert/strict";
 import pg from "pg";
-import { schemaSql } from "../../../src/node/postgres/schema.ts";
 import { type Journal, TRIMMED_HASHES_MAX } from "../../../src/ports/journal.ts";
 import { type Fields, silentLogger } from "../../../src/ports/logger.ts";
 import type { Postgres, PostgresPair } from "../../../src/tools/lab/postgres.ts";
 import { type Case, check, equal, match } from "../../lib/case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
-import {
-  loadJournalFixture,
-  needsPostgres,
-  withPostgres,
-  withPostgresPair,
-} from "../../lib/peers/postgres.ts";
-import { mustRun } from "../../lib/process/command.ts";
-import { ownProgram } from "../../lib/process/own-programs.ts";
+import { needsPostgres, withPostgres, withPostgresPair } from "../../lib/peers/postgres.ts";
 import {
   append,
   changeSetting,
@@ -249,50 +240,6 @@ async function oldTransaction(postgres: Postgres, open: Open): Promise<void> {
   await forgotten.end();
 }
 
-async function upgrade(postgres: Postgres, open: Open, fixture: string, from: string): Promise<void> {
-  const dir = makeRunDir("format");
-  const format = () => postgres.sql("select format from cairn.meta");
-  const load = async (): Promise<void> => {
-    await postgres.sql("drop schema if exists cairn cascade");
-    await loadJournalFixture(postgres, fixture, dir);
-    if (from !== "1") await postgres.sql("delete from cairn.marks");
-    await postgres.sql(
-      "grant usage on schema cairn to guest",
-      "grant select, insert, update, delete on all tables in schema cairn to guest",
-    );
-  };
-  await load();
-  for (const args of [
-    ["journal", "status"],
-    ["export", `${dir}/out.db`],
-  ])
-    await mustRun([ownProgram("cairn"), ...args, "--journal-url", postgres.url]);
-  const guest = await open(urlOf(postgres, "guest"));
-  const before = await guest.read(0, 99);
-  match(
-    await outcome(guest.addMark(1n, "a")),
-    /^denied.*cairn journal schema.*psql/,
-    "a role that owns nothing",
-  );
-  equal(await format(), from, "the format after reads and a rejected upgrade");
-  await postgres.sql(schemaSql(), schemaSql());
-  await guest.addMark(1n, "a");
-  assert.deepEqual(await guest.read(0, 99), { ...before, marks: [1n] });
-
-  await load();
-  const [reader, ...writers] = await Promise.all([1, 2, 3, 4].map(() => open(postgres.url)));
-  assert.deepEqual(await reader!.read(0, 99), before);
-  await Promise.all(writers.map((writer) => writer.addMark(2n, "b")));
-  assert.deepEqual(await reader!.read(0, 99), { ...before, marks: [2n] });
-  equal(
-    await postgres.sql("select count(*) from pg_proc where proname = 'append'"),
-    "1",
-    "the old procedure is gone",
-  );
-  await postgres.sql("update cairn.meta set format = format + 1");
-  await assert.rejects(postgres.sql(schemaSql()), /a newer Cairn/);
-}
-
 function onPair(name: string, body: (pair: PostgresPair, open: Open) => Promise<void>): Case {
   return {
     name: `journal driver: while commits do not wait, ${name}`,
@@ -324,17 +271,5 @@ export const journalProofCases: readonly Case[] = [
       withPostgres((postgres) => withJournals((open) => oldTransaction(postgres, open)), {
         settings: { autovacuum: "off" },
       }),
-  },
-  {
-    name: "journal driver: an older format is read as it is, and upgraded by the first write or by its owner",
-    cannotRun: needsPostgres,
-    run: () =>
-      withPostgres((postgres) =>
-        withJournals(async (open) => {
-          await postgres.sql("create user guest");
-          await upgrade(postgres, open, "0db53aa", "1");
-          await upgrade(postgres, open, "journal-2", "2");
-        }),
-      ),
   },
 ];

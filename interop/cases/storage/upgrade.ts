@@ -1,10 +1,11 @@
 // Tests docs/upgrading.md with the programs of the last build that landed on the main branch. The commands come from that
 // page; only `install` and systemd are simulated.
+import assert from "node:assert/strict";
 import { existsSync, mkdtempSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
-import { TABLES } from "../../../src/node/postgres/schema.ts";
+import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
 import { CAIRN_COPY_HEADER } from "../../../src/server/peer/compatibility.ts";
 import { type Case, check, equal, match } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
@@ -393,7 +394,14 @@ async function journal(): Promise<void> {
       check(code !== 0, `cairn ${args.join(" ")} fails`);
       match(stdout + stderr, refusal, `cairn ${args.join(" ")}`);
     }
+    await assert.rejects(postgres.sql(schemaSql()), /another version of Cairn/);
     equal([await dump(), treeOf(dataDir)], before, "the database and the directory");
+    await postgres.sql("UPDATE cairn.meta SET format = format - 2");
+    const older = [await dump(), treeOf(dataDir)];
+    server.spawn();
+    equal(await server.ended(), 1, "the exit code of a replica on an older journal");
+    match(server.log(), /before Cairn 0\.1\.0/, "the replica's log");
+    equal([await dump(), treeOf(dataDir)], older, "the older database and the directory");
   });
 }
 

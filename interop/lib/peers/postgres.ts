@@ -1,6 +1,6 @@
 // Temporary PostgreSQL servers for a case, and Cairn replicas on them. Neither a process nor a directory may
 // outlive the run.
-import { existsSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { errorText } from "../../../src/base/error-text.ts";
 import { TABLES } from "../../../src/node/postgres/schema.ts";
@@ -76,7 +76,7 @@ export async function loadJournalFixture(postgres: Postgres, release: string, di
   unpackFixture(release, "journal", dir);
   const file = (name: string): string => readFileSync(join(dir, name), "utf8");
   await postgres.sql(file("schema.sql"), "DELETE FROM cairn.meta");
-  for (const table of TABLES.filter((each) => existsSync(join(dir, `${each}.json`))))
+  for (const table of TABLES)
     await postgres.sql(
       `INSERT INTO cairn.${table} SELECT * FROM jsonb_populate_recordset(NULL::cairn.${table}, '${file(`${table}.json`)}')`,
     );

@@ -7,7 +7,7 @@
 //   LEASES  a = first index; lease ids as int64, by index
 //   ROWS    one chunk: a = rows, b = wide rows; the base as float64; rows of nine words; then the wide rows:
 //           [row, 0, create revision and version as float64]
-//   SUMS    a = rows; the CRC-32C of each value of the preceding ROWS block. Version 1 has no such blocks
+//   SUMS    a = rows; the CRC-32C of each value of the preceding ROWS block
 //   KEYS    a = keys, in byte order; each is [its newest row][length][bytes, padded to words]
 //   END     a, b = 0: the checkpoint is complete
 //

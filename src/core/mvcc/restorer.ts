@@ -65,8 +65,6 @@ export class Restorer {
   readonly #leases: LeaseId[] = [];
   readonly #build: TreeBuild = { nodes: [], firsts: [], alive: [] };
   #previousKey = 0;
-  /** Version 1 has no checksums of values. */
-  #hasSums = false;
   #needsSums = false;
   readonly #batch = new KeyBatch(KEYS_TOGETHER);
   #hashLoad: HashLoad;
@@ -168,7 +166,7 @@ export class Restorer {
   #take(block: Int32Array): void {
     const kind = block[0]! & 0xff;
     const needsSums = this.#needsSums;
-    this.#needsSums = kind === BlockKind.Rows && this.#hasSums;
+    this.#needsSums = kind === BlockKind.Rows;
     if (this.#ended) this.#fail("unexpected data after the END block");
     else if (needsSums !== (kind === BlockKind.Sums)) this.#fail("each ROWS block needs one SUMS block");
     else if (kind === BlockKind.Head) this.#takeHead(block);
@@ -185,9 +183,7 @@ export class Restorer {
   #takeHead(block: Int32Array): void {
     if (this.#head !== undefined || block.length !== HEAD_WORDS + HEAD_NUMBERS * 2)
       return void this.#fail("invalid HEAD block");
-    if (block[2] !== VERSION && block[2] !== 1)
-      return void this.#fail(`unsupported version ${block[2]}, expected ${VERSION}`);
-    this.#hasSums = block[2] === VERSION;
+    if (block[2] !== VERSION) return void this.#fail(`unsupported version ${block[2]}, expected ${VERSION}`);
     const [current, finished, scheduled, rows, keys, chunks] = float64s(block, HEAD_WORDS, HEAD_NUMBERS);
     const head: Head = {
       current: current!,

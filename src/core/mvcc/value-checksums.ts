@@ -2,7 +2,7 @@
 // keep it. A chunk's array is allocated on first use.
 import type { Slot } from "./contract.ts";
 
-/** The checksum is unknown, as in a checkpoint of version 1. A value that happens to have this one is read by every hash. */
+/** The checksum is unknown. A value that happens to have this one is read by every hash. */
 export const NO_CHECKSUM = 0;
 
 export class ValueChecksums {

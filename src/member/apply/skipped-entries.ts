@@ -97,17 +97,8 @@ function damagedAdvice(options: Directories, entry: Entry, error: CorruptionErro
   ]);
 }
 
-/** Moves the skip file from its old location beside member/, where the file could outlive the log that it refers to. */
-export async function moveOldSkipFile(disk: Disk, dataDirectory: string): Promise<void> {
-  const old = `${dataDirectory}/${SKIP_FILE_NAME}`;
-  if (!(await disk.exists(old))) return;
-  await writeSkipped(disk, dataDirectory, await readSkipped(disk, dataDirectory));
-  await disk.remove(old);
-}
-
 export async function readSkipped(disk: Disk, dataDirectory: string): Promise<readonly SkippedEntry[]> {
-  const inside = `${dataDirectory}/member/${SKIP_FILE_NAME}`;
-  const path = (await disk.exists(inside)) ? inside : `${dataDirectory}/${SKIP_FILE_NAME}`;
+  const path = `${dataDirectory}/member/${SKIP_FILE_NAME}`;
   if (!(await disk.exists(path))) return [];
   const file = await disk.open(path, "read");
   try {

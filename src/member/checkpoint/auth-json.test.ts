@@ -1,10 +1,8 @@
-// Goal: a checkpoint restores its users and roles. Checkpoints of older versions still open, unless the cluster has
-// users that this member never stored. Method: encode and decode in memory.
+// Goal: a checkpoint restores its users and roles. Method: encode and decode in memory.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { utf8ToBytes } from "../../base/bytes.ts";
-import { FormatError } from "../../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../../base/go/json.ts";
 import type { AuthState } from "../../core/auth/auth-store.ts";
 import { SimClock } from "../../sim/clock.ts";
@@ -53,15 +51,6 @@ test("users, roles and arbitrary key bytes survive a round trip", () => {
     const text = formatBigJson({ auth: authJson(state) });
     assert.deepEqual(plain(authFromJson(jsonObject(parseBigJson(text), "tables"))), plain(state));
   }
-});
-
-test("tables of older versions have no users, and are rejected if the cluster has users", () => {
-  const empty = { enabled: undefined, revision: 0, users: [], roles: [] };
-  const root = { hasUser: false, hasRole: false, isGranted: false };
-  assert.deepEqual(authFromJson({}), empty);
-  assert.deepEqual(authFromJson({ rootAccount: root }), empty);
-  for (const known of ["hasUser", "hasRole"])
-    assert.throws(() => authFromJson({ rootAccount: { ...root, [known]: true } }), FormatError);
 });
 
 test("many roles are encoded in many slices, as they were when the checkpoint began", () => {

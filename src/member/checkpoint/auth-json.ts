@@ -1,7 +1,6 @@
 // Encodes users, roles and permissions for the tables of a checkpoint. Names, password hashes and keys are bytes,
 // written as one character per byte.
 import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
-import { malformed } from "../../base/format-error.ts";
 import {
   type Json,
   type JsonObject,
@@ -48,7 +47,6 @@ export function userJson({ name, password, roles, options }: User): Json {
 
 /** Reads the users from the tables. Throws a FormatError. */
 export function authFromJson(tables: JsonObject): AuthState {
-  if (tables["auth"] === undefined) return withoutUsers(tables);
   const auth = jsonObject(tables["auth"], "auth");
   return {
     enabled: auth["enabled"] === undefined ? undefined : jsonBool(auth["enabled"], "enabled"),
@@ -56,17 +54,6 @@ export function authFromJson(tables: JsonObject): AuthState {
     users: jsonRows(auth["users"]).map(userFromJson),
     roles: jsonRows(auth["roles"]).map(roleFromJson),
   };
-}
-
-/**
- * Reads a checkpoint from a Cairn version without authentication. Those versions stored no users, only whether etcd
- * members had created the root user or the root role.
- */
-function withoutUsers(tables: JsonObject): AuthState {
-  const root = tables["rootAccount"] === undefined ? {} : jsonObject(tables["rootAccount"], "rootAccount");
-  if (jsonBool(root["hasUser"], "hasUser") || jsonBool(root["hasRole"], "hasRole"))
-    malformed(0, "the version of Cairn that wrote it did not store the cluster's users and roles");
-  return { enabled: undefined, revision: 0, users: [], roles: [] };
 }
 
 function userFromJson(json: Json): User {

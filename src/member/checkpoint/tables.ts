@@ -5,6 +5,7 @@
 import { type LeaseId, type MemberId, type Millis, memberId } from "../../base/brand.ts";
 import { concatBytes, utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { malformed } from "../../base/format-error.ts";
+import { otherFormatText } from "../../base/format-version.ts";
 import {
   formatBigJson,
   type Json,
@@ -16,7 +17,6 @@ import {
   jsonUint64,
   parseBigJson,
 } from "../../base/go/json.ts";
-import { newerFormatText } from "../../base/newer-format.ts";
 import type { Steps } from "../../base/pace.ts";
 import type { AccessControl } from "../../core/auth/access-control.ts";
 import type { Alarms } from "../../core/cluster/alarms.ts";
@@ -58,8 +58,6 @@ export function encodeTables({ lessor, membership, alarms, access }: Tables): St
       .get(0)
       .filter(({ stopsGrowthOnly }) => stopsGrowthOnly !== true)
       .map(({ memberId: member, alarm }) => [member, BigInt(alarm)]),
-    // Growth-only alarms have a separate field, so that older versions ignore them instead of rejecting committed
-    // writes.
     growthAlarms: alarms
       .get(0)
       .filter(({ stopsGrowthOnly }) => stopsGrowthOnly === true)
@@ -91,7 +89,7 @@ export function encodeTables({ lessor, membership, alarms, access }: Tables): St
   return encode();
 }
 
-/** Reads tables that this or an older version wrote. */
+/** Throws a FormatError. */
 export function restoreTables(
   bytes: Uint8Array,
   { lessor, membership, alarms, access }: Tables,
@@ -99,7 +97,7 @@ export function restoreTables(
 ): void {
   const json = jsonObject(parseBigJson(utf8FromBytes(bytes)), "tables");
   const format = Number(json["format"]);
-  if (format > TABLES_FORMAT) malformed(0, newerFormatText("the JSON of the tables", format, TABLES_FORMAT));
+  if (format > TABLES_FORMAT) malformed(0, otherFormatText("the JSON of the tables", format, TABLES_FORMAT));
   const version = jsonText(json["clusterVersion"], "clusterVersion");
   const downgrade = jsonObject(json["downgrade"], "downgrade");
   membership.restore(
@@ -107,15 +105,11 @@ export function restoreTables(
     jsonRows(json["removed"]).map((each) => memberId(jsonUint64(each, "removed")) as MemberId),
     version === "" ? undefined : version,
   );
-  // Older checkpoints have no storage version; the versions that wrote them used the cluster's version.
-  const storage = json["storageVersion"];
-  membership.storageVersion =
-    (storage === undefined ? version : jsonText(storage, "storageVersion")) || undefined;
+  membership.storageVersion = jsonText(json["storageVersion"], "storageVersion") || undefined;
   membership.downgrade = {
     enabled: jsonBool(downgrade["enabled"], "enabled"),
     targetVersion: jsonText(downgrade["targetVersion"], "targetVersion"),
   };
-  // Older versions ignore this field and do not write it.
   membership.terms = jsonRows(json["terms"]).map((each) =>
     recordOf(jsonRows(each).map((value) => Number(jsonUint64(value, "terms")))),
   );

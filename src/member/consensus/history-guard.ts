@@ -58,7 +58,7 @@ export class HistoryGuard {
     this.#node = node;
   }
 
-  /** Call at the start and after a snapshot. Data from etcd or from an older version comes without a history. */
+  /** Call at the start and after a snapshot. Data from etcd comes without a history. */
   restored(index: number, term: number): void {
     const { state } = this.#options;
     const newest = state.terms.at(-1);
@@ -127,7 +127,7 @@ export class HistoryGuard {
     return response.term === term && clock.now() - response.at < SILENT_HEARTBEATS_MAX * heartbeatMillis;
   }
 
-  /** etcd and older versions send no summary, but a MsgApp that overlaps this log reveals a part of theirs. */
+  /** etcd sends no summary, but a MsgApp that overlaps this log reveals a part of its history. */
   #admitsEntries(message: Message): boolean {
     const { log } = this.#node;
     const { index, logTerm, entries, commit } = message;

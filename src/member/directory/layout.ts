@@ -13,7 +13,7 @@ export const FROZEN_DATABASE = `${DATABASE}.frozen-at-import`;
  * path, before it changes anything.
  */
 export const MARKER = "member/snap/.touch";
-/** The notice file in the marker directory. Earlier versions also wrote the notice into the data directory itself. */
+/** The notice file in the marker directory. */
 export const NOTICE_NAME = "WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt";
 /** In the notice, this text is followed by a line with the log's directory. */
 export const NOTICE_HEAD = "Cairn runs on this data directory and keeps its data in\n  ";

@@ -204,9 +204,8 @@ export type CairnTraits = {
    * none.
    */
   readonly copyFormat: number;
-  /** Older versions do not report it. */
   readonly memory?: ProcessMemory & MemoryUse;
-  /** Older versions and replicas on a journal do not report it. */
+  /** Replicas on a journal do not report it. */
   readonly slowness?: Slowness | undefined;
   /** On a leader, the number of other voters that respond to it. */
   readonly followers?: number | undefined;
@@ -247,9 +246,9 @@ export interface PeerClient {
   ): Promise<LeaseTimeToLive>;
   hashKv(peerUrls: readonly string[], revision: number, timeoutMillis: number): Promise<PeerHash>;
   downgradeEnabled(peerUrls: readonly string[], timeoutMillis: number): Promise<boolean>;
-  /** Rejects if the member runs etcd or an older Cairn. */
+  /** Rejects if the member runs etcd. */
   holdings(peerUrls: readonly string[], range: EntryRange, timeoutMillis: number): Promise<Holdings>;
-  /** Resolves to undefined if the member does not know this request, because it runs etcd or an older Cairn. */
+  /** Resolves to undefined if the member does not know this request, because it runs etcd. */
   copies(
     peerUrls: readonly string[],
     request: CopyRequest,

@@ -1,8 +1,8 @@
-// Reads the format version of each file in a data directory, and rejects a directory with a newer format (decision
-// 193). This check runs first, because the other checks would mistake a newer format for corruption. It never writes,
+// Reads the format version of each file in a data directory, and rejects a directory with another format (decision
+// 193). This check runs first, because the other checks would mistake that for corruption. It never writes,
 // and does not detect corruption.
 import { latin1FromBytes } from "../../base/bytes.ts";
-import { isFlippedVersion, newerFormatText } from "../../base/newer-format.ts";
+import { isFlippedVersion, otherFormatText } from "../../base/format-version.ts";
 import { VERSION as CHECKPOINT_FORMAT } from "../../core/mvcc/checkpoint-format.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -35,7 +35,7 @@ export const DIRECTORY_FORMATS = {
   "vote file": VOTE_FORMAT,
   "import record": ETCD_RECORD_FORMAT,
   "skip file": SKIP_FILE_FORMAT,
-  "heal marker": JOIN_MARKER_FORMAT,
+  "join marker": JOIN_MARKER_FORMAT,
   "replica file": JOURNAL_FILE_FORMAT,
 } as const;
 
@@ -50,12 +50,13 @@ const FIRST_LINE = /^cairn-[a-z]+ (\d+)\s/;
 const JSON_FORMAT = /^\s*\{\s*"format":\s*"?(\d+)/;
 
 /** Throws a LogOpenError. */
-export async function refuseNewerFormats(place: Directories, reader: Reader): Promise<void> {
+export async function refuseOtherFormats(place: Directories, reader: Reader): Promise<void> {
   try {
     for await (const { path, kind, version } of formatsIn(place, reader)) {
-      if (version <= DIRECTORY_FORMATS[kind]) continue;
-      const text = newerFormatText(`${path} (${kind})`, version, DIRECTORY_FORMATS[kind]);
-      throw new LogOpenError("newer-version", path, `${text}. Nothing was changed`);
+      // No format has had version 0, so that is damage.
+      if (version === DIRECTORY_FORMATS[kind] || version === 0) continue;
+      const text = otherFormatText(`${path} (${kind})`, version, DIRECTORY_FORMATS[kind]);
+      throw new LogOpenError("other-format", path, `${text}. Nothing was changed`);
     }
   } catch (error) {
     throw asOpenError(error, place.dataDirectory);
@@ -95,7 +96,7 @@ async function* formatsOf(path: string, name: string, reader: Reader): AsyncGene
   else if (VOTE_NAMES.includes(name)) yield* found("vote file", firstLineVersion(await text()));
   else if (name === ETCD_RECORD_NAME) yield* found("import record", etcdRecordVersion(await text(), digest));
   else if (name === SKIP_FILE_NAME) yield* found("skip file", versionIn(await text(), JSON_FORMAT));
-  else if (name === JOIN_MARKER_NAME) yield* found("heal marker", versionIn(await text(), JSON_FORMAT));
+  else if (name === JOIN_MARKER_NAME) yield* found("join marker", versionIn(await text(), JSON_FORMAT));
   else if (path.endsWith(`/${JOURNAL_FILE}`))
     yield* found("replica file", versionIn(await text(), JSON_FORMAT) ?? 1);
   if (numbered?.kind !== "image") return;

@@ -14,7 +14,7 @@ import { logDirectory } from "../../storage/log/files/paths.ts";
 import type { Log } from "../../storage/log/log.ts";
 import { asOpenError } from "../../storage/log/recovery/open-error.ts";
 import { fencedDisk } from "../../storage/log/repair/file-names.ts";
-import { moveOldSkipFile, readSkipped } from "../apply/skipped-entries.ts";
+import { readSkipped } from "../apply/skipped-entries.ts";
 import { RaftEngine } from "../consensus/raft-engine.ts";
 import { forkReporter, newReceiver } from "../consensus/receiver.ts";
 import {
@@ -51,7 +51,7 @@ import { importEtcdDirectory } from "../snapshot/import-etcd.ts";
 import { PeerSnapshots } from "../snapshot/peer-snapshots.ts";
 import type { World } from "../world.ts";
 import { newMember, openOnLog, type RecoveredState, recoverState } from "./assembly.ts";
-import { refuseNewerFormats } from "./formats.ts";
+import { refuseOtherFormats } from "./formats.ts";
 import { openJournalMember } from "./open-journal.ts";
 import { MemberPeerService } from "./peer-service.ts";
 
@@ -67,7 +67,7 @@ export class NoDataError extends Error {
 
 /** Opens, recovers and starts a member. A single member is the leader when this resolves. */
 export async function openMember(options: MemberOptions, world: World): Promise<Member> {
-  await refuseNewerFormats(options, world);
+  await refuseOtherFormats(options, world);
   if (world.journal !== undefined) return openJournalMember(world.journal, options, world);
   const { logger } = world;
   const directory = logDirectory(options.dataDirectory, options.walDirectory);
@@ -114,7 +114,6 @@ async function findVotes(log: Log, options: MemberOptions, world: World): Promis
 
 async function openOn(log: Log, directory: string, options: MemberOptions, world: World): Promise<Member> {
   const { clock, digest, logger } = world;
-  await moveOldSkipFile(world.disk, options.dataDirectory);
   const skippedEntries = await readSkipped(world.disk, options.dataDirectory);
   const initial = initialCluster(options, digest);
   const cannotOpen = (error: unknown): never => {

@@ -4,7 +4,7 @@
 
 import { copyBytes, latin1FromBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
-import { newerFormatText } from "../../base/newer-format.ts";
+import { otherFormatText } from "../../base/format-version.ts";
 import { CheckpointPlaces } from "../../core/mvcc/checkpoint-places.ts";
 import type { FileNumber } from "../../core/mvcc/contract.ts";
 import { Restorer } from "../../core/mvcc/restorer.ts";
@@ -210,7 +210,7 @@ export async function detectForm(
     first.push(have < MAGIC.length ? copyBytes(next.value) : next.value);
   }
   const version = Number(/^cairn copy (\d{5})$/.exec(latin1FromBytes(head))?.[1]);
-  if (version > COPY_FORMAT) throw new Error(newerFormatText("the copy", version, COPY_FORMAT, COPY_FORMAT));
+  if (version > COPY_FORMAT) throw new Error(otherFormatText("the copy", version, COPY_FORMAT));
   const isCopy = have >= MAGIC.length && head.every((byte, at) => byte === MAGIC[at]);
   return { isCopy, body: rejoined(first, chunks, isCopy ? MAGIC.length : 0) };
 }

@@ -114,7 +114,7 @@ test("the imported database is renamed, and a restore of identical files is dete
   assert.equal((await refusal(disk)).kind, "written-by-etcd");
 });
 
-test("a database that an earlier version left in place is renamed, also after a defrag, unless it is a different database", async () => {
+test("a database that a crash left in place is renamed, also after a defrag, unless it is a different database", async () => {
   const etcd = await etcdData();
   for (const change of ["defrag", "written", "replaced"]) {
     const disk = newDisk();
@@ -123,17 +123,10 @@ test("a database that an earlier version left in place is renamed, also after a 
     await assert.rejects(serves(disk));
     disk.fault = undefined;
     disk.restart();
-    disk.place("/data/WRITTEN-BY-CAIRN-read-this-before-starting-etcd.txt", new Uint8Array(1));
-    disk.place("/data/cairn-skip.json", Buffer.from('{"entries":[]}'));
     if (change === "replaced") await disk.attach().rename(MARKER, "/away");
     else place(disk, etcd, 7, change === "written" ? 2 : 0);
     await (change === "defrag" ? serves(disk) : refusal(disk));
     assert.equal(await disk.exists(FROZEN), change === "defrag");
-    if (change === "defrag")
-      assert.deepEqual(
-        (await disk.list("/data")).filter((name) => name !== "member"),
-        [],
-      );
   }
 });
 

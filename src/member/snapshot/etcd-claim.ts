@@ -209,7 +209,6 @@ async function mark(disk: Disk, { data, log }: Place): Promise<void> {
     await removeIfPresent(disk, marker);
     await disk.makeDirectory(marker);
   }
-  await removeIfPresent(disk, `${data}/${NOTICE_NAME}`);
   const text = noticeText(data, log);
   const present = await unlessDamaged(readWholeFile(disk, `${marker}/${NOTICE_NAME}`));
   if (present !== undefined && utf8FromBytes(present) === text) return;

@@ -1,7 +1,7 @@
 // Checks that a PostgreSQL server can hold the journal: it must be a primary, be durable enough, and have the journal's
 // tables. Every read and write goes through this file. A commit that returned a warning must never be reported as
 // successful.
-import { newerFormatText } from "../../base/newer-format.ts";
+import { otherFormatText } from "../../base/format-version.ts";
 import { JOURNAL_FORMAT, JournalError, type JournalFailure } from "../../ports/journal.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Columns, Connection, QueryResult, Statement, Value } from "./connection.ts";
@@ -12,7 +12,7 @@ import { SEES_POSITIONS } from "./standby-proof.ts";
 
 /** The first PostgreSQL version with vacuum_truncate. */
 const VERSION_MIN = 12;
-/** For `initialize` and an upgrade, which may visit every row of the log, including dead ones. */
+/** For `initialize`, which may visit every row of the log, including dead ones. */
 const WHOLE_LOG_MILLIS = 300_000;
 /** transaction_read_only is also on while the server is in recovery. */
 const SHOW_READ_ONLY: Statement = { text: "SHOW transaction_read_only" };
@@ -28,8 +28,8 @@ const SETTINGS = `SELECT current_setting('transaction_read_only'), current_setti
   current_setting('autovacuum'), current_setting('search_path'), (SELECT nspname FROM pg_namespace WHERE nspname = current_user)`;
 const OBJECTS = TABLES.length + ROUTINES.length;
 
-/** Builds a statement from the quoted schema name and the format of the tables. */
-export type Query = (schema: string, format: number) => string;
+/** Builds a statement from the quoted schema name. */
+export type Query = (schema: string) => string;
 
 export class Database {
   readonly #durability: Durability;
@@ -37,8 +37,6 @@ export class Database {
   /** If no schema was configured, it is chosen once, on the first connection. */
   #schema: string | undefined;
   #lastServer = "";
-  /** The format that the latest inspection found. */
-  #format = JOURNAL_FORMAT;
   #hasWarnedOfProof = false;
 
   constructor(schema: string | undefined, durability: Durability, logger: Logger) {
@@ -81,16 +79,8 @@ export class Database {
       DO $install$ BEGIN IF (SELECT count(*) FROM (${this.#objects()}) objects) < ${OBJECTS} THEN
         ${installSql(quoteSchema(this.#schema!))}
       END IF; END $install$; COMMIT`;
-    const isUpgrade = this.#format < JOURNAL_FORMAT;
-    const millis = isUpgrade ? WHOLE_LOG_MILLIS : DEADLINE_MILLIS;
-    const result = await connection.exchange(script, millis).catch((error: JournalError) => {
+    const result = await connection.exchange(script, DEADLINE_MILLIS).catch((error: JournalError) => {
       if (error.reason !== "denied") throw error;
-      if (isUpgrade)
-        throw new JournalError(
-          "denied",
-          `${error.message}; this role cannot upgrade the journal from format ${this.#format} to ${JOURNAL_FORMAT}: ` +
-            `have the owner of its tables run "cairn journal schema --journal-schema ${this.#schema} | psql"`,
-        );
       const step =
         'set --journal-schema to a schema that this role owns, or have an owner run the output of "cairn journal schema"';
       throw new JournalError(
@@ -99,19 +89,14 @@ export class Database {
       );
     });
     requireClean(connection, result);
-    if (isUpgrade) this.#logger.info("upgraded the journal", { from: this.#format, to: JOURNAL_FORMAT });
-    this.#format = JOURNAL_FORMAT;
   }
 
-  async read(connection: Connection, query: Query): Promise<Columns[]> {
-    // Another process may have upgraded the journal.
-    if (this.#format < JOURNAL_FORMAT) await this.#inspect(connection);
-    return select(connection, { text: query(`"${this.#schema}"`, this.#format) });
+  read(connection: Connection, query: Query): Promise<Columns[]> {
+    return select(connection, { text: query(`"${this.#schema}"`) });
   }
 
   /** Returns true if the procedure committed, or false if it changed nothing. */
   async write(connection: Connection, name: Procedure, values: readonly Value[]): Promise<boolean> {
-    if (this.#format < JOURNAL_FORMAT) await this.install(connection);
     let text = `CALL "${this.#schema}".${name}(NULL, '${this.#durability}'`;
     for (let n = 1; n <= values.length; n++) text += `, $${n}`;
     const call = { text: `${text})`, values };
@@ -141,15 +126,12 @@ export class Database {
   }
 
   /**
-   * Returns true if the schema is complete and has the current format. Rejects tables that Cairn did not create, that
+   * Returns true if the schema is complete. Rejects tables that Cairn did not create, that have another format, that
    * are not durable, or that lack their key.
    */
   async #inspect(connection: Connection): Promise<boolean> {
     const objects = await select(connection, { text: this.#objects() });
-    if (objects.length === 0) {
-      this.#format = JOURNAL_FORMAT;
-      return false;
-    }
+    if (objects.length === 0) return false;
     const hasMeta = objects.some(([name]) => name === "meta");
     const [meta] = hasMeta
       ? await select(connection, {
@@ -163,12 +145,11 @@ export class Database {
         `the schema "${this.#schema}" contains "${objects[0]![0]}" but no journal row in "meta": choose another schema with --journal-schema`,
       );
     requireFormat(meta[0]);
-    this.#format = Number(meta[0]);
     for (const [name, persistence, hasKey] of objects) {
       if (persistence !== "p") refuse(connection, "durability", `"${this.#schema}".${name} ${UNLOGGED}`);
       if (hasKey !== "t") refuse(connection, "durability", `"${this.#schema}".${name} ${NO_KEY}`);
     }
-    return objects.length >= OBJECTS && this.#format === JOURNAL_FORMAT;
+    return objects.length >= OBJECTS;
   }
 
   #objects(): string {
@@ -188,13 +169,8 @@ async function select(connection: Connection, statement: Statement): Promise<Col
 }
 
 export function requireFormat(format: string): void {
-  if (Number(format) > JOURNAL_FORMAT)
-    throw new JournalError("format", newerFormatText("the journal", Number(format), JOURNAL_FORMAT));
-  if (!(Number(format) >= 1))
-    throw new JournalError(
-      "format",
-      `the journal has format ${format}, not ${JOURNAL_FORMAT}: use the version of Cairn that wrote it`,
-    );
+  if (Number(format) !== JOURNAL_FORMAT)
+    throw new JournalError("format", otherFormatText("the journal", Number(format), JOURNAL_FORMAT));
 }
 
 /**

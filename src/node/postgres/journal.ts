@@ -36,8 +36,7 @@ export function postgresJournal(database: Database, main: Session, side: Session
       ]),
     append: async (row, previousHash) =>
       (await write("append", [...rowValues(row), previousHash])) ? "committed" : "refused",
-    read: async (seq, rowsMax) =>
-      pageOf(await read((s, format) => inBinary(pageQuery(s, format, seq, rowsMax)))),
+    read: async (seq, rowsMax) => pageOf(await read((s) => inBinary(pageQuery(s, seq, rowsMax)))),
     raiseAlarm({ replica, index, revision, problem }, generation, missed) {
       return write("raise_alarm", [replica, index, revision, problem, generation, missed?.seq, missed?.hash]);
     },
@@ -123,13 +122,12 @@ function inBinary(query: string): string {
  * Builds the query for a page of log rows, plus one metadata row that has no hash. SQL's `length` gets a body's size
  * without fetching the body.
  */
-function pageQuery(s: string, format: number, seq: number, rowsMax: number): string {
+function pageQuery(s: string, seq: number, rowsMax: number): string {
   const from = `(${seq})::bigint`;
-  const [first, marks] =
-    format === 1 ? ["0", "'{}'::text[]"] : ["first_seq", `ARRAY(SELECT mark::text FROM ${s}.marks)`];
-  const trimmedHash = format < 3 ? "NULL" : `encode(${trimmedHashSql(s, from)}, 'hex')`;
+  const marks = `ARRAY(SELECT mark::text FROM ${s}.marks)`;
+  const trimmedHash = `encode(${trimmedHashSql(s, from)}, 'hex')`;
   const untrimmed = `FROM ${s}.log WHERE seq >= (SELECT low FROM meta)`;
-  return `WITH meta AS (SELECT *, ${first} AS low FROM ${s}.meta WHERE generation IS NOT NULL LIMIT 1)
+  return `WITH meta AS (SELECT *, first_seq AS low FROM ${s}.meta WHERE generation IS NOT NULL LIMIT 1)
     SELECT (SELECT min(seq)::text ${untrimmed}), (SELECT max(seq)::text ${untrimmed}), NULL,
       convert_to(json_build_array(format::text, cluster_id::text, generation, ARRAY(
         SELECT json_build_object('replica', replica, 'index', applied_index, 'revision', revision, 'problem', problem)

@@ -73,11 +73,15 @@ COMMIT;
 `;
 }
 
-/** Creates what is missing, upgrades an older format, and keeps all data. `s` is the quoted schema name. */
+/** Creates what is missing, and keeps all data. `s` is the quoted schema name. */
 export function installSql(s: string): string {
-  return [tables(s), upgrade(s), standbyProofSql(s), ...logProcedures(s), ...snapshotProcedures(s)].join(
-    "\n\n",
-  );
+  return [
+    tables(s),
+    refuseOtherFormat(s),
+    standbyProofSql(s),
+    ...logProcedures(s),
+    ...snapshotProcedures(s),
+  ].join("\n\n");
 }
 
 /** An expression for the short hash of the trimmed row `seq`, which is NULL if that hash is not kept. */
@@ -86,29 +90,9 @@ export function trimmedHashSql(s: string, seq: string): string {
         WHERE to_seq BETWEEN ${seq} AND ${seq} + ${TRIM_ROWS_MAX} AND from_seq <= ${seq} LIMIT 1)`;
 }
 
-/**
- * Format 2 had no table `trimmed`. Format 1 also had neither `marks` nor `first_seq`, and its procedures had other
- * parameters.
- */
-function upgrade(s: string): string {
-  return `DO $$
-DECLARE command text;
-BEGIN
-  IF (SELECT format FROM ${s}.meta) > ${JOURNAL_FORMAT} THEN RAISE 'a newer Cairn wrote this journal'; END IF;
-  IF (SELECT format FROM ${s}.meta) = ${JOURNAL_FORMAT} THEN RETURN; END IF;
-  IF (SELECT format FROM ${s}.meta) = 1 THEN
-    ALTER TABLE ${s}.meta ADD ${FIRST_SEQ};
-    UPDATE ${s}.meta SET first_seq = (SELECT coalesce(min(seq), 0) FROM ${s}.log);
-    FOR command IN
-      SELECT 'DROP PROCEDURE ' || oid::regprocedure FROM pg_proc
-        WHERE pronamespace = '${s}'::regnamespace AND proname = ANY ('{${PROCEDURES}}')
-    LOOP EXECUTE command; END LOOP;
-  END IF;
-  UPDATE ${s}.meta SET format = ${JOURNAL_FORMAT};
-  FOR command IN
-    SELECT format('GRANT %s ON ${s}.marks, ${s}.trimmed TO %s', privilege_type, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
-      FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) WHERE oid = '${s}.alarms'::regclass
-  LOOP EXECUTE command; END LOOP;
+function refuseOtherFormat(s: string): string {
+  return `DO $$ BEGIN
+  IF (SELECT format FROM ${s}.meta) <> ${JOURNAL_FORMAT} THEN RAISE 'another version of Cairn wrote this journal'; END IF;
 END $$;`;
 }
 

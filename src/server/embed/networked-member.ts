@@ -6,7 +6,7 @@ import { errorText } from "../../base/error-text.ts";
 import { SERVER_VERSION } from "../../base/version.ts";
 import type { Config } from "../../config/config.ts";
 import { quotaLine, STARTUP_MESSAGE, startupFields } from "../../config/startup-line.ts";
-import { NOTICE_NAME, SET_ASIDE } from "../../member/directory/layout.ts";
+import { SET_ASIDE } from "../../member/directory/layout.ts";
 import { refuseIncomplete } from "../../member/directory/start-check.ts";
 import type { Member } from "../../member/member.ts";
 import {
@@ -19,7 +19,7 @@ import type { InitialCluster } from "../../member/membership/initial-cluster.ts"
 import { JOIN_MARKER_NAME, readJoinMarker } from "../../member/membership/join-marker.ts";
 import { finishJoining } from "../../member/membership/joining.ts";
 import type { PeerClient } from "../../member/network/transport.ts";
-import { refuseNewerFormats } from "../../member/open/formats.ts";
+import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { NoDataError, openMember } from "../../member/open/open.ts";
 import type { MemberOptions } from "../../member/options.ts";
 import type { World } from "../../member/world.ts";
@@ -40,13 +40,7 @@ import { cannotStart, StartError } from "./start-error.ts";
  * The files that Cairn creates in a data directory. etcd warns even about its own `fixtures` directory, which
  * holds the certificates of --auto-tls; Cairn does not.
  */
-const OWN_NAMES: ReadonlySet<string> = new Set([
-  "member",
-  "fixtures",
-  SET_ASIDE,
-  JOIN_MARKER_NAME,
-  NOTICE_NAME,
-]);
+const OWN_NAMES: ReadonlySet<string> = new Set(["member", "fixtures", SET_ASIDE, JOIN_MARKER_NAME]);
 /** A member that differs from the others is not always the damaged one: they may have been rolled back. */
 const COMPARE_STEP =
   'run "cairn doctor" to compare the copies, because this member may have writes that the others lack';
@@ -99,7 +93,7 @@ async function initialCluster(
   await warnOfUnknownFiles(disk, config.dataDir, logger);
   if (journal !== undefined) return undefined;
   // The next two steps read the directory before openMember does.
-  await refuseNewerFormats({ dataDirectory: config.dataDir, walDirectory: config.walDir }, { disk, digest });
+  await refuseOtherFormats({ dataDirectory: config.dataDir, walDirectory: config.walDir }, { disk, digest });
   const marker = await readJoinMarker(disk, config.dataDir).catch(cannotStart);
   if (marker !== undefined) {
     const joined = await joinByMarker(marker, peers);

@@ -8,7 +8,7 @@ export type LogOpenKind =
   | "unreadable"
   | "corrupt"
   | "other-cluster"
-  | "newer-version"
+  | "other-format"
   | "no-space"
   | "failed";
 

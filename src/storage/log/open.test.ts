@@ -103,7 +103,7 @@ test("a newer format is rejected as newer, not as corrupt, and left unchanged", 
     }
     disk.place(`${directory}/${name}`, bytes);
     const before = await contents(disk);
-    await assert.rejects(open(disk), { name: "LogOpenError", kind: "newer-version" }, name);
+    await assert.rejects(open(disk), { name: "LogOpenError", kind: "other-format" }, name);
     assert.deepEqual(await contents(disk), before);
   }
 });

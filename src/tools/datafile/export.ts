@@ -8,7 +8,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Exit, ExitError, fail, fileCall } from "../../cli/exit.ts";
 import { DATABASE, isMarked, lastLogDirectory, MARKER } from "../../member/directory/layout.ts";
 import { layoutOf } from "../../member/directory/start-check.ts";
-import { refuseNewerFormats } from "../../member/open/formats.ts";
+import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { stoppedBuckets } from "../../member/snapshot/backup.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { isDiskErrorCode } from "../../storage/log/errors.ts";
@@ -56,7 +56,7 @@ export async function exportSnapshot(typed: DataPlace, path: string): Promise<Co
     const place = { dataDirectory, walDirectory };
     if ((await useOf(place)).state === "in-use")
       fail(Exit.Error, `${dataDirectory} is in use: stop the member, or use etcdctl snapshot save`);
-    await refuseNewerFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() });
+    await refuseOtherFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() });
     const log = logDirectory(dataDirectory, walDirectory);
     const layout = await layoutOf(readOnlyDisk(), dataDirectory, walDirectory);
     const { problem, mismatch } = layout;

@@ -3,7 +3,7 @@
 
 import { gzipSync } from "node:zlib";
 import { errorText } from "../../base/error-text.ts";
-import { newerFormatText } from "../../base/newer-format.ts";
+import { otherFormatText } from "../../base/format-version.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { writeFileDurably } from "../../node/durable-files.ts";
 import { DoctorExit } from "./exit.ts";
@@ -29,7 +29,7 @@ export function parseArchive(text: string): Observation {
   const observation = JSON.parse(text) as Partial<Observation>;
   // First, because a newer archive may have other fields.
   if (Number(observation?.format) > OBSERVATION_FORMAT)
-    throw new Error(newerFormatText("it", Number(observation.format), OBSERVATION_FORMAT));
+    throw new Error(otherFormatText("it", Number(observation.format), OBSERVATION_FORMAT));
   const isObservation =
     Array.isArray(observation?.members) &&
     observation.members.every((member) => typeof member?.endpoint === "string") &&

@@ -422,7 +422,7 @@ export type DirectoryView = {
   readonly problem?: string;
   readonly format?: "cairn" | "etcd";
   readonly isLogMissing?: boolean;
-  readonly isNewer?: boolean;
+  readonly hasOtherFormat?: boolean;
   /** True if the damage is in values or entries, which a running member fetches from the others. */
   readonly hasDamagedValues?: boolean;
   /** True if its member replaces or repairs the damaged log by itself, when it runs with enough others. */
@@ -491,7 +491,7 @@ export type Rejection = {
 /** The rows of logs/exit-reasons.ts. */
 // biome-ignore format: a list
 export type ReasonId =
-  | "journal-stopped" | "journal-durability" | "journal-format" | "newer-format" | "cairn-directory"
+  | "journal-stopped" | "journal-durability" | "journal-format" | "other-format" | "cairn-directory"
   | "journal-denied" | "journal-full" | "journal-standby" | "journal-timeout" | "journal-unreachable" | "replica-url"
   | "replica-foreign" | "replica-twice" | "replica-rebuild" | "space" | "device"
   | "mount-point" | "permission" | "locked" | "port" | "address"

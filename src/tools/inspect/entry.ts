@@ -7,7 +7,7 @@ import { runCommands } from "../../cli/run-commands.ts";
 import { bool, string, uint64 } from "../../cli/specs.ts";
 import { describeCommitted, problemOf } from "../../member/apply/describe-committed.ts";
 import { isSkipped, readSkipped, skippedEntry, writeSkipped } from "../../member/apply/skipped-entries.ts";
-import { refuseNewerFormats } from "../../member/open/formats.ts";
+import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { DiskError } from "../../ports/disk.ts";
@@ -153,7 +153,7 @@ async function withLog(
       Exit.Error,
       `${directory} does not exist: no Cairn member has run there, or it has a --wal-dir`,
     );
-  await refuseNewerFormats({ dataDirectory, walDirectory }, { disk: nodeDisk(), digest: nodeDigest() }).catch(
+  await refuseOtherFormats({ dataDirectory, walDirectory }, { disk: nodeDisk(), digest: nodeDigest() }).catch(
     fail,
   );
   const log = await openLogForReading(directory).catch(fail);

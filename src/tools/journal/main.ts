@@ -25,7 +25,7 @@ function savePathOf(flags: FlagSet): string {
 
 const SCHEMA: CommandSpec = {
   use: "schema",
-  short: "Prints the SQL that creates or upgrades the tables, in case Cairn's role is not allowed to",
+  short: "Prints the SQL that creates the tables, in case Cairn's role is not allowed to",
   example: "  cairn journal schema --journal-schema prod | psql",
   args: args.none,
   flags: [SCHEMA_FLAG],

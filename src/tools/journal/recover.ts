@@ -9,7 +9,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { readJournalFile } from "../../member/journal/directory.ts";
-import { refuseNewerFormats } from "../../member/open/formats.ts";
+import { refuseOtherFormats } from "../../member/open/formats.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import type { Journal, JournalIdentity } from "../../ports/journal.ts";
 import { decodeRevision } from "../../storage/etcdfile/key-row.ts";
@@ -65,7 +65,7 @@ export async function recoverFromDirectory(
 }
 
 async function withCopy(place: DataPlace, task: Task, use: (copy: Copy) => Promise<void>): Promise<void> {
-  await refuseNewerFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() }).catch((error: unknown) =>
+  await refuseOtherFormats(place, { disk: readOnlyDisk(), digest: nodeDigest() }).catch((error: unknown) =>
     fail(Exit.Error, errorText(error)),
   );
   const origin = await originOf(place.dataDirectory);

@@ -8,8 +8,7 @@ import { must } from "../../base/assert.ts";
 import { errorText } from "../../base/error-text.ts";
 import { finish, UNPACED } from "../../base/pace.ts";
 import { fileCall } from "../../cli/exit.ts";
-import { SKIP_FILE_NAME } from "../../member/apply/skipped-entries.ts";
-import { NOTICE_NAME, SET_ASIDE } from "../../member/directory/layout.ts";
+import { SET_ASIDE } from "../../member/directory/layout.ts";
 import type { InitialCluster } from "../../member/membership/initial-cluster.ts";
 import { joinMarkerPath } from "../../member/membership/join-marker.ts";
 import { tryLockDatabase } from "../../node/database-lock.ts";
@@ -160,15 +159,13 @@ function move(from: string, to: string): void {
 
 function moveOldData(place: OwnedPlace, label: string): void {
   const { dataDirectory, walDirectory, owner } = place;
-  // The marker files describe the old log and the old member. A later rebuild would delete the set-aside logs.
+  // The join marker describes the old member. A later rebuild would delete the set-aside logs.
   const paths = [
     join(walDirectory || dataDirectory, SET_ASIDE),
     joinMarkerPath(dataDirectory),
-    join(dataDirectory, SKIP_FILE_NAME),
     join(dataDirectory, "member"),
   ];
   for (const path of paths) if (fs.existsSync(path)) move(path, `${path}.${label}`);
-  fs.rmSync(join(dataDirectory, NOTICE_NAME), { force: true });
   if (!hasOwnLogDirectory(place)) return;
   const names = fs.readdirSync(walDirectory).filter((name) => /^cairn(\.import)?$|\.wal(\.|$)/.test(name));
   const old = join(walDirectory, label);

@@ -8,7 +8,7 @@ import type { Holdings } from "../../network/transport.ts";
 export type Survey = {
   /** Of the members that have responded, including this one, in the order of their ids. */
   readonly holdings: readonly Holdings[];
-  /** The names of the others. They are unreachable, or run etcd or an older version. */
+  /** The names of the others. They are unreachable, or run etcd. */
   readonly absent: readonly string[];
 };
 

@@ -1,6 +1,6 @@
 // Reads and checks the headers and footers of segments, runs and images at start. A footer holds the
 // checksums of the file's pages and shows that the file was closed properly.
-import { newerFormatText } from "../../../base/newer-format.ts";
+import { otherFormatText } from "../../../base/format-version.ts";
 import type { FileNumber } from "../../../core/mvcc/contract.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { DiskFile } from "../../../ports/disk.ts";
@@ -43,7 +43,7 @@ export async function readHeader(
 }
 
 function newerVersion(path: string, version: number): LogOpenError {
-  return new LogOpenError("newer-version", path, newerFormatText(path, version, FORMAT_VERSION));
+  return new LogOpenError("other-format", path, otherFormatText(path, version, FORMAT_VERSION));
 }
 
 export async function openFile(

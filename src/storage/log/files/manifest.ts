@@ -3,7 +3,7 @@
 // is JSON.
 
 import { hexFromBytes, utf8FromBytes, utf8ToBytes } from "../../../base/bytes.ts";
-import { isFlippedVersion, newerFormatText } from "../../../base/newer-format.ts";
+import { isFlippedVersion, otherFormatText } from "../../../base/format-version.ts";
 import type { Digest } from "../../../ports/digest.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
@@ -65,7 +65,7 @@ export function decodeManifest(path: string, bytes: Uint8Array, digest: Digest):
     throw new CorruptionError(path, newline + 1, "the checksum does not match");
   }
   if (Number(match[1]) > MANIFEST_VERSION) {
-    throw new LogOpenError("newer-version", path, newerFormatText(path, Number(match[1]), MANIFEST_VERSION));
+    throw new LogOpenError("other-format", path, otherFormatText(path, Number(match[1]), MANIFEST_VERSION));
   }
   return JSON.parse(utf8FromBytes(body)) as Manifest;
 }

@@ -50,9 +50,8 @@ export class ParityWriter {
   }
 }
 
-/** `end` is where the records end. An image of an earlier version has nothing after them. */
+/** `end` is where the records end. */
 export async function isParityDamaged(file: DiskFile, end: number, digest: Digest): Promise<boolean> {
-  if ((await file.size()) === end) return false;
   const padding = paddingAfter(end);
   await readAround(file, padding, end);
   return padding.some((byte) => byte !== 0) || (await readParity(file, digest)) === undefined;
@@ -62,7 +61,7 @@ function paddingAfter(end: number): Uint8Array {
   return new Uint8Array(Math.ceil(end / PAGE_BYTES) * PAGE_BYTES - end);
 }
 
-/** Returns undefined if the parity is damaged, or if the image has none. */
+/** Returns undefined if the parity is damaged or cut off. */
 async function readParity(file: DiskFile, digest: Digest): Promise<Uint8Array | undefined> {
   const size = await file.size();
   if (size <= PAGE_BYTES) return undefined;

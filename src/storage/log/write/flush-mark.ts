@@ -31,7 +31,7 @@ const SYNC_SHARE = 0.02;
 /** Everything in the log before this position was flushed. */
 export type FlushPlace = { readonly file: number; readonly offset: number };
 
-/** Returns undefined if both marks are damaged. Older versions write only the lagging one. */
+/** Returns undefined if both marks are damaged. */
 export async function readFlushMark(
   disk: Disk,
   directory: string,

@@ -7,7 +7,7 @@ import { pipeline } from "node:stream/promises";
 import { ReadableStream } from "node:stream/web";
 import { promisify } from "node:util";
 import { createGunzip, createGzip, gunzip, gzip } from "node:zlib";
-import { newerFormatText } from "../../../base/newer-format.ts";
+import { otherFormatText } from "../../../base/format-version.ts";
 import { BackupError, DamageError, KeyError } from "../errors.ts";
 import type { Key } from "./key.ts";
 
@@ -52,8 +52,7 @@ export async function unpack(name: string, object: Buffer, key: Key | undefined)
   const version = Number.parseInt(file.toString("latin1", GZIP_HEADER.length, end), 10);
   if (!headerOf(name, version, file.subarray(end)).equals(file.subarray(0, end)))
     throw new DamageError(`${name} does not match its checksum`);
-  if (version !== BACKUP_FORMAT)
-    throw new BackupError(newerFormatText(name, version, BACKUP_FORMAT, BACKUP_FORMAT));
+  if (version !== BACKUP_FORMAT) throw new BackupError(otherFormatText(name, version, BACKUP_FORMAT));
   if (key !== undefined && start !== AGE)
     throw new BackupError(`${name} is not encrypted: omit --encryption-key-file, or use an empty store`);
   return promisify(gunzip)(file);

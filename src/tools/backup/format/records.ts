@@ -26,8 +26,8 @@ export type FullSnapshot = {
   readonly lastRowsSha256: string;
   /** A value that changes whenever users, roles or permissions change. The deltas do not record such changes. */
   readonly authState: string;
-  /** The watch during which the snapshot was taken. Absent in the records of earlier versions. */
-  readonly watchId?: string;
+  /** The watch during which the snapshot was taken. */
+  readonly watchId: string;
   /** A lower bound on the time since the previous full snapshot. Clock jumps do not affect this value. */
   readonly elapsedMillis: number;
 };

@@ -59,8 +59,8 @@ export const REASONS: Readonly<Record<ReasonId, Reason>> = {
     kind: "journal",
     texts: /cannot use the journal.{0,1000}the journal has/,
   },
-  "newer-format": {
-    says: "a newer version of Cairn wrote its data",
+  "other-format": {
+    says: "another version of Cairn wrote its data",
     remedy: "start the version that last ran here. The data is not damaged: leave it as it is.",
     texts: /has format version \d+/,
   },

@@ -68,7 +68,7 @@ export type DirectoryFacts = DataPlace &
     /** True if --data-dir or --wal-dir is the wrong directory. The contents may then be another member's. */
     readonly isMisplaced?: boolean;
     /** True if a newer version of Cairn wrote the directory. It then counts as unreadable, never as damaged. */
-    readonly isNewer?: boolean;
+    readonly hasOtherFormat?: boolean;
     /** True if the directory is damaged, and its member replaces the data by itself when it runs and has a leader. */
     readonly canRebuild?: boolean;
     /** True if the damage is in values or entries, which a running member fetches from the others. */

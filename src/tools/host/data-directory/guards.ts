@@ -54,8 +54,8 @@ export function requireStopped({ dataDirectory, use }: Pick<DirectoryFacts, "dat
   refuse(`${dataDirectory} is in use: stop this member first${who}`);
 }
 
-export function requireKnownFormat({ isNewer, problem }: DirectoryFacts): void {
-  if (isNewer) refuse(`${problem}`);
+export function requireKnownFormat({ hasOtherFormat, problem }: DirectoryFacts): void {
+  if (hasOtherFormat) refuse(`${problem}`);
 }
 
 /** Requires the directory's owner, or root with `handOver`. The member could not open files written by another user. */

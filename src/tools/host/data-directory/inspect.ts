@@ -8,7 +8,7 @@ import { canRebuild } from "../../../member/damage/rebuild/damaged-log.ts";
 import { DATABASE, JOURNAL_FILE, RESTORE_FENCE } from "../../../member/directory/layout.ts";
 import { type Layout, layoutOf } from "../../../member/directory/start-check.ts";
 import { findJoinMarker } from "../../../member/membership/join-marker.ts";
-import { refuseNewerFormats } from "../../../member/open/formats.ts";
+import { refuseOtherFormats } from "../../../member/open/formats.ts";
 import { refuseTwoHistories } from "../../../member/snapshot/etcd-claim.ts";
 import { nodeClock } from "../../../node/clock.ts";
 import { nodeDigest } from "../../../node/digest.ts";
@@ -95,7 +95,7 @@ async function read(
     const disk = readOnlyDisk();
     // Throws if the path is a regular file or is not readable.
     if (await disk.exists(dataDirectory)) await disk.list(dataDirectory);
-    await refuseNewerFormats({ dataDirectory, walDirectory }, { disk, digest: nodeDigest() });
+    await refuseOtherFormats({ dataDirectory, walDirectory }, { disk, digest: nodeDigest() });
     const layout = await layoutOf(disk, dataDirectory, walDirectory);
     const { format, logDirectory, isLogMissing, problem, mismatch } = layout;
     if (format !== undefined) note({ format, logDirectory, isLogMissing });
@@ -122,8 +122,8 @@ async function read(
   } catch (error) {
     if (error instanceof EtcdDataError && error.kind === "written-by-etcd") note({ hasTwoHistories: true });
     else if (isLossOfData(error)) note({ isSalvageable: true });
-    if (error instanceof LogOpenError && error.kind === "newer-version")
-      note({ format: "cairn", isNewer: true });
+    if (error instanceof LogOpenError && error.kind === "other-format")
+      note({ format: "cairn", hasOtherFormat: true });
     if (error instanceof LogOpenError && error.kind === "corrupt") {
       const world = { disk: readOnlyDisk(), digest: nodeDigest(), clock: nodeClock() };
       if (await canRebuild(found, world).catch(() => false)) note({ canRebuild: true });

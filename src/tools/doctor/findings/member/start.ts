@@ -161,8 +161,9 @@ function faultsOf(
   const exit = log?.endings?.slice(0, 1) ?? [];
   // Without the settings, a missing WAL is no proof of damage: the member may have a --wal-dir.
   if (directory?.isLogMissing && !settings && !flags["wal-dir"] && exit[0]?.reason === "stopped") return exit;
-  const { isNewer, condition, salvage, waiting, problem = "" } = directory ?? {};
-  const reason = isNewer ? "newer-format" : (condition === "damaged" || salvage !== undefined) && "damaged";
+  const { hasOtherFormat, condition, salvage, waiting, problem = "" } = directory ?? {};
+  const isDamaged = condition === "damaged" || salvage !== undefined;
+  const reason = hasOtherFormat ? "other-format" : isDamaged && "damaged";
   const stored: StartFault[] =
     reason && (!isRunning || waiting || !isAnyUp) ? [{ reason, text: waiting?.why ?? problem }] : [];
   return [
