@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
 import { type ControlPlane, FSYNC_DELAY_FILE, type Load } from "./control-plane.ts";
-import { HUB_ADDRESS, type Machine } from "./machines.ts";
+import { type Machine } from "./machines.ts";
 
 export type Scene = {
   readonly plane: ControlPlane;
@@ -83,9 +83,9 @@ function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, obje
       await hub.start("link", settings);
       await hub.ip(
         "link add name detour up type bridge",
-        "link set dev near master lan up",
+        `link set dev near master ${hub.lan.bridge} up`,
         "link set dev far master detour up",
-        `link set dev ${machine.name} master detour`,
+        `link set dev ${machine.port} master detour`,
       );
       return description;
     },
@@ -95,7 +95,7 @@ function badLink(cause: string, choose: (scale: Scene["scale"]) => [string, obje
 const loss = badLink("net.loss", (scale) => [`${scale(10, 35)} % are lost`, { loss: scale(10, 35) / 100 }]);
 const delay = badLink("net.rtt", (scale) => [
   `${scale(60, 400)} ms each way`,
-  { delayMillis: scale(60, 400) },
+  { rttMillis: 2 * scale(60, 400) },
 ]);
 const mtu = badLink("net.mtu", (scale) => [`at most ${scale(1480, 1200)} bytes`, { mtu: scale(1480, 1200) }]);
 
@@ -160,12 +160,12 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
     ...{ causes: WEBHOOKS, names: WEBHOOK, needsApiServer: true },
     async inject({ plane, scale }) {
       const { directory } = plane.site;
-      writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [HUB_ADDRESS]));
+      writePair(directory, "webhook", issue(plane.ca, WEBHOOK, undefined, [plane.hub.address]));
       const files = { cert: join(directory, "webhook.crt"), key: join(directory, "webhook.key") };
       const delayMillis = state === "is slow" ? scale(1000, 8000) : 60_000;
       const timeoutSeconds = state === "is silent" ? scale(2, 10) : 10;
       if (state !== "refuses")
-        await plane.hub.start("webhook", { address: `${HUB_ADDRESS}:8443`, ...files, delayMillis });
+        await plane.hub.start("webhook", { address: `${plane.hub.address}:8443`, ...files, delayMillis });
       // A webhook that refuses connections and fails open does no harm.
       const failurePolicy = state === "is silent" ? "Ignore" : "Fail";
       const all = ["*"];
@@ -177,7 +177,7 @@ function webhook(state: "refuses" | "is silent" | "is slow"): Variant {
           sideEffects: "None",
           admissionReviewVersions: ["v1"],
         },
-        clientConfig: { url: `https://${HUB_ADDRESS}:8443/`, caBundle: btoa(plane.ca.pem) },
+        clientConfig: { url: `https://${plane.hub.address}:8443/`, caBundle: btoa(plane.ca.pem) },
         rules: [{ apiGroups: all, apiVersions: all, operations: ["CREATE", "UPDATE"], resources: all }],
       };
       const path = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";

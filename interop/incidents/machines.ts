@@ -1,6 +1,5 @@
-// Machines made of namespaces, and the hub whose bridge connects them. They share the host's programs, but have their
-// own network, processes, host name, /etc, /run, /var/lib and /var/log. Every namespace is unnamed and disappears when
-// this process exits. Nothing is ever mounted or linked in the host's namespaces.
+// The machines of an incident, the hub whose bridge connects them, and their cgroups. All of it must disappear when this
+// process exits.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -9,25 +8,15 @@ import { createInterface } from "node:readline";
 import { cgroupPaths } from "../lib/nodes/cgroups.ts";
 import { type CommandResult, mustRun, runCommand } from "../lib/process/command.ts";
 import { realPeer } from "../peers.ts";
+import { createLan, type Lan, Namespaces, RUNNER } from "../lib/namespaces.ts";
 
-export const HUB_ADDRESS = "10.77.0.254";
 const PATH = `${dirname(process.execPath)}:/usr/sbin:/usr/bin:/sbin:/bin`;
-const NAMESPACES = ["--net", "--mount", "--pid", "--uts"];
 const COMMAND_MILLIS = 180_000;
 
-/** Process 1 of a machine. It prints its pid on the host, and exits when its input closes. */
-const INIT = `set -e
-read -r pid _ < /proc/self/stat
-hostname "$1"; mkdir -p "$2/etcd" "$2/log"; cd "$2"
-mount -n -t proc proc /proc; mount -n -t tmpfs run /run
-for path in /etc /var/lib; do
-  mkdir -p /run/upper$path /run/work$path
-  mount -n -t overlay overlay -o lowerdir=$path,upperdir=/run/upper$path,workdir=/run/work$path $path
-done
-mkdir -p /var/lib/etcd /run/cgroup /run/home; chmod 700 etcd
-mount -n --bind etcd /var/lib/etcd; mount -n --bind log /var/log
-mount -n --rbind /sys/fs/cgroup /run/cgroup; mount -n -t sysfs -o ro sysfs /sys; mount -n --move /run/cgroup /sys/fs/cgroup
-echo $pid; cat; exit`;
+/** Gives a machine the directories of a kubeadm node without systemd, and a /sys that shows its own interfaces. */
+const PREPARE = `rm -r /run/systemd
+mkdir -p /mnt/log /run/cgroup /run/home; mkdir -m 700 /var/lib/etcd; mount -n --bind /mnt/log /var/log
+mount -n --rbind /sys/fs/cgroup /run/cgroup; mount -n -t sysfs -o ro sysfs /sys; mount -n --move /run/cgroup /sys/fs/cgroup`;
 
 /** The hub's process. It removes the cgroup $1 when its input closes, so that none is left even after a crash. */
 const HUB = `trap '' INT TERM; echo $$; cat; exec 2> /dev/null
@@ -37,21 +26,25 @@ for _ in $(seq 600); do find "$1" -depth -type d -delete; [ -d "$1" ] || exit; s
 export class Machine {
   readonly name: string;
   readonly address: string;
-  readonly #pid: string;
-  readonly #namespaces: readonly string[];
+  readonly lan: Lan;
+  /** The machine's device on the bridge. */
+  readonly port: string;
+  /** Undefined for the hub, which has the host's files. */
+  readonly #namespaces: Namespaces | undefined;
   readonly #site: Site;
 
-  constructor(site: Site, name: string, address: string, pid: string) {
+  constructor(site: Site, lan: Lan, number: number, namespaces?: Namespaces) {
     this.#site = site;
-    this.name = name;
-    this.address = address;
-    this.#pid = pid;
-    this.#namespaces = address === HUB_ADDRESS ? ["--net"] : NAMESPACES;
+    this.lan = lan;
+    this.name = `cp${number}`;
+    this.address = lan.address(number);
+    this.port = `${lan.bridge}-${number}`;
+    this.#namespaces = namespaces;
   }
 
   /** The path under which the host sees a file of this machine. */
   path(file: string): string {
-    return `/proc/${this.#pid}/root${file}`;
+    return this.#namespaces!.root + file;
   }
 
   write(file: string, text: string): void {
@@ -71,17 +64,17 @@ export class Machine {
     await this.mustRun(["ip", "-batch", "-"], `${commands.join("\n")}\n`);
   }
 
-  /** Starts a command of interop/go/incident, which runs until the site closes. Resolves when it is ready. */
+  /** Starts a command of interop/go/incident, or a link, which runs until the site closes. Resolves when it is ready. */
   async start(command: string, settings: object, onLine?: (line: string) => void): Promise<void> {
     // A real link does not compete with the machines for CPU time.
-    const priority = command === "link" ? ["nice", "-n", "-15"] : [];
-    const argv = this.#entering([...priority, await realPeer("incident"), command]);
+    const program = command === "link" ? ["nice", "-n", "-15", await realPeer("network")] : [await realPeer("incident")];
+    const argv = this.#entering([...program, command]);
     await this.#site.spawn(argv, `${JSON.stringify(settings)}\n`, onLine);
   }
 
   #entering(argv: readonly string[]): string[] {
     const environment = ["env", "-i", `PATH=${PATH}`, "HOME=/run/home"];
-    return ["nsenter", `--target=${this.#pid}`, ...this.#namespaces, ...environment, ...argv];
+    return [...(this.#namespaces ?? this.lan).enter, ...environment, ...argv];
   }
 }
 
@@ -89,6 +82,7 @@ export class Machine {
 export class Site {
   readonly directory: string;
   readonly #children: ChildProcess[] = [];
+  readonly #machines: Namespaces[] = [];
   readonly #cgroup: string;
 
   constructor(directory: string) {
@@ -100,32 +94,16 @@ export class Site {
 
   async addHub(): Promise<Machine> {
     const pid = await this.spawn(["unshare", "--net", "sh", "-c", HUB, "hub", this.#cgroup], "");
-    const hub = new Machine(this, "hub", HUB_ADDRESS, pid);
-    await hub.ip(
-      "link set dev lo up",
-      "link add name lan address 02:00:00:00:00:fe up type bridge",
-      `address add ${HUB_ADDRESS}/24 dev lan`,
-    );
+    const hub = new Machine(this, await createLan(["nsenter", `--target=${pid}`, "--net"]), RUNNER);
+    await hub.ip("link set dev lo up");
     return hub;
   }
 
-  /** The machine's port on the hub has the machine's name. */
-  async addMachine(hub: Machine, number: number): Promise<Machine> {
-    const name = `cp${number}`;
-    const init = ["sh", "-c", INIT, "init", name, join(this.directory, name)];
-    const pid = await this.spawn(["unshare", ...NAMESPACES, "--fork", "--kill-child", ...init], "");
-    const machine = new Machine(this, name, `10.77.0.${number}`, pid);
-    await hub.ip(
-      `link add name ${name} type veth peer name eth0 netns ${pid}`,
-      `link set dev ${name} master lan up`,
-    );
-    await machine.ip(
-      "link set dev lo up",
-      `address add ${machine.address}/24 dev eth0`,
-      "link set dev eth0 up",
-      `route add default via ${HUB_ADDRESS}`,
-    );
-    return machine;
+  async addMachine({ lan, address }: Machine, number: number): Promise<Machine> {
+    const namespaces = await Namespaces.boot(join(this.directory, `cp${number}`), `cp${number}`, lan, number);
+    this.#machines.push(namespaces);
+    await namespaces.shell(`${PREPARE}\nip route add default via ${address}`);
+    return new Machine(this, lan, number, namespaces);
   }
 
   /** Returns the directory of the CPU cgroup `name`, such as "cp1" or "cp1/etcd", which is created if necessary. */
@@ -157,6 +135,6 @@ export class Site {
       ({ exitCode, signalCode }) => exitCode === null && signalCode === null,
     );
     for (const child of running) child.stdin!.end();
-    await Promise.all(running.map((child) => once(child, "exit")));
+    await Promise.all([...running.map((child) => once(child, "exit")), ...this.#machines.map((each) => each.close())]);
   }
 }

@@ -19,8 +19,6 @@ func main() {
 		runContainer(settings[container]())
 	case "fsync":
 		runWithFsyncDelay(os.Args[2:])
-	case "link":
-		runLink(settings[link]())
 	case "load":
 		runLoad(settings[load]())
 	case "webhook":

@@ -21,7 +21,8 @@ const (
 	queueMax           = 100 * time.Millisecond
 	packetsInFlightMax = 8192
 	// The position of the destination's third byte in an IPv4 header.
-	hostOffset = 18
+	hostOffset          = 18
+	ethernetHeaderBytes = 14
 )
 
 // The fields are documented by Quality in interop/networks/switched-network.ts.
@@ -46,15 +47,17 @@ type link struct {
 func runSwitch(hosts int, seed uint64) {
 	devices, links := make([]*os.File, hosts), make([][]*link, hosts)
 	for host := range devices {
-		devices[host] = openTun(fmt.Sprint("host", host))
+		devices[host] = openDevice(fmt.Sprint("host", host), unix.IFF_TUN)
 	}
 	for from := range devices {
 		for to := range devices {
-			l := &link{random: rand.New(rand.NewPCG(seed, uint64(from*hosts+to))), inFlight: make(chan packet, packetsInFlightMax)}
-			links[from] = append(links[from], l)
-			go l.deliver(devices[to])
+			links[from] = append(links[from], newLink(devices[to], rand.NewPCG(seed, uint64(from*hosts+to))))
 		}
-		go forward(devices[from], links[from])
+		go forward(devices[from], func(bytes []byte) {
+			if to := int(bytes[hostOffset]); bytes[0]>>4 == 4 && to < hosts {
+				links[from][to].send(bytes)
+			}
+		})
 	}
 	for commands := json.NewDecoder(os.Stdin); ; {
 		var command struct {
@@ -78,20 +81,45 @@ func runSwitch(hosts int, seed uint64) {
 	}
 }
 
-func openTun(name string) *os.File {
+// runLink joins the tap devices "near" and "far". It silently drops packets above the MTU, if one is given.
+func runLink() {
+	var settings struct {
+		quality
+		Mtu int
+	}
+	check(json.NewDecoder(os.Stdin).Decode(&settings))
+	devices := []*os.File{openDevice("near", unix.IFF_TAP), openDevice("far", unix.IFF_TAP)}
+	for from, device := range devices {
+		l := newLink(devices[1-from], rand.NewPCG(1, uint64(from)))
+		l.quality = settings.quality
+		go forward(device, func(frame []byte) {
+			if settings.Mtu == 0 || len(frame)-ethernetHeaderBytes <= settings.Mtu {
+				l.send(frame)
+			}
+		})
+	}
+	fmt.Println("ready")
+	must(io.Copy(io.Discard, os.Stdin))
+}
+
+func newLink(to *os.File, source rand.Source) *link {
+	l := &link{random: rand.New(source), inFlight: make(chan packet, packetsInFlightMax)}
+	go l.deliver(to)
+	return l
+}
+
+func openDevice(name string, kind uint16) *os.File {
 	request := must(unix.NewIfreq(name))
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	request.SetUint16(kind | unix.IFF_NO_PI)
 	descriptor := must(unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK, 0))
 	check(unix.IoctlIfreq(descriptor, unix.TUNSETIFF, request))
 	return os.NewFile(uintptr(descriptor), name)
 }
 
-func forward(device *os.File, links []*link) {
+func forward(device *os.File, send func([]byte)) {
 	for buffer := make([]byte, 2048); ; {
 		size := must(device.Read(buffer))
-		if to := int(buffer[hostOffset]); buffer[0]>>4 == 4 && to < len(links) {
-			links[to].send(slices.Clone(buffer[:size]))
-		}
+		send(slices.Clone(buffer[:size]))
 	}
 }
 
@@ -114,7 +142,8 @@ func (l *link) send(bytes []byte) {
 func (l *link) deliver(device *os.File) {
 	for next := range l.inFlight {
 		time.Sleep(time.Until(next.due))
-		must(device.Write(next.bytes))
+		// A write fails while the device is down, and the packet is then lost as on a real link.
+		device.Write(next.bytes)
 	}
 }
 

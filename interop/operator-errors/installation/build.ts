@@ -10,7 +10,7 @@ import { bringsV2KeysToCairn, lacksCaKey, outdatedNodes } from "./choice.ts";
 import { RESTORED, UPGRADED, upgrade, V2_KEY } from "./histories.ts";
 import type { Cluster, Installation } from "./installation.ts";
 import { tlsFlags } from "./layouts.ts";
-import { createLan, Namespaces, removeLan } from "./namespaces.ts";
+import { createLan, Namespaces, removeLan } from "../../lib/namespaces.ts";
 import { CONTROL, Node, type Surroundings } from "./node.ts";
 import { CAIRN, oldestOf, restoreToolOf, V3_7 } from "./versions.ts";
 

@@ -10,7 +10,7 @@ import type { Step } from "../page.ts";
 import { unitText } from "../unit-file.ts";
 import type { Authority } from "./authority.ts";
 import { type Flags, type Layout, MANIFEST } from "./layouts.ts";
-import { type Lan, type Namespaces, RUNNER, signalInside } from "./namespaces.ts";
+import { type Lan, type Namespaces, RUNNER, signalInside } from "../../lib/namespaces.ts";
 import { Kubelet, type Launch, type Supervisor, Systemd } from "./supervisors.ts";
 import { type UrlStyle, urlsOf } from "./urls.ts";
 import type { Version } from "./versions.ts";

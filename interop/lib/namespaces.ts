@@ -1,12 +1,12 @@
 // A machine made of Linux namespaces: its own processes, host name, network, /etc, /usr, /var/lib, /mnt and /run. Its
-// network is a bridge in the runner's own network namespace, so nothing here may touch the host's interfaces or files.
+// network is a bridge in a private network namespace, so nothing here may touch the host's interfaces or files.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import * as fs from "node:fs";
 import { dirname } from "node:path";
-import { check } from "../../lib/case.ts";
-import { killOnExit } from "../../lib/process/children.ts";
-import { mustRun } from "../../lib/process/command.ts";
+import { check } from "./case.ts";
+import { killOnExit } from "./process/children.ts";
+import { mustRun } from "./process/command.ts";
 
 /** Set in a process that was started in a new network namespace. */
 export const PRIVATE_NETWORK = "CAIRN_PRIVATE_NETWORK";
@@ -24,29 +24,35 @@ echo "$2" >/proc/sys/kernel/hostname
 echo up
 exec cat`;
 
-export type Lan = { readonly bridge: string; readonly address: (host: number) => string };
+export type Lan = {
+  readonly bridge: string;
+  readonly address: (host: number) => string;
+  /** The command prefix that enters the bridge's namespace. It is empty if that is the runner's own. */
+  readonly enter: readonly string[];
+};
 /** The host number of the test itself. */
 export const RUNNER = 254;
 
 let lans = 0;
 
-export async function createLan(): Promise<Lan> {
-  check(process.env[PRIVATE_NETWORK] !== undefined, "installations need a network namespace of their own");
+export async function createLan(enter: readonly string[] = []): Promise<Lan> {
+  check(enter.length > 0 || PRIVATE_NETWORK in process.env, "machines need a network namespace of their own");
   const number = ++lans;
   const lan: Lan = {
+    enter,
     bridge: `lan${number}`,
     address: (host) => `10.${(number >> 8) & 255}.${number & 255}.${host}`,
   };
   await ip(
-    [],
+    enter,
     `link add ${lan.bridge} address 02:00:00:00:00:01 up type bridge`,
     `address add ${lan.address(RUNNER)}/24 dev ${lan.bridge}`,
   );
   return lan;
 }
 
-export async function removeLan({ bridge }: Lan): Promise<void> {
-  await ip([], `link delete ${bridge}`);
+export async function removeLan({ bridge, enter }: Lan): Promise<void> {
+  await ip(enter, `link delete ${bridge}`);
 }
 
 function ip(prefix: readonly string[], ...commands: readonly string[]): Promise<string> {
@@ -74,13 +80,14 @@ export function signalInside(parent: ChildProcess, signal: NodeJS.Signals): void
 export class Namespaces {
   /** The machine's root directory. An absolute symbolic link below it would lead to the host's files. */
   readonly root: string;
+  /** The command prefix that runs a program on the machine. */
+  readonly enter: readonly string[];
   readonly #holder: ChildProcess;
-  readonly #enter: readonly string[];
 
   private constructor(holder: ChildProcess, pid: number) {
     this.root = `/proc/${pid}/root`;
     this.#holder = holder;
-    this.#enter = ["nsenter", `--target=${pid}`, "--mount", "--net", "--uts", "--pid"];
+    this.enter = ["nsenter", `--target=${pid}`, "--mount", "--net", "--uts", "--pid"];
   }
 
   /** /var/lib and /mnt are kept in `directory`. */
@@ -96,7 +103,7 @@ export class Namespaces {
     const pid = childOf(holder)!;
     const machine = new Namespaces(holder, pid);
     await ip(
-      [],
+      lan.enter,
       `link add ${lan.bridge}-${host} up master ${lan.bridge} type veth peer name eth0 netns ${pid}`,
     );
     await machine.ip("link set lo up", "link set eth0 up", `address add ${lan.address(host)}/24 dev eth0`);
@@ -104,16 +111,16 @@ export class Namespaces {
   }
 
   ip(...commands: readonly string[]): Promise<string> {
-    return ip(this.#enter, ...commands);
+    return ip(this.enter, ...commands);
   }
 
   shell(script: string): Promise<string> {
-    return mustRun([...this.#enter, "sh", "-ec", script], { timeoutMs: 240_000 });
+    return mustRun([...this.enter, "sh", "-ec", script], { timeoutMs: 240_000 });
   }
 
   spawn(argv: readonly string[], env: Readonly<Record<string, string>>, uid = 0): ChildProcess {
     const user = uid === 0 ? [] : [`--setuid=${uid}`, `--setgid=${uid}`];
-    return spawn("nsenter", [...this.#enter.slice(1), ...user, ...argv], { env });
+    return spawn("nsenter", [...this.enter.slice(1), ...user, ...argv], { env });
   }
 
   /** Replaces a file. A text that begins with "->" makes a symbolic link. */
