@@ -48,7 +48,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/storage/log/write/flush-part.ts",
     from: "await file.sync();",
     to: "await file.sync().catch(() => {});",
-    test: "src/sim/scenarios/disk-errors.test.ts",
+    test: "src/sim/scenarios/disk-errors.slow.test.ts",
     words: "a failed operation",
   },
   {
@@ -66,7 +66,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/core/apply/quota.ts",
     from: " && failure.every(onlyUpdate)",
     to: "",
-    test: "src/sim/scenarios/quota.test.ts",
+    test: "src/sim/scenarios/quota.slow.test.ts",
     words: "at full quota updates",
   },
   {
@@ -75,7 +75,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/damage/repair/scrubber.ts",
     from: "[...log.repair.files];",
     to: "[...log.repair.files].slice(0, -1);",
-    test: "src/sim/scenarios/value-repair.test.ts",
+    test: "src/sim/scenarios/value-repair.slow.test.ts",
     words: "the scrubber finds",
   },
   {
@@ -102,7 +102,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/consensus/ticker.ts",
     from: " - this.#pausedMillis - this.#newPauseMillis",
     to: "",
-    test: "src/sim/scenarios/hand-over.test.ts",
+    test: "src/sim/scenarios/hand-over.slow.test.ts",
     words: "a pause of all members",
   },
   {
@@ -120,7 +120,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/server/peer/snapshot-sender.ts",
     from: "this.#options.onReport(true);",
     to: "",
-    test: "src/server/peer/snapshot.test.ts",
+    test: "src/server/peer/snapshot.slow.test.ts",
     words: "above the limit",
   },
   {
@@ -129,7 +129,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/journal-engine.ts",
     from: "readonly canReadNow = false;",
     to: "get canReadNow() { return this.isLeader; }",
-    test: "src/sim/scenarios/journal-failures.test.ts",
+    test: "src/sim/scenarios/journal-failures.slow.test.ts",
     words: "a paused leader is fenced",
   },
   {
@@ -138,7 +138,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/survey.ts",
     from: "others().every(isSettled)",
     to: "others().some(isSettled)",
-    test: "src/sim/scenarios/journal-repair.test.ts",
+    test: "src/sim/scenarios/journal-repair.slow.test.ts",
     words: "another responds first",
   },
   {
@@ -147,7 +147,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/split-brain.ts",
     from: "this.#missed ??= {",
     to: "this.#missed = {",
-    test: "src/sim/scenarios/journal-repair.test.ts",
+    test: "src/sim/scenarios/journal-repair.slow.test.ts",
     words: "restarts on a second primary",
   },
   {
@@ -156,7 +156,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/journal/snapshot-transfer.ts",
     from: "for await (const _ of downloadSnapshot(store, snapshot, hasher));",
     to: "",
-    test: "src/sim/scenarios/journal-storage.test.ts",
+    test: "src/sim/scenarios/journal-storage.slow.test.ts",
     words: "corrupt when read back",
   },
   {
@@ -183,7 +183,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/upkeep/lease-keeper.ts",
     from: "=== undefined) this.#renewAfterProof(id, waiter);",
     to: "=== undefined) waiter.renewed(0);",
-    test: "src/sim/scenarios/membership.test.ts",
+    test: "src/sim/scenarios/membership.slow.test.ts",
     words: "report a lease as missing",
   },
   {
@@ -192,7 +192,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/requests/callers.ts",
     from: ' ?? call.metadata("authorization")',
     to: "",
-    test: "src/server/embed/authentication.test.ts",
+    test: "src/server/embed/authentication.slow.test.ts",
     words: "in each header",
   },
   {
@@ -201,7 +201,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/node/tls/watched-revocations.ts",
     from: "if (this.#file.refresh()) this.#revoked = this.#parse();",
     to: "this.#file.refresh();",
-    test: "src/node/listener/listener.test.ts",
+    test: "src/node/listener/listener.slow.test.ts",
     words: "revoked certificates",
   },
   {
@@ -219,7 +219,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/client/watcher.ts",
     from: "this.#start = this.#history.revision + 1;",
     to: "this.#start = this.#history.revision;",
-    test: "src/client/faults.test.ts",
+    test: "src/client/faults.slow.test.ts",
     words: "all guarantees hold",
   },
   {
@@ -228,7 +228,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/tools/backup/take/takeover.ts",
     from: " && end.revision === point.revision",
     to: "",
-    test: "src/tools/backup/takeover.test.ts",
+    test: "src/tools/backup/takeover.slow.test.ts",
     words: "the original went on",
   },
   {
@@ -255,7 +255,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/tools/host/procedure/procedure.ts",
     from: 'strings("gone", ',
     to: '((name: string, usage: string): FlagSpec => ({ name, kind: "stringArray", usage }))("gone", ',
-    test: "src/tools/restore/main.test.ts",
+    test: "src/tools/restore/main.slow.test.ts",
     words: "stopped or declared gone",
   },
   {
@@ -273,7 +273,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/member/open/formats.ts",
     from: "version <= DIRECTORY_FORMATS[kind]",
     to: "version <= DIRECTORY_FORMATS[kind] + 1",
-    test: "test/repo/formats.test.ts",
+    test: "test/repo/formats.slow.test.ts",
     words: "left unchanged by members",
   },
   {
@@ -291,7 +291,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/service/admission/costly-writes.ts",
     from: "if (steps < COSTLY_STEPS_MIN)",
     to: "if (true)",
-    test: "src/sim/scenarios/busy-member.test.ts",
+    test: "src/sim/scenarios/busy-member.slow.test.ts",
     words: "a put overtakes",
   },
   {
@@ -300,7 +300,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/service/audit/auditor.ts",
     from: "relay === undefined ? peer.commonName : relay.commonName",
     to: "undefined",
-    test: "src/server/embed/audit.test.ts",
+    test: "src/server/embed/audit.slow.test.ts",
     words: "names the client's certificate",
   },
   {
@@ -309,7 +309,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/service/audit/requests.ts",
     from: 'describe: () => ({ keys: [{ op: "get", ...ALL_KEYS }] }),',
     to: "",
-    test: "src/server/embed/audit.test.ts",
+    test: "src/server/embed/audit.slow.test.ts",
     words: "a snapshot is recorded",
   },
   {
@@ -318,7 +318,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/service/lease.ts",
     from: "call.observer?.keysListed(lease.keys);",
     to: "",
-    test: "src/server/embed/audit-responses.test.ts",
+    test: "src/server/embed/audit-responses.slow.test.ts",
     words: "all RPCs and encodings",
   },
   {
@@ -327,7 +327,7 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     file: "src/service/audit/key-uses.ts",
     from: "merged(list[at]!, use)",
     to: "list[at]",
-    test: "src/server/embed/audit-responses.test.ts",
+    test: "src/server/embed/audit-responses.slow.test.ts",
     words: "all RPCs and encodings",
   },
 ];

@@ -1,4 +1,4 @@
-// Decides which test files are slow, and which share a process. Starting Node, loading the modules and warming up their code costs more than
+// Decides which test files share a process. Starting Node, loading the modules and warming up their code costs more than
 // most tests do. A file that changes or observes its whole process must never share it.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,25 +17,9 @@ const NEEDS_OWN_PROCESS = [
   /needs its own process/,
 ];
 
-const STARTS_PROCESSES = /node:child_process|\/(?:run-lines|shells|command-lines|process\/command)\.js"/;
-/** These wait for real timers and sockets, or simulate whole clusters. */
-const WAITS = [
-  /^src\/server\/(?:embed|peer)\/|\/gateway\.test/,
-  /^src\/tools\/(?:audit|backup|restore|restore-keys|member|host\/data-directory|dashboard\/server)\//,
-  /^src\/tools\/doctor\/(?:collect\/|look)/,
-  /^src\/sim\/(?:scenarios\/|simulation\.test)|\/snapshot-cluster\.test/,
-];
-
-/** `npm test` leaves the slow files to `npm test -- --slow`, so that it takes at most three minutes. */
-export function isSlow(file: string): boolean {
-  return (
-    WAITS.some((pattern) => pattern.test(sourceOf(file))) || STARTS_PROCESSES.test(readFileSync(file, "utf8"))
-  );
-}
-
 /** These take longest. They start first, so that no CPU is idle at the end. */
 const LONGEST =
-  /\/(?:route|look-eks|eks|formats|main|audit|dashboard|gateway|completion|kubernetes|kubernetes-faults)\.test|\/backup\/|\/sim\/scenarios\//;
+  /\/(?:route|look-eks|eks|formats|main|audit|dashboard|gateway|completion|kubernetes|kubernetes-faults)\.slow|\/backup\/|\/sim\/scenarios\//;
 
 /** Returns the files of each process, in the order in which the processes should start. */
 export function groupTests(files: readonly string[]): string[][] {

@@ -6,11 +6,12 @@ import { join } from "node:path";
 import { run } from "node:test";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { failureText, selectTests, sourceOf, withSourcePositions } from "./test-files.ts";
-import { entryOf, groupTests, isSlow } from "./test-groups.ts";
+import { entryOf, groupTests } from "./test-groups.ts";
 
 const USAGE = `npm test -- [WORD...] [options]   runs the test files whose source path contains one of the words, or the quick ones
 
-  --slow       runs the other files instead: they start processes, wait for real timers, or simulate clusters
+  --slow       runs the files named *.slow.test.ts instead: they start processes, wait for real timers, or simulate clusters
+  --quick      leaves those out even if a word selects them
   --all        runs both kinds
   --isolate    gives each file its own process; by default, most files of a folder share one
   --slowest N  how many of the slowest files to list (5)
@@ -30,14 +31,15 @@ const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
   options: {
     slow: { type: "boolean", default: false },
+    quick: { type: "boolean", default: false },
     all: { type: "boolean", default: false },
     isolate: { type: "boolean", default: false },
     slowest: { type: "string", default: "5" },
   },
 });
 const selected = selectTests(positionals);
-const takesAll = values.all || (positionals.length > 0 && !values.slow);
-const files = selected.filter((file) => takesAll || isSlow(file) === values.slow);
+const takesAll = values.all || (positionals.length > 0 && !values.slow && !values.quick);
+const files = selected.filter((file) => takesAll || file.endsWith(".slow.test.js") === values.slow);
 const waiting = values.isolate ? files.map((file) => [file]) : groupTests(files);
 const isCi = Boolean(process.env["CI"]);
 const counts = { passed: 0, failed: 0, skipped: 0 };

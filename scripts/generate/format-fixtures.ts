@@ -167,4 +167,4 @@ for (const format of formats) {
   writeFixture(release, format, Object.fromEntries(files));
 }
 rmSync(work, { recursive: true });
-console.log(`Wrote ${join(FIXTURES, release)}. Now add its checksum to test/repo/formats.test.ts.`);
+console.log(`Wrote ${join(FIXTURES, release)}. Now add its checksum to test/repo/formats.slow.test.ts.`);

@@ -1,5 +1,5 @@
 // Goal: the real disk does what the Disk port promises: file modes, complete writes, named errors.
-// Method: real files in a temporary directory. disk-lock.test.ts tests who is excluded by a lock.
+// Method: real files in a temporary directory. disk-lock.slow.test.ts tests who is excluded by a lock.
 import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -18,7 +18,7 @@ const read = (path: string): string => readFileSync(projectFile(`${path}`), "utf
 const { groups } = parse(read("deploy/prometheus/alerts.yaml")) as { groups: { rules: Rule[] }[] };
 const alerts = groups.flatMap(({ rules }) => rules);
 
-// test/repo/documents.test.ts checks that the sections exist.
+// test/repo/documents.slow.test.ts checks that the sections exist.
 test("every alert links to a section of the documents", () => {
   for (const { alert, annotations } of alerts) {
     const advice = `${alert}: give it a runbook_url such as docs/runbook.md#quorum-lost`;

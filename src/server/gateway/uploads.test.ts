@@ -1,5 +1,5 @@
 // Goal: large requests wait only when memory is scarce, and stalled ones never keep the others waiting for long. Method:
-// uploads without sockets, on a simulated clock. gateway.test.ts has a real burst.
+// uploads without sockets, on a simulated clock. gateway.slow.test.ts has a real burst.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { HeldMemory } from "../../base/held-memory.ts";
