@@ -248,11 +248,12 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --nodes N         control plane: nodes; node ramp: nodes added in each step (100)
   --churn N         control plane, node ramp: new pods per minute (120)
   --minutes N       control plane, node ramp: duration (3)
-  --kill-seconds N  control plane: time from one kill to the next (300)
+  --fault-seconds N control plane: time from one fault to the next (300)
   --executable      builds the single executable, and tests it instead of the scripts of bin/
   --own-tools       uses our etcdctl and etcdutl where the cases use the real ones
   --subject COMMAND tests another server instead of bin/etcd
 
+A word that begins with ^ is a regular expression.
 A failed case keeps the logs of its members in .cache/failed. With the variable CI set, a case
 that cannot run on this host fails.`;
 
@@ -272,7 +273,7 @@ const { values, positionals, tokens } = readCommandLine(USAGE, {
     nodes: { type: "string", default: "100" },
     churn: { type: "string", default: "120" },
     minutes: { type: "string", default: "3" },
-    "kill-seconds": { type: "string", default: "300" },
+    "fault-seconds": { type: "string", default: "300" },
     jobs: { type: "string", default: "1" },
     list: { type: "boolean", default: false },
   },
@@ -357,7 +358,7 @@ function indent(text: string): string {
   return lines.map((line) => `        ${line}`).join("\n");
 }
 
-function count(option: "jobs" | "nodes" | "churn" | "minutes" | "kill-seconds"): number {
+function count(option: "jobs" | "nodes" | "churn" | "minutes" | "fault-seconds"): number {
   if (!/^[1-9]\d*$/.test(values[option])) throw new Error(`--${option} must be a positive integer`);
   return Number(values[option]);
 }
@@ -367,7 +368,7 @@ async function main(): Promise<void> {
   const chosen = allowed.filter(({ name, longOnly }) =>
     positionals.length === 0
       ? !(values.quick && longOnly === true)
-      : positionals.some((word) => name.includes(word)),
+      : positionals.some((word) => (word.startsWith("^") ? new RegExp(word).test(name) : name.includes(word))),
   );
   if (values.list) {
     for (const { name } of chosen) console.log(name);
@@ -388,7 +389,7 @@ async function main(): Promise<void> {
       nodes: count("nodes"),
       churn: count("churn"),
       minutes: count("minutes"),
-      killSeconds: count("kill-seconds"),
+      faultSeconds: count("fault-seconds"),
     },
   };
   console.log(`under test: ${settings.subject.argv.join(" ")}`);

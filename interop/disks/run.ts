@@ -1,4 +1,4 @@
-// `npm run power-cuts`: cuts the power of real members on real file systems, and counts how they come back. A cut counts
+// `npm run campaign -- power-cuts`: cuts the power of real members on real file systems, and counts how they come back. A cut counts
 // as survived only if every member serves a state that really existed, with every write that was really flushed.
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
@@ -11,7 +11,7 @@ import { FILE_SYSTEM_KINDS, type FileSystemKind } from "./file-system.ts";
 import { type Cut, type Outcome, RESULTS } from "./power-cut.ts";
 import { inSandbox, whyNoSandbox } from "./sandbox.ts";
 
-const USAGE = `npm run power-cuts -- [options]
+const USAGE = `npm run campaign -- power-cuts [options]
 
   --single N           cuts of a single member (100)
   --triple N           cuts of three members at once (50)

@@ -1,4 +1,4 @@
-// `npm run incidents`: injects one seeded fault into a real control plane, runs `cairn doctor` without flags on one of
+// `npm run campaign -- incidents`: injects one seeded fault into a real control plane, runs `cairn doctor` without flags on one of
 // its machines, and judges the report. The last line is `N passed, N failed`.
 import { resolve } from "node:path";
 import { errorText } from "../../src/base/error-text.ts";
@@ -9,7 +9,7 @@ import { FAULTS } from "./faults.ts";
 import { type Incident, incidentOf, ROLES, runIncident } from "./incident.ts";
 import { CRITERIA, type Criterion, type Judgement, judge } from "./judge.ts";
 
-const USAGE = `npm run incidents -- [SEED...] [options]   runs these seeds, or a range
+const USAGE = `npm run campaign -- incidents [SEED...] [options]   runs these seeds, or a range
 
   --first N      the first seed (1)
   --seeds N      the number of seeds (60)
@@ -93,7 +93,7 @@ await runProgram(async () => {
   }
   const failed = [...results].filter(([, met]) => met === undefined || Object.values(met).includes(false));
   if (failed.length > 0)
-    console.log(`To repeat: npm run incidents -- ${failed.map(([seed]) => seed).join(" ")}`);
+    console.log(`To repeat: npm run campaign -- incidents ${failed.map(([seed]) => seed).join(" ")}`);
   console.log(`${results.size - failed.length} passed, ${failed.length} failed`);
   process.exitCode = failed.length > 0 ? 1 : 0;
 });

@@ -22,7 +22,7 @@ export interface Settings {
   /** Rounds under Patroni. They take a minute each, so their default is lower. */
   readonly failovers: number;
   /** Size and duration of a whole control plane; `churn` is in pods per minute. */
-  readonly plane: Readonly<Record<"nodes" | "churn" | "minutes" | "killSeconds", number>>;
+  readonly plane: Readonly<Record<"nodes" | "churn" | "minutes" | "faultSeconds", number>>;
 }
 
 export interface Case {

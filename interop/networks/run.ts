@@ -1,4 +1,4 @@
-// `npm run networks`: compares Cairn with etcd on networks with delay, loss and outages (decision 345). Each comparison
+// `npm run campaign -- networks`: compares Cairn with etcd on networks with delay, loss and outages (decision 345). Each comparison
 // ends with a table in Markdown. A run that did not complete fails the command, and never counts as a figure.
 import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -14,7 +14,7 @@ import { onNetwork, whyNoNetwork } from "./sandbox.ts";
 import { describeScenario, drawScenario, type Scenario } from "./scenario.ts";
 import type { Site } from "./switched-network.ts";
 
-const USAGE = `npm run networks -- COMPARISON [options]
+const USAGE = `npm run campaign -- networks COMPARISON [options]
 
   scenarios          seeded faults on Cairn, etcd and a mixed cluster; a seed in which Cairn is worse is repeated
     --seeds N        the number of seeds (40)

@@ -1,4 +1,4 @@
-// `npm run operator-errors`: runs the procedures of docs/recovery.md on seeded installations, half of them with one
+// `npm run campaign -- operator-errors`: runs the procedures of docs/recovery.md on seeded installations, half of them with one
 // mistake. The last line is `N passed, N failed`.
 
 import { spawn } from "node:child_process";
@@ -10,7 +10,7 @@ import { runProgram } from "../lib/process/run-program.ts";
 import { PRIVATE_NETWORK } from "../lib/namespaces.ts";
 import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
 
-const USAGE = `npm run operator-errors -- [SEED...] [options]   runs these seeds, or a range
+const USAGE = `npm run campaign -- operator-errors [SEED...] [options]   runs these seeds, or a range
 
   --seed N      the first seed (1)
   --runs N      the number of seeds (300)
@@ -94,7 +94,7 @@ await runProgram(async () => {
   );
   if (failed.length > 0)
     console.log(
-      `To repeat: npm run operator-errors -- ${values.loopback ? "--loopback " : ""}${failed.join(" ")}`,
+      `To repeat: npm run campaign -- operator-errors ${values.loopback ? "--loopback " : ""}${failed.join(" ")}`,
     );
   console.log(`${outcomes.length} passed, ${failed.length} failed`);
   process.exitCode = failed.length > 0 ? 1 : 0;

@@ -1,4 +1,4 @@
-// `npm run sound-directories`: real servers write data directories from seeded histories, and Cairn must neither call
+// `npm run campaign -- sound-directories`: real servers write data directories from seeded histories, and Cairn must neither call
 // one damaged nor read other keys from it. The last line is `N passed, N failed`, counted in directories.
 import { mkdirSync, rmSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
@@ -12,7 +12,7 @@ import { writeHistory } from "./history.ts";
 import { CHECKS, type Failure, judge } from "./judge.ts";
 import { WRITERS } from "./writers.ts";
 
-const USAGE = `npm run sound-directories -- [options] [WORD...]
+const USAGE = `npm run campaign -- sound-directories [options] [WORD...]
 
   --writers LIST    the servers that write (${WRITERS.join()})
   --directories N   for each of them; a history gives ten (250)
@@ -24,7 +24,7 @@ const USAGE = `npm run sound-directories -- [options] [WORD...]
 
 etcd 3.4 needs the package lists of Debian 12. A failed directory is kept in .cache/failed/sound-directories.`;
 
-const COMMAND = "npm run sound-directories --";
+const COMMAND = "npm run campaign -- sound-directories --";
 const HISTORY_DIRECTORIES = 10;
 const PROBLEM_LENGTH_MAX = 600;
 

@@ -1,64 +1,100 @@
-// `npm run long`: runs the long form of every check, one after the other, which takes hours. A failed step must
-// not keep the others from running. The last line is `N passed, N failed`, counted in steps.
-import { spawnSync } from "node:child_process";
-import { randomInt } from "node:crypto";
+// `npm run long`: runs the parts of long-parts.ts, and keeps each step's result and output outside the repository. A
+// failed step must not keep the others from running, and a result of other code must never spare a step.
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { projectRoot } from "../../interop/lib/paths.ts";
+import { cacheDir, projectRoot } from "../../interop/lib/paths.ts";
+import { PARTS, type Part } from "./long-parts.ts";
 
-const STEPS = [
-  "node dist/scripts/check/test.js --all",
-  "node dist/scripts/fuzz/seeded.js --minutes 10",
-  "FUZZ_RUNS=500 node dist/scripts/check/test.js rolled-back-majority",
-  "FUZZ_SEED=1 node dist/scripts/check/test.js src/member/damage/salvage",
-  "FUZZ_RUNS=all node dist/scripts/check/test.js src/storage/log/damage.test.ts",
-  `node dist/scripts/check/sim.js --journal --minutes 10 --seed ${randomInt(1, 1e9)}`,
-  `node dist/scripts/check/sim.js --minutes 20 --seed ${randomInt(1, 1e9)}`,
-  "node dist/scripts/check/sim.js --damage --seeds 2000",
-  "node dist/scripts/check/sim.js --damage --together --seeds 200",
-  "node dist/scripts/check/sim.js --degraded --seeds 200",
-  "node dist/scripts/check/sim.js --liveness --seeds 3000",
-  "node dist/scripts/check/model.js --large",
-  "node dist/scripts/check/planted.js",
-  "node dist/scripts/fuzz/edge.js --minutes 10",
-  "node dist/scripts/fuzz/calls.js --minutes 10",
-  "node dist/scripts/fuzz/calls.js --minutes 10 --members 3",
-  `node dist/scripts/fuzz/cost.js --minutes 60 --seed ${randomInt(1, 1e9)}`,
-  "node dist/interop/peers.js && node dist/interop/run.js",
-  "node dist/interop/run.js replacement: --rounds 100",
-  `node dist/interop/disks/run.js --seed ${randomInt(1, 1e9)}`,
-  `node dist/interop/disks/run.js --ignored-millis 0 --single 30 --triple 15 --seed ${randomInt(1, 1e9)}`,
-  `node dist/interop/sound-directories/run.js --seed ${randomInt(1, 1e8)}`,
-  `node dist/interop/networks/run.js scenarios --seed ${randomInt(1, 1e9)}`,
-  "node dist/interop/networks/run.js kubernetes",
-  "node dist/interop/networks/run.js partition",
-  "node dist/interop/networks/run.js bench",
-  "node dist/interop/ctl-compare/run.js",
-  `node dist/interop/operator-errors/run.js --loopback --seed ${randomInt(1, 1e9)}`,
-  `node dist/interop/operator-errors/run.js --seed ${randomInt(1, 1e9)}`,
-  `node dist/interop/incidents/run.js --first ${randomInt(1, 1e9)}`,
-  `node dist/interop/incidents/path/run.js --first ${randomInt(1, 1e6)}`,
-  "npm run conformance",
-  "bin/cairn lab run --all",
-  "node dist/bench/run.js",
-  "node dist/bench/grid/run.js",
-  "node dist/bench/budget/run.js --planted",
-];
-const USAGE = `npm run long -- [WORD...]   runs the steps that contain one of the words, or all
+const USAGE = `npm run long -- [PART...] [options]   runs these parts, those that are "nightly" or "weekly", or all
 
-  ${STEPS.join("\n  ")}
+  --list         prints the steps of the parts
+  --json         prints the parts, for a workflow
+  --report       prints a table of their latest results
+  --again        also runs the steps that have passed on this commit; by default, a run resumes
+  --seed N       the first seed of the random steps (derived from the commit)
+  --results DIR  where results and output are kept (the folder "long" of your cache directory)
 
-Nothing may be skipped: ".ci/tools long" installs what the steps need.`;
+The parts are: ${PARTS.map(({ name }) => name).join(", ")}.
 
-const filters = readCommandLine(USAGE, { allowPositionals: true }).positionals;
-const chosen = STEPS.filter((step) => filters.length === 0 || filters.some((word) => step.includes(word)));
-if (chosen.length === 0) refuse(USAGE, "No step contains one of these words.");
-const env = { ...process.env, CI: "true" };
-const failed: string[] = [];
-for (const step of chosen) {
-  console.log(`\n== ${step} (${Math.round(process.uptime() / 60)} min so far)`);
-  if (spawnSync(step, { shell: true, stdio: "inherit", cwd: projectRoot, env }).status !== 0)
-    failed.push(step);
+All of them take most of a day, on the Node that the executable ships. Nothing may be skipped:
+".ci/tools long" installs what they need. The last line is "N passed, N failed", counted in steps.`;
+
+type Result = { step: string; commit: string; seed: string; hasPassed: boolean; seconds: number };
+
+const { values, positionals: names } = readCommandLine(USAGE, {
+  allowPositionals: true,
+  options: {
+    list: { type: "boolean" },
+    json: { type: "boolean" },
+    report: { type: "boolean" },
+    again: { type: "boolean" },
+    seed: { type: "string" },
+    results: { type: "string", default: join(cacheDir, "long") },
+  },
+});
+const results = resolve(values.results);
+const pathOf = ({ name }: Part, at: number): string => join(results, `${name}-${at + 1}`);
+
+function resultOf(part: Part, at: number): Result | undefined {
+  const path = `${pathOf(part, at)}.json`;
+  const result: Result | undefined = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : undefined;
+  return result?.step === part.steps[at] ? result : undefined;
 }
-for (const step of failed) console.log(`FAILED: ${step}`);
-console.log(`${chosen.length - failed.length} passed, ${failed.length} failed`);
-process.exitCode = failed.length > 0 ? 1 : 0;
+
+function rowOf(part: Part): string {
+  const { name, schedule, steps } = part;
+  const known = steps.flatMap((_, at) => resultOf(part, at) ?? []);
+  if (known.length === 0) return `| \`${name}\` | ${schedule} | | not run | |`;
+  const minutes = Math.ceil(known.reduce((sum, { seconds }) => sum + seconds, 0) / 60);
+  const passed = known.length === steps.length ? "passed" : `${known.length} of ${steps.length} steps run`;
+  const outcome = known.every(({ hasPassed }) => hasPassed) ? passed : "**failed**";
+  const commits = [...new Set(known.map(({ commit }) => `\`${commit}\``))].join(", ");
+  return `| \`${name}\` | ${schedule} | ${minutes} min | ${outcome} | ${commits} |`;
+}
+
+function passes(part: Part, at: number, commit: string): boolean {
+  const [step, path, before] = [part.steps[at]!, pathOf(part, at), resultOf(part, at)];
+  // A failed step gets the same seed again.
+  const seed = values.seed ?? `${1 + Number.parseInt(commit.slice(0, 5), 16)}`;
+  console.log(`\n== ${part.name}: ${step.replaceAll("$SEED", seed)}`);
+  const isSame = before?.commit === commit && before.seed === seed && !commit.endsWith("-dirty");
+  if (isSame && before.hasPassed && !values.again) {
+    console.log("This step has already passed on this commit.");
+    return true;
+  }
+  const began = performance.now();
+  const { status } = spawnSync("bash", ["-o", "pipefail", "-c", `${step} 2>&1 | tee "$0.log"`, path], {
+    stdio: "inherit",
+    cwd: projectRoot,
+    env: { ...process.env, CI: "true", SEED: seed },
+  });
+  const seconds = Math.round((performance.now() - began) / 1000);
+  const result: Result = { step, commit, seed, hasPassed: status === 0, seconds };
+  writeFileSync(`${path}.json`, JSON.stringify(result));
+  return result.hasPassed;
+}
+
+function run(parts: readonly Part[]): void {
+  mkdirSync(results, { recursive: true });
+  const describe = ["describe", "--always", "--dirty", "--exclude=*"];
+  const commit = execFileSync("git", describe, { cwd: projectRoot, encoding: "utf8" }).trim();
+  const steps = parts.flatMap((part) => part.steps.map((_, at) => [part, at] as const));
+  const failed = steps.filter(([part, at]) => !passes(part, at, commit));
+  for (const [part, at] of failed) console.log(`FAILED: see ${pathOf(part, at)}.log`);
+  console.log(`${steps.length - failed.length} passed, ${failed.length} failed`);
+  process.exitCode = failed.length > 0 ? 1 : 0;
+}
+
+function partsNamed(word: string): Part[] {
+  const found = PARTS.filter(({ name, schedule }) => word === name || word === schedule);
+  return found.length > 0 ? found : refuse(USAGE, `There is no part "${word}".`);
+}
+
+const HEAD = "| Part | Schedule | Duration | Result | Commit |\n|---|---|---|---|---|";
+const chosen = names.length === 0 ? PARTS : names.flatMap(partsNamed);
+if (values.json) console.log(JSON.stringify(chosen.map(({ name, needsNodes }) => ({ name, needsNodes }))));
+else if (values.report) console.log([HEAD, ...chosen.map(rowOf)].join("\n"));
+else if (values.list) for (const { name, steps } of chosen) console.log([name, ...steps].join("\n  "));
+else run(chosen);

@@ -21,7 +21,7 @@ const SEEDS_AT_ONCE = 20;
 /** Only a test that hangs reaches this limit, and that does not count as finding the bug. */
 const TEST_MILLIS_MAX = 600_000;
 
-const USAGE = `node dist/scripts/check/planted.js [options]   checks that the tests find each planted bug
+const USAGE = `npm run campaign -- planted [options]   checks that the tests find each planted bug
 
   --seeds N     the most seeds to try for each bug (${SEEDS_MAX})
   --guarantees  only the bugs against docs/guarantees.md
@@ -148,7 +148,7 @@ const directory = copyOfTheBuild();
 for (const signal of ["SIGINT", "SIGTERM"])
   process.once(signal, () => {
     child?.kill();
-    rmSync(directory, { recursive: true });
+    rmSync(directory, { recursive: true, force: true });
     process.exit(1);
   });
 let missed = 0;
@@ -160,6 +160,6 @@ if (!values.guarantees) {
 console.log("\n| Planted bug | Test | Without the bug | With it |\n|---|---|---|---|");
 for (const bug of GUARANTEE_BUGS.filter(({ name }) => name.includes(only)))
   if (!(await breakGuarantee(directory, bug))) missed++;
-rmSync(directory, { recursive: true });
+rmSync(directory, { recursive: true, force: true });
 console.log(`${missed} not found`);
 process.exitCode = missed > 0 ? 1 : 0;

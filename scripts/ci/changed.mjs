@@ -102,7 +102,7 @@ export const RULES = [
   {
     paths: ["src/tools/doctor/"],
     words: ["doctor:", "plans:", "lab:"],
-    byHand: "npm run incidents && npm run incidents:path",
+    byHand: "npm run campaign -- incidents && npm run campaign -- request-path",
   },
   { paths: ["src/tools/lab/", "src/tools/lab-state/"], words: ["lab:"], byHand: "bin/cairn lab run --all" },
   { paths: ["src/tools/audit/", "src/service/audit/", "docs/audit.md"], words: ["lab: the audit log"] },
@@ -135,12 +135,12 @@ export const RULES = [
   { paths: ["docs/postgres.md"], words: ["journal: the set-up"] },
   { paths: ["docs/kubernetes-api-is-down.md"], byHand: 'npm run interop -- "nodes: runbook"' },
   { paths: ["scripts/site/", "scripts/build/docs.ts", "docs/README.md"], words: ["site:"] },
-  { paths: ["interop/sound-directories/"], words: ["inspect: sound"], byHand: "npm run sound-directories" },
-  { paths: ["interop/disks/", "interop/go/disk/"], words: ["real disks:"], byHand: "npm run power-cuts" },
+  { paths: ["interop/sound-directories/"], words: ["inspect: sound"], byHand: "npm run campaign -- sound-directories" },
+  { paths: ["interop/disks/", "interop/go/disk/"], words: ["real disks:"], byHand: "npm run campaign -- power-cuts" },
   {
     paths: ["interop/networks/", "interop/go/network/", "src/server/peer/"],
     words: ["real networks:"],
-    byHand: "npm run networks -- scenarios",
+    byHand: "npm run campaign -- networks scenarios",
   },
   { paths: ["bench/"], stages: ["bench"] },
   // The budget counts what a request and a start cost.
@@ -159,7 +159,7 @@ export const RULES = [
   {
     paths: ["scripts/check/model.ts", "scripts/check/raft.pml"],
     stages: ["fuzz"],
-    byHand: "npm run long -- model",
+    byHand: "npm run campaign -- model --large",
   },
   { paths: ["scripts/fuzz/"], stages: ["fuzz"] },
   { paths: ["interop/cases/"], stages: ["interop"] },

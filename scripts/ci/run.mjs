@@ -2,7 +2,7 @@
 // runs before the build, and it may import only from Node and from this folder.
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
-import { statSync } from "node:fs";
+import { rmSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { changedPaths, planFor } from "./changed.mjs";
@@ -97,6 +97,9 @@ if (values["dry-run"]) {
   process.exit(0);
 }
 install();
+// The stages of one run share one build of the release; see interop/lib/process/release.ts.
+process.env.CAIRN_RELEASE_DIR = `${process.cwd()}/.cache/release-${process.pid}`;
+process.on("exit", () => rmSync(process.env.CAIRN_RELEASE_DIR, { recursive: true, force: true }));
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => stopSteps(signal));
 const results = [];
 for (const stage of chosen) results.push(await runStage(stage, console.log));

@@ -75,8 +75,13 @@ async function runStep(command, result, print) {
   if (code === 0) return;
   result.outcome = "FAILED";
   // A test that failed on another version of Node may pass on this one.
-  const isReplayed = replays.size > 0 && /^(npm test|node dist\/(?!scripts\/ci\/))/.test(command);
-  result.replays.push(...(isReplayed ? replays : [command]));
+  const [shipped] = /^node \S{1,40}shipped-node\.js/.exec(command) ?? [];
+  const onSameNode = (replay) =>
+    replay
+      .replace("npm test --", `${shipped} dist/scripts/check/test.js`)
+      .replace("npm run interop --", `${shipped} dist/interop/run.js`);
+  if (replays.size === 0 || !/^(npm test|node dist\/)/.test(command)) result.replays.push(command);
+  else result.replays.push(...(shipped === undefined ? replays : [...replays].map(onSameNode)));
 }
 
 const duration = (seconds) =>

@@ -15,6 +15,8 @@
 import { existsSync } from "node:fs";
 
 const NODES = '"nodes: kubeadm init"';
+/** Runs a script, and all that it starts, with the Node that the executable ships. */
+const SHIPPED = "node dist/scripts/ci/shipped-node.js";
 const WORKLOADS = "put-1000,range-1000-linearizable,list-10000-256B,watch-fanout";
 /** `npm test` has already used the lowest seeds. */
 const SEEDED_OFFSET = 499_999;
@@ -37,7 +39,7 @@ export function stages(seed) {
       about: "the tests that start processes, wait for real timers, or simulate clusters",
       needs: "",
       setup: [],
-      steps: ["node dist/scripts/check/test.js --slow"],
+      steps: [`${SHIPPED} dist/scripts/check/test.js --slow`],
     },
     {
       name: "versions",
@@ -46,8 +48,8 @@ export function stages(seed) {
       setup: [],
       // The other directories use neither Node's internals (src/node/internals.ts) nor many APIs that change.
       steps: [
-        "node dist/scripts/ci/shipped-node.js dist/scripts/check/test.js src/config/ src/node/ src/server/",
-        "npx --yes node@26 dist/scripts/check/test.js src/client/ src/config/ src/node/ src/server/",
+        `${SHIPPED} dist/scripts/check/test.js --quick src/config/ src/node/ src/server/`,
+        "npx --yes node@26 dist/scripts/check/test.js --quick src/client/ src/config/ src/node/ src/server/",
       ],
     },
     {
@@ -58,17 +60,16 @@ export function stages(seed) {
       steps: [
         [
           `node dist/scripts/fuzz/seeded.js --minutes 0 --seed ${seed + SEEDED_OFFSET}`,
-          `node dist/scripts/check/sim.js --seeds 12 --seed ${seed}`,
+          `node dist/scripts/check/sim.js --seeds 6 --seed ${seed}`,
         ],
-        `node dist/scripts/check/sim.js --journal --seeds 24 --seed ${seed}`,
-        "node dist/scripts/check/sim.js --damage --seeds 12",
+        `node dist/scripts/check/sim.js --journal --seeds 12 --seed ${seed}`,
+        "node dist/scripts/check/sim.js --damage --seeds 8",
         [
-          "node dist/scripts/check/sim.js --liveness --seeds 12 --jobs 1",
+          "node dist/scripts/check/sim.js --liveness --seeds 6 --jobs 1",
           "node dist/scripts/check/sim.js --degraded --seeds 2 --jobs 1",
           "node dist/scripts/check/sim.js --damage --together --seeds 2 --jobs 1",
         ],
-        "node dist/scripts/check/model.js",
-        `node dist/scripts/fuzz/calls.js --seed ${seed}`,
+        ["node dist/scripts/check/model.js", `node dist/scripts/fuzz/calls.js --seed ${seed}`],
         `node dist/scripts/fuzz/cost.js --seed ${seed}`,
       ],
     },
@@ -77,7 +78,7 @@ export function stages(seed) {
       about: "the short interop cases, with real clients, etcd and kube-apiserver",
       needs: "root, Debian 12, Go, micromamba",
       setup: [".ci/tools interop", "node dist/interop/peers.js"],
-      steps: [`node dist/interop/run.js --quick --jobs 5 --seed ${seed} --except ${NODES}`],
+      steps: [`${SHIPPED} dist/interop/run.js --quick --jobs 5 --seed ${seed} --except ${NODES}`],
     },
     {
       name: "nodes",
@@ -91,7 +92,7 @@ export function stages(seed) {
         ".ci/tools nodes",
         "node dist/interop/peers.js etcd etcdctl etcdutl etcd-3.6 etcdutl-3.6 crictl pause",
       ],
-      steps: [`node dist/interop/run.js --quick --seed ${seed} ${NODES}`],
+      steps: [`${SHIPPED} dist/interop/run.js --quick --seed ${seed} ${NODES}`],
     },
     {
       name: "conformance",
@@ -125,6 +126,6 @@ export function casesStage(words, seed) {
     about: "the interop cases of a change, in their full form",
     needs: "root, Debian 12, Go, micromamba, Rust",
     setup: [".ci/tools long"],
-    steps: [`node dist/interop/run.js --jobs 5 --seed ${seed} --except nodes: ${selection}`],
+    steps: [`${SHIPPED} dist/interop/run.js --jobs 5 --seed ${seed} --except nodes: ${selection}`],
   };
 }

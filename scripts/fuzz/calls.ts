@@ -1,4 +1,4 @@
-// `npm run fuzz:calls`: sends calls of any method, with random bytes and frames in random order, to real member
+// `npm run campaign -- calls`: sends calls of any method, with random bytes and frames in random order, to real member
 // processes. A round consists of many conversations, each on one connection and determined by its seed. After a round
 // all members must run, respond, have stayed within their memory limit, and serve the same HashKV after kill -9 and a
 // restart. A failure is reduced to as few seeds as possible. A last round sends garbage on many short connections, which
@@ -42,7 +42,7 @@ const GARBAGE_AT_ONCE = 16;
 /** The normal growth of a member between two garbage collections. */
 const GROWTH_MIB_MAX = 150;
 
-const USAGE = `npm run fuzz:calls -- [options]   sends random calls, bytes and frames to real members
+const USAGE = `npm run campaign -- calls [options]   sends random calls, bytes and frames to real members
 
   --minutes N        duration (1)
   --seed S           the first seed (default: random)
@@ -243,7 +243,7 @@ async function reportFailure(
   const culprits = await narrow(command, seeds);
   const members = memberCount === 1 ? "" : ` --members ${memberCount}`;
   console.log(
-    `  replay: npm run fuzz:calls -- --minutes 0 --seed ${culprits[0]} --conversations ${culprits.length}${members}`,
+    `  replay: npm run campaign -- calls --minutes 0 --seed ${culprits[0]} --conversations ${culprits.length}${members}`,
   );
 }
 
@@ -293,7 +293,7 @@ async function main(): Promise<void> {
     } catch (error) {
       failed++;
       console.log(`FAILED: ${errorText(error)}`);
-      console.log(`  replay: npm run fuzz:calls -- --minutes 0 --seed ${firstSeed} --garbage ${garbage}`);
+      console.log(`  replay: npm run campaign -- calls --minutes 0 --seed ${firstSeed} --garbage ${garbage}`);
     }
   }
   console.log(`${passed} passed, ${failed} failed`);

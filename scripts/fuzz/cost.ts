@@ -1,4 +1,4 @@
-// `npm run fuzz:cost`: grows inputs for every listener and RPC of a real member process, and fails when their cost
+// `npm run campaign -- cost`: grows inputs for every listener and RPC of a real member process, and fails when their cost
 // grows superlinearly or stalls the member. It must survive a member that freezes or exits.
 import { join, resolve } from "node:path";
 import { makeCertificates } from "../../interop/lib/certificates.ts";
@@ -21,7 +21,7 @@ import {
   WAIT_MILLIS_MAX,
 } from "./cost/oracle.ts";
 
-const USAGE = `npm run fuzz:cost -- [options]
+const USAGE = `npm run campaign -- cost [options]
 
 Starts a member with authentication and a filled store, and doubles one dimension of an input at a time: a
 length, count, depth, number of fragments or repetition. An input fails when
@@ -113,7 +113,7 @@ async function runInput(meter: Meter, input: Input, position: string): Promise<R
   const shown = options.verbose ? costs : fault === undefined ? [] : costs.slice(-3);
   for (const cost of shown) console.log(`    ${describe(cost)}`);
   const bin = options.bin === undefined ? "" : ` --bin ${options.bin}`;
-  if (fault !== undefined) console.log(`  replay: npm run fuzz:cost -- --only '${nameOf(input)}'${bin}`);
+  if (fault !== undefined) console.log(`  replay: npm run campaign -- cost --only '${nameOf(input)}'${bin}`);
   return result;
 }
 

@@ -9,6 +9,7 @@ import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { moduleUrl } from "../../src/node/process/module-url.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
+import { PARTS } from "../../scripts/check/long-parts.ts";
 
 const ROOT = projectFile("/");
 
@@ -68,6 +69,19 @@ test("each word that .ci/run --changed can choose selects an interop case", asyn
   const { RULES } = await import(pathToFileURL(join(ROOT, "scripts/ci/changed.mjs")).href);
   const names = interopCases().join("\n");
   for (const { words = [] } of RULES) for (const word of words) assert.ok(names.includes(word), word);
+});
+
+test("every interop case belongs to exactly one part of npm run long, and every campaign to some part", () => {
+  const steps = PARTS.flatMap((part) => part.steps);
+  const patterns = steps.flatMap((step) => /'(\^[^']*)'/.exec(step)?.[1] ?? []).map((text) => new RegExp(text));
+  const names = interopCases().filter(Boolean);
+  const wrong = names.filter((name) => patterns.filter((pattern) => pattern.test(name)).length !== 1);
+  assert.deepEqual(wrong, [], "change scripts/check/long-parts.ts");
+  for (const pattern of patterns) assert.ok(names.some((name) => pattern.test(name)), `${pattern}`);
+  for (const name of read("scripts/check/campaign.ts").match(/(?<=^ {2}\[")[\w-]+/gm)!)
+    assert.ok(steps.some((step) => step.includes(`campaign.js ${name}`)), name);
+  for (const { name, schedule } of PARTS)
+    assert.ok(read("docs/test-suite.md").includes(`| \`${name}\` | ${schedule} |`), `the row of ${name}`);
 });
 
 test("each guarantee names tests that exist, and CI runs one of them", () => {

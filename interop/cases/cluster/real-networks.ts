@@ -1,5 +1,5 @@
 // One short scenario of the network rig (decision 345). It checks what must hold however slow the machine is, and leaves
-// the comparison of times to `npm run networks`.
+// the comparison of times to `npm run campaign -- networks`.
 import { type Case, check } from "../../lib/case.ts";
 import { makeRunDir } from "../../lib/paths.ts";
 import { realEtcd } from "../../lib/server.ts";

@@ -135,7 +135,7 @@ async function killOne(cluster: Cluster, round: number): Promise<void> {
   check(wasRunning, `${victim.name} exited unexpectedly`);
 }
 
-const endurance: Body = async (cluster, plane, { nodes, churn, minutes, killSeconds }) => {
+const endurance: Body = async (cluster, plane, { nodes, churn, minutes, faultSeconds }) => {
   await plane.growTo(nodes);
   await plane.waitFor(async () => (await plane.readyNodes()) === nodes, "ready nodes");
   await plane.create("/apis/apps/v1/namespaces/default/daemonsets", {
@@ -151,8 +151,8 @@ const endurance: Body = async (cluster, plane, { nodes, churn, minutes, killSeco
   const meter = new Meter(cluster);
   const started = performance.now();
   const kill = async () => {
-    for (let round = 0; (round + 0.5) * killSeconds < minutes * 60; round++) {
-      await reach(started + (round + 0.5) * killSeconds * 1000);
+    for (let round = 0; (round + 0.5) * faultSeconds < minutes * 60; round++) {
+      await reach(started + (round + 0.5) * faultSeconds * 1000);
       await killOne(cluster, round).catch(note);
       const dropped = await plane.repeatDroppedUpdates().catch(note);
       if (dropped) say(`retried ${dropped} updates that kwok had abandoned`);

@@ -1,5 +1,5 @@
 // The doctor on three kubeadm nodes behind HAProxy and keepalived, where a broken node does not stop kubectl.
-// `npm run incidents:path` has many more faults, on single nodes.
+// `npm run campaign -- request-path` has many more faults, on single nodes.
 import { type Case, equal, match } from "../../lib/case.ts";
 import { install } from "../../lib/nodes/installations.ts";
 import { LOCAL_KUBECTL } from "../../lib/nodes/kubeadm.ts";

@@ -1,5 +1,5 @@
 // Members on real ext4, XFS and Btrfs, above a device that loses power or fails a write (decision 335). Random power cuts
-// have their own runner, `npm run power-cuts`.
+// have their own runner, `npm run campaign -- power-cuts`.
 import { FILE_SYSTEM_KINDS, type FileSystemKind } from "../../disks/file-system.ts";
 import { inSandbox, whyNoSandbox } from "../../disks/sandbox.ts";
 import type { SCENARIOS } from "../../disks/scenarios.ts";

@@ -1,4 +1,4 @@
-// A few histories of `npm run sound-directories`.
+// A few histories of `npm run campaign -- sound-directories`.
 import { basename } from "node:path";
 import { type Case, check } from "../../lib/case.ts";
 import { makeRunDir } from "../../lib/paths.ts";

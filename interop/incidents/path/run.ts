@@ -1,4 +1,4 @@
-// `npm run incidents:path`: breaks one hop of a request on a real node of kubeadm or k3s, runs `cairn doctor` with the
+// `npm run campaign -- request-path`: breaks one hop of a request on a real node of kubeadm or k3s, runs `cairn doctor` with the
 // command that fails, and cures the fault. A node is used for many seeds,
 // so the logs of cured faults are there to mislead the doctor.
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ import { linuxReleaseDir } from "../../lib/process/release.ts";
 import { runProgram } from "../../lib/process/run-program.ts";
 import { MANIFEST, PATH_FAULTS, type PathFault, prelude } from "./faults.ts";
 
-const USAGE = `npm run incidents:path -- [SEED...] [options]   runs these seeds, or a range
+const USAGE = `npm run campaign -- request-path [SEED...] [options]   runs these seeds, or a range
 
   --first N    the first seed (1)
   --seeds N    the number of seeds (60)

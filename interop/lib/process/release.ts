@@ -9,7 +9,9 @@ import { mustRun } from "./command.ts";
 /** This host's architecture, as written in the release's file names. */
 export const ARCHITECTURE: string = process.arch.replace("x64", "amd64");
 
-let built: Promise<string> | undefined;
+/** `.ci/run` names a directory in which an earlier stage may have left the release. */
+const shared = process.env["CAIRN_RELEASE_DIR"];
+let built = shared && existsSync(join(shared, "SHA256SUMS")) ? Promise.resolve(shared) : undefined;
 let builtForLinux: Promise<string> | undefined;
 
 /** `args` are passed to `npm run release`. Returns `out`. */
@@ -21,7 +23,7 @@ export async function buildRelease(out: string, ...args: string[]): Promise<stri
 
 /** The whole release for this host's architecture, built once per run. */
 export function releaseDir(): Promise<string> {
-  built ??= buildRelease(makeRunDir("release"), "--arch", ARCHITECTURE);
+  built ??= buildRelease(shared ?? makeRunDir("release"), "--arch", ARCHITECTURE);
   return built;
 }
 

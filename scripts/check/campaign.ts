@@ -1,0 +1,28 @@
+// `npm run campaign`: starts one of the random or exhaustive checks that have a runner of their own.
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+
+const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string])[] = [
+  ["calls", "scripts/fuzz/calls", "random calls and frames, sent to real members"],
+  ["cost", "scripts/fuzz/cost", "CPU time and memory as an input grows"],
+  ["edge", "scripts/fuzz/edge", "random connections to the network code"],
+  ["model", "scripts/check/model", "the model of raft"],
+  ["planted", "scripts/check/planted", "planted bugs, which the tests must find"],
+  ["power-cuts", "interop/disks/run", "power cuts on real file systems"],
+  ["sound-directories", "interop/sound-directories/run", "the checks for damage, on undamaged data"],
+  ["networks", "interop/networks/run", "slow and lossy networks, beside etcd"],
+  ["grid", "bench/grid/run", "degraded members, beside etcd"],
+  ["operator-errors", "interop/operator-errors/run", "the recovery page, with mistakes"],
+  ["incidents", "interop/incidents/run", "the doctor, on generated faults of etcd"],
+  ["request-path", "interop/incidents/path/run", "the doctor, on generated faults in front of etcd"],
+];
+const USAGE = `npm run campaign -- NAME [options]   runs one campaign; NAME --help lists its options
+
+${CAMPAIGNS.map(([name, , about]) => `  ${name.padEnd(19)}${about}`).join("\n")}`;
+
+const [, path] = CAMPAIGNS.find(([name]) => name === process.argv[2]) ?? [];
+if (path === undefined) {
+  readCommandLine(USAGE, { strict: false });
+  refuse(USAGE, "Name one of the campaigns.");
+}
+process.argv.splice(2, 1);
+await import(`../../${path}.js`);

@@ -1,0 +1,106 @@
+// The checks that take too long for each commit, in parts with a schedule. A part should end within 45 minutes on two
+// cores; split it when it does not. Every interop case must belong to exactly one part.
+
+export type Part = {
+  readonly name: string;
+  readonly schedule: "nightly" | "weekly";
+  /** Shell commands, which find the first seed in $SEED. */
+  readonly steps: readonly string[];
+  /** It needs a host with cgroup v1. */
+  readonly needsNodes?: boolean;
+};
+
+const TEST = "dist/scripts/check/test.js";
+const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
+const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
+/** Runs the interop cases whose names begin with a match of `pattern`, in their full form. */
+const cases = (pattern: string, options = "--jobs 3"): string =>
+  `node dist/interop/run.js '^(${pattern})' ${options} --seed $SEED`;
+const nodes = (pattern: string): string => cases(`nodes: (${pattern})`, "--jobs 1");
+
+const nightly = (name: string, ...steps: string[]): Part => ({ name, schedule: "nightly", steps });
+const weekly = (name: string, ...steps: string[]): Part => ({ name, schedule: "weekly", steps });
+const onNodes = (name: string, ...steps: string[]): Part => ({ ...weekly(name, ...steps), needsNodes: true });
+
+export const PARTS: readonly Part[] = [
+  nightly("unit", `node ${TEST}`, `npx --yes node@20 ${TEST} --slow`, `npx --yes node@26 ${TEST} --all`),
+  nightly("simulation", sim("--minutes 20"), sim("--journal --minutes 10"), campaign("model --large")),
+  nightly("upgrades", cases("upgrade:"), cases("import:|rollback:|snapshot:|bodies:")),
+  weekly(
+    "seeded",
+    "node dist/scripts/fuzz/seeded.js --minutes 10 --seed $SEED",
+    `FUZZ_RUNS=500 node ${TEST} rolled-back-majority`,
+    `FUZZ_SEED=1 node ${TEST} src/member/damage/salvage`,
+    `FUZZ_RUNS=all node ${TEST} src/storage/log/damage.test.ts`,
+  ),
+  weekly(
+    "simulated-faults",
+    sim("--damage --minutes 12"),
+    sim("--damage --together --minutes 4"),
+    sim("--degraded --minutes 4"),
+    sim("--liveness --minutes 15"),
+  ),
+  weekly(
+    "fuzzers",
+    campaign("edge --minutes 5 --seed $SEED"),
+    campaign("calls --minutes 5 --seed $SEED"),
+    campaign("calls --minutes 5 --members 3 --seed $SEED"),
+    campaign("cost --minutes 20 --seed $SEED"),
+  ),
+  weekly("planted", campaign("planted"), "node dist/bench/budget/run.js --planted"),
+  weekly(
+    "api",
+    cases("differential:|configuration:|gateway:|auth:|metrics:|health:|h2spec|accepted:|raft traces:"),
+    cases("etcdctl|input:|completion:|client|other clients|proxies:"),
+    cases("certificates:|cairn cert:"),
+  ),
+  weekly(
+    "limits",
+    cases("cost:|overload:|quota:|memory|disk:"),
+    cases("small member:|host:|refused calls:"),
+  ),
+  weekly("cluster", cases("cluster:|peer:|discovery:"), cases("replacement:", "--rounds 100")),
+  weekly("failover", cases("failover:"), cases("degraded member:|conditions:|slow disk:|real networks:")),
+  weekly(
+    "storage",
+    cases("storage |real disks:"),
+    cases("inspect:|salvage:|self-repair:|whole copy:|member recovery:"),
+  ),
+  weekly("backup", cases("backup"), cases("restore|copies:")),
+  weekly("procedures", cases("membership:|operator errors:"), cases("plans:")),
+  weekly("doctor", cases("doctor:"), cases("dashboard:|monitoring:")),
+  weekly("lab", cases("lab:"), "bin/cairn lab run --all"),
+  weekly("kubernetes", cases("kube-apiserver:|chart:"), cases("node ramp:")),
+  weekly("postgres", cases("journal|from kine")),
+  weekly("postgres-faults", cases("database faults:"), cases("patroni:")),
+  weekly("release", cases("package:|platforms:|site:"), cases("release:|shipped:|executable:|install:")),
+  weekly("guest", cases("guest:")),
+  weekly("etcd-suites", "node dist/interop/conformance/run.js"),
+  weekly(
+    "power-cuts",
+    campaign("power-cuts --seed $SEED"),
+    campaign("power-cuts --ignored-millis 0 --single 30 --triple 15 --seed $SEED"),
+  ),
+  weekly("sound-directories", campaign("sound-directories --seed $SEED")),
+  weekly(
+    "networks",
+    campaign("networks scenarios --seeds 15 --seed $SEED"),
+    ...["kubernetes", "partition", "bench"].map((comparison) => campaign(`networks ${comparison}`)),
+  ),
+  weekly(
+    "operator-errors",
+    campaign("operator-errors --loopback --runs 40 --seed $SEED"),
+    campaign("operator-errors --runs 60 --seed $SEED"),
+  ),
+  weekly("benchmarks", "node dist/bench/run.js --pairs 1"),
+  onNodes("grid", campaign("grid")),
+  onNodes("incidents", campaign("incidents --first $SEED")),
+  onNodes("request-path", campaign("request-path --seeds 20 --first $SEED")),
+  onNodes("kubeadm", nodes("the rig|kubeadm"), nodes("the doctor, ")),
+  onNodes("runbook-etcd", nodes("runbook:.* on etcd$")),
+  onNodes("runbook-cairn", nodes("runbook:(?!.* on etcd$)")),
+  onNodes("distributions", nodes("the page|the doctor finds"), nodes("k3s|the chart")),
+  onNodes("migration", nodes("from etcd|a switch")),
+  // Slow growth shows only in one long run, so this part takes twice as long as the others.
+  weekly("soak", cases("control plane:", "--executable --minutes 90 --fault-seconds 200")),
+];
