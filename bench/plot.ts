@@ -10,7 +10,8 @@ import type { MemorySeries } from "./session.ts";
 const USAGE = `node dist/bench/plot.js PLOT RESULTS.json... [--out FILE]   draws the --json of the benchmark into docs/PLOT.svg
 
   latency   write latency against offered load, from one file with day-curve of both servers
-  memory    memory over time, from idle, the days and the bursts: a panel for each workload, a line for each run`;
+  memory    memory over time, from idle, the days and the bursts: a panel for each workload, a line for each run
+  soak      the samples that the interop case "control plane:" writes to .cache/soak.json`;
 
 interface Results {
   readonly machine: { readonly cores: number; readonly node: string | null };
@@ -19,6 +20,8 @@ interface Results {
     readonly ours: number;
     readonly peer: number | null;
   }[];
+  /** By the title of each panel, one value per minute for each member. It is null while the member is down. */
+  readonly soak?: Readonly<Record<string, readonly (readonly (number | null)[])[]>>;
   readonly memory?: readonly MemorySeries[];
 }
 
@@ -129,25 +132,52 @@ function drawLatency(results: Results): string {
   ]);
 }
 
-function memoryPanel(runs: readonly MemorySeries[], top: number): string[] {
-  const all = runs.flatMap(({ samples }) => samples);
-  const minutes = all.reduce((most, { seconds }) => Math.max(most, seconds), 1) / 60;
-  const ticks = ticksUpTo(all.reduce((most, { mib }) => Math.max(most, ...mib), 1));
+type Curve = {
+  readonly colour: string;
+  readonly points: readonly (readonly [minutes: number, value: number])[];
+};
+
+function panel(title: string, unit: string, curves: readonly Curve[], row: number): string[] {
+  const [all, top] = [curves.flatMap(({ points }) => points), TOP + row * PANEL_HEIGHT];
+  const minutes = all.reduce((most, [time]) => Math.max(most, time), 1 / 60);
+  const ticks = ticksUpTo(all.reduce((most, [, value]) => Math.max(most, value), 1));
   // A run ends a little before or after its nominal time, which should still be the last label.
   const times = ticksUpTo(minutes * 0.97).filter((time) => time <= minutes * 1.03);
   const x = linearScale(Math.max(minutes, ...times), LEFT, RIGHT);
   const y = linearScale(ticks.at(-1)!, top + PANEL_BOTTOM, top + PANEL_TOP);
   return [
-    `<g font-weight="bold">${text(LEFT, top + 14, runs[0]!.workload)}</g>`,
-    ...ticks.map((mib) => gridLine(y(mib), `${mib} MiB`)),
+    `<g font-weight="bold">${text(LEFT, top + 14, title)}</g>`,
+    ...ticks.map((value) => gridLine(y(value), `${value}${unit}`)),
     ...times.map((time) => text(x(time), y(0) + 20, `${time} min`, "middle")),
-    ...runs.map(({ side, samples }) =>
+    ...curves.map(({ colour, points }) =>
       line(
-        samples.map(({ seconds, mib }) => [x(seconds / 60), y(Math.max(...mib))]),
-        strokeOf(SERVERS.find((server) => server.side === side)!.colour, 1),
+        points.map(([time, value]) => [x(time), y(value)]),
+        strokeOf(colour, 1),
       ),
     ),
   ];
+}
+
+function memoryCurve({ side, samples }: MemorySeries): Curve {
+  const { colour } = SERVERS.find((server) => server.side === side)!;
+  return { colour, points: samples.map(({ seconds, mib }) => [seconds / 60, Math.max(...mib)]) };
+}
+
+function drawSoak({ soak = {} }: Results): string {
+  const colours = ["#0072b2", "#e69f00", "#009e73"];
+  const panels = Object.entries(soak).map(([title, series], row) => {
+    const curves = series.map((values, member) => ({
+      colour: series.length > 1 ? colours[member]! : "#333",
+      points: values.flatMap((value, at) => (value === null ? [] : [[at + 1, value] as const])),
+    }));
+    return panel(title, "", curves, row);
+  });
+  const names = colours.map((colour, i) => legend(i + 1, `m${i + 1}`, strokeOf(colour, 2)));
+  const [title, subtitle] = [
+    "A control plane under random faults",
+    "m1 is not restarted after the first quarter",
+  ];
+  return picture(title, subtitle, TOP + panels.length * PANEL_HEIGHT, [...names, ...panels.flat()]);
 }
 
 function drawMemory(files: readonly Results[]): string {
@@ -162,10 +192,7 @@ function drawMemory(files: readonly Results[]): string {
     [
       ...SERVERS.map(({ name, colour }, i) => legend(i + 1, name, strokeOf(colour, 2))),
       ...names.flatMap((name, i) =>
-        memoryPanel(
-          runs.filter(({ workload }) => workload === name),
-          TOP + i * PANEL_HEIGHT,
-        ),
+        panel(name, " MiB", runs.filter(({ workload }) => workload === name).map(memoryCurve), i),
       ),
     ],
   );
@@ -184,11 +211,15 @@ const { values, positionals } = readCommandLine(USAGE, {
   allowPositionals: true,
 });
 const [plot, ...inputs] = positionals;
-if (plot !== "memory" && plot !== "latency") refuse(USAGE, "the first argument must be latency or memory");
+if (plot !== "memory" && plot !== "latency" && plot !== "soak")
+  refuse(USAGE, "the first argument must be latency, memory or soak");
 if (inputs.length === 0) refuse(USAGE, "name a file that npm run bench has written with --json");
 if (plot !== "memory" && inputs.length > 1) refuse(USAGE, `the plot "${plot}" takes only one file`);
 const files = inputs.map(readResults);
 const output = values.out ?? join(projectRoot, `docs/${plot}.svg`);
 mkdirSync(dirname(output), { recursive: true });
-writeFileSync(output, plot === "memory" ? drawMemory(files) : drawLatency(files[0]!));
+writeFileSync(
+  output,
+  plot === "memory" ? drawMemory(files) : { latency: drawLatency, soak: drawSoak }[plot](files[0]!),
+);
 console.log(output);

@@ -1,32 +1,35 @@
-// A whole control plane with pod churn on three members with mutual TLS (decision 181). Failures are collected and
+// The soak: a whole control plane on three members with mutual TLS, backup and audit log (decision 181). Failures are collected and
 // reported at the end, so that one slow request does not abort a long run.
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
-import { type Case, check, type Settings } from "../../lib/case.ts";
+import { Client } from "../../../src/client/client.ts";
+import { type BackupProcess, withBackup } from "../../lib/backup.ts";
+import { type Case, check, equal, type Settings } from "../../lib/case.ts";
 import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster } from "../../lib/cluster.ts";
-import { times, withCluster } from "../../lib/cluster-case.ts";
-import { makeRunDir } from "../../lib/paths.ts";
+import { withCluster } from "../../lib/cluster-case.ts";
+import { makeRunDir, outputDir, projectRoot } from "../../lib/paths.ts";
 import { missingTool } from "../../lib/process/client-program.ts";
-import { runCommand } from "../../lib/process/command.ts";
+import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { cpuMs, memoryMb } from "../../lib/process/process-usage.ts";
-import type { Server } from "../../lib/server.ts";
+import { random } from "../../lib/random.ts";
+import { readTls, Server, type ServerCommand } from "../../lib/server.ts";
 import { ControlPlane, kubernetesRelease } from "./control-plane-setup.ts";
 import { PodChurn, podsOf } from "./pod-churn.ts";
+import { SOAK_FAULTS } from "./soak-faults.ts";
+import { Witness } from "./witness.ts";
 
 const MINUTE_MS = 60_000;
-/** Longer than a controller's lease renewal deadline, so that the controller cannot depend on the member's restart. */
-const DOWN_MS = 15_000;
 const RAMP_STEP_MS = 30_000;
-/** The key history grows until the API server's second compaction, which must happen in the first third of the run. */
+/** The key history grows until the API server's second compaction, which must happen in the first half of the run. */
 const LEVEL_MINUTES_MIN = 30;
-/** Limits on growth: mean usage in the last third of the run, divided by mean usage in the middle third. */
-const GROWTH_MAX = { memory: 1.1, disk: 1.2, descriptors: 1.1 };
+/** Limits on growth: mean usage in the last quarter of the run, divided by that in the quarter before. */
+const GROWTH_MAX = { memory: 1.1, disk: 1.2, descriptors: 1.1, threads: 1.1 };
 
 type Usage = Record<keyof typeof GROWTH_MAX, number>;
-type Body = (cluster: Cluster, plane: ControlPlane, settings: Settings["plane"]) => Promise<void>;
+type Body = (cluster: Cluster, plane: ControlPlane, settings: Settings) => Promise<void>;
 
 /** Prints immediately. The runner buffers console.log until the case ends. */
 function say(line: string): void {
@@ -39,11 +42,12 @@ function reach(time: number): Promise<void> {
 
 async function usageOf(server: Server): Promise<Usage> {
   const disk = Number.parseInt((await runCommand(["du", "-sk", server.options.dataDir])).stdout, 10) / 1024;
-  if (!server.running) return { memory: Number.NaN, disk, descriptors: Number.NaN };
+  if (!server.running) return { memory: Number.NaN, disk, descriptors: Number.NaN, threads: Number.NaN };
   return {
-    memory: memoryMb(server.pid, "VmRSS"),
+    memory: memoryMb(server.pid, "RssAnon"),
     disk,
     descriptors: readdirSync(`/proc/${server.pid}/fd`).length,
+    threads: readdirSync(`/proc/${server.pid}/task`).length,
   };
 }
 
@@ -94,48 +98,74 @@ class Meter {
 }
 
 /**
- * A restart resets memory and file descriptors, so their growth is checked on the first member, which is never killed.
+ * A restart or a replacement resets the usage, so growth is checked on the first member, which is spared.
  */
 function growthFaults(history: readonly Usage[][]): string[] {
-  const third = Math.floor(history.length / 3);
-  const judged = [
-    [0, "memory"],
-    [0, "descriptors"],
-    [0, "disk"],
-    [1, "disk"],
-    [2, "disk"],
-  ] as const;
-  return judged.flatMap(([member, kind]) => {
-    const mean = (rows: Usage[][]) => rows.reduce((sum, row) => sum + row[member]![kind], 0) / rows.length;
-    const middle = mean(history.slice(-2 * third, -third));
-    const last = mean(history.slice(-third));
-    const text = `${kind} of m${member + 1}: ${middle.toFixed(1)} in the middle third, ${last.toFixed(1)} in the last`;
+  const quarter = Math.floor(history.length / 4);
+  return (Object.keys(GROWTH_MAX) as (keyof Usage)[]).flatMap((kind) => {
+    const mean = (rows: Usage[][]) => rows.reduce((sum, row) => sum + row[0]![kind], 0) / rows.length;
+    const middle = mean(history.slice(-2 * quarter, -quarter));
+    const last = mean(history.slice(-quarter));
+    const text = `${kind} of m1: ${middle.toFixed(1)} in the third quarter, ${last.toFixed(1)} in the last`;
     say(text);
     return last <= middle * GROWTH_MAX[kind] ? [] : [`still growing: ${text}`];
   });
 }
 
-/** Kills the leader in even rounds and a follower in odd ones, but never the first member. */
-async function killOne(cluster: Cluster, round: number): Promise<void> {
-  const [spared, ...others] = cluster.members;
-  if (round % 4 >= 2) others.reverse();
-  const wantsLeader = round % 2 === 0;
-  if (wantsLeader && (await cluster.leader()) === spared)
-    await cluster.etcdctl(["move-leader", await cluster.idOf(others[0]!.name)]);
-  const leader = await cluster.leader();
-  const victim = others.find((member) => (member === leader) === wantsLeader);
-  if (victim === undefined) throw new Error(`${leader.name} did not step down`);
-  const wasRunning = victim.server.running;
-  await victim.server.kill();
-  await delay(DOWN_MS);
-  const started = performance.now();
-  await victim.server.restart();
-  const ms = (performance.now() - started).toFixed(0);
-  say(`killed ${victim.name} (${wantsLeader ? "leader" : "follower"}); healthy ${ms} ms after its restart`);
-  check(wasRunning, `${victim.name} exited unexpectedly`);
+async function plot(history: readonly Usage[][], p99s: readonly number[]): Promise<void> {
+  const of = (kind: keyof Usage) => history[0]!.map((_, member) => history.map((row) => row[member]![kind]));
+  const soak = {
+    "Unreclaimable memory, MiB": of("memory"),
+    "File descriptors": of("descriptors"),
+    Threads: of("threads"),
+    "Data directory, MiB": of("disk"),
+    "p99 of one client's writes, ms": [p99s],
+  };
+  const path = join(outputDir, "soak");
+  writeFileSync(`${path}.json`, JSON.stringify({ soak }));
+  const program = join(projectRoot, "dist/bench/plot.js");
+  say(await mustRun([process.execPath, program, "soak", `${path}.json`, "--out", `${path}.svg`]));
 }
 
-const endurance: Body = async (cluster, plane, { nodes, churn, minutes, faultSeconds }) => {
+/** Restores the backup, and compares every key that a member then serves with the cluster's. */
+async function checkRestore(backup: BackupProcess, live: Client, witness: Witness, subject: ServerCommand) {
+  const { kvs, header } = await live.kv.get("/", { prefix: true });
+  await backup.reaches(header!.revision);
+  const dataDir = join(backup.dir, "restored");
+  await backup.must(["restore", `--revision=${header!.revision}`, "--data-dir", dataDir, "--apply"]);
+  const server = await Server.start(subject, { dataDir });
+  const restored = new Client({ endpoints: server.endpoint });
+  try {
+    equal((await restored.kv.get("/", { prefix: true })).kvs, kvs, "the restored keys");
+    await witness.check(restored);
+    say(`the restored backup has the same ${kvs.length} keys as the cluster at revision ${header!.revision}`);
+  } finally {
+    await restored.close();
+    await server.stop();
+  }
+}
+
+type Soak = { cluster: Cluster; plane: ControlPlane; backup: BackupProcess; witness: Witness };
+
+async function injectFaults({ cluster, backup }: Soak, settings: Settings, note: (fault: unknown) => void) {
+  const { minutes, faultSeconds } = settings.plane;
+  const [started, next] = [performance.now(), random(settings.seed)];
+  const left: string[] = [];
+  for (let seconds = faultSeconds / 2; seconds < minutes * 60; seconds += faultSeconds) {
+    await reach(started + seconds * 1000);
+    for (const { name, server } of cluster.members) if (!server.running) note(`${name} exited unexpectedly`);
+    // Every kind occurs before any is repeated.
+    if (left.length === 0) left.push(...Object.keys(SOAK_FAULTS));
+    const kind = left.splice(Math.floor(next() * left.length), 1)[0]!;
+    const victim = cluster.members[next() < 0.5 ? 1 : 2]!;
+    await SOAK_FAULTS[kind]!({ cluster, backup, victim }, seconds < minutes * 15).then(() => say(kind), note);
+  }
+}
+
+/** Returns what went wrong. */
+async function endure(soak: Soak, settings: Settings): Promise<string[]> {
+  const { cluster, plane, witness } = soak;
+  const { nodes, churn, minutes } = settings.plane;
   await plane.growTo(nodes);
   await plane.waitFor(async () => (await plane.readyNodes()) === nodes, "ready nodes");
   await plane.create("/apis/apps/v1/namespaces/default/daemonsets", {
@@ -150,27 +180,28 @@ const endurance: Body = async (cluster, plane, { nodes, churn, minutes, faultSec
   const pods = new PodChurn(plane, churn);
   const meter = new Meter(cluster);
   const started = performance.now();
-  const kill = async () => {
-    for (let round = 0; (round + 0.5) * faultSeconds < minutes * 60; round++) {
-      await reach(started + (round + 0.5) * faultSeconds * 1000);
-      await killOne(cluster, round).catch(note);
-      const dropped = await plane.repeatDroppedUpdates().catch(note);
-      if (dropped) say(`retried ${dropped} updates that kwok had abandoned`);
-    }
-  };
-  const killing = kill();
+  const injecting = injectFaults(soak, settings, note);
+  const p99s: number[] = [];
   for (let minute = 1, before = 0; minute <= minutes; minute++) {
     await reach(started + minute * MINUTE_MS);
     const ran = pods.ran - before;
     before = pods.ran;
     const usage = await meter.line().catch(note);
+    p99s.push(witness.takeP99());
+    await witness.check().catch(note);
+    await witness.deleteOldKeys();
+    await plane.repeatDroppedUpdates().catch(note);
     const ready = await plane.readyNodes();
     const ended = plane.ended().map((name) => ` | ${name} HAS ENDED`);
-    say(`minute ${minute}: ${ran} pods ran, ${ready} nodes ready, ${usage}${ended.join("")}`);
+    say(
+      `minute ${minute}: ${ran} pods ran, ${ready} nodes ready, p99 ${p99s.at(-1)!.toFixed(0)} ms, ${usage}${ended.join("")}`,
+    );
     if (ran < churn / 2) note(`minute ${minute}: only ${ran} of ${churn} pods ran`);
     if (ready !== nodes) note(`minute ${minute}: ${ready} of ${nodes} nodes were ready`);
   }
-  await killing;
+  await injecting;
+  await plot(meter.history, p99s);
+  await plane.repeatDroppedUpdates().catch(note);
   await pods.finish();
   if (pods.firstFault !== undefined) faults.push(pods.firstFault);
   faults.push(...(await plane.faults()));
@@ -179,11 +210,33 @@ const endurance: Body = async (cluster, plane, { nodes, churn, minutes, faultSec
   await cluster.equalHashes().then(({ revision }) => say(`HashKV is equal at revision ${revision}`), note);
   if (minutes >= LEVEL_MINUTES_MIN) faults.push(...growthFaults(meter.history));
   else say(`growth is not checked: that needs --minutes ${LEVEL_MINUTES_MIN} or more`);
-  check(faults.length === 0, faults.join("\n"));
-  say(`${pods.ran} pods ran; both controllers kept their leadership`);
-};
+  say(`${pods.ran} pods ran`);
+  return faults;
+}
 
-const ramp: Body = async (cluster, plane, { nodes, churn, minutes }) => {
+const soak: Body = (cluster, plane, settings) =>
+  withBackup([], async (backup) => {
+    const endpoints = cluster.members.map(({ server }) => server.clientUrl);
+    const tls = readTls(cluster.members[0]!.server.options.tls!);
+    const client = new Client({ endpoints, tls, timeoutMillis: 10_000 });
+    const witness = new Witness(client);
+    backup.start([...cluster.clientFlags, "--full-snapshot-interval=20m", "--verify-interval=10m"]);
+    try {
+      await witness.start();
+      const faults = await endure({ cluster, plane, backup, witness }, settings);
+      await witness.check();
+      await witness.stop();
+      const { writes, renewals, failures } = witness.counts;
+      say(`${writes} writes and ${renewals} renewals were acknowledged, and ${failures} calls failed`);
+      await checkRestore(backup, client, witness, settings.subject);
+      check(faults.length === 0, faults.join("\n"));
+    } finally {
+      await witness.stop();
+      await client.close();
+    }
+  });
+
+const ramp: Body = async (cluster, plane, { plane: { nodes, churn, minutes } }) => {
   const pods = new PodChurn(plane, churn);
   const meter = new Meter(cluster);
   let carried = 0;
@@ -223,14 +276,21 @@ function planeCase(name: string, body: Body): Case {
           cluster.members.map(({ server }) => server),
           dir,
         );
-        await body(cluster, plane, settings.plane).finally(() => plane.stop());
+        await body(cluster, plane, settings).finally(() => plane.stop());
       };
-      await withCluster(times(3, settings.subject), withPlane, { tls, peerTls: () => tls });
+      const { label, argv } = settings.subject;
+      const audit = (n: number): string[] =>
+        label === "cairn" ? [`--audit-log-path=${dir}/audit-${n}.json`] : [];
+      const commands = [1, 2, 3].map((n) => ({ label, argv: [...argv, ...audit(n)] }));
+      await withCluster(commands, withPlane, { tls, peerTls: () => tls });
     },
   };
 }
 
 export const controlPlaneCases: readonly Case[] = [
-  planeCase("control plane: controllers keep their leadership while members are killed", endurance),
+  planeCase(
+    "control plane: under random faults, no write, lease or leadership is lost, and nothing grows",
+    soak,
+  ),
   planeCase("node ramp: how many nodes this host can sustain", ramp),
 ];
