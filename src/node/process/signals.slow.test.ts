@@ -48,6 +48,14 @@ test(
   },
 );
 
+test("a shutdown that hangs still ends with the signal", posixOnly("POSIX signals"), async () => {
+  const end = await runChild('handleSignals(logger, () => new Promise(() => {}), 1); console.log("ready");', [
+    "SIGTERM",
+  ]);
+  assert.equal(end.signal, "SIGTERM");
+  assert.match(end.log, /graceful shutdown timed out/);
+});
+
 test("a second signal terminates the process immediately", posixOnly("POSIX signals"), async () => {
   const body = `
     handleSignals(logger, () => { console.log("stopping"); return new Promise(() => {}); });

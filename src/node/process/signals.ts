@@ -12,15 +12,22 @@ type StopSignal = "SIGTERM" | "SIGINT";
 const NAMES: Readonly<Record<StopSignal, string>> = { SIGTERM: "terminated", SIGINT: "interrupt" };
 const NUMBERS: Readonly<Record<StopSignal, number>> = { SIGTERM: 15, SIGINT: 2 };
 
+/** Less than the kubelet's grace period of 30 s. Everything acknowledged is on disk before the shutdown begins. */
+const STOP_MILLIS = 25_000;
+
 /** Exit code of a panic in Go; also used for failed assertions. */
 const PANIC_EXIT_CODE = 2;
 
 /**
  * Calls `stop` at the first signal. Afterwards the process terminates with the same signal, as etcd does, so that a
  * supervisor does not mistake it for a normal exit. Process 1 of a container cannot be killed by a signal and exits
- * with 0.
+ * with 0. It does not wait longer than `stopMillis`, because a disk may hang forever.
  */
-export function handleSignals(logger: NodeLogger, stop: () => Promise<void>): void {
+export function handleSignals(
+  logger: NodeLogger,
+  stop: () => Promise<void>,
+  stopMillis: number = STOP_MILLIS,
+): void {
   let stopping = false;
   const receive = (signal: StopSignal): void => {
     if (stopping) {
@@ -30,6 +37,12 @@ export function handleSignals(logger: NodeLogger, stop: () => Promise<void>): vo
     }
     stopping = true;
     logger.info("received signal; shutting down", { signal: NAMES[signal] });
+    setTimeout(() => {
+      logger.warn("graceful shutdown timed out; check this member's disk", {
+        timeout: `${stopMillis / 1000}s`,
+      });
+      endWithSignal(signal, logger, receive);
+    }, stopMillis).unref();
     stop()
       .then(() => logger.flush())
       .then(
