@@ -98,8 +98,13 @@ async function outgrown({ subject }: Settings, other: ServerCommand): Promise<vo
         await untilOut(small);
         await checkReports(cluster, small);
         await small.server.kill();
+        small.server.more = ["--log-level=info"];
         small.server.spawn();
         await untilOut(small);
+        await until(
+          () => small.server.log().includes("notifying init daemon"),
+          "the notification of systemd",
+        );
         await deleteAndCompact(cluster, small.name);
         await untilHealthy(small);
         equal((await cluster.etcdctlAt(small, ["put", "back", "again"])).code, 0, "a put through the member");

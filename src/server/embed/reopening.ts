@@ -4,7 +4,7 @@ import type { Server } from "./running-server.ts";
 
 /** A server whose member is open. It can be closed before it is ready. */
 export type OpenServer = Server & {
-  /** Resolves when it serves clients. */
+  /** Resolves when it serves clients, or is out of memory. */
   readonly ready: Promise<void>;
   /** Resolves when its member has stopped, and must be opened again. */
   readonly damaged: Promise<void>;

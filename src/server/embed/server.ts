@@ -170,7 +170,7 @@ async function startParts(
   return {
     member,
     metrics,
-    ready,
+    ready: Promise.race([ready, outOfMemory(member.replica)]),
     damaged,
     removed: removal.promise,
     clientPorts: edge.clientPorts,
@@ -180,6 +180,17 @@ async function startParts(
       return closing;
     },
   };
+}
+
+/** Such a member may never publish itself. It still votes, so systemd must not kill it for a start that takes too long. */
+function outOfMemory({ conditions }: Pick<Replica, "conditions">): Promise<void> {
+  return new Promise((resolve) => {
+    const check = (): void => {
+      if (conditions.has("outOfMemory")) resolve();
+    };
+    conditions.changed.add(check);
+    check();
+  });
 }
 
 /** The metrics that exist before the member does. */
