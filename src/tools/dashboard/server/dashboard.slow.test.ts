@@ -310,6 +310,13 @@ test("text never replaces a value that the page shows in another form", async (t
   assert.ok(pod.equals((await client.get("pod").bytes())!));
 });
 
+test("where Secrets are forbidden, no key is created in their folder", async (t) => {
+  const { call } = await start(t, { forbidsSecrets: true });
+  const create = (key: string) => call("write", { action: "put", key, expected: 0, text: "x" });
+  await assert.rejects(create("/eu/registry/secrets/shop/new"), { kind: "denied" });
+  await create("/eu/registry/configmaps/shop/new");
+});
+
 test("where Secrets are forbidden, no response depends on their content", async (t) => {
   const responsesWith = async (password: string, forbidsSecrets: boolean) => {
     const { client, call } = await start(t, { forbidsSecrets });
