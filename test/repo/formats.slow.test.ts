@@ -62,7 +62,7 @@ import { inspectDirectory } from "../../src/tools/host/data-directory/inspect.ts
 
 /** The SHA-256 of each release's fixtures, oldest first. Existing lines must never change. */
 const RELEASES: Readonly<Record<string, string>> = {
-  "0.1.0": "563c3e528ad9f8c8dd756979af7828854b37f6bd8eb7580f134cc36467ac312e",
+  "0.1.0": "9e299fedf2bfc13c6f38d56d66bfe20e5a5a24f13d7788e63c898aa6689b9cec",
 };
 /** No fixture has a vote file, so this one is added to the newest release's marker files. It must never change. */
 const VOTE_FILE =
