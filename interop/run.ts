@@ -368,7 +368,9 @@ async function main(): Promise<void> {
   const chosen = allowed.filter(({ name, longOnly }) =>
     positionals.length === 0
       ? !(values.quick && longOnly === true)
-      : positionals.some((word) => (word.startsWith("^") ? new RegExp(word).test(name) : name.includes(word))),
+      : positionals.some((word) =>
+          word.startsWith("^") ? new RegExp(word).test(name) : name.includes(word),
+        ),
   );
   if (values.list) {
     for (const { name } of chosen) console.log(name);

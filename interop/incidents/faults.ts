@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { issue, writePair } from "../../src/tools/lab-state/certificates.ts";
 import { type ControlPlane, FSYNC_DELAY_FILE, type Load } from "./control-plane.ts";
-import { type Machine } from "./machines.ts";
+import type { Machine } from "./machines.ts";
 
 export type Scene = {
   readonly plane: ControlPlane;

@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { createInterface } from "node:readline";
+import { createLan, type Lan, Namespaces, RUNNER } from "../lib/namespaces.ts";
 import { cgroupPaths } from "../lib/nodes/cgroups.ts";
 import { type CommandResult, mustRun, runCommand } from "../lib/process/command.ts";
 import { realPeer } from "../peers.ts";
-import { createLan, type Lan, Namespaces, RUNNER } from "../lib/namespaces.ts";
 
 const PATH = `${dirname(process.execPath)}:/usr/sbin:/usr/bin:/sbin:/bin`;
 const COMMAND_MILLIS = 180_000;
@@ -67,7 +67,8 @@ export class Machine {
   /** Starts a command of interop/go/incident, or a link, which runs until the site closes. Resolves when it is ready. */
   async start(command: string, settings: object, onLine?: (line: string) => void): Promise<void> {
     // A real link does not compete with the machines for CPU time.
-    const program = command === "link" ? ["nice", "-n", "-15", await realPeer("network")] : [await realPeer("incident")];
+    const program =
+      command === "link" ? ["nice", "-n", "-15", await realPeer("network")] : [await realPeer("incident")];
     const argv = this.#entering([...program, command]);
     await this.#site.spawn(argv, `${JSON.stringify(settings)}\n`, onLine);
   }
@@ -135,6 +136,9 @@ export class Site {
       ({ exitCode, signalCode }) => exitCode === null && signalCode === null,
     );
     for (const child of running) child.stdin!.end();
-    await Promise.all([...running.map((child) => once(child, "exit")), ...this.#machines.map((each) => each.close())]);
+    await Promise.all([
+      ...running.map((child) => once(child, "exit")),
+      ...this.#machines.map((each) => each.close()),
+    ]);
   }
 }

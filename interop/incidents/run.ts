@@ -78,7 +78,8 @@ async function runAndPrint(incident: Incident): Promise<Judgement["met"] | undef
 await runProgram(async () => {
   const incidents = chosenIncidents();
   if (values.list) return console.log(incidents.map(listLine).join("\n"));
-  for (const name of ["incident", "network", "etcd", "etcdctl", "kube-apiserver"] as const) await realPeer(name);
+  for (const name of ["incident", "network", "etcd", "etcdctl", "kube-apiserver"] as const)
+    await realPeer(name);
   const results = new Map<number, Judgement["met"] | undefined>();
   for (const isHeavy of [false, true]) {
     const queue = incidents.filter(({ variant }) => (variant.isHeavy ?? false) === isHeavy).values();

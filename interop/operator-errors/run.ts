@@ -5,9 +5,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { errorText } from "../../src/base/error-text.ts";
 import { readCommandLine } from "../lib/command-line.ts";
+import { PRIVATE_NETWORK } from "../lib/namespaces.ts";
 import { killOnExit } from "../lib/process/children.ts";
 import { runProgram } from "../lib/process/run-program.ts";
-import { PRIVATE_NETWORK } from "../lib/namespaces.ts";
 import { generatedTrialOf, type Outcome, runTrial, trialOf } from "./trial.ts";
 
 const USAGE = `npm run campaign -- operator-errors [SEED...] [options]   runs these seeds, or a range

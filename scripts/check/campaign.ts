@@ -1,4 +1,5 @@
 // `npm run campaign`: starts one of the random or exhaustive checks that have a runner of their own.
+import { fileURLToPath } from "node:url";
 import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 
 const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string])[] = [
@@ -24,5 +25,7 @@ if (path === undefined) {
   readCommandLine(USAGE, { strict: false });
   refuse(USAGE, "Name one of the campaigns.");
 }
-process.argv.splice(2, 1);
-await import(`../../${path}.js`);
+const runner = new URL(`../../${path}.js`, import.meta.url);
+// A runner may start itself again with these arguments.
+process.argv.splice(1, 2, fileURLToPath(runner));
+await import(runner.href);

@@ -54,11 +54,7 @@ export const PARTS: readonly Part[] = [
     cases("etcdctl|input:|completion:|client|other clients|proxies:"),
     cases("certificates:|cairn cert:"),
   ),
-  weekly(
-    "limits",
-    cases("cost:|overload:|quota:|memory|disk:"),
-    cases("small member:|host:|refused calls:"),
-  ),
+  weekly("limits", cases("cost:|overload:|quota:|memory|disk:"), cases("small member:|host:|refused calls:")),
   weekly("cluster", cases("cluster:|peer:|discovery:"), cases("replacement:", "--rounds 100")),
   weekly("failover", cases("failover:"), cases("degraded member:|conditions:|slow disk:|real networks:")),
   weekly(

@@ -43,6 +43,15 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     words: "no request uses every key",
   },
   {
+    guarantee: "Values stay correct through",
+    name: "reclaim copies other bytes than those of the value",
+    file: "src/storage/log/runs/reclaim.ts",
+    from: "row.offset, row.length)));",
+    to: "row.offset, row.length).toReversed()));",
+    test: "src/storage/log/store.test.ts",
+    words: "reclaims during writes",
+  },
+  {
     guarantee: "No failed disk operation loses",
     name: "the failure of a background fsync is ignored",
     file: "src/storage/log/write/flush-part.ts",

@@ -36,7 +36,9 @@ export function selectTests(words: readonly string[], isEligible = (_file: strin
     .filter(isEligible)
     .sort();
   const selected = words.flatMap((word) => {
-    const found = files.filter((file) => [file, file.replace(".slow.", ".")].some((name) => sourceOf(name).includes(patternOf(word))));
+    const found = files.filter((file) =>
+      [file, file.replace(".slow.", ".")].some((name) => sourceOf(name).includes(patternOf(word))),
+    );
     if (found.length > 0) return found;
     console.error(`"${word}" matches none of the ${files.length} test files that this command runs.`);
     console.error(`Give a path such as ${sourceOf(files[0]!)}, or a part of one. See CONTRIBUTING.md.`);

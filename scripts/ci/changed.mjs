@@ -135,8 +135,16 @@ export const RULES = [
   { paths: ["docs/postgres.md"], words: ["journal: the set-up"] },
   { paths: ["docs/kubernetes-api-is-down.md"], byHand: 'npm run interop -- "nodes: runbook"' },
   { paths: ["scripts/site/", "scripts/build/docs.ts", "docs/README.md"], words: ["site:"] },
-  { paths: ["interop/sound-directories/"], words: ["inspect: sound"], byHand: "npm run campaign -- sound-directories" },
-  { paths: ["interop/disks/", "interop/go/disk/"], words: ["real disks:"], byHand: "npm run campaign -- power-cuts" },
+  {
+    paths: ["interop/sound-directories/"],
+    words: ["inspect: sound"],
+    byHand: "npm run campaign -- sound-directories",
+  },
+  {
+    paths: ["interop/disks/", "interop/go/disk/"],
+    words: ["real disks:"],
+    byHand: "npm run campaign -- power-cuts",
+  },
   {
     paths: ["interop/networks/", "interop/go/network/", "src/server/peer/"],
     words: ["real networks:"],

@@ -7,9 +7,9 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { PARTS } from "../../scripts/check/long-parts.ts";
 import { moduleUrl } from "../../src/node/process/module-url.ts";
 import { projectFile } from "../../src/node/testing/project-files.ts";
-import { PARTS } from "../../scripts/check/long-parts.ts";
 
 const ROOT = projectFile("/");
 
@@ -73,13 +73,22 @@ test("each word that .ci/run --changed can choose selects an interop case", asyn
 
 test("every interop case belongs to exactly one part of npm run long, and every campaign to some part", () => {
   const steps = PARTS.flatMap((part) => part.steps);
-  const patterns = steps.flatMap((step) => /'(\^[^']*)'/.exec(step)?.[1] ?? []).map((text) => new RegExp(text));
+  const patterns = steps
+    .flatMap((step) => /'(\^[^']*)'/.exec(step)?.[1] ?? [])
+    .map((text) => new RegExp(text));
   const names = interopCases().filter(Boolean);
   const wrong = names.filter((name) => patterns.filter((pattern) => pattern.test(name)).length !== 1);
   assert.deepEqual(wrong, [], "change scripts/check/long-parts.ts");
-  for (const pattern of patterns) assert.ok(names.some((name) => pattern.test(name)), `${pattern}`);
+  for (const pattern of patterns)
+    assert.ok(
+      names.some((name) => pattern.test(name)),
+      `${pattern}`,
+    );
   for (const name of read("scripts/check/campaign.ts").match(/(?<=^ {2}\[")[\w-]+/gm)!)
-    assert.ok(steps.some((step) => step.includes(`campaign.js ${name}`)), name);
+    assert.ok(
+      steps.some((step) => step.includes(`campaign.js ${name}`)),
+      name,
+    );
   for (const { name, schedule } of PARTS)
     assert.ok(read("docs/test-suite.md").includes(`| \`${name}\` | ${schedule} |`), `the row of ${name}`);
 });

@@ -1,6 +1,7 @@
 // Builds a generated installation on machines of its own, and lets it live through its history.
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { createLan, Namespaces, removeLan } from "../../lib/namespaces.ts";
 import { until } from "../../lib/until.ts";
 import { realPeer } from "../../peers.ts";
 import { LIMIT_MS, USERS } from "../machine.ts";
@@ -10,7 +11,6 @@ import { bringsV2KeysToCairn, lacksCaKey, outdatedNodes } from "./choice.ts";
 import { RESTORED, UPGRADED, upgrade, V2_KEY } from "./histories.ts";
 import type { Cluster, Installation } from "./installation.ts";
 import { tlsFlags } from "./layouts.ts";
-import { createLan, Namespaces, removeLan } from "../../lib/namespaces.ts";
 import { CONTROL, Node, type Surroundings } from "./node.ts";
 import { CAIRN, oldestOf, restoreToolOf, V3_7 } from "./versions.ts";
 

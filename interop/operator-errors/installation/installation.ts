@@ -1,9 +1,10 @@
 // The description of a generated installation, and the shapes of the choices that it consists of.
+
+import type { Lan } from "../../lib/namespaces.ts";
 import type { Accident } from "../accidents.ts";
 import type { Step } from "../page.ts";
 import type { Obstacle, Site } from "../site.ts";
 import type { Flags, Layout } from "./layouts.ts";
-import type { Lan } from "../../lib/namespaces.ts";
 import type { Node } from "./node.ts";
 import type { UrlStyle } from "./urls.ts";
 import type { Version } from "./versions.ts";

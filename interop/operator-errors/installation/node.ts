@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import * as fs from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import { type Lan, type Namespaces, RUNNER, signalInside } from "../../lib/namespaces.ts";
 import { until } from "../../lib/until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "../machine.ts";
@@ -10,7 +11,6 @@ import type { Step } from "../page.ts";
 import { unitText } from "../unit-file.ts";
 import type { Authority } from "./authority.ts";
 import { type Flags, type Layout, MANIFEST } from "./layouts.ts";
-import { type Lan, type Namespaces, RUNNER, signalInside } from "../../lib/namespaces.ts";
 import { Kubelet, type Launch, type Supervisor, Systemd } from "./supervisors.ts";
 import { type UrlStyle, urlsOf } from "./urls.ts";
 import type { Version } from "./versions.ts";
