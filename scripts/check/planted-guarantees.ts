@@ -277,10 +277,10 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     words: "a damaged file",
   },
   {
-    guarantee: "Files of earlier versions open",
+    guarantee: "Files of earlier releases open",
     name: "the next format version is taken for a known one",
     file: "src/member/open/formats.ts",
-    from: "version <= DIRECTORY_FORMATS[kind]",
+    from: "version === DIRECTORY_FORMATS[kind]",
     to: "version <= DIRECTORY_FORMATS[kind] + 1",
     test: "test/repo/formats.slow.test.ts",
     words: "left unchanged by members",
