@@ -55,6 +55,8 @@ class Transfers {
   copyFormat: number;
   /** How many more snapshots in the copy format will fail, as if the receiver did not understand the format. */
   copiesToRefuse = 0;
+  /** How many more snapshots will fail, in any format. */
+  transfersToFail = 0;
   /** How many more requests for a member's format will fail. */
   probesToFail = 0;
   /** Delays the response to the request that precedes a snapshot. */
@@ -96,6 +98,7 @@ class Transfers {
     try {
       const receiver = this.receivers.get(to);
       if (receiver !== undefined && !this.#cluster.network.isCut(from, to)) {
+        if (this.transfersToFail-- > 0) throw new Error("failed");
         if (body.isCopy && this.copiesToRefuse-- > 0) throw new Error("refused");
         await receiver.receiveSnapshot(message, this.#slowly(body));
         this.#receivedBy.push(to);
@@ -510,3 +513,18 @@ for (const [what, changes, form] of [
     assert.deepEqual([...transfers.forms], [form]);
     assert.equal(describe(lagging.member), describe(leader));
   });
+
+test("the pause after failed snapshots ends when the leader has repaired its own damage", async () => {
+  const { cluster, transfers, leader, lagging, isolate } = await threeMembers("copy");
+  await caughtUp(cluster, leader, lagging);
+  isolate();
+  await putMany(cluster, leader, "late/", 200);
+  await cluster.finish("reclaiming", leader.housekeeping.reclaimNow());
+  transfers.transfersToFail = 9;
+  cluster.network.heal();
+  await cluster.until("the failures", () => transfers.transfersToFail === 0, 60_000);
+  await cluster.pass(5000);
+  assert.equal(transfers.countOf(lagging), 0);
+  leader.replica.ownDamage.repaired.emit();
+  await cluster.until("the snapshot", () => transfers.countOf(lagging) === 1, 2000);
+});

@@ -43,6 +43,7 @@ const methods = new Map<string, Method>([
   [
     "/t.T/Never",
     unary((call) => {
+      lastCall = call;
       call.onCancel = (reason) => {
         cancelReason = reason.message;
         onCanceled();
@@ -251,10 +252,12 @@ test("a deadline ends the call on both sides", async () => {
   const told = new Promise<void>((resolve) => {
     onCanceled = resolve;
   });
-  const error = await failure(
-    call("/t.T/Never", Buffer.alloc(1), new grpc.Metadata(), { deadline: Date.now() + 60 }),
-  );
-  assert.equal(error.code, Code.DeadlineExceeded);
+  // On a busy machine, a short deadline passes before the call has reached the server.
+  for (let [millis, before] = [60, lastCall]; lastCall === before; millis *= 2) {
+    const options = { deadline: Date.now() + millis };
+    const error = await failure(call("/t.T/Never", Buffer.alloc(1), new grpc.Metadata(), options));
+    assert.equal(error.code, Code.DeadlineExceeded);
+  }
   await told;
   assert.match(cancelReason, /context (deadline exceeded|canceled)/);
   assert.equal(server.deadlines.size, 0);
