@@ -28,6 +28,16 @@ test("pre-vote: a rejection with a higher term makes the pre-candidate a followe
   assert.equal(node.state, StateType.Follower);
 });
 
+test("a candidate that cannot win does not keep a slower member from campaigning", () => {
+  const node = newLeader();
+  const sent = Array.from({ length: 10 }).flatMap(() => {
+    const [response] = node.step(T.MsgVote, 2, { term: node.raw.term + 1, index: 0, logTerm: 0 });
+    assert.equal(response?.reject, true);
+    return node.ticks(5);
+  });
+  assert.ok(sent.some(({ type }) => type === T.MsgVote));
+});
+
 test("check quorum: a leader without responses steps down; members with a leader ignore candidates", () => {
   const node = newLeader({ checkQuorum: true });
   node.ticks(10);
