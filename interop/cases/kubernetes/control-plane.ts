@@ -5,12 +5,13 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
-import { type BackupProcess, withBackup } from "../../lib/backup.ts";
+import { type BackupProcess, restoreFlags, withBackup } from "../../lib/backup.ts";
 import { type Case, check, equal, type Settings } from "../../lib/case.ts";
 import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { withCluster } from "../../lib/cluster-case.ts";
 import { makeRunDir, outputDir, projectRoot } from "../../lib/paths.ts";
+import { freePort } from "../../lib/ports.ts";
 import { missingTool } from "../../lib/process/client-program.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { cpuMs, memoryMb } from "../../lib/process/process-usage.ts";
@@ -131,9 +132,14 @@ async function plot(history: readonly Usage[][], p99s: readonly number[]): Promi
 async function checkRestore(backup: BackupProcess, live: Client, witness: Witness, subject: ServerCommand) {
   const { kvs, header } = await live.kv.get("/", { prefix: true });
   await backup.reaches(header!.revision);
-  const dataDir = join(backup.dir, "restored");
-  await backup.must(["restore", `--revision=${header!.revision}`, "--data-dir", dataDir, "--apply"]);
-  const server = await Server.start(subject, { dataDir });
+  const server = Server.plan(
+    subject,
+    { dataDir: join(backup.dir, "restored") },
+    await freePort(),
+    await freePort(),
+  );
+  await backup.must(["restore", `--revision=${header!.revision}`, ...restoreFlags(server), "--apply"]);
+  await server.restart();
   const restored = new Client({ endpoints: server.endpoint });
   try {
     equal((await restored.kv.get("/", { prefix: true })).kvs, kvs, "the restored keys");
