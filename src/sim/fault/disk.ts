@@ -60,6 +60,8 @@ export const failedFlush: FaultKind = {
     sim.machine.fault = undefined;
     if (!failed) return;
     await sleep(sim.clock, 50);
+    // A removed member exits without an error.
+    if (sim.machine.gone) return;
     if (sim.machine.fatals === before) sim.history.violation("an fsync failed and the process continued");
   },
 };
