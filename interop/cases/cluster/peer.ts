@@ -83,7 +83,10 @@ async function withPair(
 async function awaitFirstEntry({ ours, etcdctl }: Pair): Promise<void> {
   const { engine } = ours.member.replica;
   await mustRun([...etcdctl, "get", "any"]);
-  await until(() => engine.appliedIndex === engine.committedIndex, "Cairn to apply the first entry of the term");
+  await until(
+    () => engine.appliedIndex === engine.committedIndex,
+    "Cairn to apply the first entry of the term",
+  );
 }
 
 async function moveLeaderToUs(pair: Pair): Promise<void> {
