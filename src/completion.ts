@@ -18,7 +18,6 @@ import { ROOT as BACKUP } from "./tools/backup/main.ts";
 import { ROOT as CERT } from "./tools/cert/main.ts";
 import { ROOT as DASHBOARD } from "./tools/dashboard/main.ts";
 import { ROOT as DOCTOR } from "./tools/doctor/main.ts";
-import { etcdctl } from "./tools/etcdctl/commands.ts";
 import { ROOT as EXPORT } from "./tools/export/main.ts";
 import { ROOT as ENTRY } from "./tools/inspect/entry.ts";
 import { ROOT as INSPECT } from "./tools/inspect/main.ts";
@@ -28,6 +27,11 @@ import { ROOT as MEMBER } from "./tools/member/main.ts";
 import { ROOT as RESTORE } from "./tools/restore/main.ts";
 import { ROOT as RESTORE_KEYS } from "./tools/restore-keys/main.ts";
 
+/** Importing etcdctl's own list would bundle all of etcdctl a second time. */
+const ETCDCTL_COMMANDS =
+  "alarm auth compact compaction defrag del downgrade elect endpoint get lease lock make-mirror move-leader put role snapshot txn user watch".split(
+    " ",
+  );
 const SHELLS = ["bash", "zsh", "fish"];
 
 const COMPLETION: CommandSpec = {
@@ -108,8 +112,7 @@ function suggestionFor(word: string, next: string): string | undefined {
   const tree = cairnTree();
   const pair = /^[a-z][a-z-]+$/.test(next) ? pairSuggestion(word, next, tree) : undefined;
   if (pair !== undefined) return pair;
-  const names = new Command(etcdctl, {}).commands.map(({ name }) => name);
-  if (word !== "check" && [...names, "compact"].includes(word))
+  if (ETCDCTL_COMMANDS.includes(word))
     return `That is an etcdctl command, and etcdctl comes with Cairn: etcdctl ${word} --help`;
   return commandSuggestion(word, tree) ?? commandSuggestion(next, tree);
 }

@@ -2,8 +2,6 @@
 // nested enums, oneofs, services, and the option `jstype`. Any other kind of field or type must be an error.
 import protobuf from "protobufjs";
 
-export type ScalarKind = "int64" | "uint64" | "uint32" | "bool" | "string" | "bytes";
-
 export type Field = {
   /** The name in the .proto file. */
   readonly name: string;

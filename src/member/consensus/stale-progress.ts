@@ -1,5 +1,5 @@
-// Requests a new term if the leader does not resend the entries that a rebuilding member has lost. etcd and older
-// versions never lower Progress.match within a term, so they never send the lost entries again. Only a new term resets
+// Requests a new term if the leader does not resend the entries that a rebuilding member has lost. etcd
+// never lowers Progress.match within a term, so it never sends the lost entries again. Only a new term resets
 // it (decision 304).
 import type { MemberId } from "../../base/brand.ts";
 import { hexId } from "../../core/cluster/ids.ts";

@@ -261,7 +261,7 @@ function lastChanges(
   const written = [...files].flatMap(([what, path]) => {
     const stat = unlessRefused(() => statSync(path));
     // The kernel sets ctime also for a file that is moved or copied into place with its old mtime.
-    return stat?.isFile() ? [{ what, millis: stat.ctimeMs }] : [];
+    return stat?.isFile() ? [{ what: what.replace(/^\/proc\/\d+\/cwd\//, ""), millis: stat.ctimeMs }] : [];
   });
   return [...written, { what: "a reboot", millis: Date.now() - 1000 * uptime() }]
     .sort((a, b) => b.millis - a.millis)
