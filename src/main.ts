@@ -3,6 +3,7 @@
 
 import { isAbsolute } from "node:path";
 import { configureProcess } from "./config/process.ts";
+import { readProcessMemory } from "./node/host/memory-limit.ts";
 import { unlessRefused } from "./node/host/unless-refused.ts";
 import type { NodeLogger } from "./node/logger/logger.ts";
 import { nameProcess } from "./node/process/process-name.ts";
@@ -21,7 +22,7 @@ import { isInteractive, welcomeText } from "./server/embed/welcome.ts";
 export const started: Promise<void> = main();
 
 async function main(): Promise<void> {
-  tuneEngine();
+  tuneEngine(readProcessMemory().limitBytes);
   reportUnexpected("etcd");
   ignoreDebuggerSignal();
   const args = [process.argv[1] ?? "etcd", ...process.argv.slice(2)];

@@ -101,6 +101,9 @@ async function flood({ subject }: Settings, memoryBytes: number, load: Load): Pr
     match(end, /database space exceeded/, "the end of the flood");
     match(await etcdctl(server, "alarm", "list"), /NOSPACE/, "the alarm");
     await report(server, "full");
+    // So close to the limit, the kernel may have evicted the values, and reading them then takes the most memory.
+    const evict = ["-exec", "dd", "if={}", "iflag=nocache", "count=0", ";"];
+    await runCommand(["find", server.options.dataDir, "-type", "f", ...evict]);
     await etcdctl(server, "snapshot", "save", `${dir}/full.db`);
     await killAndRestart(server);
     if (load === LEASES) {

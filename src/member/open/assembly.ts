@@ -35,6 +35,8 @@ import type { World } from "../world.ts";
 
 /** A member with a small memory limit holds fewer cold values. */
 const COLD_MEMORY_SHARE = 1 / 16;
+/** Small values leave several times their size as garbage, so this much of the limit counts only in part. */
+const TIGHT_MEMORY_BYTES = 224 << 20;
 
 /** Opens the log and builds a member on it. Closes the log if that fails. */
 export async function openOnLog(
@@ -65,7 +67,8 @@ export async function openOnLog(
         return Math.min(limits.cacheBytesMax, LOG_LIMITS.cacheBytesMax * memoryShare(memoryBytes()));
       },
       get coldBytesMax() {
-        return Math.min(limits.coldBytesMax, COLD_MEMORY_SHARE * memoryBytes());
+        const spare = Math.max(memoryBytes() - TIGHT_MEMORY_BYTES, memoryBytes() / 8);
+        return Math.min(limits.coldBytesMax, COLD_MEMORY_SHARE * spare);
       },
     },
     onFatal: (error) => handlers.fatal(error),

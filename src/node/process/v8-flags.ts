@@ -47,14 +47,19 @@ export const ENGINE_FLAGS: readonly string[] = [
  */
 export const SERVING_FLAGS: readonly string[] = HAS_MAGLEV ? [] : ["--interrupt-budget=20000"];
 
+/** Below this memory limit, the garbage of a heap that may triple does not fit beside a full memory quota. */
+const SMALL_MEMORY_BYTES = 512 << 20;
+const SMALL_MEMORY_FLAG = "--heap-growing-percent=30";
+
 /** Must be called at startup, when the code is loaded and before the data is. */
-export function tuneEngine(): void {
+export function tuneEngine(memoryLimitBytes: number = Number.POSITIVE_INFINITY): void {
   // Node would load these two at the first listen(), and then have to compile them.
   createRequire(import.meta.url)("node:cluster");
   createRequire(import.meta.url)("node:dns");
   // cached-script.ts may have reset this flag, and worker threads read it when they start.
   if (process.execArgv.includes(SEMI_SPACE_FLAG)) setFlagsFromString(SEMI_SPACE_FLAG);
   for (const flag of ENGINE_FLAGS) setFlagsFromString(flag);
+  if (memoryLimitBytes < SMALL_MEMORY_BYTES) setFlagsFromString(SMALL_MEMORY_FLAG);
 }
 
 /** Must be called when the server starts to serve clients. */
