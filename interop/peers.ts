@@ -51,14 +51,13 @@ const peers = {
   etcdutl: { module: "interop/go", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   benchmark: { module: "interop/go", package: "go.etcd.io/etcd/v3/tools/benchmark", coldSeconds: 10 },
   "etcd-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/server/v3", coldSeconds: 60 },
-  "etcd-3.5": oldEtcd("etcd35"),
+  "etcd-3.5": oldEtcd("etcd3536"),
   "etcd-3.5.0": oldEtcd("etcd350"),
   "etcd-3.5.9": oldEtcd("etcd359"),
   // Kubernetes 1.32.0 and Debian 13 install this version. Unlike 3.5.21, it does not update the members in its database.
   "etcd-3.5.16": oldEtcd("etcd3516"),
   "etcdctl-3.5.16": { ...oldEtcd("etcd3516"), package: "go.etcd.io/etcd/etcdctl/v3", coldSeconds: 10 },
   "etcdutl-3.5.16": { ...oldEtcd("etcd3516"), package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
-  "etcd-3.5.36": oldEtcd("etcd3536"),
   "etcdutl-3.6": { module: "interop/pinned/etcd36", package: "go.etcd.io/etcd/etcdutl/v3", coldSeconds: 10 },
   h2spec: {
     module: "interop/pinned/h2spec",

@@ -31,7 +31,7 @@ const V3_4: Version = {
 };
 // kubeadm installs 3.5.0 with Kubernetes 1.22, 3.5.9 with 1.28, and 3.5.16 with 1.32.0.
 const V3_5_16 = etcd("3.5.16", "etcd-3.5.16");
-const V3_5_LATEST = etcd("3.5.36", "etcd-3.5.36");
+const V3_5_LATEST = etcd("3.5.36", "etcd-3.5");
 const V3_6 = etcd("3.6.17", "etcd-3.6");
 export const V3_7 = etcd("3.7.5", "etcd");
 const ETCD = [etcd("3.5.0", "etcd-3.5.0"), etcd("3.5.9", "etcd-3.5.9"), V3_5_16, V3_5_LATEST, V3_6, V3_7];
