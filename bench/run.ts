@@ -17,7 +17,7 @@ import { errorText } from "../src/base/error-text.ts";
 import { followersWorkload } from "./followers.ts";
 import { postgresWorkloads } from "./postgres.ts";
 import { type Measures, type MemorySeries, type Session, withSession } from "./session.ts";
-import { cairnOnShippedNode, serverNamed, shippedNode } from "./shipped-node.ts";
+import { cairnOnShippedNode, serverNamed } from "./shipped-node.ts";
 import { startWorkload } from "./start.ts";
 import { together } from "./together.ts";
 import { type Comparison, metrics, type StandaloneWorkload, type Workload, workloads } from "./workloads.ts";
@@ -31,11 +31,6 @@ interface Row {
   readonly ratio: number | null;
   readonly ratioMin: number | null;
   readonly ratioMax: number | null;
-  /** What bare Node needs, and ours divided by it. Null where a workload or a metric has no floor. */
-  readonly floor: number | null;
-  readonly overFloor: number | null;
-  readonly overFloorMin: number | null;
-  readonly overFloorMax: number | null;
   readonly pairs: number;
 }
 
@@ -58,7 +53,6 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
   --side-by-side runs the two sides of each pair at the same time, and changes their order; for the same workloads
   --json FILE    also writes the results as JSON, with memory over time
   --alone        does not run etcd
-  --no-floor     does not run the floor
   --logs DIR     stops the members cleanly, and keeps their output and last metrics there
   --node-flags=FLAGS  for the Node that runs Cairn, such as --trace-gc or --cpu-prof; use with --logs
   --ours SERVER  a commit or a command, instead of bin/etcd on Node ${NODE_VERSION}, which the executable ships
@@ -67,7 +61,7 @@ const USAGE = `npm run bench -- [options]   compares Cairn with a real etcd; a r
 To see a change of 3 %: npm run bench -- --against COMMIT --only followers
 To see its latency too:  npm run bench -- --against COMMIT --only day-light --side-by-side`;
 
-const LEGEND = `× above 1 means that ours is better: the median of the pairs, with their range. The floor is bare Node.
+const LEGEND = `× above 1 means that ours is better: the median of the pairs, with their range.
 bench/README.md explains the workloads and their rows.
 `;
 
@@ -82,7 +76,6 @@ const OPTIONS = {
   json: { type: "string" },
   ours: { type: "string" },
   alone: { type: "boolean", default: false },
-  "no-floor": { type: "boolean", default: false },
   logs: { type: "string" },
   "node-flags": { type: "string" },
   list: { type: "boolean", default: false },
@@ -96,7 +89,6 @@ const seconds = values.seconds === undefined ? undefined : Number(values.seconds
 function rowsOf(
   workload: Workload | StandaloneWorkload,
   { ours, peer }: Comparison,
-  floors: readonly Measures[] = [],
 ): Row[] {
   const main = workload.main ?? "rate";
   const names = Object.keys(ours[0]!).sort((a, b) => Number(b === main) - Number(a === main));
@@ -106,9 +98,6 @@ function rowsOf(
     const right = peer.map((one) => one[metric]);
     const known = right.length > 0 && right.every((one) => one !== undefined);
     const ratios = known ? left.map((one, i) => (lessIsBetter ? right[i]! / one : one / right[i]!)) : [];
-    const bare = floors.flatMap((one) => one[metric] ?? []);
-    const over = bare.map((one, i) => left[i]! / one);
-    const hasFloor = bare.length > 0;
     return {
       name: metric === main ? workload.name : `${workload.name} ${metric}`,
       metric,
@@ -118,10 +107,6 @@ function rowsOf(
       ratio: known ? median(ratios) : null,
       ratioMin: known ? Math.min(...ratios) : null,
       ratioMax: known ? Math.max(...ratios) : null,
-      floor: hasFloor ? median(bare) : null,
-      overFloor: hasFloor ? median(over) : null,
-      overFloorMin: hasFloor ? Math.min(...over) : null,
-      overFloorMax: hasFloor ? Math.max(...over) : null,
       pairs: left.length,
     };
   });
@@ -133,17 +118,11 @@ function format(value: number | null): string {
   return value >= 10 ? value.toFixed(1) : value.toFixed(3);
 }
 
-function printRow(row: Row): void {
-  const { name, unit, ours, peer, floor, ratio, ratioMin, ratioMax, overFloor, overFloorMin, overFloorMax } =
-    row;
-  const overText =
-    overFloor === null
-      ? ""
-      : `  ${overFloor.toFixed(2)} times the floor (${overFloorMin!.toFixed(2)}–${overFloorMax!.toFixed(2)})`;
+function printRow({ name, unit, ours, peer, ratio, ratioMin, ratioMax }: Row): void {
   const spread =
     ratio === null ? "" : `× ${ratio.toFixed(2)}  (${ratioMin!.toFixed(2)}–${ratioMax!.toFixed(2)})`;
   console.log(
-    `${name.padEnd(40)}${format(ours).padStart(12)}${format(peer).padStart(12)}${format(floor).padStart(12)}  ${unit.padEnd(20)} ${spread}${overText}`,
+    `${name.padEnd(40)}${format(ours).padStart(12)}${format(peer).padStart(12)}  ${unit.padEnd(20)} ${spread}`,
   );
 }
 
@@ -169,12 +148,8 @@ async function runWorkload(
     );
   }
   const sides = values.alone ? (["ours"] as const) : (["ours", "peer"] as const);
-  const logOf =
-    (pair: number, who: string) =>
-    (text: string): void =>
-      console.error(`  ${workload.name}, pair ${pair} of ${pairs}, ${who}: ${text}`);
   const measure = (pair: number, side: keyof Comparison, ready?: Session["ready"]): Promise<Measures> => {
-    const log = logOf(pair, side);
+    const log = (text: string): void => console.error(`  ${workload.name}, pair ${pair} of ${pairs}, ${side}: ${text}`);
     const options = {
       quick: values.quick,
       seconds,
@@ -194,7 +169,6 @@ async function runWorkload(
   };
   const numbers = Array.from({ length: pairs }, (_, i) => i + 1);
   const comparison: Comparison = { ours: [], peer: [] };
-  const floors: Measures[] = [];
   if (values.together) {
     const runs = numbers.flatMap((pair) =>
       sides.map(
@@ -222,13 +196,8 @@ async function runWorkload(
     }
     return rowsOf(workload, comparison);
   }
-  for (const pair of numbers) {
-    for (const side of sides) comparison[side].push(await measure(pair, side));
-    if (workload.floor === undefined || values["no-floor"]) continue;
-    const log = logOf(pair, "floor");
-    floors.push(await workload.floor({ node: shippedNode(), tls, quick: values.quick, seconds, log }));
-  }
-  return rowsOf(workload, comparison, floors);
+  for (const pair of numbers) for (const side of sides) comparison[side].push(await measure(pair, side));
+  return rowsOf(workload, comparison);
 }
 
 function fail(report: Report, what: string, error: unknown): undefined {
@@ -272,7 +241,7 @@ async function main(): Promise<void> {
     `ours: ${ours.argv.join(" ")}${node === null ? "" : ` (Node ${node})`}\npeer: ${values.against ?? "etcd 3.7.5, or kine on PostgreSQL"}\n${availableParallelism()} × ${cpus()[0]?.model ?? "?"}`,
   );
   console.log(LEGEND);
-  console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}${"floor".padStart(12)}`);
+  console.log(`${"workload".padEnd(40)}${"ours".padStart(12)}${"peer".padStart(12)}`);
   const machine = { cores: availableParallelism(), model: cpus()[0]?.model ?? "unknown", node };
   const report: Report = { workloads: [], failed: [], memory: [] };
   for (const workload of chosen) {

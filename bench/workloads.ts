@@ -6,7 +6,6 @@ import type { ServerCommand } from "../interop/lib/server.ts";
 import { catchUp, failover } from "./cluster.ts";
 import { curve, day } from "./day.ts";
 import { distantFollower } from "./distant-follower.ts";
-import { type FloorOptions, floor } from "./floor/floor.ts";
 import { keepAliveStreams } from "./keepalive.ts";
 import { kubernetesWrites } from "./kubernetes-writes.ts";
 import { million } from "./million.ts";
@@ -103,8 +102,6 @@ export interface Workload {
   /** Allows `--together`, and is the time between the starts of two measurements. `run` must call `session.ready`. */
   readonly spacingMs?: number;
   run(session: Session): Promise<Measures>;
-  /** Measures what bare Node needs for the same messages and fsyncs. */
-  readonly floor?: (options: FloorOptions) => Promise<Measures>;
 }
 
 /** A workload that starts its own servers and does not compare Cairn with etcd. */
@@ -232,7 +229,7 @@ export const workloads: readonly Workload[] = [
   { name: "day-tenth", ...dayCluster, onlyByName: true, run: smallDayWithTenth },
   { name: "day-light", ...dayCluster, pairs: 4, onlyByName: true, run: (session) => day(session, "light") },
   dayWorkload("ordinary", 1),
-  { ...dayWorkload("ordinary", 3), floor },
+  dayWorkload("ordinary", 3),
   { ...dayWorkload("ordinary", 3), name: "day-zones", roundTripMs: 2 },
   dayWorkload("busy", 1),
   dayWorkload("busy", 3),
