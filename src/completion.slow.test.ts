@@ -1,7 +1,7 @@
 // Goal: completion offers exactly what the programs accept. Method: compare it with their help texts, lists
 // and parsers, and press Tab in a real bash. zsh and fish are in interop/cases/clients/completion.ts.
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { runLines } from "./cli/testing/run-lines.ts";
 import { COMPLETED_LINES, completeInShell } from "./cli/testing/shells.ts";
@@ -39,6 +39,19 @@ test("the commands are those of cairn --help, and their subcommands and flags th
       assert.deepEqual(await offered(`${path.join(" ")} --`), sorted(flags), path.join(" "));
     }
   }
+});
+
+test("cairn refers to etcdctl for the commands that only etcdctl has", () => {
+  const help = execFileSync(`${BIN}/etcdctl`, ["--help"], { encoding: "utf8" });
+  const commands = help
+    .slice(help.indexOf("Key-value"), help.indexOf("Utility"))
+    .match(/(?<=^ {2})[a-z-]+/gm)!;
+  for (const command of commands.filter((name) => name !== "member" && name !== "downgrade"))
+    assert.match(
+      spawnSync(`${BIN}/cairn`, [command], { encoding: "utf8" }).stderr,
+      /is an etcdctl command/,
+      command,
+    );
 });
 
 test("the server's flags are completed with and without serve", async () => {
