@@ -31,8 +31,7 @@ async function compare({ command, other, pairs, ...options }: ComparisonOptions)
 async function measureFollowers(session: Session): Promise<Measures[]> {
   const { cluster } = session;
   const [first, ...followers] = cluster.members;
-  if ((await cluster.leader()) !== first)
-    await cluster.etcdctl(["move-leader", await cluster.idOf(first!.name)]);
+  await cluster.moveLeaderTo(first!);
   const usage = () => followers.map(({ server }) => usageOf([server.pid]));
   let before = usage();
   const onStart = (): void => {

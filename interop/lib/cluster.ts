@@ -222,6 +222,11 @@ export class Cluster {
     return until(find, "a leader", limitMs);
   }
 
+  /** Transfers leadership to `member`, unless it already leads. */
+  async moveLeaderTo(member: ClusterMember): Promise<void> {
+    if ((await this.leader()) !== member) await this.etcdctl(["move-leader", await this.idOf(member.name)]);
+  }
+
   /** Returns undefined if the member does not respond. */
   async status({ server }: ClusterMember): Promise<MemberStatus | undefined> {
     const { stdout, code } = await runCommand(

@@ -159,7 +159,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
   commitStalled: {
     setup: async (command, body) => withScene([...times(2, await withDegradedDisk(command)), command], body),
     async fault({ cluster, m1, m2, m3 }) {
-      await lead(cluster, m3);
+      await cluster.moveLeaderTo(m3);
       for (const member of [m1, m2]) await write(member, 1);
       for (const { server } of [m1, m2]) delayFsyncs(server, "stall");
       await call(m3, "put", { key: btoa("k") });
@@ -202,15 +202,10 @@ function withScene(
 ): Promise<void> {
   const run = async (cluster: Cluster): Promise<void> => {
     const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-    await lead(cluster, m1);
+    await cluster.moveLeaderTo(m1);
     await body({ cluster, m1, m2, m3 });
   };
   return withCluster(commands, run, options);
-}
-
-async function lead(cluster: Cluster, member: ClusterMember): Promise<void> {
-  if ((await cluster.leader()) !== member)
-    await cluster.etcdctl(["move-leader", await cluster.idOf(member.name)]);
 }
 
 async function withDelayedDisk(command: ServerCommand, body: Body): Promise<void> {

@@ -1,6 +1,6 @@
 // One degraded member: leadership transfers under load, and a member whose fsyncs stall, among Cairn members and beside etcd.
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
-import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
+import type { Cluster } from "../../lib/cluster.ts";
 import { compareHashes, times, underLoad, withCluster } from "../../lib/cluster-case.ts";
 import { delayFsyncs, withDegradedDisk } from "../../lib/degraded-disk.ts";
 import { request } from "../../lib/http.ts";
@@ -8,10 +8,6 @@ import { realEtcd } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
 
 const CLIENTS = ["--clients", "6", "--think", "2ms", "--attempt", "5s"];
-
-async function moveTo(cluster: Cluster, { name }: ClusterMember): Promise<void> {
-  await cluster.etcdctl(["move-leader", await cluster.idOf(name)]);
-}
 
 /** Calls each member through the JSON gateway, because clientv3 would hide a failed read by its retry. */
 function callAll({ members }: Cluster): () => Promise<string[]> {
@@ -46,7 +42,7 @@ function handOvers({ subject, rounds }: Settings): Promise<void> {
       const count = Math.max(5, rounds);
       try {
         for (let round = 1; round <= count; round++)
-          await moveTo(cluster, cluster.members[(first + round) % 3]!);
+          await cluster.moveLeaderTo(cluster.members[(first + round) % 3]!);
       } finally {
         equal(await stop(), [], "failed requests");
       }
@@ -70,7 +66,7 @@ async function stalled({ subject }: Settings, others: "cairn" | "etcd"): Promise
     const put = () => cluster.etcdctlAt(degraded, ["--command-timeout=2s", "put", "k", "v"]);
     const endpoints = healthy.map(({ endpoint }) => endpoint).join(",");
     await underLoad({ exec: [], endpoints }, CLIENTS, async (load) => {
-      await moveTo(cluster, degraded);
+      await cluster.moveLeaderTo(degraded);
       delayFsyncs(server, "stall");
       equal((await put()).code, 0, "a put through the member");
       await until(

@@ -40,11 +40,6 @@ export async function fill({ server }: ClusterMember, from: number, to: number):
   });
 }
 
-async function lead(cluster: Cluster, member: ClusterMember): Promise<void> {
-  const id = await cluster.idOf(member.name);
-  if ((await cluster.leader()) !== member) await cluster.etcdctl(["move-leader", id]);
-}
-
 async function untilOut({ server }: ClusterMember): Promise<void> {
   const isOut = async () => ((await server.metrics().catch(() => undefined))?.[NEEDED] ?? 0) > 0;
   await until(async () => !server.running || (await isOut()), "the member to be out of memory", WAIT_MS);
@@ -92,7 +87,7 @@ async function outgrown({ subject }: Settings, other: ServerCommand): Promise<vo
       [limited, other, other],
       async (cluster) => {
         const [small, a] = cluster.members as [ClusterMember, ClusterMember];
-        await lead(cluster, a);
+        await cluster.moveLeaderTo(a);
         await cluster.etcdctl(["put", "marker", ""]);
         await fill(a, 0, 2);
         await untilOut(small);
@@ -122,7 +117,7 @@ async function liveMove({ subject }: Settings): Promise<void> {
       times(3, etcd),
       async (cluster) => {
         const [moved, a, b] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-        await lead(cluster, a);
+        await cluster.moveLeaderTo(a);
         await fill(a, 0, 1.25);
         // The import runs without the limit, under which it would refuse.
         await moved.server.stop();

@@ -12,13 +12,8 @@ const FROZEN_MS = 3000;
 /** `victim` is not the first member. */
 type Scene = { readonly cluster: Cluster; readonly backup: BackupProcess; readonly victim: ClusterMember };
 
-async function lead(cluster: Cluster, member: ClusterMember): Promise<void> {
-  if ((await cluster.leader()) !== member)
-    await cluster.etcdctl(["move-leader", await cluster.idOf(member.name)]);
-}
-
 async function kill({ cluster, victim }: Scene, leader: ClusterMember): Promise<void> {
-  await lead(cluster, leader);
+  await cluster.moveLeaderTo(leader);
   await victim.server.kill();
   await delay(DOWN_MS);
   await victim.server.restart();
