@@ -93,6 +93,15 @@ async function fromBestSurvivor(cluster: Cluster): Promise<void> {
   const advice = await runOn(a, ["restore", "--from-member", "--apply"]);
   match(advice.stderr, /m2 has newer data than m1/, "a restore on a member that is behind");
   match(advice.stdout, /Next, on m2: cairn restore --from-member.*\n$/, "its advice");
+  // After a restart without a quorum, etcd does not respond at all, and Cairn serves no reads.
+  if (b.command.label === "cairn") {
+    await b.stop();
+    b.spawn();
+    await until(() => cluster.status(cluster.member("m2")), "the status of the restarted m2");
+    const { stdout, stderr } = await runOn(a, ["restore", "--from-member", "--apply"]);
+    match(stdout, /m2 cannot be read \(it has restarted at revision 3/, "the comparison");
+    match(stderr, /m2 has newer data than m1/, "a restore beside a restarted member that is ahead");
+  }
   await b.kill();
   await joinOthers(cluster, await mustRunOn(b, ["restore", "--from-member", "--apply"]));
   for (const server of [a, b, c]) equal(await keysOn(server), ["early", "late"], "the keys");

@@ -6,7 +6,7 @@ import { type Access, withClient } from "../host/cluster/ask.ts";
 import { nameOf, type Peer } from "../host/cluster/peer.ts";
 import { ELECTION_MILLIS } from "../host/cluster/rules.ts";
 import { probe } from "../host/cluster/survey.ts";
-import { clusterCopy } from "../host/copies/cluster.ts";
+import { clusterCopy, memberCopy } from "../host/copies/cluster.ts";
 import { directoryCopy } from "../host/copies/directory.ts";
 import { readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -131,7 +131,7 @@ function probeWaiting(access: Access, peers: readonly Peer[]): Promise<Peer[]> {
 }
 
 /**
- * An etcd that has started without a quorum responds only once it has one, so `refuseFork` could not read its data.
+ * A member that has started without a quorum serves reads only once it has one, so `refuseFork` could not read its data.
  * If that data differs, stopping the local member takes the quorum away again, before clients write to both histories.
  */
 export function comparisonSteps(
@@ -188,9 +188,11 @@ async function refuseFork(
   // the election.
   const waiting = others.filter(({ state, endpoint }) => state === "waiting" && endpoint !== undefined);
   for (const peer of cluster === undefined ? waiting : [cluster.via]) {
-    const options = cluster === undefined ? { name: `member ${nameOf(peer)}`, serializable: true } : {};
     const { relation, text, isContained } = await withClient(access, peer.endpoint!, (client) =>
-      readAndCompare(directoryCopy(local), clusterCopy(client, options)),
+      readAndCompare(
+        directoryCopy(local),
+        cluster === undefined ? memberCopy(client, peer, access) : clusterCopy(client),
+      ),
     );
     if (relation === "forked" || (relation === "ahead" && cluster !== undefined))
       throw new Refusal(

@@ -6,7 +6,7 @@ import { withClient } from "../host/cluster/ask.ts";
 import { describePeers, type Listed, listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { survey } from "../host/cluster/survey.ts";
-import { clusterCopy } from "../host/copies/cluster.ts";
+import { memberCopy } from "../host/copies/cluster.ts";
 import { type CopySource, readAndCompare } from "../host/copies/sources.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
 import { firstNode, isFormerSelf, isLocal } from "../host/procedure/caller.ts";
@@ -142,14 +142,15 @@ async function refusalFor(
   for (const peer of running.filter(({ endpoint }) => endpoint !== undefined)) {
     const { relation, text } = await withClient(access, peer.endpoint!, (client) =>
       withLocalCopy(procedure, facts, (own) =>
-        readAndCompare(
-          clusterCopy(client, { name: `member ${nameOf(peer)}`, serializable: true }),
-          snapshot ?? own,
-        ),
+        readAndCompare(memberCopy(client, peer, access), snapshot ?? own),
       ),
     );
     print(`${nameOf(peer)} (${relation}): ${text}`);
-    if (relation === "ahead") ahead.push(peer);
+    // A member whose keys cannot be read still reports its revision.
+    const isLater =
+      peer.status!.clusterId === clusterId && peer.status!.revision > (facts.revision ?? Infinity);
+    if (relation === "ahead" || (relation === "unknown" && snapshot === undefined && isLater))
+      ahead.push(peer);
   }
   const stop = (peers: readonly Peer[]): Next[] =>
     peers.map((peer) => there(nameOf(peer), "member stop --apply"));

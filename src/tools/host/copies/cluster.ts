@@ -9,6 +9,9 @@ import type { Bytes } from "../../../client/keys.ts";
 import type { GetOptions } from "../../../client/services/kv.ts";
 import type { ServiceClient } from "../../../client/services/service-client.ts";
 import type { RangeResponse } from "../../../wire/generated/etcdserverpb.ts";
+import type { Access } from "../cluster/ask.ts";
+import { withConditions } from "../cluster/ask-health.ts";
+import { nameOf, type Peer } from "../cluster/peer.ts";
 import type { KeyState, KeyVersion } from "./copy.ts";
 import { type CopySource, requireRoomForKeys, UnreadableCopy } from "./sources.ts";
 
@@ -85,6 +88,18 @@ export function clusterCopy(client: ServiceClient, options: ClusterCopyOptions =
     } catch (error) {
       return { copy: { name, condition: "unreadable", problem: problemOf(error) } };
     }
+  };
+}
+
+/** The local data of one member, which needs no quorum. `client` has only that member's endpoint. */
+export function memberCopy(client: ServiceClient, peer: Peer, access: Access): CopySource {
+  const name = `member ${nameOf(peer)}`;
+  return async () => {
+    const conditions = peer.state === "serving" ? [] : (await withConditions(peer, access)).conditions;
+    // Its reads would wait for a leader until they time out (decision 381).
+    if (!conditions?.includes("starting")) return clusterCopy(client, { name, serializable: true })();
+    const problem = `it has restarted at revision ${peer.status?.revision}, and serves no reads until it has a leader`;
+    return { copy: { name, condition: "unreadable", problem } };
   };
 }
 

@@ -6,7 +6,7 @@ import { ServiceClient } from "../../../client/services/service-client.ts";
 import { hexId } from "../../../core/cluster/ids.ts";
 import { type Listed, listed, numericId } from "../cluster/peer.ts";
 import { probe } from "../cluster/survey.ts";
-import { clusterCopy } from "../copies/cluster.ts";
+import { memberCopy } from "../copies/cluster.ts";
 import { directoryCopy } from "../copies/directory.ts";
 import type { CopySource } from "../copies/sources.ts";
 import type { Contents, DirectoryFacts } from "../data-directory/facts.ts";
@@ -61,10 +61,10 @@ export async function withLocalCopy<T>(
     const isChanging = condition === "busy" || (format === "etcd" && state === "in-use");
     const stored = isChanging ? undefined : await directoryCopy(local)();
     if (stored !== undefined && stored.copy.problem !== KEEPS_CHANGING) return stored;
-    const { endpoint } = await probe(listedOf(local), access);
-    if (endpoint !== undefined) {
-      client ??= new ServiceClient({ ...access.options, endpoints: [endpoint] });
-      const served = await clusterCopy(client, { name: `member ${local.name}`, serializable: true })();
+    const own = await probe(listedOf(local), access);
+    if (own.endpoint !== undefined) {
+      client ??= new ServiceClient({ ...access.options, endpoints: [own.endpoint] });
+      const served = await memberCopy(client, own, access)();
       if (served.copy.problem === undefined) return served;
       // A member without a quorum does not show its users, but its files then stay unchanged while they are read.
       const files = stored ?? (await directoryCopy(local)());
