@@ -9,7 +9,7 @@ import { until } from "../lib/until.ts";
 import { type GatewayResponse, request, type View, viewOf } from "./gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "./machine.ts";
 import type { Step } from "./page.ts";
-import { serviceOf, unitText } from "./unit-file.ts";
+import { serviceOf, TRIAL_UNITS, unitText } from "./unit-file.ts";
 
 /** These paths are those of the node's shell. The test finds them below the node's home. */
 const UNIT_FILE = "/etc/systemd/system/etcd.service";
@@ -17,6 +17,7 @@ const FLAGS_FILE = "/etc/systemd/etcd.env";
 
 export const SYSTEMCTL = `#!/bin/bash
 [ "$UID" = 0 ] || { echo "Interactive authentication required." >&2; exit 1; }
+${TRIAL_UNITS}
 exec 3<>/dev/tcp/127.0.0.1/$SYSTEMD_PORT && echo "$*" >&3 && read -r code <&3 && exit "$code"
 `;
 

@@ -12,6 +12,23 @@ export type Service = {
 
 const DROP_INS = "/etc/systemd/system/etcd.service.d";
 
+/**
+ * The part of an imitated `systemctl` that runs the trial unit of `cairn member switch`, without its user and sandbox.
+ * The data goes to /run, because a machine may share /var/lib with the host.
+ */
+export const TRIAL_UNITS = `name=$(basename -- "\${!#}" .service); run=/run/$name
+if [[ $name = cairn-trial-* ]]; then
+  case $1 in
+    start)
+      sed -i s,/var/lib/,/run/, $run/config.json
+      setsid timeout -s KILL 120 $(sed -n s/^ExecStart=//p /run/systemd/system/$name.service) &> $run.log &
+      echo $! > $run/pid ;;
+    show) kill -0 $(< $run/pid) && echo ActiveState=active || echo ActiveState=failed ;;
+    stop) kill -KILL -- -$(< $run/pid) ;;
+  esac
+  exit
+fi`;
+
 /** The text of etcd.service and its drop-ins, on the machine whose files are below `root`. */
 export function unitText(root: string): string {
   const unit = ["/etc", "/usr/lib"]

@@ -8,7 +8,7 @@ import { until } from "../../lib/until.ts";
 import { type GatewayResponse, type Request, request, type View, viewOf } from "../gateway.ts";
 import { finish, LIMIT_MS, type Machine, type Run, type Shared, track, USERS } from "../machine.ts";
 import type { Step } from "../page.ts";
-import { unitText } from "../unit-file.ts";
+import { TRIAL_UNITS, unitText } from "../unit-file.ts";
 import type { Authority } from "./authority.ts";
 import { type Flags, type Layout, MANIFEST } from "./layouts.ts";
 import { Kubelet, type Launch, type Supervisor, Systemd } from "./supervisors.ts";
@@ -18,6 +18,7 @@ import type { Version } from "./versions.ts";
 /** Installed as systemctl, crictl and kubectl. It passes its command line to the node's supervisor. */
 export const CONTROL = `#!/bin/bash
 [ "$UID" = 0 ] || { echo "Permission denied" >&2; exit 1; }
+${TRIAL_UNITS}
 exec 3<>/dev/tcp/$SUPERVISOR && echo "\${0##*/} $*" >&3 && read -r code output <&3 && echo "$output" && exit "$code"
 `;
 
