@@ -11,6 +11,8 @@ export type PlantedBug = {
   readonly also?: { readonly from: string; readonly to: string };
   /** The simulation of raft alone searches for it. That one checks each commit and each read index. */
   readonly raft?: true;
+  /** Only the member of a cluster of one runs this code. */
+  readonly alone?: true;
   /** Only replicas on a journal run this code. */
   readonly journal?: true;
   /** Only members with damaged files run this code. */
@@ -26,9 +28,16 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "fsync is skipped",
+    file: "storage/log/write/flush-part.js",
+    from: "await file.sync();",
+    to: "",
+  },
+  {
+    name: "a single member skips the fsync on its main thread",
     file: "storage/log/write/appender.js",
     from: "part.file.disk.fsyncBlocking();",
     to: "",
+    alone: true,
   },
   {
     name: "a follower acknowledges entries before they are fsynced",

@@ -73,7 +73,7 @@ let child: ChildProcess | undefined;
 
 /** Runs SEEDS_AT_ONCE seeds, beginning with `from`. */
 async function search(directory: string, bug: PlantedBug, from: number): Promise<Found | undefined> {
-  const options = { members: 3, seed: from, seeds: SEEDS_AT_ONCE };
+  const options = { members: bug.alone ? 1 : 3, seed: from, seeds: SEEDS_AT_ONCE };
   const arguments_ = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
   if (bug.journal) arguments_.push("--journal");
   if (bug.damage) arguments_.push("--damage");
