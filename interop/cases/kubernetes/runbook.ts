@@ -252,6 +252,10 @@ async function separateRestores(site: Site): Promise<void> {
   const { nodes, operator } = site;
   await nodes.on("cp1", `${ETCDCTL} snapshot save /shared/old.db`);
   await restoreByHand(nodes, (node) => [node]);
+  // The flags of cp1 name no other member, so the doctor learns of them from the API, which is down for a while.
+  for (const node of THREE)
+    await nodes.until(node, `kubectl --server=https://${nodes.address(node)}:6443 get --raw /readyz`);
+  await nodes.until("cp1", "kubectl get --raw /readyz");
   await doctorSays(site, "cp1", /^The cluster is split/);
   await operator.follow(page(site, "Keep one member's data"));
 }

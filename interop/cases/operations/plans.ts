@@ -124,14 +124,44 @@ async function observe(site: Site, machines: readonly Machine[]): Promise<Observ
   };
 }
 
-/** Returns false if the plan asks for the files of more nodes. */
-async function follow(site: Site, observation: Observation, states: readonly string[]): Promise<boolean> {
-  for (const { text, command, on } of recoverySteps(observation, { kind: "quorum" })) {
+async function serves({ machines }: Site): Promise<boolean> {
+  return (await Promise.all(machines.map((machine) => machine.view()))).every((view) => view !== undefined);
+}
+
+const asksToWait = ({ text }: { text: string }): boolean =>
+  text.startsWith("first let all members run for a minute");
+
+/** Where the members have agreed on the best copy, the plan ends with a dry run, and each command names the next. */
+async function followNextLines(site: Site, first: string, states: readonly string[]): Promise<true> {
+  for (let queue = nextSteps(first), count = 0; queue.length > 0; count++) {
+    const { on, command } = queue.shift()!;
+    check(count < 3 * states.length, "the Next lines do not come to an end");
+    check(
+      !command.includes("--accept-loss") || states[on]!.includes("damaged"),
+      `a needless loss: ${command}`,
+    );
+    const named = nextSteps((await site.machines[on]!.run({ command })).output);
+    queue = [...named, ...queue.filter((step) => !named.some((other) => other.on === step.on))];
+  }
+  return true;
+}
+
+/** Follows the plan for what the doctor sees on these machines. Returns false if it asks for the files of more nodes. */
+async function follow(site: Site, seen: readonly Machine[], states: readonly string[]): Promise<boolean> {
+  const plan = async () => recoverySteps(await observe(site, seen), { kind: "quorum" });
+  let steps = await plan();
+  if (steps.some(asksToWait)) {
+    await Promise.all(site.machines.map((machine) => machine.start()));
+    if (await until(() => serves(site), "a repair", 60_000, 1000).catch(() => false)) return true;
+    steps = (await plan()).filter((step) => !asksToWait(step));
+  }
+  for (const { text, command, on } of steps) {
     check(command !== undefined, `a step without a command: ${text}`);
     if (command!.includes("doctor collect")) return false;
     check(!command!.includes("--accept-loss"), `the doctor accepts a loss: ${command}`);
     const at = site.machines.findIndex(({ name }) => name === on);
     const { code, output } = await site.machines[at]!.run({ command: command! });
+    if (text.includes("which has the most data")) return await followNextLines(site, output, states);
     // Nobody can tell what a damaged copy held, so the operator has to accept its loss.
     const asks = code === 0 ? text.startsWith("salvage") : output.includes("needs --accept-loss");
     if (asks && states[at]!.includes("damaged")) await succeed(site, at, nextSteps(output)[0]!.command);
@@ -151,12 +181,10 @@ function recover(plan: string, beginsOnEtcd: boolean, hasWal: boolean): Promise<
     if (!beginsOnEtcd) bePatient(site);
     await injectFault(site, states, plan.endsWith(TRAILER));
     const reachable = machines.filter((_, at) => !states[at]!.startsWith("?"));
-    const serves = async (): Promise<boolean> =>
-      (await Promise.all(machines.map((machine) => machine.view()))).every((view) => view !== undefined);
     check(
-      (await follow(site, await observe(site, reachable), states)) ||
-        (await serves()) ||
-        (await follow(site, await observe(site, machines), states)),
+      (await follow(site, reachable, states)) ||
+        (await serves(site)) ||
+        (await follow(site, machines, states)),
       "the cluster was not recovered after two plans",
     );
     for (const machine of machines)
@@ -176,6 +204,7 @@ export const planCases: readonly Case[] = PLANS.flatMap((plan, at) =>
   ["etcd", "Cairn"].map((server) => ({
     name: `plans: ${String(at + 1).padStart(2, "0")} on ${server}: ${plan}`,
     longOnly: !QUICK.includes(`${server}: ${plan}`),
+    limitMs: 600_000,
     run: () => recover(plan, server === "etcd", at % 3 === 2),
   })),
 );

@@ -131,7 +131,7 @@ function agreedSteps(
   { copies, backup }: Situation,
 ): Step[] {
   const other = backup === undefined ? "" : ` Compare with the backup ${backup.path} of ${backup.modified}.`;
-  const text = `salvage ${name}, which has the most data. This dry run names what is lost, and prints the next command.${other}`;
+  const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.${other}`;
   // The command comes from a peer or a saved file, so it must not be able to run anything else.
   const isPlain = /^cairn restore(?: (?:[\w=:/.,@%+-]|'[^'\n]*')+)+$/.test(command);
   return [
