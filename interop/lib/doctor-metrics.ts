@@ -38,8 +38,26 @@ export function checkMemberMetrics(pages: readonly string[], server: "raft" | "j
   );
 }
 
-/** `absent` are the metrics that this API server is known not to show. */
-export function checkApiMetrics(page: string, absent: readonly string[]): void {
+/** Metrics of earlier versions, and those of faults, queues and conversion webhooks, which the cases do not cause. */
+const EARLIER_METRICS = [
+  "apiserver_storage_db_total_size_in_bytes",
+  "etcd_db_total_size_in_bytes",
+  "apiserver_storage_size_bytes{cluster}",
+];
+export const FAULT_METRICS = [
+  "etcd_request_errors_total",
+  "apiserver_request_terminations_total",
+  "apiserver_admission_webhook_rejection_count",
+  "apiserver_flowcontrol_rejected_requests_total",
+  "apiserver_flowcontrol_request_wait_duration_seconds",
+  "apiserver_storage_consistency_checks_total",
+  "apiserver_storage_decode_errors_total",
+  "apiserver_crd_conversion_webhook_duration_seconds",
+];
+
+/** `alsoAbsent` are further metrics that this API server is known not to show. */
+export function checkApiMetrics(page: string, alsoAbsent: readonly string[] = []): void {
+  const absent = [...EARLIER_METRICS, ...FAULT_METRICS, ...alsoAbsent];
   equal(
     lacking(page, Object.entries(KEPT)).filter((name) => !absent.includes(name)),
     [],

@@ -9,7 +9,7 @@ import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
 import { doctor } from "../../lib/doctor.ts";
-import { checkApiMetrics } from "../../lib/doctor-metrics.ts";
+import { checkApiMetrics, FAULT_METRICS } from "../../lib/doctor-metrics.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { Kubernetes } from "../../lib/peers/kubernetes.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
@@ -42,23 +42,6 @@ const WEBHOOKS = {
     ...{ sideEffects: "None", admissionReviewVersions: ["v1"], failurePolicy: "Ignore" },
   })),
 };
-
-/** Metrics of earlier versions, and those of faults, queues and conversion webhooks, which this case does not cause. */
-const EARLIER_METRICS = [
-  "apiserver_storage_db_total_size_in_bytes",
-  "etcd_db_total_size_in_bytes",
-  "apiserver_storage_size_bytes{cluster}",
-];
-const FAULT_METRICS = [
-  "etcd_request_errors_total",
-  "apiserver_request_terminations_total",
-  "apiserver_admission_webhook_rejection_count",
-  "apiserver_flowcontrol_rejected_requests_total",
-  "apiserver_flowcontrol_request_wait_duration_seconds",
-  "apiserver_storage_consistency_checks_total",
-  "apiserver_storage_decode_errors_total",
-  "apiserver_crd_conversion_webhook_duration_seconds",
-];
 
 /** Replaces the addresses, ids and paths of the example with those of the cluster. */
 async function localizer(
@@ -140,7 +123,7 @@ async function runCommands(cluster: Cluster, kubernetes: Kubernetes, dir: string
 }
 
 async function checkMetrics(kubernetes: Kubernetes): Promise<void> {
-  checkApiMetrics((await kubernetes.call("GET", "/metrics")).text, [...EARLIER_METRICS, ...FAULT_METRICS]);
+  checkApiMetrics((await kubernetes.call("GET", "/metrics")).text);
   // The program has each name without its namespace and subsystem.
   const program = readFileSync(await peer("kube-apiserver"));
   const unknown = FAULT_METRICS.filter(

@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "n
 import { createServer } from "node:https";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { KEPT } from "../../../src/tools/doctor/facts/api-metrics.ts";
 import { type LinkRule, linkState } from "../../../src/tools/lab/engine/link-rules.ts";
 import { PortProxy } from "../../../src/tools/lab/engine/port-proxy.ts";
 import { type Case, check, equal, match, type Settings } from "../../lib/case.ts";
@@ -12,6 +11,7 @@ import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
 import { doctor, type Finding } from "../../lib/doctor.ts";
+import { checkApiMetrics } from "../../lib/doctor-metrics.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { Kubernetes } from "../../lib/peers/kubernetes.ts";
 import { freePort } from "../../lib/ports.ts";
@@ -26,7 +26,6 @@ const CLIENTS = 12;
 /** On a busy host, too few requests may complete during one run of the doctor. */
 const LOOKS_MAX = 5;
 const STARVED = { runs: 20, atOnce: 5 };
-const OFTEN_ABSENT = /db_total_size|errors_total|reject|terminat|fail_open|consistency_checks|request_wait/;
 
 /** The doctor's findings above "info", the most likely cause first. */
 async function diagnosed(kubeconfig: string): Promise<readonly Finding[]> {
@@ -109,20 +108,6 @@ async function curesWebhook(kubernetes: Kubernetes, config: string): Promise<voi
   equal(await diagnosed(config), [], "findings after the webhook was paused");
 }
 
-/** Every metric that the doctor keeps exists with its labels, apart from old names and counters of rare events. */
-async function checkMetrics(kubernetes: Kubernetes): Promise<void> {
-  const lines = (await kubernetes.call("GET", "/metrics")).text.split("\n");
-  const wrong = Object.entries(KEPT).flatMap(([name, labels]) => {
-    const line = lines.find((one) => one.startsWith(name) && /^(_sum)?[{ ]/.test(one.slice(name.length)));
-    if (line === undefined) return OFTEN_ABSENT.test(name) ? [] : [name];
-    // "cluster" is the earlier name of "storage_cluster_id".
-    return labels
-      .filter((label) => label !== "cluster" && !line.includes(`${label}="`))
-      .map((label) => `${name}: ${label}`);
-  });
-  equal(wrong, [], "metrics and labels that kube-apiserver does not have");
-}
-
 async function distinguishesCauses(cluster: Cluster, dir: string): Promise<void> {
   const rules: LinkRule[] = [];
   const proxies: PortProxy[] = [];
@@ -155,7 +140,9 @@ async function distinguishesCauses(cluster: Cluster, dir: string): Promise<void>
     );
 
     await withSlowWebhook(kubernetes, dir, () => curesWebhook(kubernetes, config));
-    await checkMetrics(kubernetes);
+    checkApiMetrics((await kubernetes.call("GET", "/metrics")).text, [
+      "apiserver_admission_webhook_fail_open_count",
+    ]);
 
     rules.push({ from: "*", to: "client", effect: { kind: "delay", millis: SLOW_MILLIS } });
     await whileWriting(kubernetes, () => expectFirst(config, /^api\.storage-slow/, /api\.slow/));
