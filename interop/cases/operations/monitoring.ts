@@ -132,14 +132,22 @@ async function checkAlerts(query: Query, raft: Cluster, journal: Cluster, stopDa
   await allReturnData(query, [verified], [raft]);
   await alertsBecome(query, [always]);
 
-  // As in etcd, an alarm has no series until it is raised.
-  await setAlarms(raft, "ACTIVATE");
-  await alertsBecome(query, [always, "CairnDataCorrupt cairn", "CairnNoSpace cairn"]);
-  await setAlarms(raft, "DEACTIVATE");
-
   const [alerts, panels] = [alertQueries(), grafanaQueries()];
   const selectors = new Set([...alerts, ...panels].flatMap((one) => one.match(/\w+\{[^}]*\}/g) ?? []));
-  await allReturnData(query, [...alerts, ...panels, ...selectors], [raft, journal]);
+  const queries = [...alerts, ...panels, ...selectors];
+  const isOfAlarms = (one: string): boolean => one.includes("etcd_debugging_server_alarms");
+
+  // The alarm of a nonexistent member has a series only while it is raised.
+  await setAlarms(raft, "ACTIVATE");
+  await alertsBecome(query, [always, "CairnDataCorrupt cairn", "CairnNoSpace cairn"]);
+  await allReturnData(query, queries.filter(isOfAlarms), []);
+  await setAlarms(raft, "DEACTIVATE");
+
+  await allReturnData(
+    query,
+    queries.filter((one) => !isOfAlarms(one)),
+    [raft, journal],
+  );
   console.log(
     `        data for ${alerts.length} alerts, ${panels.length} queries of Grafana, and their ${selectors.size} selectors`,
   );
