@@ -2,12 +2,14 @@
 // only shown with CAIRN_DEBUG or etcdctl's --debug. The server logs such errors instead; see signals.ts.
 import { writeSync } from "node:fs";
 import { errorText } from "../../base/error-text.ts";
+import { preventExitDeadlock } from "./exit-deadlock.ts";
 
 /** Exit code of a panic in Go. */
 const PANIC_EXIT_CODE = 2;
 
-/** From now on, any uncaught error terminates the process. */
+/** From now on, any uncaught error terminates the process. Every program begins with this call. */
 export function reportUnexpected(program: string): void {
+  preventExitDeadlock();
   const end = (error: unknown): never => endUnexpected(program, error);
   process.on("uncaughtException", end);
   process.on("unhandledRejection", end);

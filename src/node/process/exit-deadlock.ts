@@ -1,0 +1,25 @@
+// Keeps process.exit() from hanging (nodejs/node#54918, decision 015). It joins V8's helper threads, and a helper that
+// compiles while the heap is at its allocation limit waits for the main thread to collect garbage.
+import { createRequire } from "node:module";
+import type * as V8 from "node:v8";
+import type * as Vm from "node:vm";
+
+/** V8's limit is 8 MiB or more above the old generation of an empty Node, so most runs of etcdctl need no collection. */
+const BELOW_LIMIT_BYTES = 10 << 20;
+
+/** From now on, process.exit() first collects garbage, which releases a waiting helper and raises the limit. */
+export function preventExitDeadlock(): void {
+  process.once("exit", collect);
+  // A process that runs out of work tears its heap down first, and cannot hang.
+  process.once("beforeExit", () => process.off("exit", collect));
+}
+
+function collect(): void {
+  const load = createRequire(import.meta.url);
+  const v8 = load("node:v8") as typeof V8;
+  const spaces = v8.getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith("new_"));
+  const oldBytes = spaces.reduce((sum, { space_used_size }) => sum + space_used_size, 0);
+  if (oldBytes + v8.getHeapStatistics().external_memory < BELOW_LIMIT_BYTES) return;
+  v8.setFlagsFromString("--expose-gc");
+  (load("node:vm") as typeof Vm).runInNewContext("gc()");
+}
