@@ -178,6 +178,7 @@ export const certificateKindsCases: readonly Case[] = [
   },
   {
     name: "certificates: our etcdctl trusts the same servers as etcd's",
+    longOnly: true,
     run: serversOfEveryKind,
   },
   {

@@ -193,7 +193,7 @@ async function tour(cluster: Cluster, commands: MemberCommands, isQuick: boolean
 
 export const memberStateCases: readonly Case[] = (["Cairn", "etcd", "etcd-3.5.16"] as const).map((name) => ({
   name: `doctor: it agrees with cairn member list in each state of a member of ${name}`,
-  longOnly: name !== "Cairn",
+  longOnly: true,
   limitMs: 600_000,
   run: async ({ subject, quick }) =>
     withCluster(times(3, name === "Cairn" ? subject : await realEtcd(name)), (cluster) =>

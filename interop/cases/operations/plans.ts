@@ -60,7 +60,7 @@ const PLANS = [
   "well well ?stopped damaged wiped",
   "well damaged damaged ?behind wiped +backup",
 ];
-const QUICK = ["etcd: well wiped", "Cairn: wiped +backup"];
+const QUICK = ["etcd: wiped +backup", "Cairn: wiped +backup"];
 const TRAILER = " +backup";
 
 /** Key a is in the backup, key b is on lagging and up-to-date members, and key c is only on up-to-date members. */

@@ -6,8 +6,8 @@ import { clientCases } from "../api/clientv3.ts";
 import { differentialCases } from "../api/differential.ts";
 import { apiserverCases } from "../kubernetes/apiserver.ts";
 
-/** `--quick` runs each suite once. */
-const QUICK = /follower, differential|leader, clientv3.*packages$/;
+/** `--quick` runs the suite that covers most calls, on the replica that has to forward them. */
+const QUICK = /follower, differential/;
 
 function onReplica(role: "leader" | "follower", one: Case): Case {
   const name = `journal ${role}, ${one.name}`;
