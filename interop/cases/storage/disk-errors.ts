@@ -237,14 +237,15 @@ async function real(settings: Settings): Promise<void> {
 
 /** Checks the log: a member that exits or refuses to start must name the file and a next step. */
 function checkLog(reaction: string, output: string): string[] {
-  const path = new RegExp(`${FAULT_MARK} \\w+ (.*)`).exec(output)?.[1];
+  // A lasting fault can strike several files.
+  const paths = [...output.matchAll(/injected (?:disk fault|again): \w+ (.*)/g)].map(([, path]) => path!);
   const lines = output.split("\n").filter((line) => !line.startsWith(FAULT_MARK));
   const violations = lines.filter((line) => /uncaught exception|assertion failed/.test(line));
   if (reaction === "continued" || reaction === "not triggered") return violations;
   const last = lines.find((line) => line.includes('"level":"fatal"')) ?? "";
   // A full device is not specific to one file, so naming the file's directory is enough.
-  const place = path !== undefined && last.includes('"kind":"no-space"') ? dirname(path) : path;
-  if (place === undefined || !last.includes(place)) violations.push(`${path} is not named: ${last}`);
+  const places = last.includes('"kind":"no-space"') ? paths.map(dirname) : paths;
+  if (!places.some((place) => last.includes(place))) violations.push(`${paths[0]} is not named: ${last}`);
   if (!/dmesg|free some|raise|restore/.test(last)) violations.push(`no next step: ${last}`);
   return violations;
 }

@@ -1,5 +1,5 @@
 // Preloaded into a server under test with node --import. Makes one system call on one kind of file fail with a real
-// errno; if `lasting` is set, all later calls fail too. Reports the first failure on stderr. SIGUSR2 switches to the
+// errno; if `lasting` is set, all later calls fail too. Reports each failure on stderr. SIGUSR2 switches to the
 // next fault, so that one process can be tested with several faults.
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -61,7 +61,7 @@ function install(planFile: string): void {
     if (!path.includes("/member/")) return undefined;
     seen++;
     if (seen !== fault.nth && !(fault.lasting && seen > fault.nth)) return undefined;
-    if (seen === fault.nth) process.stderr.write(`${FAULT_MARK} ${operation} ${path}\n`);
+    process.stderr.write(`${seen === fault.nth ? FAULT_MARK : "injected again:"} ${operation} ${path}\n`);
     const error = new Error(`${fault.code}: injected, ${operation}`);
     return Object.assign(error, {
       code: fault.code,
