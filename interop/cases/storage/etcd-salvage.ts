@@ -9,6 +9,7 @@ import {
 } from "../../../src/tools/host/data-directory/testing/salvaged-keys.ts";
 import { type Case, check, match } from "../../lib/case.ts";
 import { withCluster } from "../../lib/cluster-case.ts";
+import { doctor } from "../../lib/doctor.ts";
 import { mustRun } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
@@ -128,13 +129,8 @@ function salvages(command: ServerCommand, isSweep: boolean): Promise<void> {
         `        ${rounds} kinds of damage; the largest loss is ${largest} of ${expected.size} keys`,
       );
 
-      const doctor = [
-        ownProgram("cairn"),
-        "doctor",
-        `--endpoints=${server.clientUrl}`,
-        `--data-dir=${dataDir}`,
-      ];
-      match(await mustRun(doctor).catch(String), /is\s+damaged.*cairn restore --from-member/s, "the doctor");
+      const report = await doctor([`--endpoints=${server.clientUrl}`, `--data-dir=${dataDir}`]);
+      match(report.stdout, /is\s+damaged.*cairn restore --from-member/s, "the doctor");
       await exports("--accept-loss", `${dataDir}.salvaged.db`);
       const restore = [
         ownProgram("cairn"),
