@@ -109,6 +109,8 @@ export const executableCases: readonly Case[] = [
   { name: "executable: envtest runs on it", limitMs, longOnly: true, run: envtest },
   {
     name: "executable: the arm64 build works under QEMU",
+    // Beside other cases, an emulated program needs more than a minute to load the SDK for S3.
+    alone: true,
     limitMs,
     longOnly: true,
     async cannotRun() {
