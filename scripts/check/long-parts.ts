@@ -17,6 +17,8 @@ const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} 
 const cases = (pattern: string, options = "--jobs 3"): string =>
   `node dist/interop/run.js '^(${pattern})' ${options} --seed $SEED`;
 const nodes = (pattern: string): string => cases(`nodes: (${pattern})`, "--jobs 1");
+/** The cases of the runbook that mostly replace and move members. The others restore clusters. */
+const OF_MEMBERS = "runbook: (a restart|changed addresses)";
 
 const nightly = (name: string, ...steps: string[]): Part => ({ name, schedule: "nightly", steps });
 const weekly = (name: string, ...steps: string[]): Part => ({ name, schedule: "weekly", steps });
@@ -94,8 +96,10 @@ export const PARTS: readonly Part[] = [
   onNodes("incidents", campaign("incidents --first $SEED")),
   onNodes("request-path", campaign("request-path --seeds 20 --first $SEED")),
   onNodes("kubeadm", nodes("the rig|kubeadm"), nodes("the doctor, ")),
-  onNodes("runbook-etcd", nodes("runbook:.* on etcd$")),
-  onNodes("runbook-cairn", nodes("runbook:(?!.* on etcd$)")),
+  onNodes("runbook-etcd", nodes(`${OF_MEMBERS}.* on etcd$`)),
+  onNodes("runbook-cairn", nodes(`${OF_MEMBERS}.* on cairn$`)),
+  onNodes("restores-etcd", nodes(`(?!${OF_MEMBERS})runbook:.* on etcd$`)),
+  onNodes("restores-cairn", nodes(`(?!${OF_MEMBERS})runbook:(?!.* on etcd$)`)),
   onNodes("distributions", nodes("the page|the doctor finds"), nodes("k3s|the chart")),
   onNodes("migration", nodes("from etcd|a switch")),
   // Slow growth shows only in one long run, so this part takes twice as long as the others.
