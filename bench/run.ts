@@ -86,10 +86,7 @@ for (const name of ["pairs", "seconds"] as const)
   if (!/^[1-9]\d*$/.test(values[name] ?? "1")) refuse(USAGE, `--${name} must be a whole number, at least 1`);
 const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
 
-function rowsOf(
-  workload: Workload | StandaloneWorkload,
-  { ours, peer }: Comparison,
-): Row[] {
+function rowsOf(workload: Workload | StandaloneWorkload, { ours, peer }: Comparison): Row[] {
   const main = workload.main ?? "rate";
   const names = Object.keys(ours[0]!).sort((a, b) => Number(b === main) - Number(a === main));
   return names.map((metric) => {
@@ -149,7 +146,8 @@ async function runWorkload(
   }
   const sides = values.alone ? (["ours"] as const) : (["ours", "peer"] as const);
   const measure = (pair: number, side: keyof Comparison, ready?: Session["ready"]): Promise<Measures> => {
-    const log = (text: string): void => console.error(`  ${workload.name}, pair ${pair} of ${pairs}, ${side}: ${text}`);
+    const log = (text: string): void =>
+      console.error(`  ${workload.name}, pair ${pair} of ${pairs}, ${side}: ${text}`);
     const options = {
       quick: values.quick,
       seconds,
