@@ -6,6 +6,7 @@ import type * as Vm from "node:vm";
 
 /** V8's limit is 8 MiB or more above the old generation of an empty Node, so most runs of etcdctl need no collection. */
 const BELOW_LIMIT_BYTES = 10 << 20;
+const load = createRequire(import.meta.url);
 
 /** From now on, process.exit() first collects garbage, which releases a waiting helper and raises the limit. */
 export function preventExitDeadlock(): void {
@@ -15,7 +16,6 @@ export function preventExitDeadlock(): void {
 }
 
 function collect(): void {
-  const load = createRequire(import.meta.url);
   const v8 = load("node:v8") as typeof V8;
   const spaces = v8.getHeapSpaceStatistics().filter(({ space_name }) => !space_name.startsWith("new_"));
   const oldBytes = spaces.reduce((sum, { space_used_size }) => sum + space_used_size, 0);
