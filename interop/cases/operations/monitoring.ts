@@ -145,7 +145,7 @@ async function checkAlerts(query: Query, raft: Cluster, journal: Cluster, stopDa
 
   await allReturnData(
     query,
-    queries.filter((one) => !isOfAlarms(one)),
+    queries.filter((one) => panels.includes(one) || !isOfAlarms(one)),
     [raft, journal],
   );
   console.log(

@@ -15,7 +15,7 @@ import { random } from "../../lib/random.ts";
 import type { Server, ServerCommand } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
 import { Campaign, simulation } from "./campaign.ts";
-import { type DiskFault, FAULT_MARK, FAULT_VARIABLE, NEXT_FAULT_SIGNAL } from "./disk-faults.ts";
+import { type DiskFault, FAULT_MARK, FAULT_VARIABLE, NEXT_FAULT_SIGNAL, REPEAT_MARK } from "./disk-faults.ts";
 
 const DEFRAGMENT = "/etcdserverpb.Maintenance/Defragment";
 /** Frequent checkpoints, so that images, runs and manifests are written all the time. */
@@ -238,7 +238,8 @@ async function real(settings: Settings): Promise<void> {
 /** Checks the log: a member that exits or refuses to start must name the file and a next step. */
 function checkLog(reaction: string, output: string): string[] {
   // A lasting fault can strike several files.
-  const paths = [...output.matchAll(/injected (?:disk fault|again): \w+ (.*)/g)].map(([, path]) => path!);
+  const marked = new RegExp(`(?:${FAULT_MARK}|${REPEAT_MARK}) \\w+ (.*)`, "g");
+  const paths = [...output.matchAll(marked)].map(([, path]) => path!);
   const lines = output.split("\n").filter((line) => !line.startsWith(FAULT_MARK));
   const violations = lines.filter((line) => /uncaught exception|assertion failed/.test(line));
   if (reaction === "continued" || reaction === "not triggered") return violations;

@@ -21,6 +21,7 @@ export interface DiskFault {
 /** The environment variable with the path of a JSON file that describes the fault. */
 export const FAULT_VARIABLE = "DISK_FAULT_FILE";
 export const FAULT_MARK = "injected disk fault:";
+export const REPEAT_MARK = "injected again:";
 export const NEXT_FAULT_SIGNAL = "SIGUSR2";
 
 type Operation = DiskFault["operation"];
@@ -61,7 +62,7 @@ function install(planFile: string): void {
     if (!path.includes("/member/")) return undefined;
     seen++;
     if (seen !== fault.nth && !(fault.lasting && seen > fault.nth)) return undefined;
-    process.stderr.write(`${seen === fault.nth ? FAULT_MARK : "injected again:"} ${operation} ${path}\n`);
+    process.stderr.write(`${seen === fault.nth ? FAULT_MARK : REPEAT_MARK} ${operation} ${path}\n`);
     const error = new Error(`${fault.code}: injected, ${operation}`);
     return Object.assign(error, {
       code: fault.code,
