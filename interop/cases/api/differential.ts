@@ -48,6 +48,8 @@ async function mustBeEqual(argv: string[]): Promise<void> {
 }
 
 const OTHER_MEMBERS = { "3.5.16": "etcd-3.5.16", "3.6": "etcd-3.6", "3.7": "etcd" } as const;
+/** There are six such cases, and each takes a minute of CPU time for this many. */
+const MIXED_OPERATIONS_MAX = 20_000;
 const MIXED_FLAGS = [
   "--unsafe-no-fsync",
   "--bcrypt-cost=4",
@@ -69,7 +71,7 @@ function mixedCase(version: keyof typeof OTHER_MEMBERS, hasAuth: boolean): Case 
           `-members=${cluster.endpoints}`,
           `-auth=${hasAuth}`,
           `-seed=${seed}`,
-          `-ops=${operations}`,
+          `-ops=${Math.min(operations, MIXED_OPERATIONS_MAX)}`,
         ];
         await mustBeEqual([program, ...flags]);
       } finally {
