@@ -89,3 +89,11 @@ for (const name of ["etcd-hashes-1", "etcd-hashes-2"]) {
     assert.ok(hashes > 30);
   });
 }
+
+test("a revision that deletes all keys and puts one of them again has the hash of etcd 3.7.5", () => {
+  const [store, values] = [new Store({ seed: 1 }), new Values()];
+  store.compact(change(store, values, [{ put: { key: "a", value: "1", lease: "0" } }]) as Revision);
+  while (!store.compactSlice(7, values));
+  change(store, values, [{ delete: { key: "a", end: "b" } }, { put: { key: "a", value: "2", lease: "0" } }]);
+  assert.deepEqual(hashAt(store, values, 3), { hash: 3830745096, compactRevision: 2, hashRevision: 3 });
+});

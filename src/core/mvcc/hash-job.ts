@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import type { Compactor } from "./compactor.ts";
 import type { Slot, SlotView, ValueReader } from "./contract.ts";
 import { type KeyValueHash, KeyValueHasher } from "./key-value-hash.ts";
-import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, ROW_WORDS } from "./row-table.ts";
+import { CHUNK_BITS, CHUNK_MASK, KEY, NEXT, PREVIOUS, ROW_WORDS } from "./row-table.ts";
 import type { Tables } from "./tables.ts";
 
 export interface HashJob {
@@ -90,7 +90,16 @@ export class RunningHash implements HashJob {
     const compacted = this.#compacted;
     // Skip rows that a running compaction will remove, or that are kept only because of a pin.
     if (nextMain <= compacted || (tombstone && main < compacted)) return 0;
-    return this.#hasher.write(slot, !tombstone && nextMain > this.#revision, values);
+    const kept = !tombstone && nextMain > this.#revision && !this.#isRecreated(slot, main);
+    return this.#hasher.write(slot, kept, values);
+  }
+
+  /** If the hashed revision deletes a key and then puts it, etcd's keyIndex.keep sees only the tombstone. */
+  #isRecreated(slot: Slot, main: number): boolean {
+    if (main !== this.#revision || main === this.#compacted) return false;
+    const { rows } = this.#tables;
+    const previous = rows.word(slot, PREVIOUS) as Slot;
+    return previous !== -1 && rows.mainOf(previous) === main && rows.isTombstone(previous);
   }
 
   #finish(): boolean {
