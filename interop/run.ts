@@ -242,7 +242,8 @@ const USAGE = `npm run interop -- [words] [options]   runs the cases whose names
   --jobs N          cases that run concurrently (1), more than one per CPU only while the CPUs have
                     idle time; those that measure time always run alone
   --seed S          seed for random choices (default: random; 1 with --quick)
-  --ops N           operations of the differential case, and chains of the certificate fuzzer (100,000)
+  --ops N           operations of the differential case (100,000); a mixed cluster gets at most 20,000,
+                    and the certificate fuzzer tries a tenth as many chains
   --rounds N        rounds of kills, failovers and replacements (50; under Patroni 10)
   --seconds N       seconds of load (60)
   --nodes N         control plane: nodes; node ramp: nodes added in each step (100)

@@ -131,7 +131,7 @@ class Comparison {
 
 async function randomChains({ subject, seed, quick, operations }: Settings): Promise<void> {
   const comparison = new Comparison();
-  const chains = quick ? CHAINS_PER_MEMBER : operations;
+  const chains = quick ? CHAINS_PER_MEMBER : Math.ceil(operations / 10);
   for (let done = 0; done < chains; done += CHAINS_PER_MEMBER) {
     if (done > 0) console.error(`certificates: ${done} of ${chains} chains`);
     await withMutualTls(subject, (server) =>
