@@ -30,13 +30,18 @@ test("a failed operation on any kind of file loses nothing, and the member names
       nth: 1 + random.below(count),
       lasting: random.once(2),
     };
-    const { violations, message, reaction } = await tryDiskError(plan, options);
+    const first = await tryDiskError(plan, options);
+    // The check of formats leaves an unreadable file to recovery, which reports it only if it fails again.
+    const isPassedOver = plan.code === "EIO" && /^(open|read) /.test(key) && first.message === "";
+    const { violations, message, reaction } = isPassedOver
+      ? await tryDiskError({ ...plan, lasting: true }, options)
+      : first;
     const named = (message.match(/\/data[\w/.-]*(?<!\.)/g) ?? []).map(fileKind);
     // A member that continues may do without a marker, and reports a full disk for the whole directory.
     const hasData = /segment|run|image|MANIFEST/.test(plan.file);
     if (reaction !== "continued" || (hasData && plan.code !== "ENOSPC"))
       assert.ok(named.includes(plan.file), `${JSON.stringify(plan)} names no such file: ${message}`);
-    assert.deepEqual(violations, [], `${JSON.stringify(plan)}, FUZZ_SEED=${seed}`);
+    assert.deepEqual([...first.violations, ...violations], [], `${JSON.stringify(plan)}, FUZZ_SEED=${seed}`);
   }
 });
 
