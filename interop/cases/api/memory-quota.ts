@@ -134,7 +134,9 @@ async function restoredMember({ subject }: Settings): Promise<void> {
     await mustRun([ownProgram("cairn"), "restore", `${dir}/backup.db`, ...member, "--only-here", "--apply"]);
     await server.restart();
     check((await server.metrics())[REVISION]! > 2 ** 33, "the restore has raised the revision");
-    const [revisions, before] = [20_000_000, memoryMb(server.pid, "RssAnon")];
+    // The heap and the buffers of a flood take up to 200 MiB, however many revisions follow.
+    await send(server, updates(), 4_000_000 / PUTS_PER_TXN);
+    const [revisions, before] = [16_000_000, memoryMb(server.pid, "RssAnon")];
     await send(server, updates(), revisions / PUTS_PER_TXN);
     const bytes = Math.round(((memoryMb(server.pid, "RssAnon") - before) * MIB) / revisions);
     await report(server, `${bytes} B per revision`);
