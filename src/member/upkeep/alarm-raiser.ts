@@ -52,6 +52,7 @@ export class AlarmRaiser {
   readonly #replica: Replica;
   readonly #room: () => Room;
   #pending = false;
+  #proposedInTerm = 0;
   /** True while no quorum has disk space. What remains is reserved for deletes, compactions and the alarm itself. */
   #isClusterFull = false;
   /** True while a proposed alarm is not applied yet. */
@@ -113,10 +114,11 @@ export class AlarmRaiser {
 
   /**
    * Calls back once any proposed quota alarm is committed, so that a client whose write was rejected can see the alarm,
-   * as in etcd.
+   * as in etcd. A proposal of an earlier term may have been lost with its leader, so nobody waits for its timeout.
    */
   whenRaised(callback: () => void): void {
-    if (this.#pending && !this.#isClusterFull) this.#whenRaised.push(callback);
+    const isUnderWay = this.#pending && this.#proposedInTerm === this.#replica.engine.term;
+    if (isUnderWay && !this.#isClusterFull) this.#whenRaised.push(callback);
     else callback();
   }
 
@@ -254,6 +256,7 @@ export class AlarmRaiser {
   #propose(action: number, alarm: number): void {
     if (this.#pending) return;
     this.#pending = true;
+    this.#proposedInTerm = this.#replica.engine.term;
     const done = (): void => {
       this.#pending = false;
       for (const callback of this.#whenRaised.splice(0)) callback();

@@ -112,6 +112,21 @@ test("new keys are accepted on every member as soon as a compaction has freed sp
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });
 
+test("a rejected write does not wait for an alarm that was lost with the leader", async () => {
+  const cluster = await started(3, { quotaBytes: QUOTA_BYTES });
+  const leader = await cluster.leader();
+  const follower = cluster.machines.find((machine) => machine !== leader)!;
+  const tooLarge = encodePutRequest(putRequest("new", "x".repeat(QUOTA_BYTES)));
+  const send = () => follower.call("/etcdserverpb.KV/Put", tooLarge, () => {})!;
+  leader.kill();
+  send();
+  await cluster.leader();
+  assert.ok(!stopsGrowth(follower), "the alarm was lost");
+  const call = send();
+  await cluster.until("the response", () => call.done, 500);
+  assert.equal(call.error?.message, NO_SPACE);
+});
+
 test("the reserve for updates is limited, and large updates leave space for the smallest", async () => {
   const cluster = await full();
   const [machine] = cluster.machines as [Machine];
