@@ -107,18 +107,17 @@ export class AlarmRaiser {
     const memoryUsed = this.#memoryUsed;
     if (exceedsQuota(this.#replica, cost, quotaBytes)) this.refused(cost);
     else if (memoryUsed >= 1) this.#memoryExceeded();
-    else if (!this.#pending && !applyContext.alarms.stopsGrowth) return true;
+    else if (!this.#isUnderWay && !applyContext.alarms.stopsGrowth) return true;
     if (memoryUsed >= 1 + RESERVE_SHARE) return false;
     return !applyContext.alarms.stopsWrites && fitsReserve(this.#replica, cost, quotaBytes, write);
   }
 
   /**
    * Calls back once any proposed quota alarm is committed, so that a client whose write was rejected can see the alarm,
-   * as in etcd. A proposal of an earlier term may have been lost with its leader, so nobody waits for its timeout.
+   * as in etcd.
    */
   whenRaised(callback: () => void): void {
-    const isUnderWay = this.#pending && this.#proposedInTerm === this.#replica.engine.term;
-    if (isUnderWay && !this.#isClusterFull) this.#whenRaised.push(callback);
+    if (this.#isUnderWay && !this.#isClusterFull) this.#whenRaised.push(callback);
     else callback();
   }
 
@@ -239,6 +238,11 @@ export class AlarmRaiser {
       clock.now() - this.#started < FROM_BEFORE_TIMEOUTS * requestTimeoutMillis(options);
     this.#byHand = !this.#raising && !this.#hasAnnounced && !isFromBefore;
     this.#raising = false;
+  }
+
+  /** A proposal of an earlier term may have been lost with its leader, and must not affect clients until it times out. */
+  get #isUnderWay(): boolean {
+    return this.#pending && this.#proposedInTerm === this.#replica.engine.term;
   }
 
   #isRaised(alarm: number): boolean {

@@ -112,7 +112,7 @@ test("new keys are accepted on every member as soon as a compaction has freed sp
   assert.equal(new Set(await cluster.hashes()).size, 1);
 });
 
-test("a rejected write does not wait for an alarm that was lost with the leader", async () => {
+test("an alarm that was lost with the leader neither delays a rejection nor rejects a write that fits", async () => {
   const cluster = await started(3, { quotaBytes: QUOTA_BYTES });
   const leader = await cluster.leader();
   const follower = cluster.machines.find((machine) => machine !== leader)!;
@@ -125,6 +125,7 @@ test("a rejected write does not wait for an alarm that was lost with the leader"
   const call = send();
   await cluster.until("the response", () => call.done, 500);
   assert.equal(call.error?.message, NO_SPACE);
+  assert.equal(await put(cluster, follower, "new", POD), undefined);
 });
 
 test("the reserve for updates is limited, and large updates leave space for the smallest", async () => {
