@@ -17,7 +17,6 @@ const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
  * The rarest bug appears only if a follower and the leader both lose power during one fsync, which takes many seeds.
  */
 const SEEDS_MAX = 600;
-const SEEDS_AT_ONCE = 20;
 /** Only a test that hangs reaches this limit, and that does not count as finding the bug. */
 const TEST_MILLIS_MAX = 600_000;
 
@@ -50,15 +49,11 @@ async function plant(directory: string, bug: PlantedBug, seeds: number): Promise
   const original = readFileSync(path, "utf8");
   const planted = withBug(original, bug);
   writeFileSync(path, bug.also ? withBug(planted, { ...bug, ...bug.also }) : planted);
-  let found: Found | undefined;
-  let run = 0;
-  for (; found === undefined && run < seeds; run += SEEDS_AT_ONCE)
-    found = await (bug.raft ? searchRaft(directory, run + 1) : search(directory, bug, run + 1));
+  const found = await (bug.raft ? searchRaft(directory, seeds) : search(directory, bug, seeds));
   writeFileSync(path, original);
   const columns = [
     bug.name,
     `\`src/${bug.file.replace(/js$/, "ts")}\``,
-    `${found?.failed ?? 0} of ${run}`,
     found?.seed ?? "-",
     `\`${found?.message ?? "nothing"}\``,
   ];
@@ -66,15 +61,14 @@ async function plant(directory: string, bug: PlantedBug, seeds: number): Promise
   return found !== undefined;
 }
 
-type Found = { readonly failed: string; readonly seed: string; readonly message: string };
+type Found = { readonly seed: string; readonly message: string };
 
 /** The process that runs the current seeds or test. */
 let child: ChildProcess | undefined;
 
-/** Runs SEEDS_AT_ONCE seeds, beginning with `from`. */
-async function search(directory: string, bug: PlantedBug, from: number): Promise<Found | undefined> {
-  const options = { members: bug.alone ? 1 : 3, seed: from, seeds: SEEDS_AT_ONCE };
-  const arguments_ = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
+/** Runs the seeds from 1 to `seeds`, until one fails. */
+async function search(directory: string, bug: PlantedBug, seeds: number): Promise<Found | undefined> {
+  const arguments_ = [`--members=${bug.alone ? 1 : 3}`, `--seeds=${seeds}`, "--bail"];
   if (bug.journal) arguments_.push("--journal");
   if (bug.damage) arguments_.push("--damage");
   const command = [join(directory, "dist/scripts/check/sim.js"), ...arguments_];
@@ -84,20 +78,19 @@ async function search(directory: string, bug: PlantedBug, from: number): Promise
   });
   const [, seed, message] = /^ {2}replay: .*--seed (\d+)\n {2}(.*)$/m.exec(stdout) ?? [];
   if (seed === undefined || message === undefined) return undefined;
-  const failed = /, (\d+) failed$/m.exec(stdout.slice(stdout.lastIndexOf("passed")))?.[1] ?? "some";
-  return { failed, seed, message: message.slice(0, 110).replaceAll("|", "/") };
+  return { seed, message: message.slice(0, 110).replaceAll("|", "/") };
 }
 
-/** Like `search`, in the simulation of raft alone, which stops at its first failure. */
-async function searchRaft(directory: string, from: number): Promise<Found | undefined> {
+/** Like `search`, in the simulation of raft alone. */
+async function searchRaft(directory: string, seeds: number): Promise<Found | undefined> {
   const command = ["--test-reporter=spec", join(directory, "dist/src/core/raft/raft.fuzz.test.js")];
-  const env = { ...process.env, FUZZ_SEED: `${from}`, FUZZ_RUNS: `${SEEDS_AT_ONCE}` };
+  const env = { ...process.env, FUZZ_SEED: "1", FUZZ_RUNS: `${seeds}` };
   const stdout = await new Promise<string>((resolve) => {
     child = execFile(process.execPath, command, { env }, (_error, text) => resolve(text));
   });
   const seed = /FUZZ_SEED=(\d+)/.exec(stdout)?.[1];
   const message = /\[cause\]: (.*)/.exec(stdout)?.[1];
-  return seed === undefined || message === undefined ? undefined : { failed: "some", seed, message };
+  return seed === undefined || message === undefined ? undefined : { seed, message };
 }
 
 const builtPath = (file: string): string => (file.endsWith(".ts") ? `dist/${file.slice(0, -2)}js` : file);
@@ -153,7 +146,7 @@ for (const signal of ["SIGINT", "SIGTERM"])
   });
 let missed = 0;
 if (!values.guarantees) {
-  console.log("| Planted bug | File | Failed | Seed | Message |\n|---|---|---|---|---|");
+  console.log("| Planted bug | File | Seed | Message |\n|---|---|---|---|");
   for (const bug of PLANTED_BUGS.filter(({ name }) => name.includes(only)))
     if (!(await plant(directory, bug, seeds))) missed++;
 }

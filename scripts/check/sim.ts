@@ -90,10 +90,11 @@ const USAGE = `npm run sim -- [options]   simulates histories under faults, one 
   --damage      flipped bits, zeroed blocks and bad sectors in all files, with crashes and partitions; by default
                 on three or five members, and for every fifth seed on a journal
   --together    with --damage: all members lose power at once, and each loses a sector of its log
-  --degraded        slow and frozen disks, little CPU time and shared pauses, and the death of a member that is ahead of
+  --degraded    slow and frozen disks, little CPU time and shared pauses, and the death of a member that is ahead of
                 its disk, beside the other faults; by default on three or five members
   --liveness    a short history, and then faults that stay or return periodically; while a quorum can work, clients
                 must be served within bounds that follow from the faults; by default on three or five members
+  --bail        starts no further history after a failure
   --log         prints the members' logs and the damage; use it with one seed
   --jobs N      processes that simulate (one per core)`;
 
@@ -107,15 +108,14 @@ const OPTIONS = {
   together: { type: "boolean" },
   degraded: { type: "boolean" },
   liveness: { type: "boolean" },
+  bail: { type: "boolean" },
   log: { type: "boolean" },
   jobs: { type: "string" },
 } as const;
 
 function main(): void {
   const { values } = readCommandLine(USAGE, { options: OPTIONS });
-  const numberOption = (
-    name: Exclude<keyof typeof OPTIONS, "journal" | "damage" | "together" | "degraded" | "liveness" | "log">,
-  ): number | undefined => {
+  const numberOption = (name: "seed" | "seeds" | "minutes" | "members" | "jobs"): number | undefined => {
     const text = values[name];
     if (text === undefined) return undefined;
     return Number.isFinite(Number(text)) ? Number(text) : refuse(USAGE, `--${name} needs a number`);
@@ -137,7 +137,7 @@ function main(): void {
   const jobs = Math.min(count, Math.max(1, numberOption("jobs") ?? availableParallelism()));
   let busy = jobs;
   const sendNext = (job: ChildProcess): Task | undefined => {
-    if (next >= count || Date.now() >= deadline) {
+    if (next >= count || Date.now() >= deadline || (values.bail && tally.hasFailed)) {
       job.disconnect();
       if (--busy === 0) tally.close();
       return undefined;
@@ -204,6 +204,10 @@ class Tally {
 
   constructor(count: number) {
     this.#count = count;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failed > 0;
   }
 
   add(report: Report, verbose: boolean): void {
