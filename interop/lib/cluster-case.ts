@@ -53,5 +53,6 @@ export function times<T>(count: number, one: T): T[] {
 export async function compareHashes(cluster: Cluster, load: ClusterLoad): Promise<void> {
   await load.pause();
   await cluster.equalHashes();
+  cluster.checkUndamaged();
   await load.resume();
 }

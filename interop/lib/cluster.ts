@@ -279,6 +279,14 @@ export class Cluster {
     return { hash: Number.parseInt(hashes[0]!, 10), revision: newest };
   }
 
+  /** For cases that damage no file: self-repair would hide from the hashes that a member writes wrong bytes. */
+  checkUndamaged(): void {
+    for (const { name, server } of this.members) {
+      const report = /found damaged data.*/.exec(server.log());
+      if (report !== null) throw new Error(`no fault has damaged a file, but ${name} ${report[0]}`);
+    }
+  }
+
   /**
    * Runs a membership command with retries, because such commands are rejected until the members have been connected
    * for a few seconds. If a response was lost, a retry may find the change already applied.

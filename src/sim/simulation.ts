@@ -190,7 +190,7 @@ class Simulation {
     const clocks = this.#random.fork();
     const drift = members > 1 && clocks.once(3) ? CLOCK_DRIFT_MAX : 0;
     const hasMemoryFaults = members > 1 && journal === undefined && !options.damage;
-    const newMachine = (member = settings, network?: SimNetwork): Machine =>
+    const newMachine = (member = settings, network?: SimNetwork, mayBeDamaged = options.damage): Machine =>
       new Machine({
         clock: this.#clock,
         random: this.#random.fork(),
@@ -199,7 +199,7 @@ class Simulation {
         journal,
         audit: options.liveness ? undefined : this.#auditLog,
         hasLineage: options.damage === true,
-        logger: this.#loggerOf(member.name),
+        logger: this.#loggerOf(member.name, mayBeDamaged),
         clockRate: 1 + (drift * clocks.between(-100, 100)) / 100,
         ...(network === undefined ? {} : { network }),
       });
@@ -239,7 +239,7 @@ class Simulation {
       leases: new Map(),
       faults: new Map(),
       held: new Set(),
-      newMachine: () => newMachine(),
+      newMachine: () => newMachine(settings, undefined, true),
       newReplicaOn: (database, name) => {
         const clusterId = database.primary.tables.identity!.clusterId;
         const taken = machines.map((each) => replicaId(clusterId, each.memberOptions.name, options.digest));
@@ -267,9 +267,10 @@ class Simulation {
     this.#operator = new Operator(this.#sim, options.digest);
   }
 
-  #loggerOf(name: string): Logger {
+  #loggerOf(name: string, mayBeDamaged = false): Logger {
     const log = (message: string, fields?: Fields): void => {
       this.#log(`${name} ${message}`, fields);
+      if (!mayBeDamaged) this.#checkNoDamage(message, fields);
       const repair = REPAIR_LINES.get(message);
       if (repair !== undefined) countFault(this.#sim, repair);
     };
@@ -545,6 +546,7 @@ class Simulation {
       );
       if (sim.database !== undefined || sim.damage !== undefined) this.#checkFatal(machine);
       else this.#checkNoFork(machine.fatal?.message ?? "");
+      if (sim.damage === undefined) this.#checkNoDamage(machine.fatal?.message ?? "");
       if (sim.held.has(machine)) await sleep(sim.clock, HELD_MILLIS);
       else {
         await sleep(sim.clock, random.below(300));
@@ -557,6 +559,12 @@ class Simulation {
   #checkNoFork(message: string): void {
     if (/history differs|different history/.test(message))
       this.#history.violation(`a false alarm: ${message}`);
+  }
+
+  /** Self-repair would otherwise hide that a member writes wrong bytes to a sound disk. */
+  #checkNoDamage(message: string, fields?: Fields): void {
+    if (/found damaged data|local data is damaged/.test(message))
+      this.#history.violation(`no fault has damaged a file, but: ${message} ${fields?.["path"] ?? ""}`);
   }
 
   /** Reports an unexpected fatal error of a replica, which the automatic restart would otherwise hide. */

@@ -236,6 +236,7 @@ const soak: Body = (cluster, plane, settings) =>
       say(`${writes} writes and ${renewals} renewals were acknowledged, and ${failures} calls failed`);
       await checkRestore(backup, client, witness, settings.subject);
       check(faults.length === 0, faults.join("\n"));
+      cluster.checkUndamaged();
     } finally {
       await witness.stop();
       await client.close();
