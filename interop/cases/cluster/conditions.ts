@@ -162,7 +162,8 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
       await cluster.moveLeaderTo(m3);
       for (const member of [m1, m2]) await write(member, 1);
       for (const { server } of [m1, m2]) delayFsyncs(server, "stall");
-      await call(m3, "put", { key: btoa("k") });
+      // On a busy host the followers seem distant, and reads would wait behind a put (decision 384).
+      await call(m3, "lease/revoke", { ID: 1 });
     },
     passes: ["get", "/livez"],
     passesOnEtcd: ["/livez"],

@@ -25,7 +25,9 @@ import { blocksOf } from "../release/examples.ts";
 
 const LIMIT_MILLIS = 300_000;
 /** One fault of each kind: processes, data directories, data and network. */
-const SHORT = ["quorum-lost", "member-wiped", "corrupt-data", "partition-leader", "one-way", "flipped-bit"];
+const ON_ETCD = ["quorum-lost", "member-wiped", "corrupt-data", "partition-leader", "one-way"];
+/** etcd has no checksums of values. */
+const SHORT = [...ON_ETCD, "flipped-bit"];
 /** conda-forge's Node loads libnode.so and its other libraries from its own prefix. */
 const SHARED_NODE: ClientProgram = {
   folder: "shared-node",
@@ -202,7 +204,7 @@ export const labCases: readonly Case[] = [
     longOnly: true,
     limitMs: LIMIT_MILLIS,
     alone: true,
-    run: async (settings) => run(settings, [`--etcd=${await peer("etcd")}`]),
+    run: async (settings) => run(settings, [`--etcd=${await peer("etcd")}`], ON_ETCD),
   },
   {
     name: "lab: the README's ten minutes run as printed",

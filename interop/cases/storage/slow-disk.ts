@@ -3,7 +3,8 @@
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Case, check, equal } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
@@ -19,8 +20,9 @@ import { until } from "../../lib/until.ts";
 const OBJECTS = 2000;
 const VALUE_BYTES = 4000;
 const DELAYED = "pread64,preadv,pwrite64,pwritev,fdatasync,fsync,ftruncate,fallocate,rename,unlink,statfs";
-/** These also serve sockets and /proc, so they are recorded but not delayed. */
 const RECORDED = "openat,statx,getdents64,write,writev,access";
+const FILE_KINDS = ["segment", "run", "footer", "image", "manifest"];
+const FILE_NUMBERS = 30;
 const PROBE_PAUSE_MILLIS = 100;
 const KVS_FIELD = 2;
 const PREV_KV_OF_PUT = 4;
@@ -28,11 +30,24 @@ const NOTHING = Buffer.alloc(0);
 
 const targetOf = ({ clientPort }: Server) => ({ host: "127.0.0.1", port: clientPort });
 
+/**
+ * The files that the member has or may create. strace needs their names, or it would also delay the reads of /proc, by
+ * which the member tells a slow disk from a busy CPU.
+ */
+function filesOf({ logFile, options: { dataDir } }: Server): string[] {
+  const future = Array.from({ length: FILE_NUMBERS }, (_, n) => `${n}`.padStart(10, "0")).flatMap((number) =>
+    FILE_KINDS.map((kind) => `member/cairn/${number}.${kind}`),
+  );
+  const names = [...readdirSync(dataDir, { recursive: true, encoding: "utf8" }), ...future];
+  return [logFile, dataDir, ...names.flatMap((name) => [join(dataDir, name), join(dataDir, `${name}.tmp`)])];
+}
+
 /** Returns the operations on the member's files that its main thread has made during `body`, and the number of all. */
 async function withSlowDisk(server: Server, body: () => Promise<void>): Promise<[string[], number]> {
   const { pid, logFile, options } = server;
   const output = `${logFile}.strace`;
   const filter = ["-e", `trace=${DELAYED},${RECORDED}`, "-e", `inject=${DELAYED}:delay_enter=1000000`];
+  filter.push(...filesOf(server).map((path) => `--trace-path=${path}`));
   const strace = spawn("strace", ["-f", "-qq", "-y", "-s0", "-o", output, ...filter, "-p", `${pid}`], {
     stdio: "ignore",
   });
