@@ -563,8 +563,10 @@ class Simulation {
 
   /** Self-repair would otherwise hide that a member writes wrong bytes to a sound disk. */
   #checkNoDamage(message: string, fields?: Fields): void {
-    if (/found damaged data|local data is damaged/.test(message))
-      this.#history.violation(`no fault has damaged a file, but: ${message} ${fields?.["path"] ?? ""}`);
+    if (!/found damaged data|local data is damaged/.test(message) || this.#sim.faults.has("damage")) return;
+    // The code of a killed process runs on, and gets I/O errors.
+    if (/the process is dead|the machine is off/.test(`${fields?.["reason"]}`)) return;
+    this.#history.violation(`no fault has damaged a file, but: ${message} ${fields?.["path"] ?? ""}`);
   }
 
   /** Reports an unexpected fatal error of a replica, which the automatic restart would otherwise hide. */
