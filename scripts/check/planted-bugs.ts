@@ -201,9 +201,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "journal: a replica takes over without asking the others",
-    file: "member/journal/chain.js",
-    from: "reported(from, position) {",
-    to: "reported(from, position) { return;",
+    file: "member/journal/survey.js",
+    from: "ask(id, Math.floor(this.#askedAt));",
+    to: ";",
     journal: true,
   },
   {

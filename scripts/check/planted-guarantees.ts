@@ -151,6 +151,15 @@ export const GUARANTEE_BUGS: readonly GuaranteeBug[] = [
     words: "another responds first",
   },
   {
+    guarantee: "If a lagging standby is promoted",
+    name: "a replica ignores the rows that verified replicas report",
+    file: "src/member/journal/chain.ts",
+    from: "reported(from: MemberId, position: Position): void {",
+    to: "reported(from: MemberId, position: Position): void { return;",
+    test: "src/sim/scenarios/journal-repair.slow.test.ts",
+    words: "a deposed leader that wakes up",
+  },
+  {
     guarantee: "If replicas on",
     name: "each row of a rival leader postpones the alarm",
     file: "src/member/journal/split-brain.ts",

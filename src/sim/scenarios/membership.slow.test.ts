@@ -321,6 +321,7 @@ test("an isolated leader does not report a lease as missing, because a new leade
   const cluster = await started();
   const leader = await cluster.leader();
   await cluster.put(leader, "k", "v");
+  await cluster.until("a quorum has confirmed the leader", () => leader.member.replica.engine.isActive);
   cluster.network.partition([[leader.id], others(cluster, leader).map(({ id }) => id)]);
   const asked = cluster.fails(
     leader,
