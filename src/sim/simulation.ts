@@ -565,7 +565,7 @@ class Simulation {
   #checkNoDamage(message: string, fields?: Fields): void {
     if (!/found damaged data|local data is damaged/.test(message) || this.#sim.faults.has("damage")) return;
     // The code of a killed process runs on, and gets I/O errors.
-    if (/the process is dead|the machine is off/.test(`${fields?.["reason"]}`)) return;
+    if (`${fields?.["reason"]}`.includes("reports I/O errors")) return;
     this.#history.violation(`no fault has damaged a file, but: ${message} ${fields?.["path"] ?? ""}`);
   }
 
