@@ -43,22 +43,25 @@ function withBug(text: string, { file, from, to }: PlantedBug | GuaranteeBug): s
   return text.replace(from, () => to);
 }
 
-/** Plants the bug, and returns true if the simulation finds it. */
+/** Plants the bug, and returns true if a seed fails that passes without it. */
 async function plant(directory: string, bug: PlantedBug, seeds: number): Promise<boolean> {
   const path = join(directory, "dist/src", bug.file);
   const original = readFileSync(path, "utf8");
   const planted = withBug(original, bug);
   writeFileSync(path, bug.also ? withBug(planted, { ...bug, ...bug.also }) : planted);
-  const found = await (bug.raft ? searchRaft(directory, seeds) : search(directory, bug, seeds));
+  const run = (seed: string, count: number): Promise<Found | undefined> =>
+    bug.raft ? searchRaft(directory, seed, count) : search(directory, bug, seed, count);
+  const found = await run("1", seeds);
   writeFileSync(path, original);
+  const control = found && (await run(found.seed, 1));
   const columns = [
     bug.name,
     `\`src/${bug.file.replace(/js$/, "ts")}\``,
     found?.seed ?? "-",
-    `\`${found?.message ?? "nothing"}\``,
+    control ? `it also fails without the bug: \`${control.message}\`` : `\`${found?.message ?? "nothing"}\``,
   ];
   console.log(`| ${columns.join(" | ")} |`);
-  return found !== undefined;
+  return found !== undefined && control === undefined;
 }
 
 type Found = { readonly seed: string; readonly message: string };
@@ -66,9 +69,14 @@ type Found = { readonly seed: string; readonly message: string };
 /** The process that runs the current seeds or test. */
 let child: ChildProcess | undefined;
 
-/** Runs the seeds from 1 to `seeds`, until one fails. */
-async function search(directory: string, bug: PlantedBug, seeds: number): Promise<Found | undefined> {
-  const arguments_ = [`--members=${bug.alone ? 1 : 3}`, `--seeds=${seeds}`, "--bail"];
+/** Runs `seeds` seeds, beginning with `first`, until one fails. */
+async function search(
+  directory: string,
+  bug: PlantedBug,
+  first: string,
+  seeds: number,
+): Promise<Found | undefined> {
+  const arguments_ = [`--members=${bug.alone ? 1 : 3}`, `--seed=${first}`, `--seeds=${seeds}`, "--bail"];
   if (bug.journal) arguments_.push("--journal");
   if (bug.damage) arguments_.push("--damage");
   const command = [join(directory, "dist/scripts/check/sim.js"), ...arguments_];
@@ -82,9 +90,9 @@ async function search(directory: string, bug: PlantedBug, seeds: number): Promis
 }
 
 /** Like `search`, in the simulation of raft alone. */
-async function searchRaft(directory: string, seeds: number): Promise<Found | undefined> {
+async function searchRaft(directory: string, first: string, seeds: number): Promise<Found | undefined> {
   const command = ["--test-reporter=spec", join(directory, "dist/src/core/raft/raft.fuzz.test.js")];
-  const env = { ...process.env, FUZZ_SEED: "1", FUZZ_RUNS: `${seeds}` };
+  const env = { ...process.env, FUZZ_SEED: first, FUZZ_RUNS: `${seeds}` };
   const stdout = await new Promise<string>((resolve) => {
     child = execFile(process.execPath, command, { env }, (_error, text) => resolve(text));
   });
