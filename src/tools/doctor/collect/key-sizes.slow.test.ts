@@ -39,14 +39,11 @@ test("the prefix with the most bytes is named, with its large objects and their 
   const put = (key: string, value: string) => client.kv.put(key, value);
   const numbers = (count: number) => Array.from({ length: count }, (_, at) => at);
   const inProtobuf = "k8s\0\n\x07scanner\x12\x06Update\x1a\x02v1";
-  await Promise.all([
-    ...numbers(600).map((at) => put(`/registry/events/default/e${at}`, "small")),
-    ...numbers(90).map((at) => put(`/registry/configmaps/default/c${at}`, "small")),
-    ...numbers(10).map((at) => put(`/registry/configmaps/scans/r${at}`, inProtobuf.padEnd(200 * KIB))),
-    ...numbers(20).map(() =>
-      put("/registry/a.io/things/hot", '{"manager":"operator","operation":"Apply"}'.padEnd(10 * KIB)),
-    ),
-  ]);
+  for (const at of numbers(600)) await put(`/registry/events/default/e${at}`, "small");
+  for (const at of numbers(90)) await put(`/registry/configmaps/default/c${at}`, "small");
+  for (const at of numbers(10)) await put(`/registry/configmaps/scans/r${at}`, inProtobuf.padEnd(200 * KIB));
+  for (const _ of numbers(20))
+    await put("/registry/a.io/things/hot", '{"manager":"operator","operation":"Apply"}'.padEnd(10 * KIB));
   const keys = await countKeys(client.kv, new Deadline(600_000), 0);
   const [large, rewritten, many] = contentOf({ ...healthy(), keys });
   assert.match(

@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Deadline } from "../deadline.ts";
+import { ownClock } from "../own-delay.ts";
 import { findKubeconfig } from "./kubeconfig.ts";
 import { ownKubeconfig } from "./own-kubeconfig.ts";
 import { followRoute, prepare } from "./route.ts";
@@ -24,6 +25,8 @@ test("the user's kubeconfig is compared with the administrator's", async (t) => 
     response.end('{"message":"Unauthorized"}');
   });
   t.after(close);
+  // As in the command, a wait for a CPU does not count against the time limits.
+  t.after(ownClock.watch());
   const write = (name: string, token: string, server = `https://127.0.0.1:${port}`): string => {
     const config = {
       "current-context": name,
