@@ -210,7 +210,9 @@ function flood(observation: Observation, member: MemberView): Occurrence | strin
   const { count, seconds } = clientWrites(member);
   const isLarge = bytes > LARGE_VALUE_BYTES * Math.max(1, writes);
   const isSaturated = count * seconds > CONCURRENT_WRITES * member.metrics!.seconds;
-  const load = Math.max(bytes / FLOOD.writtenBytes, writes / FLOOD.writes);
+  // A grant, a put and a revocation for each key are a lease storm, whose finding has the better advice.
+  const isOfLeases = (rate(member.metrics, "etcd_debugging_lease_granted_total") ?? 0) > 0.3 * writes;
+  const load = Math.max(bytes / FLOOD.writtenBytes, isOfLeases ? 0 : writes / FLOOD.writes);
   if (load < (isLarge || isSaturated ? 0.2 : 1)) return undefined;
   const fsyncs = slowTimes(member.metrics, "etcd_disk_wal_fsync_duration_seconds");
   const byDisk = fsyncs && load >= 1 ? slowSeverity(fsyncs, FSYNC_LIMITS) : undefined;

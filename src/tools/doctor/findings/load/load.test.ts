@@ -223,7 +223,19 @@ const AROUND: readonly FindingCase[] = [
   { finding: "probe.kills", when: "from elsewhere", observation: WELL, says: "missing" },
 ];
 
-testFindings([...common, ...counted, ...AROUND]);
+const withGrants = (grants: number, bytes: number, says: FindingCase["says"]): FindingCase => ({
+  finding: findingOf("writes.flood"),
+  when: `with ${grants} lease grants among 18,000 writes of ${bytes} bytes`,
+  observation: withMetrics(WELL, "b", {
+    etcd_server_proposals_applied_total: [0, 18_000],
+    etcd_disk_wal_write_bytes_total: [0, bytes],
+    etcd_debugging_lease_granted_total: [0, grants],
+  }),
+  says,
+});
+const leased = [withGrants(6000, 2e6, "fine"), withGrants(600, 2e6, "info"), withGrants(6000, 60e6, "info")];
+
+testFindings([...common, ...counted, ...leased, ...AROUND]);
 
 function justStarted(observation: Observation): Observation {
   return withMetrics(observation, "a", {
