@@ -50,9 +50,11 @@ export function* admitTxn({ replica, callers, alarms }: AdmissionParts, request:
   const { pace } = replica.pacedWork;
   const txn = yield* decode(request, pace);
   if ("code" in txn) return { kind: "refused", error: txn };
-  // For a large request, each pass over the nested transactions runs in a separate turn.
+  // For a large request, each pass over the nested transactions runs in a separate turn. A branch that is too
+  // long is not searched, because it can have a million operations.
   const passesAreLong =
-    request.bytes.length > SHORT_TXN_BYTES && [...txn.success, ...txn.failure].some(isTxn);
+    request.bytes.length > SHORT_TXN_BYTES &&
+    [txn.success, txn.failure].some((ops) => ops.length > options.txnOpsMax || ops.some(isTxn));
   if (passesAreLong) yield* endTurn(pace);
   const invalid = checkTxnOps(txn, options.txnOpsMax);
   if (invalid !== undefined) return { kind: "refused", error: invalid };
