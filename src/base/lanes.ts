@@ -15,11 +15,13 @@ type Lane<T extends Work> = { used: number; readonly waiting: SenderTurns<T> };
 
 export class Lanes<T extends Work> {
   readonly #budget: number;
+  readonly #factor: number;
   readonly #lanes = new Map<number, Lane<T>>();
 
-  /** Work that exceeds the `budget` has its lane to itself. */
-  constructor(budget: number) {
+  /** Work that exceeds the `budget` has its lane to itself. The sizes in one lane differ by less than `factor`. */
+  constructor({ budget, factor }: { budget: number; factor: number }) {
     this.#budget = budget;
+    this.#factor = factor;
   }
 
   /** Returns true if the work may begin. Otherwise it waits until `leave` returns it. */
@@ -51,9 +53,8 @@ export class Lanes<T extends Work> {
     return true;
   }
 
-  /** The sizes in one lane differ by less than a factor of eight. */
   #laneOf({ size }: T): Lane<T> {
-    const number = Math.floor(Math.log2(Math.min(size, LANE_SIZE_MAX)) / 3);
+    const number = Math.floor(Math.log2(Math.min(size, LANE_SIZE_MAX)) / Math.log2(this.#factor));
     if (!this.#lanes.has(number)) this.#lanes.set(number, { used: 0, waiting: new SenderTurns() });
     return this.#lanes.get(number)!;
   }

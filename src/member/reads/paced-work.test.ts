@@ -55,7 +55,7 @@ test("the steps of a turn are shared by all calculations, and each makes progres
 
 test("only a few large calculations collect rows at a time, and one whose caller has disconnected frees its slot for the next", () => {
   const work = new Work();
-  const callers = Array.from({ length: 6 }, (_, i) => work.begin(`${i}`, 50_000, { size: 1 << 18 }));
+  const callers = Array.from({ length: 6 }, (_, i) => work.begin(`${i}`, 50_000, { size: 1 << 17 }));
   for (let turn = 0; turn < 12; turn++) work.clock.step();
   assert.deepEqual([...work.begun], ["0", "1", "2", "3"]);
   callers[2]!.left = true;
@@ -84,6 +84,16 @@ test("a calculation does not wait for larger ones, nor for the many of another c
   work.begin("medium", 30_000, { call: other, size: 30_000 });
   for (let turn = 0; turn < 20; turn++) work.clock.step();
   assert.deepEqual(work.ended, ["medium"]);
+});
+
+test("a calculation never waits in a lane for one of four times its size, even of the same owner", () => {
+  for (let size = 5000; size < 1 << 19; size *= 1.5) {
+    const work = new Work();
+    for (let i = 0; i < 64; i++) work.begin("larger", 1e9, { size: 4 * size });
+    work.begin("smaller", 3000, { size });
+    for (let turn = 0; turn < 100; turn++) work.clock.step();
+    assert.deepEqual(work.ended, ["smaller"], `size ${size}`);
+  }
 });
 
 test("a waiting calculation is dropped soon after its caller has left", () => {

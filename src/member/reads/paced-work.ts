@@ -22,7 +22,9 @@ const YOUNG_SLICES = 16;
 /** Below this size, a calculation holds little more memory than its call, and needs no place in a lane. */
 const LANE_SIZE_MIN = 4096;
 /** Limits the memory of the running calculations. Those that wait are bounded by the limit on concurrent calls. */
-const LANE_BUDGET = 1 << 20;
+const LANE_BUDGET = 1 << 19;
+/** A calculation can wait for one of this many times its size from each other connection of its owner. */
+const LANE_FACTOR = 4;
 /** The number of waiting calculations that are asked in each turn whether their caller has left. */
 const CHECKS_PER_TURN = 64;
 const THE_MEMBER: Sender = { owner: "the member" };
@@ -60,7 +62,7 @@ export class PacedWork {
   readonly #ownDamage: Pick<OwnDamage, "retryLater">;
   readonly #young = new SenderTurns<Job>();
   readonly #old = new SenderTurns<Job>();
-  readonly #lanes = new Lanes<Job>(LANE_BUDGET);
+  readonly #lanes = new Lanes<Job>({ budget: LANE_BUDGET, factor: LANE_FACTOR });
   /** The calculations that wait in a lane, starting with the next to be checked. */
   readonly #waiting = new Set<Job>();
   #scheduled = false;

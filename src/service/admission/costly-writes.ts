@@ -29,7 +29,7 @@ type Proposer = Pick<Replica, "propose"> & { readonly clock: Pick<Clock, "now" |
 export class CostlyWrites {
   readonly #replica: Proposer;
   readonly #callers: Pick<Callers, "of">;
-  readonly #lanes = new Lanes<Costly>(LANE_BUDGET);
+  readonly #lanes = new Lanes<Costly>({ budget: LANE_BUDGET, factor: 8 });
 
   constructor(replica: Proposer, callers: Pick<Callers, "of">) {
     this.#replica = replica;
