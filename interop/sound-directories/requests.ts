@@ -270,7 +270,7 @@ export const KINDS: readonly Kind[] = [
   { weight: 20, draw: put },
   { weight: 6, draw: awkwardValue },
   { weight: 4, draw: malformed },
-  { weight: 1, draw: failedRange },
+  { weight: 1, draw: failedRange, isSerial: true },
   { weight: 2, draw: lock, isSerial: true },
   { weight: 5, draw: leases },
   { weight: 1, draw: alarm, isSerial: true },

@@ -24,7 +24,7 @@ const USAGE = `npm run campaign -- sound-directories [options] [WORD...]
 
 etcd 3.4 needs the package lists of Debian 12. A failed directory is kept in .cache/failed/sound-directories.`;
 
-const COMMAND = "npm run campaign -- sound-directories --";
+const COMMAND = "npm run campaign -- sound-directories";
 const HISTORY_DIRECTORIES = 10;
 const PROBLEM_LENGTH_MAX = 600;
 
