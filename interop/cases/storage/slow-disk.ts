@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { filePath, logDirectory } from "../../../src/storage/log/files/paths.ts";
 import { type Case, check, equal } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
 import { times, withCluster } from "../../lib/cluster-case.ts";
@@ -21,7 +22,7 @@ const OBJECTS = 2000;
 const VALUE_BYTES = 4000;
 const DELAYED = "pread64,preadv,pwrite64,pwritev,fdatasync,fsync,ftruncate,fallocate,rename,unlink,statfs";
 const RECORDED = "openat,statx,getdents64,write,writev,access";
-const FILE_KINDS = ["segment", "run", "footer", "image", "manifest"];
+const FILE_KINDS = ["segment", "run", "footer", "image", "manifest"] as const;
 const FILE_NUMBERS = 30;
 const PROBE_PAUSE_MILLIS = 100;
 const KVS_FIELD = 2;
@@ -35,8 +36,8 @@ const targetOf = ({ clientPort }: Server) => ({ host: "127.0.0.1", port: clientP
  * which the member tells a slow disk from a busy CPU.
  */
 function filesOf({ logFile, options: { dataDir } }: Server): string[] {
-  const future = Array.from({ length: FILE_NUMBERS }, (_, n) => `${n}`.padStart(10, "0")).flatMap((number) =>
-    FILE_KINDS.map((kind) => `member/cairn/${number}.${kind}`),
+  const future = FILE_KINDS.flatMap((kind) =>
+    Array.from({ length: FILE_NUMBERS }, (_, number) => filePath(logDirectory(".", ""), number, kind)),
   );
   const names = [...readdirSync(dataDir, { recursive: true, encoding: "utf8" }), ...future];
   return [logFile, dataDir, ...names.flatMap((name) => [join(dataDir, name), join(dataDir, `${name}.tmp`)])];
