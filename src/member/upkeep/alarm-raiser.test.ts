@@ -1,13 +1,15 @@
-// Goal: a member raises NOSPACE when its quota or its device is full, and clears only an alarm that it raised
-// itself. Method: a fake replica whose proposals are applied to a real table of alarms.
+// Goal: a member raises NOSPACE when its quota or its device is full, and clears only an alarm that it or a
+// removed member raised. Method: a fake replica whose proposals are applied to a real table of alarms.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { memberId } from "../../base/brand.ts";
 import { Alarms, AlarmType, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { AlarmAction, decodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import { fakeReplica, LOCAL_ID, pass } from "../testing/fake-replica.ts";
 import { AlarmRaiser } from "./alarm-raiser.ts";
 
 const QUOTA_BYTES = 1 << 20;
+const [OTHER_ID, REMOVED_ID] = [memberId(77n), memberId(78n)];
 
 function setup() {
   const alarms = new Alarms();
@@ -15,6 +17,7 @@ function setup() {
   const replica = fakeReplica({
     engine: { applyState: "running" },
     applyContext: { alarms },
+    membership: { localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
     store,
     lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
@@ -50,6 +53,21 @@ test("a request beyond the quota raises NOSPACE once, and freed space clears it"
   raiser.clearNoSpace();
   assert.ok(!alarms.has(AlarmType.NoSpace));
   assert.ok(raiser.admits(20_000));
+});
+
+test("freed space clears the quota alarm of a removed member, but no other alarm of another member", () => {
+  const { raiser, alarms, store } = setup();
+  const remaining = (): bigint[] => {
+    raiser.clearNoSpace();
+    return alarms.get(AlarmType.NoSpace).map((alarm) => alarm.memberId);
+  };
+  for (const id of [OTHER_ID, REMOVED_ID]) alarms.stopGrowth(id);
+  store.liveBytes = QUOTA_BYTES;
+  assert.deepEqual(remaining(), [OTHER_ID, REMOVED_ID]);
+  store.liveBytes = 0;
+  assert.deepEqual(remaining(), [OTHER_ID]);
+  alarms.activate(REMOVED_ID, AlarmType.NoSpace);
+  assert.deepEqual(remaining(), [OTHER_ID, REMOVED_ID], "an operator may have raised this one");
 });
 
 test("a full device raises NOSPACE until it has space again", () => {

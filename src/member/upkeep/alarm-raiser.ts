@@ -201,16 +201,28 @@ export class AlarmRaiser {
     this.#replica.propose(RequestField.Alarm, body, { applied() {}, failed() {} });
   }
 
-  /** Clears the alarm that this member raised, when there is enough space again. */
+  /** When there is enough space again, clears the alarm that this member raised, or a removed member's quota alarm. */
   clearNoSpace(): void {
-    if (this.#pending || this.#byHand || !this.#isRaised(AlarmType.NoSpace) || this.#isClusterFull) return;
+    if (this.#pending || this.#byHand || this.#isClusterFull) return;
     const { options, logger, engine } = this.#replica;
-    if (engine.applyState === "awaitingMemory") return;
-    if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, this.#clearAtBytes))
-      return;
+    const own = this.#own(AlarmType.NoSpace);
+    const alarm = own ?? this.#ofRemovedMember();
+    if (alarm === undefined || engine.applyState === "awaitingMemory") return;
+    const clearAtBytes = own === undefined ? Number.POSITIVE_INFINITY : this.#clearAtBytes;
+    if (databaseBytes(this.#replica) > Math.min(QUOTA_CLEAR_SHARE * options.quotaBytes, clearAtBytes)) return;
     if (memoryQuotaUsed(this.#replica) > QUOTA_CLEAR_SHARE && this.#room() !== "quorum") return;
-    logger.info("space is available again; disarming the NOSPACE alarm of this member");
-    this.#propose(AlarmAction.DEACTIVATE, AlarmType.NoSpace);
+    logger.info(
+      `space is available again; disarming the NOSPACE alarm of ${own ? "this" : "a removed"} member`,
+    );
+    this.#propose(AlarmAction.DEACTIVATE, AlarmType.NoSpace, alarm.memberId);
+  }
+
+  /** An alarm that stops all writes is left out, because an operator may have raised it. */
+  #ofRemovedMember(): Alarm | undefined {
+    const { applyContext, membership } = this.#replica;
+    return applyContext.alarms
+      .get(AlarmType.NoSpace)
+      .find(({ memberId, stopsGrowthOnly }) => stopsGrowthOnly === true && membership.isRemoved(memberId));
   }
 
   /** Call after an Alarm request was applied. */
@@ -257,7 +269,7 @@ export class AlarmRaiser {
     return memberId === this.#replica.localId;
   }
 
-  #propose(action: number, alarm: number): void {
+  #propose(action: number, alarm: number, memberId = this.#replica.localId): void {
     if (this.#pending) return;
     this.#pending = true;
     this.#proposedInTerm = this.#replica.engine.term;
@@ -265,7 +277,7 @@ export class AlarmRaiser {
       this.#pending = false;
       for (const callback of this.#whenRaised.splice(0)) callback();
     };
-    const body = encodeAlarmRequest({ action, memberId: this.#replica.localId, alarm });
+    const body = encodeAlarmRequest({ action, memberId, alarm });
     this.#replica.propose(RequestField.Alarm, body, { applied: done, failed: done });
   }
 }

@@ -5,7 +5,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Observation } from "../../observation.ts";
 import { findingOf } from "../../testing/finding-cases.ts";
-import { healthy, IDS, type Kind, withMember, withMetrics, withStatus } from "../../testing/observe.ts";
+import {
+  healthy,
+  IDS,
+  type Kind,
+  withDown,
+  withMember,
+  withMetrics,
+  withStatus,
+} from "../../testing/observe.ts";
 
 const GIB = 1024 ** 3;
 
@@ -36,6 +44,11 @@ test("a full database of etcd is compacted, defragmented with the leader last, a
     `${all} alarm disarm`,
   ]);
   assert.deepEqual(findingOf("db.alarm-stale").check(observation), { occurrences: [] });
+});
+
+test("the alarm of a Cairn member that is down must be disarmed by hand", () => {
+  assert.match(commands(withDown(alarmed("cairn", 0.99), "b")).at(-1)!, /alarm disarm$/);
+  assert.match(commands(withDown(alarmed("cairn", 0.99), "c")).at(-1)!, /alarm list$/);
 });
 
 test("on Cairn there is nothing to defragment or to disarm", () => {

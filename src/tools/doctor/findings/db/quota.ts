@@ -54,6 +54,8 @@ export const quotaFindings: readonly Finding[] = [
       const size = space
         ? `${bytesText(space.used)} of ${bytesText(space.quota)} are used`
         : "the quota is reached";
+      const up = observation.members.filter(({ reachable }) => reachable).map(nameOf);
+      const clearsItself = isAllCairn(observation) && names.every((name) => up.includes(name));
       const clears = {
         text: "the alarm clears itself once space is freed and the rejected write fits into 95 % of the quota; there is nothing to defragment.",
         command: etcdctl(observation, "alarm list"),
@@ -69,7 +71,7 @@ export const quotaFindings: readonly Finding[] = [
           ...(history ? [evidence("revisions since the last compaction", String(history.kept))] : []),
           ...contentEvidence(observation, 2),
         ],
-        fix: freeingSteps(observation, isAllCairn(observation) ? clears : disarmStep(observation)),
+        fix: freeingSteps(observation, clearsItself ? clears : disarmStep(observation)),
         verify: etcdctl(observation, "alarm list"),
       };
     }),
