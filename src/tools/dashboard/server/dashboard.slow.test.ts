@@ -313,7 +313,8 @@ test("text never replaces a value that the page shows in another form", async (t
 test("where Secrets are forbidden, no key is created in their folder", async (t) => {
   const { call } = await start(t, { forbidsSecrets: true });
   const create = (key: string) => call("write", { action: "put", key, expected: 0, text: "x" });
-  await assert.rejects(create("/eu/registry/secrets/shop/new"), { kind: "denied" });
+  for (const key of ["/eu/registry/secrets/shop/new", "secrets/new"])
+    await assert.rejects(create(key), { kind: "denied" });
   await create("/eu/registry/configmaps/shop/new");
 });
 

@@ -95,7 +95,7 @@ async function change(context: Context): Promise<RequestOp> {
   const before = bufferOf(current?.value ?? EMPTY);
   const after = action === "restore" ? (await stored(context)).value : Buffer.from(query.text("text"));
   // Below a long --etcd-prefix, any text in this folder would break the list of all Secrets.
-  const isInFolder = bufferOf(key).includes("/secrets/");
+  const isInFolder = `/${bufferOf(key)}`.includes("/secrets/");
   if (context.forbidsSecrets && (isInFolder || isSecret(key, before) || isSecret(key, after)))
     throw new Failure("denied", "This dashboard neither shows nor changes Secrets. Use kubectl.");
   // A non-text value is shown as YAML or as a dump. Writing that text back would destroy the value.
