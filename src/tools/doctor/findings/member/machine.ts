@@ -298,7 +298,7 @@ function fsyncStall(observation: Observation, member: MemberView): Judgement {
         text:
           stalled > 0
             ? "restart no other member. If the write does not finish, repair or replace the disk, or ask the operator of the storage."
-            : "stop snapshots of this virtual machine while etcd runs on it, and ask the operator of the storage.",
+            : "ask the operator of the storage. If this is a virtual machine, take no snapshots of it while etcd runs.",
       },
     ],
     verify: showMetric(observation, member, FSYNC),
