@@ -33,7 +33,7 @@ import { removeCgroups } from "./cgroup.ts";
 import { drawHeatMap } from "./heat-map.ts";
 import type { Task } from "./measure.ts";
 
-const USAGE = `node dist/bench/grid/run.js [CELLS...] [OPTIONS]
+const USAGE = `npm run campaign -- grid [CELLS...] [OPTIONS]
 
 Degrades members of a Cairn cluster and of an etcd cluster in the same way. A cell fails if Cairn's longest gap in writes or
 delay of events is worse than etcd's by a factor of two and by three seconds, or if it has no valid result. The exit code

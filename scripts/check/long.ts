@@ -14,7 +14,7 @@ const USAGE = `npm run long -- [PART...] [options]   runs these parts, those tha
   --report       prints a table of their latest results
   --again        also runs the steps that have passed on this commit; by default, a run resumes
   --seed N       the first seed of the random steps (derived from the commit)
-  --results DIR  where results and output are kept (the folder "long" of your cache directory)
+  --results DIR  where results and output are kept (${join(cacheDir, "long")})
 
 The parts are: ${PARTS.map(({ name }) => name).join(", ")}.
 
@@ -34,6 +34,7 @@ const { values, positionals: names } = readCommandLine(USAGE, {
     results: { type: "string", default: join(cacheDir, "long") },
   },
 });
+if (!/^\d+$/.test(values.seed ?? "1")) refuse(USAGE, "--seed must be a number.");
 const results = resolve(values.results);
 const pathOf = ({ name }: Part, at: number): string => join(results, `${name}-${at + 1}`);
 

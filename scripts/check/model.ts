@@ -32,7 +32,7 @@ const LARGE: readonly Instance[] = [
 const DEPTH_MAX = 10_000;
 const MEMORY_MIB_MAX = 4096;
 
-const USAGE = `node dist/scripts/check/model.js [--large]   checks the model of raft; needs spin and gcc
+const USAGE = `npm run campaign -- model [--large]   checks the model of raft; needs spin and gcc
 
   --large  the large instances, which take minutes and up to ${MEMORY_MIB_MAX} MiB of memory`;
 

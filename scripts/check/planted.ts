@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { transformSync } from "esbuild";
-import { readCommandLine } from "../../interop/lib/command-line.ts";
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
 import { PLANTED_BUGS, type PlantedBug } from "./planted-bugs.ts";
 import { GUARANTEE_BUGS, type GuaranteeBug } from "./planted-guarantees.ts";
 
@@ -145,6 +145,8 @@ function runTest(directory: string, { test, words }: GuaranteeBug): Promise<Outc
 
 const seeds = Number(values.seeds ?? SEEDS_MAX);
 const only = values.only ?? "";
+if (![...GUARANTEE_BUGS, ...(values.guarantees ? [] : PLANTED_BUGS)].some(({ name }) => name.includes(only)))
+  refuse(USAGE, `No bug has "${only}" in its name.`);
 const directory = copyOfTheBuild();
 for (const signal of ["SIGINT", "SIGTERM"])
   process.once(signal, () => {

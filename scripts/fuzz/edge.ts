@@ -5,7 +5,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { readCommandLine } from "../../interop/lib/command-line.ts";
 import { Life } from "../../src/server/grpc/testing/fuzz.ts";
 
-const USAGE = `node dist/scripts/fuzz/edge.js [--minutes N] [--seed S]   fuzzes the network code, by default for a minute`;
+const USAGE = `npm run campaign -- edge [--minutes N] [--seed S]   fuzzes the network code, by default for a minute`;
 
 const { values } = readCommandLine(USAGE, {
   options: { minutes: { type: "string", default: "1" }, seed: { type: "string" } },
