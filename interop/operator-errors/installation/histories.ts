@@ -15,14 +15,19 @@ function eventually<T>(what: string, attempt: () => Promise<T | false | undefine
   return until(attempt, what, LIMIT_MS, 500);
 }
 
+/** A cluster whose version is not decided yet rejects some requests, and must not be upgraded. */
+async function versionDecided(nodes: readonly Node[]): Promise<void> {
+  for (const node of nodes)
+    await eventually("a cluster version", async () =>
+      /^3\.[1-9]/.test((await node.http("/version"))?.etcdcluster ?? ""),
+    );
+}
+
 async function bootstrap({ site, nodes }: Cluster, first = nodes): Promise<void> {
   for (const node of first) node.setFlags({ "initial-cluster": initialCluster(first) });
   await Promise.all(first.map((node) => node.start()));
   await caughtUp(site);
-  // A cluster whose version is not decided yet rejects some requests.
-  await eventually("a cluster version", async () =>
-    /^3\.[1-9]/.test((await first[0]!.http("/version"))?.etcdcluster ?? ""),
-  );
+  await versionDecided(first);
   for (const method of ["kv/put", "kv/deleterange"])
     await eventually(method, () => first[0]!.call(method, { key: btoa("history") }));
 }
@@ -109,6 +114,7 @@ async function restoreByHand(cluster: Cluster): Promise<void> {
     );
   }
   await Promise.all(nodes.map((node) => node.start()));
+  await versionDecided(nodes);
 }
 
 /** The first member continues alone with --force-new-cluster, and the others are wiped and added again. */
