@@ -146,10 +146,7 @@ export class Operator {
   }
 
   #nextSteps({ output }: Run): Step[] {
-    return nextSteps(
-      output,
-      this.#site.machines.map(({ name }) => name),
-    );
+    return nextSteps(output, this.#site.machines);
   }
 
   /** The operator accepts only the loss that they have decided on. */

@@ -37,10 +37,11 @@ export function saysWhatIsLeft(output: string): boolean {
   return nextLines(output.trimEnd().split("\n").at(-1)!).length > 0;
 }
 
-/** The commands that can be typed as they stand, on the members with these `names`. `cairn doctor` has its own tests. */
-export function nextSteps(output: string, names?: readonly string[]): Step[] {
+/** The commands that can be typed as they stand, on these `machines`. `cairn doctor` has its own tests. */
+export function nextSteps(output: string, machines?: readonly { name: string; peerUrl: string }[]): Step[] {
   const indexOf = (name: string): number =>
-    names?.indexOf(name) ?? Number(/^cp(\d)$/.exec(name)?.[1] ?? 0) - 1;
+    machines?.findIndex((each) => [each.name, ...each.peerUrl.split(",")].includes(name)) ??
+    Number(/^cp(\d)$/.exec(name)?.[1] ?? 0) - 1;
   return nextLines(output)
     .filter(({ command }) => /^cairn (member|restore) /.test(command))
     .map(({ on, command }) => ({ command, on: indexOf(on) }))

@@ -14,7 +14,15 @@ import { nodeDisk } from "../../node/disk.ts";
 import { createDirectories } from "../../node/durable-files.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { orProblem } from "../host/cluster/ask.ts";
-import { type Listed, listed, nameOf, numericId, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import {
+  type Listed,
+  listed,
+  nameOf,
+  nodeOf,
+  numericId,
+  type Peer,
+  publicUrl,
+} from "../host/cluster/peer.ts";
 import { belongsTo, servingVoters, votersOf } from "../host/cluster/rules.ts";
 import { membersBehind, probe, survey } from "../host/cluster/survey.ts";
 import { clusterCopy } from "../host/copies/cluster.ts";
@@ -504,5 +512,5 @@ function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
     );
   return missing
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => procedure.there(nameOf(peer), command + confirmation));
+    .map((peer) => procedure.there(nodeOf(peer), command + confirmation));
 }

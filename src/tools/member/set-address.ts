@@ -10,7 +10,7 @@ import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
 import { checkHosts, missingHosts, renewed, signerOf } from "../cert/signing.ts";
 import { dial } from "../host/cluster/dial.ts";
-import { nameOf, type Peer } from "../host/cluster/peer.ts";
+import { nameOf, nodeOf, type Peer } from "../host/cluster/peer.ts";
 import { probe, survey } from "../host/cluster/survey.ts";
 import { firstNode, listedOf } from "../host/procedure/caller.ts";
 import { apiServerSteps } from "../host/procedure/kubernetes.ts";
@@ -99,7 +99,7 @@ export async function setAddress(given: Procedure): Promise<void> {
       .sort();
     const restore = `restore --from-member --gone=${rest.join(",")}`;
     const next = [
-      ...others.map((peer) => procedure.there(nameOf(peer), "member set-address ITS-NEW-ADDRESS --apply")),
+      ...others.map((peer) => procedure.there(nodeOf(peer), "member set-address ITS-NEW-ADDRESS --apply")),
       first === nodes[0] ? procedure.here(restore) : procedure.there(first.name, restore),
     ];
     return await runPlan(
@@ -174,7 +174,7 @@ async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: b
   // Unless another member is started first, this command would only repeat itself.
   const canHelp = others.some(({ state }) => state === "stopped");
   if (lost.length === 0) return [...waysToQuorum(procedure, others), ...(canHelp ? [again()] : [])];
-  return [...lost.map((peer) => there(nameOf(peer), "member set-address ITS-NEW-ADDRESS --apply")), again()];
+  return [...lost.map((peer) => there(nodeOf(peer), "member set-address ITS-NEW-ADDRESS --apply")), again()];
 }
 
 /** The member could not listen at an address that the node does not have, or at a name. */

@@ -1,6 +1,6 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
 import { quorumOf } from "../../core/cluster/quorum.ts";
-import { nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import { nameOf, nodeOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { type Cluster, countingVoters, impairedVoters, votersOf } from "../host/cluster/rules.ts";
 import { type Caller, doctorOn, isLocal, otherNode } from "../host/procedure/caller.ts";
 import type { Next } from "../host/procedure/plan.ts";
@@ -29,7 +29,7 @@ export function waysToQuorum({ here, there, local }: Caller, others: readonly Pe
   const stopped = others.filter(({ state }) => state === "stopped");
   const start = "member start --apply";
   if (stopped.length > 0)
-    return stopped.map((peer) => (isLocal(peer, local) ? here(start) : there(nameOf(peer), start)));
+    return stopped.map((peer) => (isLocal(peer, local) ? here(start) : there(nodeOf(peer), start)));
   return [doctorOn(local.name)];
 }
 
@@ -60,8 +60,8 @@ export function needsOf({ here, there, local }: Caller, others: readonly Peer[])
   const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
   const known = current.flatMap((peer) => {
     if (isAbandoned(peer)) return here(`member remove ${peer.id}`);
-    if (peer.isLearner) return there(nameOf(peer), `member join${endpoint} --apply`);
-    return peer.state === "stopped" ? there(nameOf(peer), "member start --apply") : [];
+    if (peer.isLearner) return there(nodeOf(peer), `member join${endpoint} --apply`);
+    return peer.state === "stopped" ? there(nodeOf(peer), "member start --apply") : [];
   });
   const isUnexplained =
     current.some(({ state }) => state === "waiting" || state === "unreachable") ||

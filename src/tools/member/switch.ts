@@ -2,7 +2,7 @@
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
 
 import { isCairnDirectory } from "../datafile/export.ts";
-import { nameOf } from "../host/cluster/peer.ts";
+import { nodeOf } from "../host/cluster/peer.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { minorOf } from "../host/cluster/versions.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -104,7 +104,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       .map((name) => ` --${name}=${invocation.flags.string(name)}`);
     for (const peer of found.others)
       if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
-        return [there(nameOf(peer), `member switch ${server}${given.join("")} --apply`)];
+        return [there(nodeOf(peer), `member switch ${server}${given.join("")} --apply`)];
     if (local.settings.distribution === "kubeadm")
       print(
         '\nThe next "kubeadm join" or "kubeadm upgrade" takes the image from etcd.local in the ConfigMap kubeadm-config: change it there too.',
@@ -202,7 +202,7 @@ async function toEtcd(
     );
   const others = found.others
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => there(nameOf(peer), "member switch etcd"));
+    .map((peer) => there(nodeOf(peer), "member switch etcd"));
   return {
     steps: [...(await stopSteps(procedure)), ...installation],
     next: () => [...others, here("restore --from-member --apply")],

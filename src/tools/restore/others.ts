@@ -3,7 +3,15 @@
 
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { withClient } from "../host/cluster/ask.ts";
-import { describePeers, type Listed, listed, nameOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
+import {
+  describePeers,
+  type Listed,
+  listed,
+  nameOf,
+  nodeOf,
+  type Peer,
+  publicUrl,
+} from "../host/cluster/peer.ts";
 import { isUp } from "../host/cluster/rules.ts";
 import { survey } from "../host/cluster/survey.ts";
 import { memberCopy } from "../host/copies/cluster.ts";
@@ -153,7 +161,7 @@ async function refusalFor(
       ahead.push(peer);
   }
   const stop = (peers: readonly Peer[]): Next[] =>
-    peers.map((peer) => there(nameOf(peer), "member stop --apply"));
+    peers.map((peer) => there(nodeOf(peer), "member stop --apply"));
   const revisionOf = ({ status }: Peer): number => status!.revision;
   const [best] = ahead.toSorted((a, b) => revisionOf(b) - revisionOf(a));
   const quorum =

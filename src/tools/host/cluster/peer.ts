@@ -84,6 +84,11 @@ export function nameOf({ name, id, peerUrls, clientUrls }: Listed): string {
   return name || id || (peerUrls[0] ?? clientUrls[0] ?? "");
 }
 
+/** Where to run a command for this member. One that has never started has no name, and its id identifies no machine. */
+export function nodeOf(member: Listed): string {
+  return member.name || member.peerUrls[0] || nameOf(member);
+}
+
 export function sharesUrl(some: readonly string[], others: readonly string[]): boolean {
   return some.some((one) => others.some((other) => bare(one) === bare(other)));
 }
