@@ -150,6 +150,8 @@ const failedRange: Draw = async ({ random, session, hasPeer, note }) => {
   const success = [op.put(keyOf(random), smallValue(random)), range];
   if (/required revision/.test(await refusalOf(session.root.kv.txn({ success }))))
     note("write with a failed range");
+  // etcd 3.4 stores its consistent index only with a change.
+  await attempt(session.root.kv.put("/after-failed-range", ""));
   await commitDatabase(session);
 };
 
