@@ -226,3 +226,16 @@ test("a checkpoint that a kill has left unfinished is no damage", async () => {
     assert.deepEqual((await checkedSalvage(diskWith([...files, unfinished]), store.states)).damage, []);
   }
 });
+
+test("a run without a footer is no damage if the manifest does not list it", async () => {
+  const store = await oldStore();
+  const files = store.files();
+  const [path, bytes] = [...files].findLast(([name]) => name.endsWith(".run"))!;
+  files.set(path.replace(/\d{3}\.run$/, "999.run"), bytes.slice(0, 81));
+  assert.deepEqual((await checkedSalvage(diskWith(files), store.states)).damage, []);
+  for (const name of files.keys()) if (/manifest$/i.test(name)) files.delete(name);
+  assert.match(
+    (await checkedSalvage(diskWith(files), store.states)).damage.join(),
+    /999\.run has lost its footer/,
+  );
+});

@@ -237,7 +237,9 @@ export class LogRemains implements ValueReader {
       if (from > end) this.damage.push(`${path} is unreadable from offset ${end} to ${from}`);
       end = to;
     }
-    if (seal === undefined && (kind === "run" || listed)) this.damage.push(`${path} has lost its footer`);
+    // A kill during a reclaim leaves an unfinished run, which no manifest lists.
+    const mayBeInUse = kind === "run" && this.manifests.length === 0;
+    if (seal === undefined && (listed || mayBeInUse)) this.damage.push(`${path} has lost its footer`);
   }
 
   /** Returns the stretches of valid records. */
