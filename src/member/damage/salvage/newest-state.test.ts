@@ -215,6 +215,7 @@ test("a key keeps its flushed value if a power cut keeps the checkpoint but not 
 test("a checkpoint that a kill has left unfinished is no damage", async () => {
   const store = await newStore();
   await store.write(20, 20);
+  const withoutManifest = store.files();
   await store.checkpoint();
   const files = store.files();
   const [path, bytes] = [...files].findLast(([name]) => name.endsWith(".image"))!;
@@ -223,7 +224,8 @@ test("a checkpoint that a kill has left unfinished is no damage", async () => {
       string,
       Uint8Array,
     ];
-    assert.deepEqual((await checkedSalvage(diskWith([...files, unfinished]), store.states)).damage, []);
+    for (const others of [files, withoutManifest])
+      assert.deepEqual((await checkedSalvage(diskWith([...others, unfinished]), store.states)).damage, []);
   }
 });
 

@@ -58,6 +58,7 @@ export class LogRemains implements ValueReader {
   settledIndex = Number.POSITIVE_INFINITY;
   #laggingMark: FlushPlace | undefined;
   #lastEntryIndex = 0;
+  #hasFirstEntry = false;
   readonly #world: Omit<LogFiles, "directory">;
   readonly #files = new Map<number, Surveyed>();
   /** The highest index in each segment, by ascending file number. */
@@ -193,7 +194,13 @@ export class LogRemains implements ValueReader {
 
   /** An image that is newer than the manifest may only be unfinished, because the member was killed while it wrote it. */
   noteUnreadableImage({ path, number }: Pick<ImageHead, "path" | "number">): void {
-    if (number <= (this.manifests[0]?.image ?? number)) this.damage.push(`${path} is unreadable`);
+    if (this.#hasLostManifest || number <= (this.manifests[0]?.image ?? 0))
+      this.damage.push(`${path} is unreadable`);
+  }
+
+  /** A log has no manifest until its first checkpoint is complete. */
+  get #hasLostManifest(): boolean {
+    return this.manifests.length === 0 && !this.#hasFirstEntry;
   }
 
   async #surveyImage(path: string, number: number): Promise<void> {
@@ -238,7 +245,7 @@ export class LogRemains implements ValueReader {
       end = to;
     }
     // A kill during a reclaim leaves an unfinished run, which no manifest lists.
-    const mayBeInUse = kind === "run" && this.manifests.length === 0;
+    const mayBeInUse = kind === "run" && this.#hasLostManifest;
     if (seal === undefined && (listed || mayBeInUse)) this.damage.push(`${path} has lost its footer`);
   }
 
@@ -252,6 +259,7 @@ export class LogRemains implements ValueReader {
       extend(stretches, { from, to });
       if (kind === RecordKind.Entry) {
         this.#lastEntryIndex = getU64(bytes, body + 9);
+        this.#hasFirstEntry ||= this.#lastEntryIndex === 1;
         highest = Math.max(highest, this.#lastEntryIndex);
         entryOffset = from;
       }
