@@ -113,8 +113,11 @@ test("a restart or a switch never costs the quorum", () => {
     ["a switch while one is down", checks.checkNoOutage(caller(), oneDown), /no quorum.*c: member start/],
     [
       "a switch after an interrupted one",
-      checks.checkNoOutage(caller(), { own: a, others: [b, { ...peer("c", "stopped"), name: "" }] }),
-      /c:2380: member start/,
+      checks.checkNoOutage(caller(), {
+        own: a,
+        others: [b, { ...peer("c", "stopped"), name: "", isLearner: true }],
+      }),
+      /c:2380: member join/,
     ],
   ]);
 });

@@ -45,6 +45,10 @@ export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
   const abandoned = others.filter((peer) => isAbandoned(peer) && !peer.isLearner);
   if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(`member remove ${id}`));
   const impaired = impairedVoters(others);
+  // If only a learner is missing, a join was interrupted. Starting the learner would not make it a voter.
+  const missing = others.filter(({ state }) => state !== "serving");
+  if (impaired.length === 0 && missing.length > 0 && missing.every(({ isLearner }) => isLearner))
+    return needsOf(caller, missing);
   if (impaired.length === 0 || others.some(({ state }) => state === "stopped"))
     return waysToQuorum(caller, others);
   return impaired.map((peer) => doctorOn(otherNode(nameOf(peer))));
