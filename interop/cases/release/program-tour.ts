@@ -180,6 +180,7 @@ async function aws(program: Programs): Promise<void> {
   const bucket = ["--store=s3://bucket/x", `--s3-endpoint=${env.AWS_ENDPOINT_URL}`];
   const backup = await runCommand(program("cairn", "backup", "verify", ...bucket), {
     env: { ...env, AWS_PROFILE: "test", AWS_REGION: "eu-central-1" },
+    timeoutMs: 120_000,
   });
   service.close();
   match(signatures.join("\n"), /TESTKEY\S+\/s3\//, `a signed request to S3\n${backup.stderr}`);
