@@ -199,6 +199,11 @@ test(
       const { condition, memberId } = await inspectDirectory(written);
       assert.deepEqual([condition, memberId], ["busy", 1n]);
       assert.equal((await inspect(directory)).condition, "damaged");
+      fs.truncateSync(path, 2 ** 30);
+      const before = seconds;
+      assert.equal((await inspectDirectory(written)).condition, "busy");
+      assert.equal(seconds - before, 1, "a large database is read only once");
+      assert.equal((await inspect(directory)).condition, "damaged");
     } finally {
       await lock.unlock();
     }

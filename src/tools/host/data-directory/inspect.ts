@@ -1,7 +1,7 @@
 // Reads a data directory of Cairn or etcd, even while it is in use (decision 150). Never changes a file, and reports
 // problems with the directory instead of throwing.
 
-import { existsSync, statSync } from "node:fs";
+import { type BigIntStats, existsSync, statSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { InapplicableError } from "../../../base/inapplicable.ts";
 import { canRebuild } from "../../../member/damage/rebuild/damaged-log.ts";
@@ -25,6 +25,8 @@ import type { Reading } from "./replay.ts";
 import { useOf } from "./use.ts";
 
 const READINGS_MAX = 4;
+/** Reading a larger database takes so long that an etcd which wrote during one read will also write during the next. */
+const REREAD_BYTES_MAX = 256 * 2 ** 20;
 /** The problem of a busy directory. */
 export const KEEPS_CHANGING = "its files kept changing while they were read; stop the member, or try again";
 /** Matches the advice at the end of messages about damaged or missing files, which applies only to Raft members. */
@@ -41,20 +43,23 @@ type Place = DataPlace & { readonly settings?: MemberSettings | undefined };
  */
 export async function inspectDirectory(place: Place, onKeys?: Reading["onKeys"]): Promise<DirectoryFacts> {
   const outside = { owner: ownerOf(place), use: await useOf(place) };
+  let before = databaseStats(place);
   let found = await read(place, onKeys);
+  const wasWritten = (): boolean => databaseStats(place)?.mtimeNs !== before?.mtimeNs;
   for (let readings = 1; found.problem !== undefined && outside.use.state === "in-use"; readings++) {
-    if (readings === READINGS_MAX)
+    if (readings === READINGS_MAX || (wasWritten() && (before?.size ?? 0) > REREAD_BYTES_MAX))
       return { ...found, ...outside, condition: "busy", problem: KEEPS_CHANGING };
-    const [problem, written] = [found.problem, databaseWriteTime(place)];
+    const { problem } = found;
+    before = databaseStats(place);
     found = await read(place, onKeys);
-    if (found.problem === problem && databaseWriteTime(place) === written) break;
+    if (found.problem === problem && !wasWritten()) break;
   }
   return { ...found, ...outside };
 }
 
-function databaseWriteTime({ dataDirectory }: DataPlace): bigint | undefined {
+function databaseStats({ dataDirectory }: DataPlace): BigIntStats | undefined {
   try {
-    return statSync(`${dataDirectory}/${DATABASE}`, { bigint: true }).mtimeNs;
+    return statSync(`${dataDirectory}/${DATABASE}`, { bigint: true });
   } catch {
     return undefined;
   }
