@@ -267,5 +267,7 @@ async function tools(program: Programs): Promise<void> {
 }
 
 export async function tourOfPrograms(program: Programs): Promise<void> {
-  await Promise.all([tools, tourOfServer, commands, certificates, aws].map((part) => part(program)));
+  await Promise.all([tools, tourOfServer, commands, certificates].map((part) => part(program)));
+  // Under an emulator, loading AWS's clients needs a whole core to end within the timeout.
+  await aws(program);
 }
