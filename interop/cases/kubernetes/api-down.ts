@@ -44,7 +44,10 @@ async function diagnose(operator: Operator, on: NodeName, id: RegExp): Promise<T
   const [title = "", ...lines] = output.split(/^(?=[✖▲] )/m)[1]?.split("\n") ?? [];
   match(title, id, "the first finding");
   const steps = lines.join("\n").split("Then check:")[0]!;
-  return [...steps.matchAll(/^ {7}(.*)$/gm)].map(([, command]) => ({ on, command: command! }));
+  const commands = [...steps.matchAll(/^ {7}(.*)$/gm)].map(([, command]) => command!);
+  // Each command gets a new shell, which needs the function that the report defines.
+  const definition = commands[0]?.startsWith("ctl() ") ? `${commands.shift()}; ` : "";
+  return commands.map((command) => ({ on, command: definition + command }));
 }
 
 const fullDatabase: Fault = async (nodes, operator) => {
