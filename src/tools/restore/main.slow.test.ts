@@ -137,7 +137,7 @@ test("the members in the data must be stopped or declared gone, whatever --initi
       )
     ).text;
   const gone = `--gone=${running},${unreachable}`;
-  assert.match(await restore(gone), RegExp(`Next, on ${running}: cairn member stop --apply`));
+  assert.match(await restore(gone), RegExp(`Next, on ${b}: cairn member stop --apply`));
   await new Promise((resolve) => listener.close(resolve));
   assert.match(await restore(), RegExp(`${unreachable} cannot be reached.*--gone=${unreachable}\n$`, "s"));
   const plan = await member.restore("--from-member", gone);
