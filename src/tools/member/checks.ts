@@ -2,7 +2,7 @@
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { countsForQuorum, impairmentOf } from "../host/cluster/health.ts";
-import { type Listed, nameOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
+import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
 import {
   belongsTo,
   type Cluster,
@@ -209,7 +209,8 @@ export function checkReplacement(
   const learners = staying.filter(({ isLearner }) => isLearner);
   if (unknown !== undefined || learners.length < learnersMax) return unknown;
   const { id, peerUrls } = learners[0]!;
-  if (others.some((peer) => peer.id === id && isAbandoned(peer)))
+  const learner = others.find((peer) => peer.id === id);
+  if (learner !== undefined && isAbandoned(learner))
     return new Refusal(
       `the learner at ${peerUrls.join(",")} has never started, and members join one at a time. Remove it, unless its node is joining right now`,
       there(nameOf(cluster.via), `member remove ${id}`),
@@ -217,10 +218,7 @@ export function checkReplacement(
     );
   return new Refusal(
     `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${id}" instead`,
-    there(
-      others.find((peer) => peer.id === id)?.name || peerUrls[0]!,
-      `member join --endpoints=${publicUrl(cluster.via)} --apply`,
-    ),
+    there(nodeOf(learner ?? learners[0]!), `member join --endpoints=${publicUrl(cluster.via)} --apply`),
     again(),
   );
 }

@@ -148,7 +148,7 @@ test("the members in the data must be stopped or declared gone, whatever --initi
   assert.match(
     text,
     RegExp(
-      `Declared gone: ${unreachable}.*Next, on ${running}: cairn member join \\S+ --apply\nNext, on ${unreachable} or its replacement: cairn member join \\S+\n$`,
+      `Declared gone: ${unreachable}.*Next, on ${b}: cairn member join \\S+ --apply\nNext, on ${unreachable} or its replacement: cairn member join \\S+\n$`,
       "s",
     ),
   );

@@ -64,7 +64,7 @@ export async function requireOthersStopped(
     );
   const stopped = others.filter((peer) => !gone.includes(peer));
   const confirmations = requireOnlyRestore(procedure, stopped);
-  return { stopped: stopped.map(nameOf), gone: gone.map(nameOf), confirmations };
+  return { stopped: stopped.map(nodeOf), gone: gone.map(nameOf), confirmations };
 }
 
 /**
