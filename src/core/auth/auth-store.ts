@@ -47,6 +47,9 @@ export class AuthStore {
   readonly #logger: Logger;
   /** Called after each change of users and roles. */
   onChange: () => void = () => {};
+  /** etcd 3.4 logs passwords unhashed. A hash would block a member for 100 ms, so only the offline tools replace this. */
+  hashPassword: (password: string) => Uint8Array = () =>
+    inapplicable("it contains an unhashed password from etcd 3.4 or earlier");
 
   constructor(logger: Logger = silentLogger) {
     this.#logger = logger;
@@ -130,7 +133,7 @@ export class AuthStore {
     if (name === "") return errors.userEmpty;
     if (this.#users.has(name)) return errors.userAlreadyExist;
     const kept = options ?? { noPassword: false };
-    const hash = kept.noPassword ? EMPTY : hashOf(password, hashedPassword);
+    const hash = kept.noPassword ? EMPTY : this.#hashOf(password, hashedPassword);
     if (isEtcdError(hash)) return hash;
     this.#users.set(name, { name: goStringToBytes(name), password: hash, roles: [], options: kept });
     this.#changed();
@@ -151,11 +154,16 @@ export class AuthStore {
     return undefined;
   }
 
+  #hashOf(password: string, hashedPassword: string): Uint8Array | EtcdError {
+    if (password !== "" && hashedPassword === "") return this.hashPassword(password);
+    return base64ToBytes(hashedPassword) ?? errors.noPasswordUser;
+  }
+
   changePassword(request: AuthUserChangePasswordRequest): EtcdError | undefined {
     const { name, password, hashedPassword } = request;
     const user = this.#users.get(name);
     if (user === undefined) return errors.userNotFound;
-    const hash = user.options?.noPassword === true ? EMPTY : hashOf(password, hashedPassword);
+    const hash = user.options?.noPassword === true ? EMPTY : this.#hashOf(password, hashedPassword);
     if (isEtcdError(hash)) return hash;
     this.#users.set(name, { ...user, password: hash });
     this.#changed();
@@ -299,12 +307,6 @@ function compareNames(a: string, b: string): number {
 
 function sortedByName<T extends { readonly name: Uint8Array }>(all: TextMap<T>): T[] {
   return [...all.values()].sort((a, b) => compareBytes(a.name, b.name));
-}
-
-function hashOf(password: string, hashedPassword: string): Uint8Array | EtcdError {
-  if (password !== "" && hashedPassword === "")
-    return inapplicable("it contains an unhashed password from etcd 3.4 or earlier");
-  return base64ToBytes(hashedPassword) ?? errors.noPasswordUser;
 }
 
 function isValidRange(key: Uint8Array, rangeEnd: Uint8Array): boolean {

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { compareSync } from "bcryptjs";
 import { memberId } from "../../../base/brand.ts";
 import { concatBytes, copyBytes, EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
 import { memoryQuotaUsed } from "../../../core/apply/memory-quota.ts";
@@ -42,6 +43,7 @@ import {
   type InternalRaftRequest,
 } from "../../../wire/generated/raft-internal.ts";
 import { EntryType } from "../../../wire/generated/raftpb.ts";
+import { salvageEtcd } from "./etcd-salvage/current-keys.ts";
 import { inspectDirectory } from "./inspect.ts";
 import { salvagedKeys } from "./testing/salvaged-keys.ts";
 
@@ -239,6 +241,17 @@ test("a directory that etcd 3.5 never ran on can be inspected, but not imported"
   const { condition, members, lastTerm } = await inspect(files);
   assert.deepEqual([condition, members, lastTerm], ["whole", [started(1)], 1]);
   await assertRefused(files, /last written by etcd 3\.4.*Upgrade etcd to 3\.5/);
+});
+
+test("an unhashed password in a WAL of etcd 3.4 is no damage, and still works after a salvage", async () => {
+  const authUserAdd = { name: "u", password: "secret", hashedPassword: "", options: undefined };
+  const data = encodeInternalRaftRequest({ ...createInternalRaftRequest(), authUserAdd });
+  const files = filesOf([add(1), { type: EntryType.EntryNormal, data }], { consistentIndex: 1 });
+  const facts = await inspect(files);
+  assert.equal(facts.condition, "whole");
+  await salvageEtcd(facts.logDirectory!, { ...facts, learnersMax: 1, note() {} }, async ({ tables }) =>
+    assert.ok(compareSync("secret", Buffer.from(tables.access.store.state.users[0]!.password).toString())),
+  );
 });
 
 test("a snapshot from a leader of etcd 3.5 has the members of its v2 store, and must have no v2 keys", async () => {

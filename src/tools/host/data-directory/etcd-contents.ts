@@ -1,8 +1,9 @@
 // Reads a data directory of etcd 3.4 to 3.7 as an import would, but without copying the values. On failure, records
 // what is still readable in the database and in the log, and throws the first error.
 
+import { hashSync } from "bcryptjs";
 import { clusterId, memberId } from "../../../base/brand.ts";
-import { EMPTY } from "../../../base/bytes.ts";
+import { EMPTY, utf8ToBytes } from "../../../base/bytes.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { FormatError, malformed } from "../../../base/format-error.ts";
 import type { FileNumber, ValueReader } from "../../../core/mvcc/contract.ts";
@@ -142,6 +143,12 @@ export function valuesOf(database: ByteSource | undefined, entries: Uint8Array =
   return values;
 }
 
+/** A WAL may have entries of etcd 3.4, also after an upgrade. Their passwords are hashed at etcd's default cost. */
+export const etcdReplayer: typeof replayer = (tables, store, values) => {
+  tables.access.store.hashPassword = (password) => utf8ToBytes(hashSync(password, 10));
+  return replayer(tables, store, values);
+};
+
 function replay(
   entries: readonly Entry[],
   tables: Tables,
@@ -150,7 +157,7 @@ function replay(
   onApplied?: (index: number) => void,
 ): ValueReader {
   const values = valuesOf(database, Buffer.concat(entries.map(({ data }) => data)));
-  const apply = replayer(tables, store, values);
+  const apply = etcdReplayer(tables, store, values);
   let offset = 0;
   for (const entry of entries) {
     apply(entry as LogEntry, ENTRIES_FILE, offset);

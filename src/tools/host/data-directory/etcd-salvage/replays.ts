@@ -9,7 +9,6 @@ import { Importer } from "../../../../core/mvcc/importer.ts";
 import { newSlotList } from "../../../../core/mvcc/slot-list.ts";
 import type { Store } from "../../../../core/mvcc/store.ts";
 import type { Tables } from "../../../../member/checkpoint/tables.ts";
-import { replayer } from "../../../../member/snapshot/replayer.ts";
 import {
   attachLeases,
   newSmallTables,
@@ -26,7 +25,7 @@ import {
 } from "../../../../storage/etcdfile/logged-writes.ts";
 import type { Entry } from "../../../../storage/log/contract.ts";
 import { EntryType } from "../../../../wire/generated/raftpb.ts";
-import { valuesOf } from "../etcd-contents.ts";
+import { etcdReplayer, valuesOf } from "../etcd-contents.ts";
 import { byRevision, type ReadableDatabase, type Row, readDatabase, type Version } from "./database.ts";
 import type { DamagedFile } from "./files.ts";
 import type { ReadableLog } from "./log.ts";
@@ -321,7 +320,7 @@ export class History {
     if (start.index > 0 && version?.lostBuckets.length !== 0)
       for (const { lease } of this.rows) ensureLease(tables, lease);
     await attachLeases(tables.lessor, store, this.#options.clock);
-    const apply = replayer(tables, store, this.values);
+    const apply = etcdReplayer(tables, store, this.values);
     let appliedRevision = this.#appliedRevision;
     for (const entry of entries) {
       if (entry.index > applied || entry.type === EntryType.EntryNormal)
