@@ -104,3 +104,8 @@ export function match(text: string, pattern: RegExp, what: string): RegExpExecAr
 export function check(ok: boolean, what: string): void {
   if (!ok) throw new Error(what);
 }
+
+/** Prints immediately. The runner buffers console.log until the case ends. */
+export function say(line: string): void {
+  process.stdout.write(`        ${line}\n`);
+}

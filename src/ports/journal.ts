@@ -87,15 +87,17 @@ export type JournalSnapshot = {
  * - durability: the database's durability settings are weaker than required
  * - format: the tables do not match JOURNAL_FORMAT
  */
-export type JournalFailure =
-  | "unreachable"
-  | "timeout"
-  | "unconfirmed"
-  | "standby"
-  | "full"
-  | "denied"
-  | "durability"
-  | "format";
+export const JOURNAL_FAILURES = [
+  "unreachable",
+  "timeout",
+  "unconfirmed",
+  "standby",
+  "full",
+  "denied",
+  "durability",
+  "format",
+] as const;
+export type JournalFailure = (typeof JOURNAL_FAILURES)[number];
 
 /**
  * Thrown when a call fails. A write may have taken effect, or may still do so. The message never contains a password.

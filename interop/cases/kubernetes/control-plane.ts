@@ -6,7 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { errorText } from "../../../src/base/error-text.ts";
 import { Client } from "../../../src/client/client.ts";
 import { type BackupProcess, restoreFlags, withBackup } from "../../lib/backup.ts";
-import { type Case, check, equal, type Settings } from "../../lib/case.ts";
+import { type Case, check, equal, type Settings, say } from "../../lib/case.ts";
 import { makeCertificates } from "../../lib/certificates.ts";
 import type { Cluster } from "../../lib/cluster.ts";
 import { withCluster } from "../../lib/cluster-case.ts";
@@ -31,11 +31,6 @@ const GROWTH_MAX = { memory: 1.1, disk: 1.2, descriptors: 1.1, threads: 1.1 };
 
 type Usage = Record<keyof typeof GROWTH_MAX, number>;
 type Body = (cluster: Cluster, plane: ControlPlane, settings: Settings) => Promise<void>;
-
-/** Prints immediately. The runner buffers console.log until the case ends. */
-function say(line: string): void {
-  process.stdout.write(`        ${line}\n`);
-}
 
 function reach(time: number): Promise<void> {
   return delay(Math.max(0, time - performance.now()));

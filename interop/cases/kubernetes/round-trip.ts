@@ -3,7 +3,7 @@
 // same hash of all keys as the two others.
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
-import { type Case, check, equal } from "../../lib/case.ts";
+import { type Case, check, equal, say } from "../../lib/case.ts";
 import { checkCluster, ETCDCTL, formCluster, LOCAL_KUBECTL, voters } from "../../lib/nodes/kubeadm.ts";
 import { API_PORT } from "../../lib/nodes/layout.ts";
 import { nodeCase } from "../../lib/nodes/node-case.ts";
@@ -27,11 +27,6 @@ const WAYS: readonly Way[] = [
 const JUDGE = `/shared/${ETCDCTL} --command-timeout=100s`;
 /** etcd keeps up to 15,000 log entries in memory, which larger values would exhaust. */
 const VALUE_BYTES = 32_000;
-
-/** Prints immediately. The runner buffers console.log until the case ends. */
-function say(line: string): void {
-  process.stdout.write(`        ${line}\n`);
-}
 
 async function fill(nodes: Nodes, bytes: number): Promise<void> {
   copyFileSync(await realPeer("benchmark"), join(nodes.shared, "benchmark"));

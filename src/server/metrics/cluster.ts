@@ -1,6 +1,8 @@
 // Metrics whose labels change with the cluster: version, members and alarms.
+
 import { alarmName } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
+import { shortVersion } from "../../core/cluster/versions.ts";
 import { shownAlarms } from "../../member/health/problems.ts";
 import type { Member } from "../../member/member.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
@@ -52,9 +54,4 @@ function remembered(
 
 function definitionOf(name: string): MetricDefinition {
   return ETCD_METRICS.find((one) => one.name === name) ?? { name, type: "gauge", help: "" };
-}
-
-/** `3.7.0` → `3.7`. */
-function shortVersion(version: string): string {
-  return version.split(".").slice(0, 2).join(".");
 }

@@ -2,7 +2,13 @@
 // database, and a measurement never changes the result of a call.
 import type { JournalStatus } from "../../member/journal/status.ts";
 import type { MetricsRegistry } from "../../node/metrics/registry.ts";
-import { type Journal, JournalError, type JournalFailure, type SnapshotStore } from "../../ports/journal.ts";
+import {
+  JOURNAL_FAILURES,
+  type Journal,
+  JournalError,
+  type JournalFailure,
+  type SnapshotStore,
+} from "../../ports/journal.ts";
 import { type Counter, exponentialBuckets } from "../../ports/metrics.ts";
 
 /**
@@ -11,16 +17,6 @@ import { type Counter, exponentialBuckets } from "../../ports/metrics.ts";
  */
 const SIZES_KEEP_MILLIS = 10 * 60_000;
 const SIZES_RETRY_MILLIS = 30_000;
-const REASONS: readonly JournalFailure[] = [
-  "unreachable",
-  "timeout",
-  "unconfirmed",
-  "standby",
-  "full",
-  "denied",
-  "durability",
-  "format",
-];
 
 type Observed = { readonly status: JournalStatus; readonly isLeader: boolean };
 type Sizes = { readonly logBytes: number; readonly snapshotBytes: number; readonly seq: number };
@@ -131,7 +127,7 @@ export class JournalMetrics {
       "The total number of entries, such as writes, in the rows that this replica appended again.",
       (status) => status.restoredEntries,
     );
-    for (const reason of REASONS) {
+    for (const reason of JOURNAL_FAILURES) {
       const count = (): number => this.#failures.get(reason) ?? 0;
       metrics.observed(
         "counter",

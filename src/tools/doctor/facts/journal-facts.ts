@@ -1,6 +1,7 @@
 // What is known of a cluster whose log is in PostgreSQL: from the replicas' metrics and status, and from the
 // settings, directory and log of one that does not answer.
 
+import { JOURNAL_FAILURES } from "../../../ports/journal.ts";
 import type { MemberView, Observation } from "../observation.ts";
 import { nameOf } from "./cluster-facts.ts";
 import type { Metric } from "./metric-catalog.ts";
@@ -68,16 +69,7 @@ export function troubleOf(member: MemberView): Trouble | undefined {
         (member.alarms?.some(({ alarm }) => alarm === "CORRUPT") ? "stopped" : "unreachable")
       : gauge(member.metrics, "cairn_journal_stopped") === 1
         ? "stopped"
-        : labelOf(member, "cairn_journal_failing", "reason", [
-            "unreachable",
-            "timeout",
-            "unconfirmed",
-            "standby",
-            "full",
-            "denied",
-            "durability",
-            "format",
-          ]);
+        : labelOf(member, "cairn_journal_failing", "reason", JOURNAL_FAILURES);
   return reason ? { name: nameOf(member), reason, text: text ?? reason } : undefined;
 }
 
