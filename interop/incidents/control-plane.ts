@@ -95,7 +95,7 @@ export class ControlPlane {
     this.#apiMachine = machine;
     for (const each of this.machines) {
       each.write(`${PKI}/ca.crt`, this.ca.pem);
-      each.write(ADMIN_CONF, this.#kubeconfig(machine));
+      for (const file of [ADMIN_CONF, "/run/home/.kube/config"]) each.write(file, this.#kubeconfig(machine));
     }
     certify(machine, "apiserver", this.ca);
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
