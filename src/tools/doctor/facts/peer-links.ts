@@ -204,14 +204,19 @@ function estimated(observation: Observation, { a, b }: Pair): RoundTrip | undefi
   return { meanSeconds: seconds, fastestSeconds: seconds, source: "the fastest reads" };
 }
 
-/** How much longer a read takes if the member has to ask others. */
+/** How much longer a read takes if the member has to ask others. Undefined if most of its local reads are late, too. */
 function waitOf(member: MemberView | undefined): number | undefined {
-  const { readMillis, localReadMillis } = member ?? {};
-  return readMillis === undefined || localReadMillis === undefined
+  const { readMillis, localReadMillis, network, requests } = member ?? {};
+  const local = requests?.serializable.millis ?? [];
+  const late = local.filter(
+    (millis) => millis - (network?.roundTripMillis ?? Infinity) > CPU_WAIT_MILLIS_MAX,
+  );
+  return readMillis === undefined || localReadMillis === undefined || late.length > local.length / 2
     ? undefined
     : Math.max(0, readMillis - localReadMillis);
 }
 
+const CPU_WAIT_MILLIS_MAX = 50;
 const FSYNC_SECONDS_MAX = 0.01;
 /** Share of the time in which an fsync was under way. */
 const FSYNC_SHARE_MAX = 0.3;
