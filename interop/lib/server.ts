@@ -11,7 +11,7 @@ import { type HttpResponse, noResponse, request } from "./http.ts";
 import { isHealthy, type Place } from "./network.ts";
 import { freePort } from "./ports.ts";
 import { killOnExit } from "./process/children.ts";
-import { tail } from "./process/command.ts";
+import { mustRun, tail } from "./process/command.ts";
 import { ownProgram } from "./process/own-programs.ts";
 import { until } from "./until.ts";
 
@@ -296,4 +296,8 @@ export class Server {
 
 export function readTls(tls: Certificates): { ca: Buffer; cert: Buffer; key: Buffer } {
   return { ca: readFileSync(tls.ca), cert: readFileSync(tls.clientCert), key: readFileSync(tls.clientKey) };
+}
+
+export async function etcdctl(server: Server, ...args: string[]): Promise<string> {
+  return mustRun([await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args]);
 }

@@ -17,15 +17,10 @@ import { times, withCluster } from "../../lib/cluster-case.ts";
 import { makeRunDir, removeRunDir } from "../../lib/paths.ts";
 import { freePort } from "../../lib/ports.ts";
 import { needsRootAnd } from "../../lib/process/client-program.ts";
-import { mustRun, runCommand } from "../../lib/process/command.ts";
+import { runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
-import { Server } from "../../lib/server.ts";
+import { etcdctl, Server } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
-
-async function etcdctl(server: Server, ...args: string[]): Promise<string> {
-  return mustRun([await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args]);
-}
 
 async function keysOn(server: Server): Promise<string[]> {
   return (await etcdctl(server, "get", "", "--prefix", "--keys-only")).split("\n").filter(Boolean);

@@ -18,9 +18,8 @@ import {
 } from "../../lib/peers/postgres.ts";
 import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
-import type { Server, ServerCommand } from "../../lib/server.ts";
+import { etcdctl, type Server, type ServerCommand } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
-import { peer } from "../../peers.ts";
 
 const RAFT_ADVICE = /quorum|majority|member (add|remove|join)|force-new-cluster|snapshot restore/i;
 const PASSWORD = "hunter2";
@@ -38,10 +37,6 @@ function withTwo(
   return withServer(replicaOn(database), { name: "a", logLevel: "info" }, (a) =>
     withServer(replicaOn(database), { name: "b", logLevel: "info" }, (b) => body(a, b)),
   );
-}
-
-async function etcdctl(server: Server, ...args: string[]): Promise<string> {
-  return mustRun([await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args]);
 }
 
 async function shows(server: Server, series: string): Promise<void> {

@@ -18,7 +18,7 @@ import { needsPostgres, onJournal, withPostgres } from "../../lib/peers/postgres
 import { mustRun, runCommand } from "../../lib/process/command.ts";
 import { ownProgram } from "../../lib/process/own-programs.ts";
 import { random } from "../../lib/random.ts";
-import { realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
+import { etcdctl, realEtcd, type Server, type ServerCommand } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
 import { peer } from "../../peers.ts";
 
@@ -38,10 +38,6 @@ function markerOf(name: string): string {
 
 function flip(server: Server, name: string): string {
   return flipValue(server.options.dataDir, markerOf(name));
-}
-
-async function etcdctl(server: Server, ...args: string[]): Promise<string> {
-  return mustRun([await peer("etcdctl"), ...server.clientFlags, "--command-timeout=30s", ...args]);
 }
 
 async function fill(server: Server): Promise<void> {

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { moduleUrl } from "../../node/process/module-url.ts";
 import { builtFile } from "../../node/testing/project-files.ts";
+import type { Command } from "../command.ts";
 
 export type LineResult = {
   readonly args: readonly string[];
@@ -72,4 +73,8 @@ export function assertReadable({ args, code, stdout, stderr }: LineResult): void
 /** Returns the first line of stderr that is not a log line. */
 export function firstError({ stderr }: LineResult): string {
   return stderr.split("\n").find((line) => line !== "" && !line.startsWith("{")) ?? "";
+}
+
+export function leaves(command: Command): Command[] {
+  return [...(command.runnable ? [command] : []), ...command.commands.flatMap(leaves)];
 }

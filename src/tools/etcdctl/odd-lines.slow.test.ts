@@ -4,9 +4,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import type { Command } from "../../cli/command.ts";
 import { commandTree } from "../../cli/execute.ts";
-import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
+import { assertReadable, firstError, leaves, runLines } from "../../cli/testing/run-lines.ts";
 import { projectFile } from "../../node/testing/project-files.ts";
 import { etcdctl } from "./commands.ts";
 
@@ -95,7 +94,3 @@ test("an endpoint that grpc-go cannot parse has etcdctl's exit codes and error m
   assert.deepEqual(codes, [...Array(12).fill(2), 5, 1, 1, 1, 1]);
   assert.match(results.at(-3)!.stderr, /^%zz is unhealthy: failed to commit proposal: parse "dns:/);
 });
-
-function leaves(command: Command): Command[] {
-  return [...(command.runnable ? [command] : []), ...command.commands.flatMap(leaves)];
-}

@@ -5,9 +5,8 @@ import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { Command } from "../../cli/command.ts";
 import { commandTree } from "../../cli/execute.ts";
-import { assertReadable, firstError, runLines } from "../../cli/testing/run-lines.ts";
+import { assertReadable, firstError, leaves, runLines } from "../../cli/testing/run-lines.ts";
 import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import { ETCDUTL } from "./commands.ts";
 
@@ -86,7 +85,3 @@ test("no command prints a stack trace for an odd flag value", () => {
   });
   for (const result of runLines(PROGRAM, lines)) assertReadable(result);
 });
-
-function leaves(command: Command): Command[] {
-  return [...(command.runnable ? [command] : []), ...command.commands.flatMap(leaves)];
-}
