@@ -5,15 +5,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { utf8ToBytes } from "./bytes.ts";
 import { crc32c, crc32cRange } from "./crc32c.ts";
-
-function oracle(bytes: Uint8Array): number {
-  let crc = 0xffffffff;
-  for (const byte of bytes) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ 0x82f63b78;
-  }
-  return ~crc >>> 0;
-}
+import { slowCrc32c } from "./testing/slow-crc32c.ts";
 
 test("checksums match the published test vectors", () => {
   assert.equal(crc32c(utf8ToBytes("123456789")), 0xe3069283);
@@ -26,14 +18,14 @@ test("long inputs have the right checksum at any alignment", () => {
   const bytes = Uint8Array.from({ length: 20_000 }, (_, i) => Math.imul(i, 0x9e3779b1) >>> 24);
   for (const length of [47, 48, 49, 300, 8191, 8192, 8193, 8240, 19_000])
     for (const at of [0, 1, 7])
-      assert.equal(crc32cRange(bytes, at, at + length), oracle(bytes.subarray(at, at + length)));
+      assert.equal(crc32cRange(bytes, at, at + length), slowCrc32c(bytes.subarray(at, at + length)));
 });
 
 test("chained checksums of two parts equal the checksum of the whole", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), (bytes, at) => {
       const cut = Math.min(at, bytes.length);
-      const whole = oracle(bytes);
+      const whole = slowCrc32c(bytes);
       assert.equal(crc32c(bytes), whole);
       assert.equal(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut))), whole);
       assert.equal(crc32cRange(bytes, cut, bytes.length, crc32cRange(bytes, 0, cut)), whole);

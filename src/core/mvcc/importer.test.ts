@@ -5,10 +5,10 @@ import { test } from "node:test";
 import { NO_LEASE, type Revision } from "../../base/brand.ts";
 import { latin1ToBytes } from "../../base/bytes.ts";
 import { isEtcdError } from "../../base/errors.ts";
+import { slowCrc32c } from "../../base/testing/slow-crc32c.ts";
 import { type FileNumber, NO_SLOT, type ValueReader } from "./contract.ts";
 import { Importer, type ImportRow } from "./importer.ts";
 import { newSlotList } from "./slot-list.ts";
-import { slowCrc32c } from "./testing/model.ts";
 
 const FROM = latin1ToBytes("\0");
 const values: ValueReader = { readValue: () => new Uint8Array(0), copyValue: () => {} };

@@ -11,7 +11,7 @@ import { temporaryDirectory } from "../../node/testing/temporary-directory.ts";
 import type { Entry } from "./contract.ts";
 import { LOG_LIMITS } from "./disk-budget.ts";
 import type { Log } from "./log.ts";
-import { openTestLog } from "./testing/open-test-log.ts";
+import { flush, openTestLog } from "./testing/open-test-log.ts";
 
 const identity = { memberId: memberId(0x8e9e05c52164694dn), clusterId: clusterId(0xcdf818194e3a8c32n) };
 
@@ -34,10 +34,6 @@ function dataOf(at: number, length: number): Uint8Array {
 
 function entry(at: number, length: number, inTerm = 1): Entry {
   return { term: term(inTerm), index: index(at), type: 0, data: dataOf(at + inTerm * 1000, length) };
-}
-
-function flush(log: Log): Promise<void> {
-  return new Promise((resolve) => log.writer.flush(resolve));
 }
 
 const lengths = [0, 1, 200, 300, 4096, 70_000, 65_536, 13, 150_000];

@@ -1,6 +1,7 @@
 // A simple model of the store for comparison, with its own implementation of etcd's hashes: a list of all
 // rows, generations as in etcd's key_index.go, CRC-32C bit by bit, protobuf with BigInt. Slow on purpose, and
 // shares no code with the store.
+import { slowCrc32c } from "../../../base/testing/slow-crc32c.ts";
 
 export type ModelRow = {
   key: string;
@@ -176,13 +177,4 @@ export function storedKeyValue(row: ModelRow): number[] {
     ...bytesField(5, valueBytes(row.offset, row.length)),
     ...field(6, row.lease),
   ];
-}
-
-export function slowCrc32c(bytes: number[]): number {
-  let crc = 0xffffffff;
-  for (const byte of bytes) {
-    crc ^= byte;
-    for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ 0x82f63b78;
-  }
-  return ~crc >>> 0;
 }

@@ -13,7 +13,7 @@ import type { Entry, HardState } from "../contract.ts";
 import { LOG_LIMITS } from "../disk-budget.ts";
 import { CorruptionError, LogOpenError } from "../errors.ts";
 import type { Log } from "../log.ts";
-import { openTestLog } from "../testing/open-test-log.ts";
+import { flush, openTestLog } from "../testing/open-test-log.ts";
 
 const SEED = Number(process.env["FUZZ_SEED"] ?? 1);
 const RUNS = fuzzRuns({ short: 20, long: 100 });
@@ -39,10 +39,6 @@ async function open(disk: SimDisk): Promise<Log> {
   });
   await log.start(identity);
   return log;
-}
-
-function flush(log: Log): Promise<void> {
-  return new Promise((resolve) => log.writer.flush(resolve));
 }
 
 async function write(disk: SimDisk, random: SeededRandom): Promise<Written> {

@@ -18,3 +18,7 @@ export function openTestLog(
     ...options,
   });
 }
+
+export function flush(log: Log): Promise<void> {
+  return new Promise((resolve) => log.writer.flush(resolve));
+}
