@@ -143,7 +143,7 @@ function lists(fill: Request, names: string, choose: (scale: Scene["scale"]) => 
   const needsApiServer = fill.method !== "put";
   const list: Request = needsApiServer
     ? { method: "GET", path: `/api/v1/${names}` }
-    : { method: "range", path: names };
+    : { method: "range", path: `${names}/` };
   return {
     ...{ causes: READS, names, needsApiServer, isHeavy: true },
     async inject({ plane, machine, scale }) {

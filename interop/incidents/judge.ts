@@ -34,6 +34,8 @@ export function judge({ fault, variant, apiServerOn }: Incident, outcome: Outcom
     first !== undefined &&
     variant.causes.includes(first.id) &&
     (!variant.isOnMachine || first.subject === outcome.machine) &&
+    // The load comes from the hub. This program on a member's machine only times a few writes.
+    !first.summary.includes("by incident (PID") &&
     isNamed;
   const found = [first?.id ?? "no finding", first?.subject, isNamed ? undefined : `without "${names}"`];
   const broken = stdout === "" ? ["there is a report"] : brokenRules(JSON.parse(stdout));

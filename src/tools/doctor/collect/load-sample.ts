@@ -8,10 +8,12 @@ import { ServiceClient } from "../../../client/services/service-client.ts";
 import { portOf } from "../addresses.ts";
 import { prefixLength } from "../facts/key-prefix.ts";
 import { largest, loadViewOf } from "../facts/load-facts.ts";
-import { loadFindings } from "../findings/bottlenecks.ts";
+import type { SeriesName } from "../facts/metric-catalog.ts";
+import { rate } from "../facts/metrics-view.ts";
+import { loadFindings, SENT, WRITTEN } from "../findings/bottlenecks.ts";
 import { quotaFindings } from "../findings/db/quota.ts";
 import { isCairn } from "../judge.ts";
-import type { LoadShare, LoadView, Observation } from "../observation.ts";
+import type { LoadShare, LoadView, MemberView, Observation } from "../observation.ts";
 import type { Connection } from "./connection.ts";
 import { readSockets, socketField, socketsIn } from "./peer-connections.ts";
 
@@ -45,7 +47,7 @@ export async function withLoad(observation: Observation, { tls, auth }: Connecti
     written: written ?? counted.written,
     listed: counted.listed,
     writers: counted.writers ?? local.writers,
-    readers: counted.readers ?? local.readers,
+    readers: local.readers ?? counted.readers,
   };
   return { ...observation, load };
 }
@@ -72,22 +74,23 @@ async function writtenPrefixes(client: ServiceClient): Promise<LoadShare | undef
 }
 
 /** The clients of the members on this machine, by the bytes that they send and receive. */
-async function localClients({ node, members }: Observation): Promise<Pick<LoadView, "writers" | "readers">> {
+async function localClients({ node, members }: Observation): Promise<LoadView> {
   const first = node && (await readSockets(true));
   if (first === undefined) return {};
   await pause(CLIENTS_MILLIS);
-  const ports = members.map(({ endpoint }) => portOf(endpoint));
-  return busiestClients(first, (await readSockets(true)) ?? "", ports);
+  return busiestClients(first, (await readSockets(true)) ?? "", members);
 }
 
-/** `first` and `last` are outputs of `ss -tinp`. A client on this machine is named by its process. */
-export function busiestClients(
-  first: string,
-  last: string,
-  ports: readonly string[],
-): Pick<LoadView, "writers" | "readers"> {
+/**
+ * `first` and `last` are outputs of `ss -tinp`. A client on this machine is named by its process. The load may come through
+ * another machine, so a client is only named if it explains a tenth of the bytes of the busiest member.
+ */
+export function busiestClients(first: string, last: string, members: readonly MemberView[]): LoadView {
+  const ports = members.map(({ endpoint }) => portOf(endpoint));
+  const bytesOf = (metric: SeriesName): number =>
+    (Math.max(...members.map(({ metrics }) => rate(metrics, metric) ?? 0)) * CLIENTS_MILLIS) / 1000;
   const [before, after] = [socketsIn(first), socketsIn(last)];
-  const by = (counter: RegExp): LoadShare | undefined =>
+  const by = (counter: RegExp, metric: SeriesName): LoadShare | undefined =>
     largest(
       [...after].flatMap(([ends, info]): [string, number][] => {
         const [local = "", remote = ""] = ends.split(" ");
@@ -98,6 +101,7 @@ export function busiestClients(
         const grown = socketField(info, counter) - socketField(before.get(ends), counter);
         return [[name === undefined ? hostOfAddress(remote) : `${name} (PID ${pid})`, grown]];
       }),
+      { total: bytesOf(metric), shareMin: 0.1 },
     );
-  return { writers: by(/ bytes_received:(\d+)/), readers: by(/ bytes_sent:(\d+)/) };
+  return { writers: by(/ bytes_received:(\d+)/, WRITTEN), readers: by(/ bytes_sent:(\d+)/, SENT) };
 }

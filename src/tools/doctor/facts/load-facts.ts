@@ -24,19 +24,24 @@ export const writtenBytes = ({ writes, bytes }: LoadRow): number => writes && by
 
 /** The busiest prefixes and callers among the rows that Cairn's members report. */
 export function loadViewOf(prefixes: readonly LoadRow[], callers: readonly LoadRow[]): LoadView {
+  const listers: Amounts = callers.map(({ name, lists }) => [name, lists]);
   return {
     written: largest(prefixes.map((row) => [row.name, writtenBytes(row)])),
     listed: largest(prefixes.map(({ name, lists }) => [name, lists])),
     writers: largest(callers.map((row) => [row.name, writtenBytes(row)])),
-    readers: largest(callers.map(({ name, lists }) => [name, lists])),
+    // Members count lists and not their bytes, so a narrow majority may be an API server's many small ones.
+    readers: largest(listers, { shareMin: 0.8 }),
   };
 }
 
-export function largest(rows: readonly (readonly [name: string, amount: number])[]): LoadShare | undefined {
+type Amounts = readonly (readonly [name: string, amount: number])[];
+
+/** `total` is the whole load, if the rows may be only a part of it. */
+export function largest(rows: Amounts, { total = 0, shareMin = 0 } = {}): LoadShare | undefined {
   const sums = new Map<string, number>();
   for (const [name, amount] of rows) sums.set(name, (sums.get(name) ?? 0) + amount);
   const [name, amount = 0] = [...sums].sort(([, a], [, b]) => b - a)[0] ?? [];
-  return amount > 0
-    ? { name: name!, share: amount / rows.reduce((sum, [, each]) => sum + each, 0) }
-    : undefined;
+  const seen = rows.reduce((sum, [, each]) => sum + each, 0);
+  const share = amount / Math.max(total, seen);
+  return share > shareMin ? { name: name!, share } : undefined;
 }

@@ -22,8 +22,8 @@ import { clientWrites, cpuWaitSeconds } from "../symptoms/member-time.ts";
 import { FSYNC_LIMITS } from "./disk/fsync-slow.ts";
 
 const MEGABYTE = 1_000_000;
-const WRITTEN = "etcd_disk_wal_write_bytes_total";
-const SENT = "etcd_network_client_grpc_sent_bytes_total";
+export const WRITTEN = "etcd_disk_wal_write_bytes_total";
+export const SENT = "etcd_network_client_grpc_sent_bytes_total";
 /** Per second. A large Kubernetes cluster writes less than 1 MB, in a few hundred writes, and reads a few MB. */
 const FLOOD = { writes: 1000, writtenBytes: 5 * MEGABYTE, sentBytes: 20 * MEGABYTE };
 /** Values of this mean size are a flood from a fifth of the usual rate on. Few Kubernetes objects have 20 kB. */

@@ -100,7 +100,7 @@ function etcdRequest(line: string, at: number): Request | undefined {
   const count = Number(/(?:response_count:|"response count": ?)(\d+)/.exec(line)?.[1] ?? 0);
   const isLarge = bytes >= LARGE_BYTES || (count >= LARGE_COUNT && !line.includes("count_only"));
   if (isLarge && stepId !== "slow-agreement")
-    return request("slow-large-reads", prefix, `${count} keys`, bytes > 0 ? bytesText(bytes) : "");
+    return request("slow-large-reads", prefix, count ? `${count} keys` : "", bytes ? bytesText(bytes) : "");
   const valueBytes = Number(/(?:value_size|req_size):(\d+)/.exec(line)?.[1] ?? 0);
   if (valueBytes >= LARGE_VALUE_BYTES) return request("slow-large-writes", prefix, bytesText(valueBytes));
   const isWrite = /header:[<{]|apply entries took|KV\/(Txn|Put)|Lease\/LeaseGrant/.test(line);

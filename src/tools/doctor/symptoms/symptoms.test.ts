@@ -6,6 +6,7 @@ import { CONDITION_NAMES } from "../../../member/health/conditions.ts";
 import { busiestClients } from "../collect/load-sample.ts";
 import { diagnose } from "../diagnose.ts";
 import { allFindings } from "../findings/all.ts";
+import { SENT, WRITTEN } from "../findings/bottlenecks.ts";
 import type { MemberView, Observation, Timed } from "../observation.ts";
 import { jsonReport } from "../report/json.ts";
 import { terminalReport } from "../report/terminal.ts";
@@ -217,7 +218,7 @@ test("large reads are named by the prefix in the member's log", () => {
   assert.match(JSON.stringify(judged(reading).problems[0]!.occurrence.evidence), /\/registry\/pods\//);
 });
 
-test("the busiest client is named by its process if it is local, and otherwise by its address", () => {
+test("the busiest client is named by its process or its address, unless the load comes from elsewhere", () => {
   const output = (received: number, sent: number): string =>
     [
       "Recv-Q Send-Q Local Address:Port Peer Address:Port Process",
@@ -228,7 +229,10 @@ test("the busiest client is named by its process if it is local, and otherwise b
       '0 0 [::ffff:10.0.0.1]:2379 [::ffff:10.0.0.7]:40001 users:(("etcd",pid=7,fd=10))',
       `\t cubic bytes_sent:${sent} bytes_received:100 segs_out:3`,
     ].join("\n");
-  assert.deepEqual(busiestClients(output(10, 10), output(5000, 9000), ["2379"]), {
+  const named = ({ members }: Observation) => busiestClients(output(10, 10), output(5e6, 9e6), members);
+  const flooded = withMetrics(healthy(), "b", { [WRITTEN]: [0, 9e9], [SENT]: [0, 9e9] });
+  assert.deepEqual(named(flooded), { writers: undefined, readers: undefined });
+  assert.deepEqual(named(healthy()), {
     writers: { name: "kube-apiserver (PID 1)", share: 1 },
     readers: { name: "10.0.0.7", share: 1 },
   });
