@@ -11,6 +11,7 @@ export type Part = {
 };
 
 const TEST = "dist/scripts/check/test.js";
+const BENCH = "node dist/bench/run.js --pairs 1 --only";
 const campaign = (words: string): string => `node dist/scripts/check/campaign.js ${words}`;
 const sim = (words: string): string => `node dist/scripts/check/sim.js ${words} --seed $SEED`;
 /** Runs the interop cases whose names begin with a match of `pattern`, in their full form. */
@@ -91,7 +92,8 @@ export const PARTS: readonly Part[] = [
     campaign("operator-errors --loopback --runs 40 --seed $SEED"),
     campaign("operator-errors --runs 60 --seed $SEED"),
   ),
-  weekly("benchmarks", "node dist/bench/run.js --pairs 1"),
+  weekly("benchmark-days", `${BENCH} idle,day,postgres`),
+  weekly("benchmarks", `${BENCH} put,txn,stm,kubernetes,range,list,watch,lease,million,cluster,start`),
   onNodes("grid", campaign("grid")),
   onNodes("incidents", campaign("incidents --first $SEED")),
   onNodes("request-path", campaign("request-path --seeds 20 --first $SEED")),
