@@ -481,12 +481,12 @@ test("no retired words", () => {
 
 test("the indexes of docs list every document once", () => {
   const wrong: string[] = [];
-  for (const folder of ["docs", "docs/decisions"]) {
+  for (const { path } of files) {
+    if (!/^docs\/.*\.md$/.test(path) || path.endsWith("/README.md")) continue;
+    const folder = path.startsWith("docs/decisions/") ? "docs/decisions" : "docs";
     const index = readFileSync(join(ROOT, folder, "README.md"), "utf8");
-    for (const name of readdirSync(join(ROOT, folder))) {
-      if (!name.endsWith(".md") || name === "README.md" || index.split(`](${name})`).length === 2) continue;
-      wrong.push(`${folder}/${name}: link it once in ${folder}/README.md`);
-    }
+    if (index.split(`](${posix.relative(folder, path)})`).length !== 2)
+      wrong.push(`${path}: link it once in ${folder}/README.md`);
   }
   none(wrong);
 });
