@@ -56,6 +56,16 @@ test("a ConfState is described in protobuf's text form", () => {
   );
 });
 
+test("Cairn's own fields are described by their names", () => {
+  const message = {
+    ...newMessage(T.MsgApp, id(2)),
+    leaderFlushed: 5,
+    earlyCommitVersion: 1,
+    receivedIndex: 7,
+  };
+  assert.match(describeMessage(message), / LeaderFlushed:5 EarlyCommitVersion:1 ReceivedIndex:7$/);
+});
+
 test("an application can format the data of its entries", () => {
   const message = newMessage(T.MsgApp, id(255));
   message.from = id(16);

@@ -102,6 +102,9 @@ export function describeMessage(message: Message, format?: EntryFormatter, inden
   if (message.reject) text += ` Rejected (Hint: ${message.rejectHint})`;
   if (message.commit !== 0) text += ` Commit:${message.commit}`;
   if (message.vote !== NONE) text += ` Vote:${message.vote}`;
+  if (message.leaderFlushed !== 0) text += ` LeaderFlushed:${message.leaderFlushed}`;
+  if (message.earlyCommitVersion !== 0) text += ` EarlyCommitVersion:${message.earlyCommitVersion}`;
+  if (message.receivedIndex !== 0) text += ` ReceivedIndex:${message.receivedIndex}`;
   text += describeMessageEntries(message.entries, format, indent);
   if (message.snapshot !== undefined && !isEmptySnapshot(message.snapshot)) {
     text += `\n${indent}  Snapshot: ${describeSnapshot(message.snapshot)}`;

@@ -17,12 +17,14 @@ function leader(offering: readonly number[], options: Partial<LoneOptions> = {})
   node.pump();
   for (const from of voters.slice(1)) node.step(T.MsgVoteResp, from, { term: 1 });
   for (const from of [...voters.slice(1), ...learners]) node.step(T.MsgAppResp, from, { term: 1, index: 1 });
-  for (const from of offering) node.step(T.MsgHeartbeatResp, from, { term: 1, rejectHint: 1 });
+  for (const from of offering) node.step(T.MsgHeartbeatResp, from, { term: 1, earlyCommitVersion: 1 });
   return node;
 }
 
 const announcements = (sent: readonly Message[]): string[] =>
-  sent.filter(({ rejectHint }) => rejectHint > 0).map(({ to, rejectHint }) => `${rejectHint} to ${to}`);
+  sent
+    .filter(({ leaderFlushed }) => leaderFlushed > 0)
+    .map(({ to, leaderFlushed }) => `${leaderFlushed} to ${to}`);
 
 test("a leader announces an entry after its own flush, and only while all voters offer the rule", () => {
   const node = leader([2, 3]);
@@ -73,6 +75,12 @@ test("the read index covers what was announced", () => {
   assert.deepEqual([node.raw.log.committed, response?.type, response?.index], [1, T.MsgReadIndexResp, 2]);
 });
 
+test("a follower commits nothing on the strength of rejectHint", () => {
+  const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
+  node.step(T.MsgApp, 1, { term: 1, entries: logOf(1), rejectHint: 1 });
+  assert.equal(node.raw.log.committed, 0);
+});
+
 test("a follower commits an announced entry once it has flushed it", () => {
   const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
   node.raw.step({
@@ -80,12 +88,12 @@ test("a follower commits an announced entry once it has flushed it", () => {
     from: id(1),
     term: 1,
     entries: logOf(1, 1),
-    rejectHint: 1,
+    leaderFlushed: 1,
   });
   assert.equal(node.raw.log.committed, 0);
   node.pump();
   assert.equal(node.raw.log.committed, 1);
-  node.step(T.MsgApp, 1, { term: 1, index: 2, logTerm: 1, rejectHint: 5 });
+  node.step(T.MsgApp, 1, { term: 1, index: 2, logTerm: 1, leaderFlushed: 5 });
   assert.equal(node.raw.log.committed, 2);
   // That announcement says nothing about the next leader's disk.
   node.step(T.MsgApp, 3, { term: 2, index: 2, logTerm: 1, entries: logOf(1, 1, 2).slice(2) });
@@ -94,16 +102,16 @@ test("a follower commits an announced entry once it has flushed it", () => {
 
 test("a follower counts no entry of an earlier term, and none while it rebuilds", () => {
   const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
-  node.step(T.MsgApp, 1, { term: 3, entries: logOf(1), rejectHint: 2 });
+  node.step(T.MsgApp, 1, { term: 3, entries: logOf(1), leaderFlushed: 2 });
   const rebuilding = new LoneNode(2, {
     voters: [1, 2, 3],
     earlyCommit,
     lostLog: () => ({ term: 1, index: 9 }),
   });
-  rebuilding.step(T.MsgApp, 1, { term: 1, entries: logOf(1), rejectHint: 1 });
+  rebuilding.step(T.MsgApp, 1, { term: 1, entries: logOf(1), leaderFlushed: 1 });
   assert.deepEqual([node.raw.log.committed, rebuilding.raw.log.committed], [0, 0]);
   assert.deepEqual(
-    [node, rebuilding].map((each) => each.step(T.MsgHeartbeat, 1, { term: 3 })[0]?.rejectHint),
+    [node, rebuilding].map((each) => each.step(T.MsgHeartbeat, 1, { term: 3 })[0]?.earlyCommitVersion),
     [1, 0],
   );
 });
@@ -112,6 +120,12 @@ test("a follower commits an announced entry that it has flushed together with a 
   const node = new LoneNode(2, { voters: [1, 2, 3], earlyCommit });
   const snapshot = newSnapshot(2, 1, confState([1, 2, 3]), EMPTY);
   node.raw.step({ ...newMessage(T.MsgSnap, id(2)), from: id(1), term: 1, snapshot });
-  node.step(T.MsgApp, 1, { term: 1, index: 2, logTerm: 1, entries: logOf(1, 1, 1).slice(2), rejectHint: 3 });
+  node.step(T.MsgApp, 1, {
+    term: 1,
+    index: 2,
+    logTerm: 1,
+    entries: logOf(1, 1, 1).slice(2),
+    leaderFlushed: 3,
+  });
   assert.equal(node.raw.log.committed, 3);
 });

@@ -1,6 +1,6 @@
 // Lets a follower commit an entry without waiting for its leader to count the acknowledgement (decision 384). If the two
 // form a quorum, and the leader announces what it has flushed, the follower can do that count itself. So a follower's commit
-// index can be above its leader's. The offer and the announcement travel in `rejectHint`, which their messages do not use.
+// index can be above its leader's.
 import type { MemberId } from "../../base/brand.ts";
 import type { LogEnd } from "./lost-log.ts";
 import { type Message, NONE } from "./message.ts";
@@ -31,7 +31,7 @@ type Raft = {
 };
 
 /** A later form of the rule would be offered with another number. */
-const OFFER = 1;
+const VERSION = 1;
 
 /** The rule's state in one term. None of it needs to survive a restart. */
 export class EarlyCommit {
@@ -65,13 +65,13 @@ export class EarlyCommit {
     this.#flushed = 0;
   }
 
-  /** The follower's field in a heartbeat response. etcd and earlier versions leave it 0. */
+  /** The `earlyCommitVersion` of a heartbeat response. */
   offer(): number {
-    return this.#raft.lostLog() === undefined && this.#policy?.isOffered() === true ? OFFER : 0;
+    return this.#raft.lostLog() === undefined && this.#policy?.isOffered() === true ? VERSION : 0;
   }
 
-  offerReceived({ from, rejectHint }: Message): void {
-    if (rejectHint !== OFFER) this.#offers.delete(from);
+  offerReceived({ from, earlyCommitVersion }: Message): void {
+    if (earlyCommitVersion !== VERSION) this.#offers.delete(from);
     else if (!this.#offers.has(from)) this.#offers.set(from, 0);
   }
 
@@ -95,7 +95,7 @@ export class EarlyCommit {
     return isShared && log.committed >= this.#reserved && formsQuorumWith(this.#raft, to.id) ? flushed : 0;
   }
 
-  /** The leader's field in a MsgApp that it is about to send. */
+  /** The `leaderFlushed` of a MsgApp that the leader is about to send. */
   announce(to: Progress): number {
     const index = this.due(to);
     if (index === 0) return 0;
@@ -109,8 +109,8 @@ export class EarlyCommit {
     return Math.min(this.#offers.get(id) ?? 0, match) >= this.#raft.log.committed;
   }
 
-  announcementReceived({ rejectHint }: Message): void {
-    this.#leaderFlushed = Math.max(this.#leaderFlushed, rejectHint);
+  announcementReceived({ leaderFlushed }: Message): void {
+    this.#leaderFlushed = Math.max(this.#leaderFlushed, leaderFlushed);
     this.#commit();
   }
 

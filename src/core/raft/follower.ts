@@ -15,7 +15,7 @@ export function handleAppendEntries(raft: Raft, message: Message): void {
     return;
   }
   append(raft, message);
-  if (message.rejectHint > 0) raft.earlyCommit.announcementReceived(message);
+  if (message.leaderFlushed > 0) raft.earlyCommit.announcementReceived(message);
 }
 
 function append(raft: Raft, message: Message): void {
@@ -76,9 +76,9 @@ export function handleHeartbeat(raft: Raft, message: Message): void {
   else log.commitTo(message.commit);
   const response = newMessage(MessageType.MsgHeartbeatResp, message.from);
   response.context = message.context;
-  response.rejectHint = raft.earlyCommit.offer();
+  response.earlyCommitVersion = raft.earlyCommit.offer();
   // This is no acknowledgement. It only lets the leader go on sending while the disk is busy, and etcd ignores it.
-  if (log.ahead === "within bound") response.index = Math.max(raft.received, log.committed);
+  if (log.ahead === "within bound") response.receivedIndex = Math.max(raft.received, log.committed);
   send(raft, response);
 }
 

@@ -99,12 +99,19 @@ export type Message = {
   vote: MemberId;
   snapshot: Snapshot | undefined;
   reject: boolean;
+  /** In a rejecting MsgAppResp, the highest index at which the follower's log may match the leader's. */
   rejectHint: number;
   context: Uint8Array;
   /** Messages to deliver once the storage work in this message is done. */
   responses: readonly Message[];
   /** A summary of the sender's log, which the member attaches and checks. Raft does not read it. */
   logSummary: Uint8Array;
+  /** In a MsgApp, the last index on the leader's disk. The follower may commit up to it, once it has flushed it too. */
+  leaderFlushed: number;
+  /** In a MsgHeartbeatResp, the version of early commit that the follower offers; 0 if it offers none. */
+  earlyCommitVersion: number;
+  /** In a MsgHeartbeatResp, the last index that the follower has, perhaps only in memory. It acknowledges nothing. */
+  receivedIndex: number;
 };
 
 export const NO_ENTRIES: readonly Entry[] = [];
@@ -129,6 +136,9 @@ export function newMessage(type: MessageType, to: MemberId): Message {
     context: EMPTY,
     responses: NO_MESSAGES,
     logSummary: EMPTY,
+    leaderFlushed: 0,
+    earlyCommitVersion: 0,
+    receivedIndex: 0,
   };
 }
 

@@ -32,7 +32,7 @@ export function sendAppend(raft: Raft, to: Progress): boolean {
   message.logTerm = logTerm;
   message.entries = entries;
   message.commit = log.committed;
-  message.rejectHint = raft.earlyCommit.announce(to);
+  message.leaderFlushed = raft.earlyCommit.announce(to);
   send(raft, message);
   to.sentEntries(entries.length, payloadsSize(entries));
   to.sentCommit(log.committed);

@@ -41,6 +41,9 @@ function full(): Message {
     context: utf8ToBytes("c"),
     responses: [],
     logSummary: utf8ToBytes("l"),
+    leaderFlushed: 12,
+    earlyCommitVersion: 1,
+    receivedIndex: 13,
   };
 }
 
@@ -58,6 +61,12 @@ test("a message is the same after encoding and decoding", () => {
   }
 });
 
+test("Cairn's own fields keep their numbers, and use none of etcd's", () => {
+  const fields = { leaderFlushed: 5, earlyCommitVersion: 1, receivedIndex: 7 };
+  const bytes = raftpb.encodeMessage(messageToWire({ ...newMessage(MessageType.MsgHup, id(0)), ...fields }));
+  assert.deepEqual([...bytes], [0xc8, 0x3e, 5, 0xd0, 0x3e, 1, 0xd8, 0x3e, 7]);
+});
+
 test("an empty snapshot, as older members send it, is accepted", () => {
   const wire = raftpb.createMessage();
   wire.snapshot = raftpb.createSnapshot();
@@ -73,6 +82,8 @@ test("malformed messages are rejected with a reason", () => {
     [{ type: -1 }, /unknown message type -1/],
     [{ term: 2 ** 60 }, /out of range/],
     [{ commit: 2 ** 53 }, /out of range/],
+    [{ leaderFlushed: 2 ** 53 }, /out of range/],
+    [{ receivedIndex: 2 ** 53 }, /out of range/],
     [{ entries: [{ term: 1, index: 1, type: 3, data: new Uint8Array(0) }] }, /type 3/],
     [{ entries: [{ term: 1, index: 2 ** 53, type: 0, data: new Uint8Array(0) }] }, /out of range/],
     [

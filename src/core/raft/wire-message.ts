@@ -24,7 +24,15 @@ const ENTRY_TYPE_MAX = EntryType.ConfChangeV2;
  */
 export function messageFromWire(wire: raftpb.Message): Message | string {
   if (wire.type < 0 || wire.type > MESSAGE_TYPE_MAX) return `unknown message type ${wire.type}`;
-  const numbers = [wire.term, wire.logTerm, wire.index, wire.commit, wire.rejectHint];
+  const numbers = [
+    wire.term,
+    wire.logTerm,
+    wire.index,
+    wire.commit,
+    wire.rejectHint,
+    wire.leaderFlushed,
+    wire.receivedIndex,
+  ];
   if (!numbers.every(Number.isSafeInteger)) return "a term or index is out of range";
   for (const entry of wire.entries) {
     if (!isEntry(entry)) return `entry ${entry.term}/${entry.index} of type ${entry.type} is out of range`;
@@ -47,6 +55,9 @@ export function messageFromWire(wire: raftpb.Message): Message | string {
     context: wire.context,
     responses: NO_MESSAGES,
     logSummary: wire.logSummary,
+    leaderFlushed: wire.leaderFlushed,
+    earlyCommitVersion: wire.earlyCommitVersion,
+    receivedIndex: wire.receivedIndex,
   };
 }
 

@@ -31,12 +31,12 @@ export class Acknowledgements {
   }
 
   /** Call before raft handles `message`, with the commit index at that time. */
-  received({ type, entries, index, commit, rejectHint }: Message, committedIndex: number): void {
+  received({ type, entries, index, commit, leaderFlushed }: Message, committedIndex: number): void {
     if (type !== MessageType.MsgApp) return;
-    // This member may have committed the entry early, after the leader has announced its flush in `rejectHint`.
+    // This member may have committed the entry early, after the leader has announced its flush.
     const isNewCommit = index === commit && (commit > committedIndex || commit === this.#leaderFlushed);
-    if (rejectHint > 0 || isNewCommit) this.#leaderFlushed = rejectHint || undefined;
-    const isAnnouncement = entries.length === 0 && (isNewCommit || rejectHint > 0);
+    if (leaderFlushed > 0 || isNewCommit) this.#leaderFlushed = leaderFlushed || undefined;
+    const isAnnouncement = entries.length === 0 && (isNewCommit || leaderFlushed > 0);
     this.#announced = isAnnouncement ? index : undefined;
   }
 

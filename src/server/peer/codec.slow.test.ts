@@ -95,6 +95,7 @@ function appends(random: SeededRandom): Message[] {
       newEntry(term, index + n + 1, n === 3 ? 1 : 0, bytesOf(random, random.below(40) === 0 ? 3000 : 30)),
     );
     if (random.below(4) === 0) message.logSummary = bytesOf(random, 100);
+    if (random.below(4) === 0) message.leaderFlushed = random.below(1000);
     index += message.entries.length;
     messages.push(message);
   }

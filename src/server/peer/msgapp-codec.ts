@@ -55,7 +55,7 @@ export class MsgAppEncoder implements StreamEncoder {
     const { term, logTerm, entries } = message;
     const continues = this.#index === message.index && this.#term === logTerm && logTerm === term;
     // The short frame has no room for a log summary, or for the announcement of a flush.
-    if (continues && message.logSummary.length === 0 && message.rejectHint === 0) {
+    if (continues && message.logSummary.length === 0 && message.leaderFlushed === 0) {
       this.#type = APP_ENTRIES_TYPE;
       let size = TYPE_BYTES + 2 * NUMBER_BYTES + entries.length * NUMBER_BYTES;
       for (let i = 0; i < entries.length; i++) size += sizeEntry(entries[i]!);

@@ -562,6 +562,9 @@ export const messageRows: Readonly<Record<string, readonly FieldRow[]>> = {
     ["context", "context", 12, "bytes", false, "", ""],
     ["responses", "responses", 14, "message", true, "raftpb.Message", ""],
     ["logSummary", "logSummary", 1000, "bytes", false, "", ""],
+    ["leaderFlushed", "leaderFlushed", 1001, "uint64", false, "", ""],
+    ["earlyCommitVersion", "earlyCommitVersion", 1002, "uint64", false, "", ""],
+    ["receivedIndex", "receivedIndex", 1003, "uint64", false, "", ""],
   ],
   "raftpb.HardState": [
     ["term", "term", 1, "uint64", false, "", ""],

@@ -248,10 +248,13 @@ export type Message = {
   context: Uint8Array;
   responses: Message[];
   logSummary: Uint8Array;
+  leaderFlushed: number;
+  earlyCommitVersion: number;
+  receivedIndex: number;
 };
 
 export function createMessage(): Message {
-  return { type: 0, to: 0n, from: 0n, term: 0, logTerm: 0, index: 0, entries: [], commit: 0, vote: 0n, snapshot: undefined, reject: false, rejectHint: 0, context: EMPTY, responses: [], logSummary: EMPTY };
+  return { type: 0, to: 0n, from: 0n, term: 0, logTerm: 0, index: 0, entries: [], commit: 0, vote: 0n, snapshot: undefined, reject: false, rejectHint: 0, context: EMPTY, responses: [], logSummary: EMPTY, leaderFlushed: 0, earlyCommitVersion: 0, receivedIndex: 0 };
 }
 
 export function readMessage(r: Reader, m: Message): Message {
@@ -328,6 +331,18 @@ export function readMessage(r: Reader, m: Message): Message {
         m.logSummary = r.bytesField();
         break;
       }
+      case 8008: {
+        m.leaderFlushed = r.uint64Number();
+        break;
+      }
+      case 8016: {
+        m.earlyCommitVersion = r.uint64Number();
+        break;
+      }
+      case 8024: {
+        m.receivedIndex = r.uint64Number();
+        break;
+      }
       default:
         r.skip(tag);
     }
@@ -352,6 +367,9 @@ export function sizeMessage(m: Message): number {
   if (m.vote !== 0n) { size += 1 + sizeBigint(m.vote); }
   for (let i = 0; i < m.responses.length; i++) { size += 1 + sizeDelimited(sizeNested(sizeMessage, m.responses[i]!)); }
   if (m.logSummary.length !== 0) { size += 2 + sizeDelimited(m.logSummary.length); }
+  if (m.leaderFlushed !== 0) { size += 2 + sizeUint64Number(m.leaderFlushed); }
+  if (m.earlyCommitVersion !== 0) { size += 2 + sizeUint64Number(m.earlyCommitVersion); }
+  if (m.receivedIndex !== 0) { size += 2 + sizeUint64Number(m.receivedIndex); }
   return size;
 }
 
@@ -371,6 +389,9 @@ export function writeMessage(m: Message, out: Uint8Array, at: number): number {
   if (m.vote !== 0n) { out[at++] = 104; at = writeBigint(m.vote, out, at); }
   for (let i = 0; i < m.responses.length; i++) { out[at++] = 114; at = writeNested(sizeMessage, writeMessage, m.responses[i]!, out, at); }
   if (m.logSummary.length !== 0) { out[at++] = 194; out[at++] = 62; at = writeBytes(m.logSummary, out, at); }
+  if (m.leaderFlushed !== 0) { out[at++] = 200; out[at++] = 62; at = writeUint64Number(m.leaderFlushed, out, at); }
+  if (m.earlyCommitVersion !== 0) { out[at++] = 208; out[at++] = 62; at = writeUint64Number(m.earlyCommitVersion, out, at); }
+  if (m.receivedIndex !== 0) { out[at++] = 216; out[at++] = 62; at = writeUint64Number(m.receivedIndex, out, at); }
   return at;
 }
 

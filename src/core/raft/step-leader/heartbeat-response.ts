@@ -10,8 +10,8 @@ export function handleHeartbeatResponse(raft: Raft, message: Message, progress: 
   progress.recentActive = true;
   progress.msgAppFlowPaused = false;
   raft.earlyCommit.offerReceived(message);
-  const hasReceived = message.index > 0 && message.index <= raft.log.lastIndex();
-  if (hasReceived) progress.noteReceived(message.index);
+  const hasReceived = message.receivedIndex > 0 && message.receivedIndex <= raft.log.lastIndex();
+  if (hasReceived) progress.noteReceived(message.receivedIndex);
   // If the member is missing entries or is still being probed, send a MsgApp, so that its response restarts
   // replication. If the in-flight window is full, send an empty MsgApp anyway, because all in-flight messages may have
   // been lost.
