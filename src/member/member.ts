@@ -251,11 +251,10 @@ export class Member implements EngineEvents {
   // The following methods implement EngineEvents.
 
   committed(entries: readonly Entry[], until = Number.POSITIVE_INFINITY, control?: ApplyControl): number {
-    const { appliedWaits, hub } = this.replica;
+    const { hub } = this.replica;
     const count = this.#applyLoop.run(entries, until, control);
     this.batchReplied.emit();
     this.health.applied();
-    if (count > 0) appliedWaits.reached(entries[count - 1]!.index);
     if (hub.slowWatcherCount > 0 || hub.hasBacklog) this.watchPacer.wake();
     return count;
   }

@@ -33,7 +33,6 @@ import { LongReads } from "./reads/long-reads.ts";
 import { OwnDamage } from "./reads/own-damage.ts";
 import { PacedWork } from "./reads/paced-work.ts";
 import { retryLater } from "./reads/retry-later.ts";
-import { afterAnnounced } from "./requests/announced.ts";
 import { APPLY_TIMEOUT_MILLIS, AppliedWaits, type ReadWaiter } from "./requests/applied-waits.ts";
 import { Proposals, type Waiter } from "./requests/proposals.ts";
 import { encodeRequest, type RequestField, requestName } from "./requests/request.ts";
@@ -284,10 +283,8 @@ export class Replica {
   whenCaughtUp(waiter: ReadWaiter): void {
     const { engine } = this;
     const index = engine.committedIndex;
-    afterAnnounced(this, () => {
-      if (engine.appliedIndex >= index) waiter.ready();
-      else this.appliedWaits.add(index, this.clock.now() + APPLY_TIMEOUT_MILLIS, waiter);
-    });
+    if (engine.appliedIndex >= index) waiter.ready();
+    else this.appliedWaits.add(index, this.clock.now() + APPLY_TIMEOUT_MILLIS, waiter);
   }
 
   fatal(error: unknown): void {

@@ -2,7 +2,7 @@
 // fragments); the watch hub selects the events. While a client does not read, its stream is "full" and gets no events.
 // Its watchers later catch up from the store.
 
-import { concatBytes, copyBytes } from "../base/bytes.ts";
+import { concatBytes } from "../base/bytes.ts";
 import { IdMap } from "../base/client-maps.ts";
 import { ColdDataError } from "../base/cold-data.ts";
 import { Code, codeName, type EtcdError, errors } from "../base/errors.ts";
@@ -10,7 +10,6 @@ import type { Pace, Steps } from "../base/pace.ts";
 import { type EventBatch, Filter, type Watcher, type WatchSink, watchRange } from "../core/watch/hub.ts";
 import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
-import { afterAnnounced, trailsAnnounced } from "../member/requests/announced.ts";
 import type { Callers } from "../member/requests/callers.ts";
 import type { WatchPacer } from "../member/watch/watch-pacer.ts";
 import type { BidiMethod, RequestStream, ServerCall } from "../ports/call.ts";
@@ -25,7 +24,7 @@ import {
 } from "../wire/generated/etcdserverpb.ts";
 import { sizeBigint, writeBigint } from "../wire/writer.ts";
 import type { Headers } from "./headers.ts";
-import { containCall } from "./pipeline.ts";
+import { WatchRequests } from "./watch-requests.ts";
 
 /** clientv3's InvalidWatchID: for responses that belong to no watcher, or to all. */
 const NO_WATCH_ID = -1n;
@@ -94,8 +93,7 @@ class WatchStream implements RequestStream, WatchSink {
    */
   #endedIds: Set<string> | undefined;
   readonly #head = new Uint8Array(64);
-  busy = false;
-  #isCaughtUp = false;
+  readonly #requests: WatchRequests;
   #nextId = 0n;
   #awaitsData = false;
   #progressTimer: Timer | undefined;
@@ -113,6 +111,7 @@ class WatchStream implements RequestStream, WatchSink {
     this.#pacer = watchPacer;
     this.#headers = headers;
     this.#call = call;
+    this.#requests = new WatchRequests(replica, call, (bytes, revision) => this.#timed(bytes, revision));
     call.onCancel = () => this.#close();
     call.onDrain = () => watchPacer.wake();
     replica.counters.watchStreams++;
@@ -127,36 +126,20 @@ class WatchStream implements RequestStream, WatchSink {
   }
 
   message(bytes: Uint8Array): void {
-    if (this.#isCaughtUp || !trailsAnnounced(this.#replica)) this.#timed(bytes);
-    else this.#hold(copyBytes(bytes));
+    this.#requests.add(bytes);
   }
 
-  /** "Now" includes the writes that a follower has acknowledged. The requests that queue meanwhile share this one wait. */
-  #hold(bytes: Uint8Array): void {
-    this.busy = true;
-    afterAnnounced(this.#replica, () =>
-      containCall(this.#call, () => {
-        if (this.#call.done) return;
-        this.busy = false;
-        this.#isCaughtUp = true;
-        this.#timed(bytes);
-        this.#call.proceed();
-        this.#isCaughtUp = false;
-      }),
-    );
-  }
-
-  #timed(bytes: Uint8Array): void {
+  #timed(bytes: Uint8Array, revision: number): void {
     const { clock, timings } = this.#replica;
     const started = clock.now();
-    this.#request(bytes);
+    this.#request(bytes, revision);
     timings.watchControl.observe((clock.now() - started) / 1000);
   }
 
-  #request(bytes: Uint8Array): void {
+  #request(bytes: Uint8Array, revision: number): void {
     try {
       const { requestUnion } = decodeWatchRequest(bytes);
-      if (requestUnion?.case === "createRequest") this.#create(requestUnion.value);
+      if (requestUnion?.case === "createRequest") this.#create(requestUnion.value, revision);
       else if (requestUnion?.case === "cancelRequest") this.#cancel(requestUnion.value.watchId);
       else if (requestUnion?.case === "progressRequest") this.#requestProgress();
     } catch (error) {
@@ -250,7 +233,8 @@ class WatchStream implements RequestStream, WatchSink {
     this.#pacer.wake();
   };
 
-  #create(request: WatchCreateRequest): void {
+  /** Without a start revision, the watch starts after `revision`. */
+  #create(request: WatchCreateRequest, revision: number): void {
     const forbidden = request.startRevision < 0 ? errors.compacted : this.#forbidden(request);
     if (forbidden !== undefined) {
       // Clients see a denial as grpc-go prints it.
@@ -279,15 +263,17 @@ class WatchStream implements RequestStream, WatchSink {
     const { startRevision, prevKv, fragment, progressNotify } = request;
     const key = request.key.length === 0 ? FIRST_KEY : request.key;
     this.#call.observer?.watched(key, request.rangeEnd, startRevision, id);
+    const isLate = startRevision === 0 && revision < this.#replica.store.currentRevision;
     const watcher = this.#replica.hub.add(this, id, range, {
-      startRevision,
+      startRevision: isLate ? revision + 1 : startRevision,
       prevKv,
       filters: filterBits(request.filters),
     });
     const entry = { watcher, fragment, progressNotify, keptBytes, quiet: true, doubtfulAt: -1 };
     this.#watchers.set(id, entry);
     if (!this.#isCurrent(watcher)) this.#doubt(entry);
-    this.#send({ header: this.#headers.current(), watchId: id, created: true });
+    const header = isLate ? this.#headers.at(revision) : this.#headers.current();
+    this.#send({ header, watchId: id, created: true });
     if (watcher.state === "unsynced") this.#pacer.wake();
     if (progressNotify) this.#startProgress();
   }

@@ -66,7 +66,7 @@ export class ApplyLoop {
   /** See EngineEvents.committed. */
   run(entries: readonly Entry[], until: number, control?: ApplyControl): number {
     this.#control = control;
-    const { clock, timings } = this.#replica;
+    const { clock, timings, appliedWaits } = this.#replica;
     const now = clock.now();
     this.#timer.begin(now);
     let count = 0;
@@ -79,10 +79,12 @@ export class ApplyLoop {
         count--;
         break;
       }
-      if (this.#replyBytes > REPLY_BYTES_MAX) {
+      const isAwaited = !this.#halted && appliedWaits.reached(entry.index);
+      if (isAwaited || this.#replyBytes > REPLY_BYTES_MAX) {
         this.#flushEvents(clock.now());
         this.#sendReplies(clock.now());
       }
+      if (isAwaited) appliedWaits.release();
     }
     const applied = this.#timer.end();
     timings.commit.observe((applied - now) / 1000);

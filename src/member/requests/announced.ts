@@ -3,7 +3,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import type { AppliedWaits } from "./applied-waits.ts";
 
-type Parts = {
+export type AnnouncedParts = {
   readonly engine: { readonly term: number; readonly appliedIndex: number; readonly announcedIndex?: number };
   readonly appliedWaits: AppliedWaits;
   readonly clock: Clock;
@@ -11,7 +11,7 @@ type Parts = {
 };
 
 /** False once a wait for these entries has timed out, because such requests must also work without a quorum. */
-export function trailsAnnounced({ engine, appliedWaits }: Parts): boolean {
+export function trailsAnnounced({ engine, appliedWaits }: AnnouncedParts): boolean {
   const { appliedIndex, announcedIndex = 0 } = engine;
   if (announcedIndex <= appliedIndex) return false;
   const { term, index } = appliedWaits.overdue;
@@ -19,18 +19,26 @@ export function trailsAnnounced({ engine, appliedWaits }: Parts): boolean {
 }
 
 /** Calls `then` once, at the latest after half an election timeout. */
-export function afterAnnounced(replica: Parts, then: () => void): void {
+export function afterAnnounced(replica: AnnouncedParts, then: () => void): void {
   if (!trailsAnnounced(replica)) {
     then();
     return;
   }
-  const { engine, appliedWaits, clock, options } = replica;
-  const { term, announcedIndex: index = 0 } = engine;
-  // The wait ends in the middle of a batch, when the engine's applied index is not yet that of the store.
-  const ready = (): void => clock.endOfTurn(then);
+  atAnnounced(replica, replica.engine.announcedIndex ?? 0, () => replica.clock.endOfTurn(then));
+}
+
+/**
+ * Calls `then` between the entry at `index` and the next one, or after half an election timeout. That is in the middle of
+ * a batch, when the engine's applied index is not yet that of the store.
+ */
+export function atAnnounced(
+  { engine: { term }, appliedWaits, clock, options }: AnnouncedParts,
+  index: number,
+  then: (isApplied: boolean) => void,
+): void {
   const failed = (): void => {
     appliedWaits.overdue = { term, index };
-    ready();
+    then(false);
   };
-  appliedWaits.add(index, clock.now() + options.electionMillis / 2, { ready, failed });
+  appliedWaits.add(index, clock.now() + options.electionMillis / 2, { ready: () => then(true), failed });
 }

@@ -18,16 +18,30 @@ export class AppliedWaits {
   /** The announced entry for which a wait has last timed out; see announced.ts. */
   overdue = { term: 0, index: 0 };
   #waits: Wait[] = [];
+  #index = 0;
+  /** No wait is for a lower index. */
+  #nextIndex = Number.POSITIVE_INFINITY;
+
+  /** The entry that was applied last. Unlike the engine's applied index, it advances within a batch. */
+  get index(): number {
+    return this.#index;
+  }
 
   add(index: number, deadline: number, waiter: ReadWaiter): void {
     this.#waits.push({ index, deadline, waiter });
+    this.#nextIndex = Math.min(this.#nextIndex, index);
   }
 
-  reached(index: number): void {
-    if (this.#waits.length === 0) return;
-    const over = this.#waits.filter((wait) => wait.index <= index);
-    if (over.length === 0) return;
-    this.#waits = this.#waits.filter((wait) => wait.index > index);
+  /** Records an applied entry. If it returns true, call `release` before the next entry is applied. */
+  reached(index: number): boolean {
+    this.#index = index;
+    return index >= this.#nextIndex;
+  }
+
+  release(): void {
+    const over = this.#waits.filter(({ index }) => index <= this.#index);
+    this.#waits = this.#waits.filter(({ index }) => index > this.#index);
+    this.#nextIndex = this.#waits.reduce((min, { index }) => Math.min(min, index), Number.POSITIVE_INFINITY);
     for (const { waiter } of over) waiter.ready();
   }
 

@@ -14,6 +14,7 @@ import type { Job } from "../job.ts";
 import { callLeader } from "../network/leader-calls.ts";
 import type { LeaseTimeToLive } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { afterAnnounced } from "../requests/announced.ts";
 import type { ReadWaiter } from "../requests/applied-waits.ts";
 import { EtcdFault, etcdErrorOf } from "../requests/fault.ts";
 import type { Waiter } from "../requests/proposals.ts";
@@ -189,6 +190,13 @@ export class LeaseKeeper implements Job {
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned = () => false): void {
+    const lookUp = (): void => this.#lookUp(id, withKeys, waiter, abandoned);
+    // An announced entry can change the keys of a lease, but not its TTL.
+    if (withKeys) afterAnnounced(this.#replica, lookUp);
+    else lookUp();
+  }
+
+  #lookUp(id: LeaseId, withKeys: boolean, waiter: TimeToLiveWaiter, abandoned: () => boolean): void {
     const { lessor, clock } = this.#replica;
     this.#replica.whenCaughtUp({
       ready: () => {

@@ -13,9 +13,10 @@ import { wantsLeader } from "./gate.ts";
 
 const HELD = ["/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseLeases"];
 const SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot";
+const SUMMARIES = ["Status", "Hash", "HashKV", "Snapshot"].map((name) => `/etcdserverpb.Maintenance/${name}`);
 
 export function settling(
-  replica: Pick<Replica, "conditions" | "engine" | "appliedWaits" | "clock" | "options">,
+  replica: Pick<Replica, "conditions" | "engine" | "appliedWaits" | "clock" | "options" | "store">,
 ): Stage {
   const wait: Wait = (request, resume) => {
     replica.engine.barrier(
@@ -33,17 +34,20 @@ export function settling(
   };
   const catchUp: Wait = (request, resume) => void afterAnnounced(replica, () => resume(request));
   const checkAnnounced: Check = (request) =>
-    trailsAnnounced(replica) && usesLocalState(request) ? catchUp : undefined;
+    trailsAnnounced(replica) && usesLocalState(request, replica.store.currentRevision) ? catchUp : undefined;
   const both: Check = (request) => check(request) ?? checkAnnounced(request);
   return { checkFor: ({ path }) => (path === SNAPSHOT || HELD.includes(path) ? both : checkAnnounced) };
 }
 
-function usesLocalState(request: Request): boolean {
+function usesLocalState(request: Request, currentRevision: number): boolean {
   const { path } = request.rpc;
-  if (path.startsWith("/etcdserverpb.KV/Range")) return request.decode(decodeRangeRequest).serializable;
+  if (path.startsWith("/etcdserverpb.KV/Range")) {
+    const { serializable, revision } = request.decode(decodeRangeRequest);
+    return serializable && (revision <= 0 || revision > currentRevision);
+  }
   // Decoding a large transaction here would hold the thread.
   if (path === "/etcdserverpb.KV/Txn")
     return request.bytes.length <= SHORT_TXN_BYTES && isSerializableTxn(request.decode(decodeTxnRequest));
   // Watches and the keys of a lease wait in their handlers.
-  return path.startsWith("/etcdserverpb.Maintenance/");
+  return SUMMARIES.includes(path);
 }
