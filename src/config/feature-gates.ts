@@ -1,4 +1,4 @@
-// The feature gates of etcd 3.7, and their text form `A=true,B=false`.
+// The feature gates of etcd 3.7 and Cairn's EarlyCommit, and their text form `A=true,B=false`.
 
 import { type Parsed, parseBool, parsed, strconvError, unparsed } from "../base/go/values.ts";
 import { byteOrder } from "../node/metrics/format.ts";
@@ -9,6 +9,7 @@ const GATES = {
   AllAlpha: { stage: "ALPHA", default: false },
   AllBeta: { stage: "BETA", default: false },
   CompactHashCheck: { stage: "ALPHA", default: false },
+  EarlyCommit: { stage: "BETA", default: true },
   FastLeaseKeepAlive: { stage: "BETA", default: true },
   InitialCorruptCheck: { stage: "ALPHA", default: false },
   LeaseCheckpoint: { stage: "ALPHA", default: false },

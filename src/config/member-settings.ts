@@ -34,6 +34,7 @@ export function memberSettings(values: FlagValues): MemberSettings {
     heartbeatMillis: values.number("heartbeat-interval"),
     electionMillis: values.number("election-timeout"),
     preVote: values.bool("pre-vote"),
+    earlyCommit: gates.enabled("EarlyCommit"),
     quotaBytes: quota < 0 ? Number.POSITIVE_INFINITY : quota || QUOTA_BYTES_DEFAULT,
     requestBytesMax: values.number("max-request-bytes"),
     txnOpsMax: values.number("max-txn-ops"),

@@ -423,3 +423,10 @@ test("no flag value makes the parser throw", () => {
 test("a request for Go's FIPS mode is not ignored in silence", () => {
   assert.match(JSON.stringify(run({ environment: { GODEBUG: "fips140=on" } })), /no FIPS mode/);
 });
+
+test("early commit is on unless a feature gate turns it off", () => {
+  const isOn = (args: string): boolean => configOf({ args }).member.earlyCommit;
+  assert.equal(isOn(""), true);
+  assert.equal(isOn("--feature-gates=EarlyCommit=false"), false);
+  assert.equal(isOn("--feature-gates=AllBeta=false"), false);
+});

@@ -37,6 +37,8 @@ export type MemberOptions = {
   readonly heartbeatMillis: number;
   readonly electionMillis: number;
   readonly preVote: boolean;
+  /** If false, the member neither offers early commits as a follower, nor announces entries as a leader. */
+  readonly earlyCommit: boolean;
   /** Infinity means no quota. */
   readonly quotaBytes: number;
   /** Without these limits, the member has no memory quota. */

@@ -54,7 +54,7 @@ import type { CostlyWrites } from "./admission/costly-writes.ts";
 import { type Handler, ReplyWaiter, type UnaryHandler, unary } from "./handler.ts";
 import type { Headers } from "./headers.ts";
 import type { Request } from "./request.ts";
-import { sendSnapshot } from "./snapshot.ts";
+import { Snapshots } from "./snapshot.ts";
 
 const DOWNGRADE_ACTIONS: ReadonlySet<number> = new Set(Object.values(DowngradeAction));
 const UNKNOWN_METHOD = etcdError(Code.Unknown, "etcdserver: unknown method");
@@ -64,12 +64,14 @@ type MaintenanceParts = {
   readonly replica: Replica;
   readonly callers: Callers;
   readonly digest: Digest;
+  readonly random: (bound: number) => number;
   readonly health: Pick<Health, "stalls">;
   readonly housekeeping: Pick<Housekeeping, "reclaimNow">;
 };
 
 export class MaintenanceService {
   readonly #replica: Replica;
+  readonly #snapshots: Snapshots;
   readonly #parts: MaintenanceParts;
   readonly #headers: Headers;
   readonly #writes: CostlyWrites;
@@ -77,6 +79,7 @@ export class MaintenanceService {
   constructor(parts: MaintenanceParts, headers: Headers, writes: CostlyWrites) {
     this.#replica = parts.replica;
     this.#parts = parts;
+    this.#snapshots = new Snapshots(parts);
     this.#headers = headers;
     this.#writes = writes;
   }
@@ -92,7 +95,7 @@ export class MaintenanceService {
       [
         path("Snapshot"),
         {
-          ...this.#forRoot(({ call }) => this.#inOwnTurn(call, () => sendSnapshot(this.#parts, call))),
+          ...this.#forRoot(({ call }) => this.#inOwnTurn(call, () => this.#snapshots.send(call))),
           kind: "server-stream",
         },
       ],

@@ -45,6 +45,7 @@ export type ServedParts = TokenGranter & {
   readonly alarms: AlarmRaiser;
   readonly compaction: Compaction;
   readonly digest: Digest;
+  readonly random: (bound: number) => number;
   readonly health: Pick<Health, "stalls">;
   readonly housekeeping: Housekeeping;
   readonly leases: LeaseKeeper;

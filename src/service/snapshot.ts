@@ -1,19 +1,21 @@
 // Maintenance.Snapshot: sends the backup file in messages of 32 KiB while the client reads it, and its SHA-256 as the
 // last message. It uses one fixed ring buffer, however large the file and however slow the client.
 
-import { millis } from "../base/brand.ts";
+import { type Index, millis } from "../base/brand.ts";
 import { utf8ToBytes } from "../base/bytes.ts";
 import { ColdDataError } from "../base/cold-data.ts";
-import { Code, etcdError } from "../base/errors.ts";
+import { Code, type EtcdError, errors, etcdError } from "../base/errors.ts";
 import { goDuration } from "../base/go/duration.ts";
 import { humanBytes } from "../base/go/human-bytes.ts";
 import { READ_ABORTED } from "../member/reads/long-reads.ts";
 import { retryLater } from "../member/reads/retry-later.ts";
 import type { Replica } from "../member/replica.ts";
-import { type Backup, openBackup } from "../member/snapshot/backup.ts";
+import { type Backup, openBackup, type StoppedState } from "../member/snapshot/backup.ts";
+import { lastStrandedIndex, survivorState } from "../member/snapshot/survivor-state.ts";
 import type { ServerCall } from "../ports/call.ts";
 import type { Digest, StreamDigest } from "../ports/digest.ts";
 import { ALLOWANCES } from "../ports/time-budget.ts";
+import { CorruptionError } from "../storage/log/errors.ts";
 import { ValueWindow, WINDOW_BYTES } from "../storage/log/read/value-window.ts";
 import { encodeSnapshotResponse } from "../wire/generated/etcdserverpb.ts";
 import { writeUint64Number, writeVarint32 } from "../wire/writer.ts";
@@ -47,21 +49,76 @@ const RETRY_MILLIS = millis(1);
 const PREFIX_BYTES = 5;
 
 /** The parts of a member that a backup needs. */
-type BackupParts = { readonly replica: Replica; readonly digest: Pick<Digest, "sha256Stream"> };
+type BackupParts = {
+  readonly replica: Replica;
+  readonly digest: Pick<Digest, "sha256Stream">;
+  readonly random: (bound: number) => number;
+};
 
-export function sendSnapshot(parts: BackupParts, call: ServerCall): void {
-  const { replica } = parts;
-  // The output ring buffer and the read buffer share one allocation, so that values are copied within that allocation.
-  const area = new Uint8Array(new SharedArrayBuffer(RING_BYTES + WINDOW_BYTES));
-  const values = new ValueWindow(replica.log.values, area, RING_BYTES);
-  const backup = openBackup(replica, CHUNK_BYTES, values);
-  new SnapshotStream(parts, call, backup, area.subarray(0, RING_BYTES)).resume();
+/** A state that is ahead of the member's. `release` frees the files that it refers to. */
+type Copy = { readonly state: StoppedState; release(): void };
+
+export class Snapshots {
+  readonly #parts: BackupParts;
+  /** The memory quota leaves space for one more index, so only one call at a time gets a copy. */
+  #hasCopy = false;
+
+  constructor(parts: BackupParts) {
+    this.#parts = parts;
+  }
+
+  send(call: ServerCall): void {
+    const lastIndex = lastStrandedIndex(this.#parts.replica);
+    if (lastIndex === undefined) this.#stream(call, undefined);
+    else if (this.#hasCopy) call.fail(errors.tooManyRequests);
+    else void this.#sendCopy(call, lastIndex);
+  }
+
+  async #sendCopy(call: ServerCall, lastIndex: Index): Promise<void> {
+    const { replica, random } = this.#parts;
+    const fields = { "applied-index": replica.engine.appliedIndex, "last-index": lastIndex };
+    const unpin = replica.log.pin();
+    this.#hasCopy = true;
+    const release = (): void => {
+      this.#hasCopy = false;
+      unpin();
+    };
+    const state = await survivorState(replica, lastIndex, random(2 ** 31)).catch((error: unknown) => {
+      if (!call.done) call.fail(replica.stopped ? errors.stopped : copyError(error));
+      return undefined;
+    });
+    if (state === undefined || call.done) {
+      release();
+      if (!call.done) this.send(call);
+      return;
+    }
+    replica.logger.warn("the snapshot includes uncommitted entries that may have been acknowledged", fields);
+    this.#stream(call, { state, release });
+  }
+
+  #stream(call: ServerCall, copy: Copy | undefined): void {
+    const { replica } = this.#parts;
+    // The output ring buffer and the read buffer share one allocation, so that values are copied within that allocation.
+    const area = new Uint8Array(new SharedArrayBuffer(RING_BYTES + WINDOW_BYTES));
+    const values = new ValueWindow(replica.log.values, area, RING_BYTES);
+    const backup = openBackup(replica, CHUNK_BYTES, values, copy?.state);
+    new SnapshotStream(this.#parts, call, backup, area.subarray(0, RING_BYTES), copy).resume();
+  }
+}
+
+function copyError(error: unknown): EtcdError {
+  const cause = error instanceof Error ? error.message : String(error);
+  return etcdError(
+    Code.DataLoss,
+    `etcdserver: this member has no quorum, and cannot send all of its writes (${cause}); stop it, and run cairn inspect on its data directory`,
+  );
 }
 
 class SnapshotStream {
   readonly #replica: Replica;
   readonly #call: ServerCall;
   readonly #backup: Backup;
+  readonly #copy: Copy | undefined;
   readonly #digest: StreamDigest;
   readonly #ring: ChunkRing;
   readonly #started: number;
@@ -80,7 +137,14 @@ class SnapshotStream {
   /** The chunk that waits for cold values. */
   #unsent: Uint8Array | undefined;
 
-  constructor({ replica, digest }: BackupParts, call: ServerCall, backup: Backup, memory: Uint8Array) {
+  constructor(
+    { replica, digest }: BackupParts,
+    call: ServerCall,
+    backup: Backup,
+    memory: Uint8Array,
+    copy: Copy | undefined,
+  ) {
+    this.#copy = copy;
     this.#replica = replica;
     this.#call = call;
     this.#backup = backup;
@@ -127,7 +191,11 @@ class SnapshotStream {
   }
 
   #awaitValue(error: unknown): void {
-    const refusal = retryLater(this.#replica.ownDamage, error, this.#next, this.#call);
+    // A repair moves values only in the member's own index.
+    const refusal =
+      this.#copy !== undefined && error instanceof CorruptionError
+        ? copyError(error)
+        : retryLater(this.#replica.ownDamage, error, this.#next, this.#call);
     this.#waiting = true;
     if (!(error instanceof ColdDataError)) {
       this.#backup.rewind();
@@ -271,5 +339,6 @@ class SnapshotStream {
     this.#digest.cancel();
     this.#untrack();
     this.#backup.release();
+    this.#copy?.release();
   }
 }

@@ -67,6 +67,7 @@ export const SIM_MEMBER_OPTIONS: MemberOptions = {
   strictReconfigCheck: true,
   leaseCheckpoint: false,
   fastLeaseKeepAlive: true,
+  earlyCommit: true,
   downgradeCheckMillis: 5000,
   corruptCheckMillis: 0,
   compactHashCheckMillis: 0,

@@ -7,6 +7,7 @@ import { bootstrap, type Peer } from "./bootstrap.ts";
 import { type ConfChange, type ConfChangeV2, confChangeAsV2 } from "./conf-change.ts";
 import { encodeConfChange } from "./conf-change-codec.ts";
 import type { Config } from "./config.ts";
+import type { Announcements } from "./early-commit.ts";
 import { type RaftError, STEP_LOCAL_MESSAGE, STEP_PEER_NOT_FOUND } from "./errors.ts";
 import { applyConfChange } from "./membership.ts";
 import {
@@ -228,9 +229,8 @@ export class RawNode {
     return this.#raft.leadTransferee;
   }
 
-  /** See EarlyCommit. */
-  get announced(): number {
-    return this.#raft.earlyCommit.announced;
+  get earlyCommit(): Announcements {
+    return this.#raft.earlyCommit;
   }
 
   get term(): number {

@@ -3,6 +3,7 @@
 import type { MemberId } from "../../base/brand.ts";
 import type { ColdDataError } from "../../base/cold-data.ts";
 import type { EtcdError } from "../../base/errors.ts";
+import type { Announcements } from "../../core/raft/early-commit.ts";
 import type { Entry } from "../../storage/log/contract.ts";
 
 /** Why a Raft member does not apply its next committed entry. "halted" is final. */
@@ -100,8 +101,8 @@ export interface Engine {
   readonly isActive: boolean;
   readonly term: number;
   readonly committedIndex: number;
-  /** On a Raft leader, the highest index that a follower may have committed before it (decision 384). */
-  readonly announcedIndex?: number;
+  /** On Raft, what a follower may have committed before this member (decision 384). */
+  readonly earlyCommit?: Announcements;
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   /** How many members must be available for the cluster to work; undefined means a majority. */

@@ -7,6 +7,7 @@ import type { Index, MemberId } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
+import type { Announcements } from "../../core/raft/early-commit.ts";
 import type { LogEnd } from "../../core/raft/lost-log.ts";
 import {
   type ConfState,
@@ -97,6 +98,7 @@ export type RaftEngineOptions = {
   readonly heartbeatMillis: number;
   readonly electionTicks: number;
   readonly preVote: boolean;
+  readonly earlyCommit: boolean;
   /** The timeout for reads that get no read index and for proposals that find no leader. */
   readonly requestTimeoutMillis: number;
   /** Returns an id that is unique among the members of the cluster. */
@@ -231,8 +233,8 @@ export class RaftEngine implements Engine {
       readIndexCountsAsAck: true,
       earlyCommit: {
         // Reads wait for an announced entry, so a follower with a slow disk must not cause announcements.
-        isOffered: () => this.#log.isPrompt,
-        isDistant: (id) => this.#responses.isDistant(id),
+        isOffered: () => options.earlyCommit && this.#log.isPrompt,
+        isDistant: (id) => options.earlyCommit && this.#responses.isDistant(id),
         // The leader renews leases from its own state, and every member checks permissions against its own.
         needsLeader: (data) => !writesKeys(data),
       },
@@ -403,8 +405,8 @@ export class RaftEngine implements Engine {
     return this.#node.log.committed;
   }
 
-  get announcedIndex(): number {
-    return this.#node.announced;
+  get earlyCommit(): Announcements {
+    return this.#node.earlyCommit;
   }
 
   get appliedIndex(): number {

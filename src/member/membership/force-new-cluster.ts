@@ -1,7 +1,7 @@
 // --force-new-cluster: turns this member's data into a single-member cluster, after a permanent loss of quorum. It runs
-// before raft starts. As in etcd, uncommitted entries are discarded. A committed removal entry is then appended for
-// each other member, so that each removal has its usual effects. Using the flag on two members that cannot reach each
-// other splits the cluster.
+// before raft starts. Unlike etcd, it keeps uncommitted writes of keys, which a follower may have acknowledged (decision 384).
+// A committed removal entry is then appended for each other member, so that each removal has its usual effects. Using the
+// flag on two members that cannot reach each other splits the cluster.
 import { type Index, memberId, type Term } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -13,11 +13,12 @@ import type { Logger } from "../../ports/logger.ts";
 import { type Entry, EntryType } from "../../storage/log/contract.ts";
 import { LogOpenError } from "../../storage/log/errors.ts";
 import type { Log } from "../../storage/log/log.ts";
+import { writesKeys } from "../requests/request.ts";
 import { memberChangeEntry, memberWithUrls } from "./member-change.ts";
 
 /** etcd's default, for a member whose peer URLs are unknown. */
 const PEER_URL_DEFAULT = "http://localhost:2380";
-/** Bytes of entries read per call in the search for membership changes. */
+/** Bytes of entries read per call in the search for membership changes and writes. */
 const READ_BYTES = 1 << 20;
 
 export type ForcedState = {
@@ -35,9 +36,16 @@ export function forceNewCluster(log: Log, state: ForcedState, directory: string,
   const hardState = log.hardState ?? { term: 0 as Term, vote: 0n, commit: 0 as Index };
   // Applied entries are committed, even if the hard state on disk does not include them yet.
   const known = Math.max(hardState.commit, state.applied) as Index;
-  const members = membersAt(log, state, known);
-  const commit = committedAlone(log, members, localId, known);
+  const kept = lastWriteOfKeys(log, localId, known);
+  const members = membersAt(log, state, kept);
+  const commit = committedAlone(log, members, localId, kept);
   refuseRemoved(members, state.membership, directory);
+  if (kept > known) {
+    logger.info("keeping uncommitted WAL entries that may have been acknowledged", {
+      "entry-index": known + 1,
+      "number-of-kept-entries": kept - known,
+    });
+  }
   const last = log.raft.lastIndex();
   if (last > commit) {
     logger.info("discarding uncommitted WAL entries", {
@@ -96,13 +104,33 @@ export function votersBeforeForce(log: Log, state: ForcedState): ClusterMember[]
   return [...known.values()].filter(({ id }) => roles.get(id) === "voter");
 }
 
-function* changesBetween(log: Log, applied: Index, commit: Index): Generator<Uint8Array> {
-  for (let from: number = applied + 1; from <= commit; ) {
-    const entries = log.raft.entries(from as Index, (commit + 1) as Index, READ_BYTES);
+function* entriesBetween(log: Log, after: Index, last: Index): Generator<Entry> {
+  for (let from: number = after + 1; from <= last; ) {
+    const entries = log.raft.entries(from as Index, (last + 1) as Index, READ_BYTES);
     if (typeof entries === "string") break;
-    for (const entry of entries) if (entry.type === EntryType.ConfChange) yield entry.data;
+    yield* entries;
     from += entries.length;
   }
+}
+
+function* changesBetween(log: Log, applied: Index, commit: Index): Generator<Uint8Array> {
+  for (const { type, data } of entriesBetween(log, applied, commit))
+    if (type === EntryType.ConfChange) yield data;
+}
+
+/**
+ * The last entry that this member may have announced, or else `known`. The log records neither announcements nor whether
+ * the feature gate was on, and its commit index lags, so entries of any kind may precede that entry.
+ */
+function lastWriteOfKeys(log: Log, localId: bigint, known: Index): Index {
+  let last = known;
+  for (const { type, index, data } of entriesBetween(log, known, log.raft.lastIndex())) {
+    if (type === EntryType.Normal && writesKeys(data)) last = index;
+    const change = type === EntryType.ConfChange ? decodeConfChange(data) : undefined;
+    // A member announces nothing after its own removal, and keeping the removal would make its data unusable.
+    if (change?.type === ConfChangeType.RemoveNode && change.nodeId === localId) break;
+  }
+  return last;
 }
 
 /**

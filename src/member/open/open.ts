@@ -312,6 +312,7 @@ function newEngine(
       heartbeatMillis: options.heartbeatMillis,
       electionTicks: electionTicks(options),
       preVote: options.preVote,
+      earlyCommit: options.earlyCommit,
       requestTimeoutMillis: requestTimeoutMillis(options),
       nextId: () => replica.nextRequestId(),
       onPaused: (millis) => member.leases.paused(millis),

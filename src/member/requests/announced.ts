@@ -1,10 +1,16 @@
 // A follower may respond to a write before its leader has committed it (decision 384). Clients expect the leader to have
 // every acknowledged write, so the requests that use its state without a read index first wait for what it has announced.
+
+import type { Announcements } from "../../core/raft/early-commit.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { AppliedWaits } from "./applied-waits.ts";
 
 export type AnnouncedParts = {
-  readonly engine: { readonly term: number; readonly appliedIndex: number; readonly announcedIndex?: number };
+  readonly engine: {
+    readonly term: number;
+    readonly appliedIndex: number;
+    readonly earlyCommit?: Announcements;
+  };
   readonly appliedWaits: AppliedWaits;
   readonly clock: Clock;
   readonly options: { readonly electionMillis: number };
@@ -12,8 +18,8 @@ export type AnnouncedParts = {
 
 /** False once a wait for these entries has timed out, because such requests must also work without a quorum. */
 export function trailsAnnounced({ engine, appliedWaits }: AnnouncedParts): boolean {
-  const { appliedIndex, announcedIndex = 0 } = engine;
-  if (announcedIndex <= appliedIndex) return false;
+  const { appliedIndex, earlyCommit } = engine;
+  if (earlyCommit === undefined || earlyCommit.announced <= appliedIndex) return false;
   const { term, index } = appliedWaits.overdue;
   return term !== engine.term || index <= appliedIndex;
 }
@@ -24,7 +30,7 @@ export function afterAnnounced(replica: AnnouncedParts, then: () => void): void 
     then();
     return;
   }
-  atAnnounced(replica, replica.engine.announcedIndex ?? 0, () => replica.clock.endOfTurn(then));
+  atAnnounced(replica, replica.engine.earlyCommit?.announced ?? 0, () => replica.clock.endOfTurn(then));
 }
 
 /**

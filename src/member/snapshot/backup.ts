@@ -33,9 +33,15 @@ export type Backup = {
   release(): void;
 };
 
-/** Starts a backup of the current state, in chunks of `chunkBytes`. The caller must always release it. */
-export function openBackup(replica: Replica, chunkBytes: number, reader = replica.reader): Backup {
-  const { store, log } = replica;
+/** Starts a backup of `state`, or else of the current state, in chunks of `chunkBytes`. The caller must always release it. */
+export function openBackup(
+  replica: Replica,
+  chunkBytes: number,
+  reader = replica.reader,
+  state?: StoppedState,
+): Backup {
+  const { log } = replica;
+  const { store } = state ?? replica;
   const hold = store.hold();
   const until = store.currentRevision;
   const holes = new Holes(reader, () => log.pin());
@@ -49,7 +55,7 @@ export function openBackup(replica: Replica, chunkBytes: number, reader = replic
       else log.values.blocking(() => reader.copyValue(file, offset, length, into, at));
     },
   };
-  const buckets = backendBuckets(backendTables(replica), () => {
+  const buckets = backendBuckets(state === undefined ? backendTables(replica) : stoppedTables(state), () => {
     rows = store.storedRows(until);
     return new StoreRows(rows, values);
   });
@@ -87,20 +93,19 @@ export type StoppedState = Pick<Replica, "store"> & {
   readonly lastTerm: number;
 };
 
-export function stoppedBuckets({
-  store,
-  tables,
-  reader,
-  lastIndex,
-  lastTerm,
-}: StoppedState): readonly BucketSource[] {
+export function stoppedBuckets(state: StoppedState): readonly BucketSource[] {
+  const { store, reader } = state;
   // The hold is never released, because nothing compacts this store.
   store.hold();
-  const engine = { appliedIndex: lastIndex, appliedTerm: lastTerm };
   return backendBuckets(
-    backendTables({ ...tables, store, engine, applyContext: tables }),
+    stoppedTables(state),
     () => new StoreRows(store.storedRows(store.currentRevision), reader),
   );
+}
+
+function stoppedTables({ store, tables, lastIndex, lastTerm }: StoppedState): BackendTables {
+  const engine = { appliedIndex: lastIndex, appliedTerm: lastTerm };
+  return backendTables({ ...tables, store, engine, applyContext: tables });
 }
 
 type TableSource = Pick<Replica, "membership" | "lessor" | "store"> & {
@@ -111,7 +116,7 @@ type TableSource = Pick<Replica, "membership" | "lessor" | "store"> & {
   };
 };
 
-function backendTables(replica: TableSource): BackendTables {
+export function backendTables(replica: TableSource): BackendTables {
   const { membership, lessor, applyContext, engine, store } = replica;
   const auth = applyContext.access.store.state;
   const ids = (learners: boolean) =>

@@ -3,7 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY, latin1ToBytes } from "../../base/bytes.ts";
+import { errors } from "../../base/errors.ts";
 import type { LocalCall } from "../../service/local-call.ts";
+import { HELD_REQUESTS_MAX } from "../../service/watch-requests.ts";
 import { PermissionType } from "../../wire/generated/authpb.ts";
 import * as pb from "../../wire/generated/etcdserverpb.ts";
 import { op, putRequest, rangeRequest } from "../client.ts";
@@ -133,6 +135,15 @@ const STEPS: Readonly<Record<string, Steps>> = {
     assert.equal((await client.timeToLive(await client.grant())).grantedTtl, 600),
   "grant, then put with the lease": async (client) => {
     await client.next("KV/Put", pb.encodePutRequest(putRequest("k", "v", { lease: await client.grant() })));
+  },
+  "put with a lease, then ask for its keys": async (client) => {
+    const id = await client.grant();
+    await client.write("KV/Put", pb.encodePutRequest(putRequest("k", "v", { lease: id })));
+    const response = await client.next(
+      "Lease/LeaseTimeToLive",
+      pb.encodeLeaseTimeToLiveRequest({ id, keys: true }),
+    );
+    assert.equal(pb.decodeLeaseTimeToLiveResponse(response).keys.length, 1);
   },
   "revoke, then renew": async (client) => {
     const id = await client.grant();
@@ -273,7 +284,7 @@ async function announceInVain({ cluster, leader }: Zones): Promise<void> {
   for (const { id } of others(cluster, leader)) cluster.network.cut(leader.id, id);
   for (let n = 0; n < 20; n++) beginPut(leader, "k", "lost");
   await cluster.pass(LINK_MILLIS + HOP_MILLIS);
-  assert.equal(leader.member.replica.engine.announcedIndex, committed(leader) + 20);
+  assert.equal(leader.member.replica.engine.earlyCommit?.announced, committed(leader) + 20);
 }
 
 test("a read completes in an idle cluster although its read index is lost with the leader", async () => {
@@ -317,3 +328,160 @@ for (const successor of ["follower", "third"] as const)
     await cluster.put(leader, "k", "after");
     assert.equal(new Set(await cluster.hashes()).size, 1);
   });
+
+/** A stream of watches of the key "k". */
+function watchStream(machine: Machine) {
+  const { call, requests } = machine.open("/etcdserverpb.Watch/Watch", {}, () => {})!;
+  const send = (requestUnion: pb.WatchRequest["requestUnion"]) =>
+    requests.message(pb.encodeWatchRequest({ requestUnion }));
+  const responses = () => call.messages.map((bytes) => pb.decodeWatchResponse(bytes));
+  return {
+    send,
+    responses,
+    watch: (startRevision = 0) =>
+      send({
+        case: "createRequest",
+        value: { ...pb.createWatchCreateRequest(), key: latin1ToBytes("k"), startRevision },
+      }),
+    valuesOf: (id: bigint) =>
+      responses()
+        .flatMap(({ watchId, events }) => (watchId === id ? events : []))
+        .map(({ kv }) => Buffer.from(kv!.value).toString()),
+  };
+}
+
+test("requests that no announced entry can change do not wait for one", async () => {
+  const zones = await inZones(SLOW_LINK_MILLIS);
+  const { leader, follower } = zones;
+  const client = new Client(zones, follower, leader);
+  const lease = await client.grant();
+  const revision = (await client.put("v")) - 1;
+  const stream = watchStream(leader);
+  stream.watch(revision + 1);
+  stream.send({ case: "cancelRequest", value: { watchId: 0n } });
+  stream.watch(revision);
+  stream.send({ case: "progressRequest", value: {} });
+  await zones.cluster.pass(HOP_MILLIS);
+  assert.deepEqual(
+    stream.responses().map(({ watchId }) => watchId),
+    [0n, 0n, 1n, -1n],
+  );
+  await client.timeToLive(lease);
+  await client.next(
+    "KV/Range",
+    pb.encodeRangeRequest(rangeRequest("k", "", { serializable: true, revision })),
+  );
+  assert.ok(committed(leader) < committed(follower));
+});
+
+test("each watch from now starts where it arrived, although the leader applies all writes in one batch", async () => {
+  const { cluster, leader, follower, third } = await inZones();
+  const stream = watchStream(leader);
+  // The first acknowledgement that arrives then covers all three writes.
+  for (const { id } of [follower, third]) cluster.network.cut(id, leader.id);
+  for (const value of ["a", "b", "c"]) {
+    beginPut(leader, "k", value);
+    await cluster.pass(2 * LINK_MILLIS);
+    stream.watch();
+  }
+  stream.watch(1);
+  assert.equal(committed(follower), committed(leader) + 3);
+  cluster.network.heal();
+  await cluster.put(leader, "k", "d");
+  await cluster.pass(200);
+  assert.deepEqual(
+    [0n, 1n, 2n, 3n].map((id) => stream.valuesOf(id).join("")),
+    ["bcd", "cd", "d", "abcd"],
+  );
+});
+
+test("a watch from now sees the write with which a new leader replaces the announced entries", async () => {
+  const zones = await inZones();
+  const { cluster, leader, follower, third } = zones;
+  await announceInVain(zones);
+  const stream = watchStream(leader);
+  // The wait must outlast the election.
+  Object.assign(leader.member.replica.options, { electionMillis: 20_000 });
+  stream.watch();
+  await cluster.put(await cluster.leader([follower, third]), "k", "new");
+  cluster.network.heal();
+  await cluster.pass(11_000);
+  assert.deepEqual(stream.valuesOf(0n), ["new"]);
+});
+
+test("watches from now wait neither in large numbers nor for a lost quorum", async () => {
+  const zones = await inZones();
+  await announceInVain(zones);
+  const stream = watchStream(zones.leader);
+  for (let n = 0; n < HELD_REQUESTS_MAX + 2; n++) stream.watch();
+  assert.equal(stream.responses().length, HELD_REQUESTS_MAX + 1);
+  await zones.cluster.pass(1000);
+  assert.equal(stream.responses().length, HELD_REQUESTS_MAX + 2);
+});
+
+/** Both followers are lost just after one has acknowledged a write. */
+async function withSurvivingLeader(): Promise<Zones> {
+  const zones = await inZones(SLOW_LINK_MILLIS);
+  const { cluster, leader, follower, third } = zones;
+  const client = new Client(zones, follower, leader);
+  await cluster.put(leader, "k", "committed");
+  const lease = await client.grant();
+  await client.write("KV/Put", pb.encodePutRequest(putRequest("k", "acknowledged", { lease })));
+  for (const machine of [follower, third]) {
+    cluster.network.cut(machine.id, leader.id);
+    machine.kill();
+  }
+  return zones;
+}
+
+for (const state of ["still leads", "has stepped down", "has restarted"])
+  test(`the snapshot of a surviving leader that ${state} has every acknowledged write`, async () => {
+    const zones = await withSurvivingLeader();
+    const { cluster, leader } = zones;
+    if (state !== "still leads") await cluster.pass(3000);
+    if (state === "has restarted") {
+      leader.kill();
+      await cluster.finish("a start", leader.start());
+    }
+    const client = new Client(zones, leader, leader);
+    for (let n = 0; n < 2; n++) {
+      const file = Buffer.from(await client.next("Maintenance/Snapshot"));
+      assert.ok(file.includes("committed") && file.includes("acknowledged"));
+    }
+    const { engine, store } = leader.member.replica;
+    assert.equal(engine.isLeader, state === "still leads");
+    assert.deepEqual([store.currentRevision, store.readers], [2, 0], "its own state is unchanged");
+  });
+
+test("a survivor copies its index for one snapshot at a time", async () => {
+  const { cluster, leader } = await withSurvivingLeader();
+  await cluster.pass(3000);
+  const calls = [0, 1].map(() => leader.call("/etcdserverpb.Maintenance/Snapshot", EMPTY, () => {})!);
+  await cluster.until("both end", () => calls.every(({ done }) => done));
+  assert.deepEqual(
+    calls.map(({ error }) => error),
+    [undefined, errors.tooManyRequests],
+  );
+});
+
+for (const end of ["stop", "kill"] as const)
+  test(`--force-new-cluster keeps every acknowledged write after a ${end} of the surviving leader`, async () => {
+    const { cluster, leader } = await withSurvivingLeader();
+    await cluster.finish(end, Promise.resolve(leader[end]()));
+    leader.memberOptions = { ...leader.memberOptions, forceNewCluster: true };
+    await cluster.finish("a start", leader.start());
+    assert.equal(await cluster.get(await cluster.leader([leader]), "k"), "acknowledged");
+  });
+
+test("one member with EarlyCommit=false ends all announcements, as a follower and as the leader", async () => {
+  const { cluster, leader, follower, third } = await inZones();
+  await cluster.finish("a stop", third.stop());
+  third.memberOptions = { ...third.memberOptions, earlyCommit: false };
+  await cluster.finish("a start", third.start());
+  await cluster.pass(SETTLE_MILLIS);
+  for (const machine of [follower, third]) assert.equal(await roundTripsOfPut(cluster, machine), 2);
+  leader.member.replica.engine.transferLeader(third.id);
+  await cluster.pass(SETTLE_MILLIS);
+  for (const machine of [follower, leader]) assert.equal(await roundTripsOfPut(cluster, machine), 2);
+  assert.equal(third.member.replica.engine.earlyCommit?.lastAnnounced, 0);
+});

@@ -1,5 +1,5 @@
 // Goal: --force-new-cluster turns one member's data into a working cluster and keeps everything that the
-// member knew to be committed. Method: real members on simulated disks; two of three never come back.
+// cluster may have acknowledged. Method: real members on simulated disks; two of three never come back.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memberId } from "../../base/brand.ts";
@@ -7,6 +7,7 @@ import type { InitialCluster } from "../../member/membership/initial-cluster.ts"
 import {
   decodeMemberAddResponse,
   decodeMemberRemoveResponse,
+  encodeLeaseGrantRequest,
   encodeMemberAddRequest,
   encodeMemberRemoveRequest,
   encodePutRequest,
@@ -22,12 +23,13 @@ async function force(cluster: Cluster, machine: Machine): Promise<void> {
   await cluster.leader([machine]);
 }
 
-test("the survivor of three becomes a single-member cluster with exactly its committed entries", async () => {
+test("the survivor of three becomes a single-member cluster with all entries up to its last write of keys", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
   for (let n = 0; n < 30; n++) await cluster.put(leader, `k${n}`, `${n}`);
   for (const machine of others(cluster, leader)) machine.kill();
   leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("never committed", "x")), () => {});
+  leader.call("/etcdserverpb.Lease/LeaseGrant", encodeLeaseGrantRequest({ id: 7n, ttl: 600 }), () => {});
   await cluster.pass(300);
   const { clusterId } = leader.member.replica.membership;
   leader.kill();
@@ -45,7 +47,8 @@ test("the survivor of three becomes a single-member cluster with exactly its com
   assert.ok(cluster.lines.includes(`${name} discarding uncommitted WAL entries`));
   assert.ok(cluster.lines.includes(`${name} forcing restart member`));
   assert.equal(await cluster.get(leader, "k29"), "29");
-  assert.equal(await cluster.get(leader, "never committed"), undefined);
+  assert.equal(await cluster.get(leader, "never committed"), "x");
+  assert.equal(leader.member.replica.lessor.size, 0);
   await cluster.put(leader, "alone", "1");
 
   // A second forced start and a normal start change nothing more.
@@ -61,7 +64,7 @@ test("the survivor of three becomes a single-member cluster with exactly its com
   assert.ok(cluster.lines.includes(`${name} restarting local member`));
 });
 
-test("a killed follower continues from the last commit index on its disk", async () => {
+test("a killed follower keeps the writes after the last commit index on its disk", async () => {
   const cluster = await started();
   const leader = await cluster.leader();
   const survivor = others(cluster, leader)[0]!;
@@ -69,8 +72,7 @@ test("a killed follower continues from the last commit index on its disk", async
   await cluster.pass(1000);
   for (const machine of cluster.machines) machine.kill();
   await force(cluster, survivor);
-  // The last commit index may not have been persisted, but all earlier writes are known to be committed.
-  assert.equal(await cluster.get(survivor, "k28"), "28");
+  assert.equal(await cluster.get(survivor, "k29"), "29");
   await cluster.put(survivor, "alone", "1");
 });
 
@@ -124,3 +126,23 @@ test("the data of a removed member is rejected with an instruction", async () =>
     /was removed from its cluster; --force-new-cluster cannot use this data: use the flag on a member that is still in the cluster/,
   );
 });
+
+for (const removed of ["itself", "another member"])
+  test(`a survivor starts although an uncommitted removal of ${removed} precedes its last write`, async () => {
+    const cluster = await started();
+    const leader = await cluster.leader();
+    await cluster.pass(7000);
+    const [survivor, third] = others(cluster, leader) as [Machine, Machine];
+    const removal = encodeMemberRemoveRequest({ id: (removed === "itself" ? survivor : third).id });
+    for (const machine of [leader, third]) machine.diskMillis.flush = 5000;
+    leader.call("/etcdserverpb.Cluster/MemberRemove", removal, () => {});
+    await cluster.pass(50);
+    leader.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "v")), () => {});
+    await cluster.pass(50);
+    const { log, engine } = survivor.member.replica;
+    assert.equal(log.raft.lastIndex(), engine.committedIndex + 2);
+    for (const machine of cluster.machines) machine.kill();
+    await force(cluster, survivor);
+    assert.equal(await cluster.get(survivor, "k"), removed === "itself" ? undefined : "v");
+    assert.equal(survivor.member.replica.membership.members().length, 1);
+  });

@@ -55,3 +55,12 @@ test("an image of etcd is refused unless its name shows its version", () => {
   for (const image of ["example.com:5000/etcd", "etcd:latest", "etcd@sha256:ab"])
     assert.match(checkImageVersion(image)!.message, /does not show its version/);
 });
+
+test("a switch to etcd is refused while the member has a feature gate that only Cairn knows", () => {
+  const flags = { "feature-gates": "InitialCorruptCheck=true, EarlyCommit=false" };
+  const launcher = { program: "etcd", line: "etcd" };
+  for (const minor of [6, 7, undefined])
+    assert.throws(() => refuseUnknownFlags({ flags, launcher }, minor), /no feature gate EarlyCommit/);
+  refuseUnknownFlags({ flags, launcher }, 5);
+  refuseUnknownFlags({ flags, nextFlags: { "feature-gates": "AllBeta=false" }, launcher }, 7);
+});

@@ -144,4 +144,10 @@ export function refuseUnknownFlags(
     throw new Refusal(
       `etcd 3.${minor} would exit, because it has no --${unknown.join(" and no --")}. Change ${pod?.manifest ?? "the unit"} first, as docs/migration.md describes`,
     );
+  // An unknown gate is fatal wherever it is set. etcd 3.5 has no gates, and so ignores the variable and the key.
+  const gates = (nextFlags["feature-gates"] ?? "").split(",").map((pair) => pair.split("=")[0]!.trim());
+  if (minor !== 5 && gates.includes("EarlyCommit"))
+    throw new Refusal(
+      `etcd would exit, because it has no feature gate EarlyCommit. First remove that gate from ${pod?.manifest ?? "the unit, or from its environment or configuration file"}`,
+    );
 }

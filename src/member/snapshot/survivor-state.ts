@@ -1,0 +1,90 @@
+// A member without a quorum may be the last copy of writes that a follower has acknowledged, and that it can no longer commit
+// (decision 384). For a client's snapshot, they are applied to a copy of its index. The member's own state must never get them,
+// because the other members may be alive, and replace them.
+import { assert } from "../../base/assert.ts";
+import type { Index } from "../../base/brand.ts";
+import { Restorer } from "../../core/mvcc/restorer.ts";
+import { leaseSecondsMin } from "../options.ts";
+import { repeatWhileCold } from "../reads/retry-later.ts";
+import type { Replica } from "../replica.ts";
+import { backendTables, type StoppedState } from "./backup.ts";
+import { replayer } from "./replayer.ts";
+import { attachLeases, smallTables } from "./small-tables.ts";
+
+type Parts = Pick<
+  Replica,
+  "engine" | "appliedWaits" | "conditions" | "log" | "store" | "applyContext" | "reader" | "clock" | "options"
+>;
+
+/** The last entry that a snapshot must include although the member cannot apply it; undefined if there is none. */
+export function lastStrandedIndex({ engine, appliedWaits, conditions, log }: Parts): Index | undefined {
+  const { overdue } = appliedWaits;
+  const lacksQuorum = engine.isLeader
+    ? overdue.term === engine.term && overdue.index > engine.committedIndex
+    : engine.leader === 0n;
+  if (!lacksQuorum || engine.earlyCommit === undefined) return undefined;
+  // A leader's snapshot is replacing the log.
+  if (log.raft.firstIndex() > engine.appliedIndex + 1) return undefined;
+  const last = log.raft.lastIndex();
+  // Announcements are not stored, so after a restart any entry may have been announced.
+  const index = conditions.has("starting") ? last : Math.min(last, engine.earlyCommit.lastAnnounced);
+  return index > engine.appliedIndex ? (index as Index) : undefined;
+}
+
+/**
+ * Returns the state after entry `lastIndex`, or undefined if the member finds a leader meanwhile. The caller must pin the
+ * log's files first. Rejects if an entry cannot be read or applied.
+ */
+export async function survivorState(
+  parts: Parts,
+  lastIndex: Index,
+  seed: number,
+): Promise<StoppedState | undefined> {
+  const { engine, log, reader } = parts;
+  const lastTerm = Number(log.raft.term(lastIndex));
+  const first = engine.appliedIndex + 1;
+  const { tables, store } = await copyState(parts, seed);
+  const apply = replayer(tables, store, reader);
+  const step = (index: Index): boolean => {
+    if (lastStrandedIndex(parts) === undefined || log.raft.term(lastIndex) !== lastTerm) return false;
+    const entries = log.raft.entries(index, (index + 1) as Index, 0);
+    if (typeof entries === "string") return false;
+    const { file, offset } = log.writer.placeOf(index);
+    apply(entries[0]!, file, offset);
+    return true;
+  };
+  for (let index = first; index <= lastIndex; index++)
+    if (!(await repeatWhileCold(() => log.timeBudget.run("backup", () => step(index as Index)))))
+      return undefined;
+  return { tables, store, reader, lastIndex, lastTerm };
+}
+
+/** Captures the state before its first pause, as a checkpoint does. */
+async function copyState(parts: Parts, seed: number): Promise<Pick<StoppedState, "tables" | "store">> {
+  const { store, engine, applyContext, log, clock, options } = parts;
+  const rows = backendTables({ ...applyContext, applyContext, engine });
+  const image = store.checkpoint();
+  const restorer = new Restorer({ seed });
+  const copyBlock = (): boolean => {
+    const block = image.next();
+    return block !== undefined && restorer.push(block);
+  };
+  try {
+    while (await log.timeBudget.run("backup", copyBlock));
+  } finally {
+    image.cancel();
+  }
+  const restored = restorer.finish();
+  assert(restored.ok, "the image of a running store is valid");
+  const { clusterId, localId } = applyContext.membership;
+  const { learnersMax } = options;
+  const tables = await smallTables(rows, {
+    clusterId,
+    localId,
+    learnersMax,
+    leaseSecondsMin: leaseSecondsMin(options),
+    clock,
+  });
+  await attachLeases(tables.lessor, restored.store, clock);
+  return { tables, store: restored.store };
+}
