@@ -1,7 +1,7 @@
 // Decides what follows the last good record of the newest segment: nothing, a torn flush that was never
 // acknowledged (to be cleared), or damage to acknowledged data (an error with file and offset). It only
 // reads. The rules follow from what a crash and a failing disk can do;
-// docs/decisions/013-recovery-truncates-torn-writes-and-rejects-corrupt-data.md explains them.
+// see docs/design/storage.md and decision 013.
 //
 //   1. The bad record is before the position of the flush mark, so it was acknowledged: damage. The mark is
 //      exact for a log that was idle or closed, and lags a second or two for a busy one.
