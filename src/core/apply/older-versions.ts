@@ -13,7 +13,7 @@ import {
   type TxnRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import type { InternalRaftRequest } from "../../wire/generated/raft-internal.ts";
-import { AlarmType } from "../cluster/alarms.ts";
+import { type Alarms, AlarmType } from "../cluster/alarms.ts";
 import type { Membership } from "../cluster/membership.ts";
 import type { ApplyContext } from "./context.ts";
 import { mayRunTxn } from "./permitted.ts";
@@ -57,6 +57,14 @@ export function isSafeWhileBehind(
   if (hasAlarm(context) || access.isStale(caller)) return false;
   if (request.txn === undefined || access.mayAdminister(caller) === undefined) return true;
   return !allOps(request.txn).some(({ request: op }) => op?.case === "requestPut" && op.value.lease !== 0n);
+}
+
+/**
+ * Whether raising or clearing NOSPACE could make a member apply writes that the others reject. etcd 3.5 enforces only the
+ * alarm that was raised last, and none once either type is cleared (Alarm in apply.go).
+ */
+export function mayLiftCorruptAlarm(membership: Versioned, alarms: Alarms): boolean {
+  return alarms.has(AlarmType.Corrupt) && mayHaveEtcd35(membership);
 }
 
 /** etcd 3.5 panics when it applies an alarm of an unknown type. */

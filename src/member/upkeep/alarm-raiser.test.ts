@@ -11,13 +11,13 @@ import { AlarmRaiser } from "./alarm-raiser.ts";
 const QUOTA_BYTES = 1 << 20;
 const [OTHER_ID, REMOVED_ID] = [memberId(77n), memberId(78n)];
 
-function setup() {
+function setup(version = "3.7.0") {
   const alarms = new Alarms();
   const store = { liveBytes: 0, rows: 0, keptTombstones: 0 };
   const replica = fakeReplica({
     engine: { applyState: "running" },
     applyContext: { alarms },
-    membership: { localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
+    membership: { version, localId: LOCAL_ID, isRemoved: (id: bigint) => id === REMOVED_ID },
     store,
     lessor: { size: 0 },
     options: { quotaBytes: QUOTA_BYTES, electionMillis: 1000 },
@@ -91,6 +91,23 @@ test("a full device also blocks the writes that a full quota allows", () => {
   assert.equal(alarms.get(AlarmType.NoSpace).length, 1);
   assert.ok(!raiser.admits(64));
 });
+
+for (const [version, waits] of [
+  ["3.5.0", true],
+  ["3.6.0", false],
+] as const)
+  test(`in a cluster of version ${version}, NOSPACE ${waits ? "stays as it is" : "changes"} while CORRUPT is raised`, () => {
+    const { raiser, alarms } = setup(version);
+    for (const isFull of [true, false]) {
+      alarms.activate(OTHER_ID, AlarmType.Corrupt);
+      raiser.spaceChanged(isFull);
+      assert.equal(alarms.stopsWrites, waits ? !isFull : isFull);
+      alarms.deactivate(OTHER_ID, AlarmType.Corrupt);
+      raiser.clearNoSpace();
+      assert.equal(raiser.admits(1), !isFull);
+      assert.equal(alarms.stopsWrites, isFull);
+    }
+  });
 
 test("an alarm that an operator raised stays until an operator disarms it", async () => {
   const { replica, raiser, alarms } = setup();

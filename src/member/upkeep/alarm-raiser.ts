@@ -5,6 +5,7 @@ import type { MemberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { memoryQuotaBytes, memoryQuotaUsed } from "../../core/apply/memory-quota.ts";
+import { mayLiftCorruptAlarm } from "../../core/apply/older-versions.ts";
 import { databaseBytes, exceedsQuota, fitsReserve, RESERVE_SHARE } from "../../core/apply/quota.ts";
 import { type Alarm, AlarmType, alarmName, STOP_GROWTH_ACTION } from "../../core/cluster/alarms.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -85,7 +86,7 @@ export class AlarmRaiser {
   raise(alarm: number): void {
     const own = this.#own(alarm);
     // A full device also blocks the updates that a full quota allows.
-    if (this.#pending || (own !== undefined && own.stopsGrowthOnly !== true)) return;
+    if (this.#pending || this.#isDeferred || (own !== undefined && own.stopsGrowthOnly !== true)) return;
     this.#replica.logger.warn("raising an alarm", { alarm: alarmName(alarm) });
     if (alarm === AlarmType.NoSpace) this.#clearAtBytes = Number.POSITIVE_INFINITY;
     this.#raising = true;
@@ -169,7 +170,7 @@ export class AlarmRaiser {
 
   /** Raises or clears the alarm of a member that has stopped applying, and so does not know which alarms there are. */
   announce(isRaised: boolean): void {
-    if (this.#byHand) return;
+    if (this.#byHand || this.#isDeferred) return;
     const forMemory = isRaised ? STOP_GROWTH_ACTION : AlarmAction.DEACTIVATE;
     const action = this.#isClusterFull ? AlarmAction.ACTIVATE : forMemory;
     const body = encodeAlarmRequest({ action, memberId: this.#replica.localId, alarm: AlarmType.NoSpace });
@@ -203,7 +204,7 @@ export class AlarmRaiser {
 
   /** When there is enough space again, clears the alarm that this member raised, or a removed member's quota alarm. */
   clearNoSpace(): void {
-    if (this.#pending || this.#byHand || this.#isClusterFull) return;
+    if (this.#pending || this.#byHand || this.#isClusterFull || this.#isDeferred) return;
     const { options, logger, engine } = this.#replica;
     const own = this.#own(AlarmType.NoSpace);
     const alarm = own ?? this.#ofRemovedMember();
@@ -255,6 +256,11 @@ export class AlarmRaiser {
   /** A proposal of an earlier term may have been lost with its leader, and must not affect clients until it times out. */
   get #isUnderWay(): boolean {
     return this.#pending && this.#proposedInTerm === this.#replica.engine.term;
+  }
+
+  /** Waiting costs nothing, because CORRUPT rejects all writes, and the next write or periodic check tries again. */
+  get #isDeferred(): boolean {
+    return mayLiftCorruptAlarm(this.#replica.membership, this.#replica.applyContext.alarms);
   }
 
   #isRaised(alarm: number): boolean {
