@@ -25,6 +25,12 @@ export type ClusterId = Brand<bigint, "ClusterId">;
 /** Unsigned 64 bits: 2 bytes of member id, 5 bytes of milliseconds, 1 byte of counter. */
 export type RequestId = Brand<bigint, "RequestId">;
 
+/**
+ * The data of a log entry that holds a request. Nothing else may be proposed: an etcd leader takes an empty entry for the
+ * start of its term, and restarts the TTL of every lease (applyEntryNormal in server.go, v3.5 to v3.7).
+ */
+export type EncodedRequest = Brand<Uint8Array, "EncodedRequest">;
+
 function count(n: number, what: string): number {
   assert(Number.isSafeInteger(n), `${what} is a safe integer`);
   assert(n >= 0, `${what} is not negative`);

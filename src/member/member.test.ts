@@ -75,8 +75,11 @@ test("entries that etcd 3.5 wrote and a leader of 3.6 passes on are applied", as
     const { membership } = member.replica;
     const id = membership.localId.toString(16);
     const attributes = '{"name":"elder","clientURLs":["http://a:1"]}';
-    assert.equal(member.replica.engine.propose(old(`/0/members/${id}/attributes`, attributes)), undefined);
-    assert.equal(member.replica.engine.propose(old("/0/version", "3.5.0")), undefined);
+    assert.equal(
+      member.replica.engine.propose(old(`/0/members/${id}/attributes`, attributes) as never),
+      undefined,
+    );
+    assert.equal(member.replica.engine.propose(old("/0/version", "3.5.0") as never), undefined);
     await call(methods, "/etcdserverpb.KV/Put", encodePutRequest({ ...createPutRequest(), key: bytes("k") }));
     assert.equal(membership.version, "3.5.0");
     assert.deepEqual(membership.members()[0]?.clientUrls, ["http://a:1"]);

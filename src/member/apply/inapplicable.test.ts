@@ -41,7 +41,7 @@ async function untilDead({ clock, machine }: Serving): Promise<void> {
 function propose({ machine }: Serving, data: Uint8Array): Entry {
   const { engine, log } = machine.member.replica;
   const index = (log.raft.lastIndex() + 1) as Entry["index"];
-  assert.equal(engine.propose(data), undefined);
+  assert.equal(engine.propose(data as never), undefined);
   return { index, term: engine.term as Entry["term"], type: EntryType.Normal, data };
 }
 

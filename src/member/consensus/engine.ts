@@ -1,6 +1,6 @@
 // The interface of the replicated log: it takes proposals, delivers committed entries in order, and confirms that a
 // read is linearizable. RaftEngine and JournalEngine implement it. Services depend only on this file.
-import type { MemberId } from "../../base/brand.ts";
+import type { EncodedRequest, MemberId } from "../../base/brand.ts";
 import type { ColdDataError } from "../../base/cold-data.ts";
 import type { EtcdError } from "../../base/errors.ts";
 import type { Announcements } from "../../core/raft/early-commit.ts";
@@ -77,12 +77,12 @@ export interface Engine {
    * Queues an entry for the end of this turn. An error means that the entry was not proposed. Success does not
    * guarantee that it will be committed. An entry that has waited for a leader is dropped if `isWithdrawn` returns true.
    */
-  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined;
+  propose(data: EncodedRequest, isWithdrawn?: () => boolean): EtcdError | undefined;
   /**
    * Like `propose`, for decisions that only this leader may make: the entry is never held for another leader
    * or forwarded to one.
    */
-  proposeAsLeader(data: Uint8Array): EtcdError | undefined;
+  proposeAsLeader(data: EncodedRequest): EtcdError | undefined;
   /** True if a linearizable read can be served from the local state immediately. */
   readonly canReadNow: boolean;
   /**

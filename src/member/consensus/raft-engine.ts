@@ -3,7 +3,7 @@
 // turn share one message per follower and one fsync.
 
 import { assert } from "../../base/assert.ts";
-import type { Index, MemberId } from "../../base/brand.ts";
+import type { EncodedRequest, Index, MemberId } from "../../base/brand.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import type { OnLimit } from "../../base/limits.ts";
 import type { ConfChange, ConfChangeV2 } from "../../core/raft/conf-change.ts";
@@ -288,7 +288,7 @@ export class RaftEngine implements Engine {
     this.#reads.failAll(errors.stopped);
   }
 
-  propose(data: Uint8Array, isWithdrawn?: () => boolean): EtcdError | undefined {
+  propose(data: EncodedRequest, isWithdrawn?: () => boolean): EtcdError | undefined {
     // If this member is the only voter, it sends no messages, so batching proposals would only add overhead.
     if (this.#isSoleVoter && this.isLeader) return this.proposeAsLeader(data);
     if (this.#stopped) return errors.stopped;
@@ -297,7 +297,7 @@ export class RaftEngine implements Engine {
     return undefined;
   }
 
-  proposeAsLeader(data: Uint8Array): EtcdError | undefined {
+  proposeAsLeader(data: EncodedRequest): EtcdError | undefined {
     if (this.#stopped) return errors.stopped;
     if (!this.isLeader || this.#ticker.isInDoubt || this.#node.propose(data) !== undefined) return DROPPED;
     this.#wake();

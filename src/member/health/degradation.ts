@@ -3,7 +3,6 @@
 // away when it falls behind, and gives up its leadership if it holds them back. Nothing happens unless a quorum of the
 // others is much faster.
 import type { Millis } from "../../base/brand.ts";
-import { EMPTY } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
@@ -11,6 +10,7 @@ import type { Cpu } from "../../ports/cpu.ts";
 import { type PeerReports, type Report, SHARED_MILLIS } from "../network/peer-reports.ts";
 import type { Slowness } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
+import { LIST_ALARMS, RequestField } from "../requests/request.ts";
 import { EFFECTS } from "./conditions.ts";
 import { stalledMillis } from "./problems.ts";
 import { type Resource, SlownessMeter, slowResources, worseResources } from "./slowness.ts";
@@ -217,7 +217,7 @@ export class Degradation {
 
   /**
    * A follower whose disk has frozen since its last write still reports good figures, and could not store its vote. So the
-   * leader proposes an empty entry in each round, and hands over only if a quorum has stored it.
+   * leader proposes a test entry in each round, and hands over only if a quorum has stored it.
    */
   #resign(healthier: readonly Report[]): void {
     const { engine, log } = this.#replica;
@@ -227,7 +227,8 @@ export class Degradation {
     this.#testIndex = undefined;
     if (tested !== undefined && this.#rounds.outpaced >= ROUNDS_UNTIL_DEGRADED)
       this.#parts.succession.handOver(proved, "this member is much slower than a quorum of the others");
-    else if (engine.propose(EMPTY) === undefined) this.#testIndex = log.raft.lastIndex() + 1;
+    else if (this.#replica.proposeUnconfirmed(RequestField.Alarm, LIST_ALARMS) === undefined)
+      this.#testIndex = log.raft.lastIndex() + 1;
   }
 
   #divert(isDispensable: boolean, isBehind: boolean): void {

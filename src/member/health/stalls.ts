@@ -1,9 +1,9 @@
 // Detects that this member's disk, or the commits of its cluster, have stalled. Reads can succeed in both cases
 // (decision 381), whereas on etcd they fail, so a health check must also wait for the log. A pause of the process is
 // never a stall.
-import { EMPTY } from "../../base/bytes.ts";
 import { requestTimeoutMillis } from "../options.ts";
 import type { Replica } from "../replica.ts";
+import { LIST_ALARMS, RequestField } from "../requests/request.ts";
 import { stalledMillis } from "./problems.ts";
 
 /** A write can wait for two fsyncs, so with longer ones it no longer fits into etcdctl's timeout of five seconds. */
@@ -98,7 +98,7 @@ export class Stalls {
     if (!isUseless || engine.leader === 0n || clock.now() < this.#testAt || (isPending && engine.isLeader))
       return;
     this.#testAt = clock.now() + this.#limitMillis;
-    engine.propose(EMPTY);
+    this.#replica.proposeUnconfirmed(RequestField.Alarm, LIST_ALARMS);
   }
 
   /** Undefined while the check must wait. */

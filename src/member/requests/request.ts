@@ -1,8 +1,9 @@
 // Encodes proposals as an InternalRaftRequest, and creates the request ids that match results to callers. A client's own
 // bytes may become an entry only if they are canonical: etcd's versions decode any others differently (decision 310).
-import type { RequestId } from "../../base/brand.ts";
+import type { EncodedRequest, RequestId } from "../../base/brand.ts";
 import { allocate } from "../../base/bytes.ts";
 import { type Caller, NOBODY } from "../../ports/call.ts";
+import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import { encodeRequestHeader } from "../../wire/generated/raft-internal.ts";
 import { sizeBigint, sizeDelimited, sizeVarint32, writeBigint, writeVarint32 } from "../../wire/writer.ts";
 
@@ -39,6 +40,16 @@ export const RequestField = {
 } as const;
 export type RequestField = (typeof RequestField)[keyof typeof RequestField];
 
+/**
+ * The Alarm request with which a member tests the log. It changes nothing in any version of etcd, which logs the same
+ * request for `etcdctl alarm list`.
+ */
+export const LIST_ALARMS: Uint8Array = encodeAlarmRequest({
+  action: AlarmAction.GET,
+  memberId: 0n,
+  alarm: 0,
+});
+
 const HEADER_FIELD = 100;
 const LENGTH_DELIMITED = 2;
 
@@ -55,7 +66,7 @@ export function encodeRequest(
   body: Uint8Array,
   id: RequestId,
   caller: Pick<Caller, "name" | "revision"> = NOBODY,
-): Uint8Array {
+): EncodedRequest {
   const tag = tagOf(field);
   const headerTag = tagOf(HEADER_FIELD);
   const user = caller === NOBODY ? undefined : encodeUser(caller);
@@ -70,7 +81,7 @@ export function encodeRequest(
   out[at] = 0x08;
   at = writeBigint(id, out, at + 1);
   if (user !== undefined) out.set(user, at);
-  return out;
+  return out as EncodedRequest;
 }
 
 /** The fields username and auth_revision of the header. */

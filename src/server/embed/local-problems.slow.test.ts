@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errors as etcdErrors } from "../../base/errors.ts";
 import type { ConditionName } from "../../member/health/conditions.ts";
+import { LIST_ALARMS } from "../../member/requests/request.ts";
 import { ETCD_METRICS } from "../../node/metrics/catalog.ts";
 import { MetricsRegistry } from "../../node/metrics/registry.ts";
 import { putRequest, rangeRequest } from "../../sim/client.ts";
@@ -147,7 +148,6 @@ test("only the member whose disk does not finish a write reports it", async () =
 });
 
 const FROZEN_MILLIS = 600_000;
-const LIST_ALARMS = encodeAlarmRequest({ action: 0, memberId: 0n, alarm: 0 });
 
 function probe(cluster: Cluster, { member }: Machine, name: ConditionName): Promise<string | undefined> {
   return cluster.finish("a probe", new Promise((resolve) => healthSource(member).condition(name, resolve)));
@@ -208,6 +208,20 @@ test("an idle leader that can commit nothing is not ready, until the quorum is b
   await cluster.pass(1000);
   assert.equal(await probe(cluster, leader, "commitStalled"), undefined);
 });
+
+for (const role of ["leader", "follower"])
+  test(`a ${role} with a frozen disk tests the quorum without empty entries, which restart etcd's leases`, async () => {
+    const [cluster, leader, follower, third] = await idle();
+    const { raft } = third.member.replica.log;
+    const first = raft.lastIndex();
+    (role === "leader" ? leader : follower).diskMillis.flush = FROZEN_MILLIS;
+    await cluster.put(third, "k", "v");
+    await cluster.pass(20_000);
+    const entries = raft.entries(first, (raft.lastIndex() + 1) as never, 1 << 20);
+    assert.ok(typeof entries !== "string" && entries.length > 5);
+    const empty = entries.filter(({ data, term }, at) => data.length === 0 && term === entries[at - 1]?.term);
+    assert.equal(empty.length, 0);
+  });
 
 test("beside a member that cannot flush, only that member can be removed", async () => {
   const [cluster, leader, frozen, third] = await idle();

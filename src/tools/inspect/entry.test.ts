@@ -53,7 +53,7 @@ test("cairn entry shows an entry that cannot be applied, and skips only that one
   const fatals: Error[] = [];
   const first = await openAt(directory, fatals);
   const index = first.replica.log.raft.lastIndex() + 1;
-  assert.equal(first.replica.engine.propose(Uint8Array.of(0x2a, 200)), undefined);
+  assert.equal(first.replica.engine.propose(Uint8Array.of(0x2a, 200) as never), undefined);
   while (fatals.length === 0) await turn();
   const [fatal] = fatals;
   assert.ok(fatal instanceof CannotContinueError);

@@ -8,22 +8,18 @@ import { coversLostLog, UNKNOWN_INDEX } from "../../../core/raft/lost-log.ts";
 import type { Timer } from "../../../ports/clock.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import type { Metronome } from "../../../ports/metronome.ts";
-import { AlarmAction, encodeAlarmRequest } from "../../../wire/generated/etcdserverpb.ts";
 import type { Engine } from "../../consensus/engine.ts";
 import { transferBeforeStop } from "../../consensus/leadership.ts";
 import type { Job } from "../../job.ts";
 import { advice, CannotContinueError, ReopenError } from "../../membership/advice.ts";
 import type { Replica } from "../../replica.ts";
-import { RequestField } from "../../requests/request.ts";
+import { LIST_ALARMS, RequestField } from "../../requests/request.ts";
 import type { RepairHistory } from "../repair/repair-history.ts";
 import { type LogInventory, logEndOf } from "./log-inventory.ts";
 import { Reassembler } from "./reassembler.ts";
 import { cleanUpRebuild, planMove, setAsidePath } from "./set-aside.ts";
 import { hasOtherVoters, type LostLog } from "./vote-file.ts";
 import type { VoteKeeper } from "./vote-keeper.ts";
-
-/** A request that changes nothing, and that etcd also sends through its log. */
-const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, alarm: 0 });
 
 type RebuiltMember = {
   readonly replica: Replica;
