@@ -1,7 +1,7 @@
 // Puts the member m3 into each condition with a real fault, and compares what clients, probes and tools see with one table.
 // Two rolling restarts then run beside it, and neither may take the quorum away. The expectations are written out, and
-// must never be computed from the member's own table.
-import { readdirSync, renameSync, statfsSync, truncateSync } from "node:fs";
+// must never be computed from the member's own table. The same faults also run in clusters that are mixed with etcd.
+import { readdirSync, renameSync, rmSync, statfsSync, truncateSync } from "node:fs";
 import { connect, createServer, type Server as Listener } from "node:net";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream";
@@ -21,14 +21,20 @@ import { ownProgram } from "../../lib/process/own-programs.ts";
 import { realEtcd, type ServerCommand } from "../../lib/server.ts";
 import { until } from "../../lib/until.ts";
 import { withVolume } from "../../lib/volume.ts";
+import { Clients } from "./condition-clients.ts";
 import { fill, LIMIT_BYTES } from "./small-member.ts";
 
-type Scene = { readonly cluster: Cluster } & Readonly<Record<"m1" | "m2" | "m3", ClusterMember>>;
+/** The programs of m1 and m2, and that of m3. */
+type Programs = readonly [others: ServerCommand, m3: ServerCommand];
+type Scene = { readonly cluster: Cluster; readonly repair: () => void | Promise<void> } & Readonly<
+  Record<"m1" | "m2" | "m3", ClusterMember>
+>;
 type Body = (scene: Scene) => Promise<void>;
 type Observer = "get" | "put" | "/health" | "/readyz" | "/livez" | "endpoint health" | "member list";
 
 type Row = {
-  readonly setup: (command: ServerCommand, body: Body) => Promise<void>;
+  /** Its scene has a `repair` that ends the fault. */
+  readonly setup: (programs: Programs, body: Body) => Promise<void>;
   readonly fault: Body;
   /** What succeeds at m3. Everything else must fail or time out. */
   readonly passes: readonly Observer[];
@@ -58,8 +64,14 @@ const ALL: readonly Observer[] = [
 
 const ROWS: Readonly<Record<ConditionName, Row>> = {
   outOfMemory: {
-    setup: (command, body) =>
-      withMemoryLimit(command, LIMIT_BYTES, (small) => withScene([command, command, small], body)),
+    setup: ([others, unlimited], body) =>
+      withMemoryLimit(unlimited, LIMIT_BYTES, (small) =>
+        withScene([others, small], body, async ({ m3: { server } }) => {
+          await server.stop();
+          server.command = unlimited;
+          server.spawn();
+        }),
+      ),
     fault: ({ m1 }) => fill(m1, 0, 2),
     passes: ["/livez"],
     checks: ["memory", "linearizable_read"],
@@ -80,7 +92,11 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     finding: "member.degraded",
   },
   filesLost: {
-    setup: (command, body) => withScene(times(3, command), body),
+    setup: (programs, body) =>
+      withScene(programs, body, ({ m3 }) => {
+        const { dataDir } = m3.server.options;
+        renameSync(`${dataDir}.moved`, dataDir);
+      }),
     async fault({ m1, m3 }) {
       const { dataDir } = m3.server.options;
       renameSync(dataDir, `${dataDir}.moved`);
@@ -92,9 +108,9 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     finding: "data.directory-lost",
   },
   diskFull: {
-    setup: (command, body) =>
+    setup: (programs, body) =>
       withVolume(200, (volume) =>
-        withScene(times(3, command), body, {
+        withScene(programs, body, () => removeBallast(volume), {
           dataDir: (name) => (name === "m3" ? join(volume, name) : undefined),
         }),
       ),
@@ -157,7 +173,7 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     finding: "data.damaged",
   },
   commitStalled: {
-    setup: async (command, body) => withScene([...times(2, await withDegradedDisk(command)), command], body),
+    setup: async ([others, m3], body) => withScene([await withDegradedDisk(others), m3], body, endDelays),
     async fault({ cluster, m1, m2, m3 }) {
       await cluster.moveLeaderTo(m3);
       for (const member of [m1, m2]) await write(member, 1);
@@ -172,8 +188,8 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
     finding: "disk.fsync-stall",
   },
   degraded: {
-    setup: (command, body) =>
-      withDelayedDisk(command, (scene) =>
+    setup: (programs, body) =>
+      withDelayedDisk(programs, (scene) =>
         underLoad(scene.cluster, ["--clients", "2", "--think", "50ms"], () => body(scene)),
       ),
     fault: async ({ m3 }) => delayFsyncs(m3.server, 150),
@@ -197,31 +213,45 @@ const ROWS: Readonly<Record<ConditionName, Row>> = {
 
 /** m1 leads. */
 function withScene(
-  commands: readonly ServerCommand[],
+  [others, last]: Programs,
   body: Body,
+  repair: (scene: Scene) => void | Promise<void>,
   options: ClusterOptions = {},
 ): Promise<void> {
   const run = async (cluster: Cluster): Promise<void> => {
     const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
     await cluster.moveLeaderTo(m1);
-    await body({ cluster, m1, m2, m3 });
+    const scene: Scene = { cluster, m1, m2, m3, repair: () => repair(scene) };
+    await body(scene);
   };
-  return withCluster(commands, run, options);
+  return withCluster([others, others, last], run, options);
 }
 
-async function withDelayedDisk(command: ServerCommand, body: Body): Promise<void> {
-  await withScene([command, command, await withDegradedDisk(command)], body);
+async function withDelayedDisk([others, m3]: Programs, body: Body): Promise<void> {
+  await withScene([others, await withDegradedDisk(m3)], body, endDelays);
+}
+
+function endDelays({ cluster }: Scene): void {
+  for (const { server } of cluster.members) delayFsyncs(server, 0);
+}
+
+function removeBallast(volume: string): void {
+  for (const name of readdirSync(volume)) if (name.startsWith("ballast")) rmSync(join(volume, name));
 }
 
 /** Proxies at the peer ports pass Raft's messages, but neither snapshots nor the requests of a repair. */
-async function withoutCopies(command: ServerCommand, body: Body): Promise<void> {
+async function withoutCopies(programs: Programs, body: Body): Promise<void> {
   const proxies: Listener[] = [];
+  let isBlocking = true;
+  const unblock = (): void => {
+    isBlocking = false;
+  };
   const peerProxy = async (port: number): Promise<number> => {
     const target = await freePort();
     const proxy = createServer({ noDelay: true }, (from) => {
       const to = connect({ port: target, host: "127.0.0.1", noDelay: true });
       from.on("data", (bytes) => {
-        if (/^\w+ \/(raft\/snapshot|cairn)/.test(bytes.toString("latin1", 0, 30))) to.destroy();
+        if (isBlocking && /^\w+ \/(raft\/snapshot|cairn)/.test(bytes.toString("latin1", 0, 30))) to.destroy();
       });
       pipeline(from, to, from, () => {});
     });
@@ -230,7 +260,7 @@ async function withoutCopies(command: ServerCommand, body: Body): Promise<void> 
   };
   try {
     const extra = ["--snapshot-count=30", "--snapshot-catchup-entries=5"];
-    await withScene(times(3, command), body, { peerProxy, extra });
+    await withScene(programs, body, unblock, { peerProxy, extra });
   } finally {
     for (const proxy of proxies) proxy.close();
   }
@@ -353,7 +383,7 @@ async function checkRestarts({ cluster, m1, m2 }: Scene, { allowsRestarts }: Row
 }
 
 function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<void> {
-  return row.setup(subject, async (scene) => {
+  return row.setup([subject, subject], async (scene) => {
     const { cluster, m3 } = scene;
     await row.fault(scene);
     await until(() => has(m3, name), `the condition ${name}`, 60_000, 200);
@@ -388,7 +418,8 @@ function onCairn({ subject }: Settings, name: ConditionName, row: Row): Promise<
 }
 
 async function onEtcd(row: Row): Promise<void> {
-  await row.setup(await realEtcd(), async (scene) => {
+  const etcd = await realEtcd();
+  await row.setup([etcd, etcd], async (scene) => {
     await row.fault(scene);
     equal<Row["passesOnEtcd"]>(
       await passing(scene, memberList(scene.cluster)),
@@ -396,6 +427,48 @@ async function onEtcd(row: Row): Promise<void> {
       "what passes",
     );
     await checkRestarts(scene, row);
+  });
+}
+
+/** What m3 is when the fault begins. m1 and m2 run the other program. */
+type Role = "a Cairn follower" | "a Cairn leader" | "an etcd follower" | "an etcd leader";
+
+function rolesOf(name: string, row: Row): Role[] {
+  const roles: Role[] = ["a Cairn follower", "a Cairn leader"];
+  if (row.passesOnEtcd) roles.push("an etcd follower", "an etcd leader");
+  if (name === "commitStalled") return roles.filter((role) => role.endsWith("leader"));
+  // These faults begin with a restart, which ends the leadership.
+  return row.setup === withoutCopies ? roles.filter((role) => role.endsWith("follower")) : roles;
+}
+
+async function inMixedCluster(
+  { subject }: Settings,
+  name: ConditionName,
+  role: Role,
+  release?: "etcd-3.5" | "etcd-3.6",
+): Promise<void> {
+  const [row, etcd, isCairn] = [ROWS[name], await realEtcd(release), role.includes("Cairn")];
+  await row.setup(isCairn ? [etcd, subject] : [subject, etcd], async (scene) => {
+    const { cluster, m1, m2, m3 } = scene;
+    if (role.endsWith("leader")) await cluster.moveLeaderTo(m3);
+    const clients = new Clients([m1, m2], m3);
+    await row.fault(scene);
+    if (name === "commitStalled") {
+      await clients.checkNoWrites();
+      await scene.repair();
+      await clients.checkWritesAndExpiry();
+    } else {
+      // Beside etcd, a disk that is merely slow is not degraded (decision 018), and a damaged value is repaired at once
+      // through etcd's client port.
+      if (isCairn && name !== "degraded" && name !== "applyBlocked")
+        await until(() => has(m3, name), `the condition ${name}`, 60_000, 200);
+      await clients.checkWritesAndExpiry();
+      await scene.repair();
+    }
+    await until(async () => (await probe(m3, "/readyz")) === 200, "the return of m3", 120_000, 200);
+    await clients.checkEvents();
+    await cluster.equalHashes();
+    equal(await cluster.etcdctl(["alarm", "list"]), "", "the alarms");
   });
 }
 
@@ -410,7 +483,7 @@ function restartsUnderLoad({ subject }: Settings): Promise<void> {
 }
 
 function rescue({ subject }: Settings): Promise<void> {
-  return withDelayedDisk(subject, ({ cluster, m1, m2, m3 }) =>
+  return withDelayedDisk([subject, subject], ({ cluster, m1, m2, m3 }) =>
     withMemberCommands(cluster, async ({ apply, refuses, run }) => {
       delayFsyncs(m3.server, "stall");
       await write(m3, 100);
@@ -448,7 +521,22 @@ export const conditionCases: readonly Case[] = [
     ...(row.passesOnEtcd
       ? [{ ...LONG, name: `conditions: ${name} on etcd, for comparison`, run: () => onEtcd(row) }]
       : []),
+    ...rolesOf(name, row).map(
+      (role): Case => ({
+        ...LONG,
+        name: `conditions: ${name} on ${role} of a mixed cluster, for writes, events, leases and hashes`,
+        longOnly: name !== "diskStalled" || role !== "a Cairn follower",
+        run: (settings) => inMixedCluster(settings, name as ConditionName, role),
+      }),
+    ),
   ]),
+  ...(["etcd-3.5", "etcd-3.6"] as const).map(
+    (release): Case => ({
+      ...LONG,
+      name: `conditions: diskStalled under a leader of ${release}, for writes, events, leases and hashes`,
+      run: (settings) => inMixedCluster(settings, "diskStalled", "a Cairn follower", release),
+    }),
+  ),
   {
     ...LONG,
     name: "conditions: rolling restarts of a healthy cluster finish under heavy load",
