@@ -47,6 +47,7 @@ import { raftTraceCases } from "./cases/cluster/raft-traces.ts";
 import { realNetworkCases } from "./cases/cluster/real-networks.ts";
 import { replacementCases } from "./cases/cluster/replacement.ts";
 import { smallMemberCases } from "./cases/cluster/small-member.ts";
+import { unsafeChangeCases } from "./cases/cluster/unsafe-changes.ts";
 import { wholeCopyCases } from "./cases/cluster/whole-copy.ts";
 import { refusedCallCases } from "./cases/host/refused-calls.ts";
 import { restrictionCases } from "./cases/host/restrictions.ts";
@@ -188,6 +189,7 @@ const all: readonly Case[] = [
   ...memberRecoveryCases,
   ...wholeCopyCases,
   ...membershipCases,
+  ...unsafeChangeCases,
   ...operatorErrorCases,
   ...planCases,
   ...corruptionCases,

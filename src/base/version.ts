@@ -20,9 +20,3 @@ export const CAIRN_RELEASE: string = `${CAIRN_VERSION}+${BUILD_ID}`;
 
 /** The release of a member that lacks the metric cairn_build_info, as its own `cairn --version` prints it. */
 export const RELEASE_WITHOUT_METRIC = "0.1.0";
-
-/** Carries CAIRN_RELEASE in responses on the peer port, where it tells Cairn from etcd. */
-export const CAIRN_VERSION_HEADER = "x-cairn-version";
-
-/** Accompanies it with the names of the member's conditions, separated by spaces, if there are any. */
-export const CAIRN_CONDITIONS_HEADER = "x-cairn-conditions";

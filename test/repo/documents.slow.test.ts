@@ -53,7 +53,7 @@ test("each anchor in a link or an alert is a heading of its document", () => {
   assert.deepEqual(dead, []);
 });
 
-for (const name of ["commands", "errors", "health"])
+for (const name of ["commands", "errors", "health", "peer-headers"])
   test(`the reference of the ${name} is up to date: npm run generate:docs writes it`, () => {
     const script = fileURLToPath(moduleUrl(`../../scripts/generate/${name}.ts`, import.meta.url));
     const { status, stderr } = spawnSync(process.execPath, [script, "--check"], { encoding: "utf8" });

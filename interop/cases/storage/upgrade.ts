@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { existsSync, mkdtempSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { PEER_HEADERS } from "../../../src/base/peer-headers.ts";
 import { CAIRN_VERSION } from "../../../src/base/version.ts";
 import { schemaSql, TABLES } from "../../../src/node/postgres/schema.ts";
-import { CAIRN_COPY_HEADER } from "../../../src/server/peer/compatibility.ts";
 import { type Case, check, equal, match } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
 import { times, underLoad, withCluster } from "../../lib/cluster-case.ts";
@@ -249,7 +249,7 @@ async function replaced(
   const { server: url } = (await cluster.list()).find((each) => each.id === from)!;
   const sender = cluster.members.find((each) => each.server.peerUrl === url)!.server;
   const formatOf = async ({ peerUrl }: Server) =>
-    (await fetch(`${peerUrl}/version`)).headers.get(CAIRN_COPY_HEADER);
+    (await fetch(`${peerUrl}/version`)).headers.get(PEER_HEADERS.copyFormat.name);
   const form = (await formatOf(sender)) === (await formatOf(server)) ? "copy" : "database";
   const sent = new RegExp(`"sent merged snapshot".*"to":"${id}","form":"${form}".*"complete":true`);
   await until(() => sent.test(sender.log()), `a complete ${form} from ${from}`);

@@ -1,18 +1,15 @@
 // Runs the detectors of a member's conditions, and tells other members about them. It decides nothing itself:
 // conditions.ts says what each condition does.
-import type { MemberId } from "../../base/brand.ts";
 import { memoryUseOf } from "../../core/apply/memory-quota.ts";
-import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Cpu } from "../../ports/cpu.ts";
 import type { Metronome } from "../../ports/metronome.ts";
 import type { Job } from "../job.ts";
-import { conditionsOf, type PeerReports } from "../network/peer-reports.ts";
+import type { PeerReports } from "../network/peer-reports.ts";
 import type { CairnTraits } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import type { AlarmRaiser } from "../upkeep/alarm-raiser.ts";
 import type { LeaseKeeper } from "../upkeep/lease-keeper.ts";
-import { allow } from "./conditions.ts";
 import { Degradation } from "./degradation.ts";
 import { FullDevice } from "./full-device.ts";
 import { FullMemory } from "./full-memory.ts";
@@ -33,13 +30,11 @@ export class Health implements Job {
   readonly stalls: Stalls;
   readonly degradation: Degradation;
   readonly #replica: Replica;
-  readonly #reports: PeerReports;
   #timer: Timer | undefined;
 
   constructor(replica: Replica, { alarms, leases, reports, cpu }: HealthParts) {
     const succession = new Succession(replica, reports, leases);
     this.#replica = replica;
-    this.#reports = reports;
     this.succession = succession;
     this.device = new FullDevice(replica, { alarms, reports, succession });
     this.memory = new FullMemory(replica, { alarms, reports, succession });
@@ -77,23 +72,16 @@ export class Health implements Job {
     this.stalls.poll();
   }
 
-  get report(): Pick<CairnTraits, "conditions" | "memory" | "slowness" | "followers"> {
+  get report(): Pick<CairnTraits, "conditions" | "memory" | "slowness" | "followers" | "storedIndex"> {
     const replica = this.#replica;
     const { memory } = replica.options;
+    const { replication, committedIndex } = replica.engine;
     return {
       conditions: replica.conditions.active.map(({ name }) => name),
-      followers: replica.engine.replication?.followers,
+      followers: replication?.followers,
+      storedIndex: replication && Math.min(replication.flushedIndex, committedIndex),
       slowness: this.degradation.slowness,
       ...(memory && { memory: { ...memory, ...memoryUseOf(replica) } }),
     };
-  }
-
-  /** Resolves to those of `voters`, which may include this member, that report that they do not count for the quorum. */
-  async notCounting(voters: readonly ClusterMember[]): Promise<MemberId[]> {
-    const { localId } = this.#replica;
-    const reports = await this.#reports.refresh(voters.filter(({ id }) => id !== localId));
-    const namesOf = (id: MemberId) =>
-      id === localId ? this.report.conditions : conditionsOf(reports.find((each) => each.id === id));
-    return voters.map(({ id }) => id).filter((id) => !allow(namesOf(id), "countsForQuorum"));
   }
 }

@@ -11,7 +11,12 @@ import type { PeerClient } from "../network/transport.ts";
 import { Counters } from "../observe/counters.ts";
 import { EtcdFault } from "../requests/fault.ts";
 import type { ChangeWaiter } from "./member-change.ts";
-import { Reconfiguration, type ReconfigurationHost } from "./reconfiguration.ts";
+import {
+  type MemberTest,
+  type ProbeResult,
+  Reconfiguration,
+  type ReconfigurationHost,
+} from "./reconfiguration.ts";
 
 const id = (n: number): MemberId => memberId(BigInt(n));
 
@@ -26,6 +31,8 @@ type Setup = {
   readonly connected?: Readonly<Record<number, number>>;
   /** raft's progress per member; undefined if this member is not the leader. */
   readonly matches?: Readonly<Record<number, number>>;
+  /** The results of the write probe, if not "healthy". */
+  readonly probed?: Readonly<Record<number, ProbeResult>>;
   readonly leader?: number;
   readonly strict?: boolean;
   readonly promote?: PeerClient["promote"];
@@ -34,7 +41,7 @@ type Setup = {
 const NOW = 100_000;
 
 /** Member 1 of a cluster. Waiting advances the clock. */
-function setup({ members, connected = {}, matches, leader = 1, strict = true, promote }: Setup) {
+function setup({ members, connected = {}, matches, probed = {}, leader = 1, strict = true, promote }: Setup) {
   const membership = new Membership(1n as ClusterId, id(1), 1);
   for (const each of members) membership.apply({ kind: "add", member: each });
   const proposed: string[] = [];
@@ -55,7 +62,11 @@ function setup({ members, connected = {}, matches, leader = 1, strict = true, pr
           return since === undefined ? undefined : ((NOW - since) as Millis);
         },
       },
-      peers: { ...LONE_NETWORK.peers, promote: promote ?? LONE_NETWORK.peers.promote },
+      peers: {
+        ...LONE_NETWORK.peers,
+        versions: async () => ({ server: "3.7.0", cluster: "3.7.0" }),
+        promote: promote ?? LONE_NETWORK.peers.promote,
+      },
     },
     counters: new Counters(),
     logger: silentLogger,
@@ -84,7 +95,8 @@ function setup({ members, connected = {}, matches, leader = 1, strict = true, pr
     proposed.push(change.kind);
     waiter.changed();
   };
-  return { reconfiguration: new Reconfiguration(host, propose), proposed };
+  const testMember: MemberTest = async (each) => probed[Number(each.id)] ?? "healthy";
+  return { reconfiguration: new Reconfiguration(host, propose, { write: async () => testMember }), proposed };
 }
 
 type Outcome = EtcdError | number;
@@ -136,6 +148,18 @@ test("a voter is removed while a quorum of started and connected members remains
   assert.equal(await remove({ members: three, connected: HEALTHY }, 9), errors.memberNotFound);
 });
 
+test("only the removal of a broken member may rely on an impaired one", async () => {
+  const remove = (probed: Record<number, ProbeResult>, strict = true): Promise<Outcome> =>
+    ask((waiter) =>
+      setup({ members: three, connected: HEALTHY, probed, strict }).reconfiguration.remove(id(3), waiter),
+    );
+  assert.equal(await remove({ 2: "impaired" }), errors.unhealthy);
+  assert.equal(await remove({ 2: "impaired", 3: "failed" }), 2);
+  assert.equal(await remove({ 2: "impaired", 3: "impaired" }), 2);
+  assert.equal(await remove({ 2: "failed", 3: "impaired" }), errors.unhealthy);
+  assert.equal(await remove({ 2: "failed" }, false), 2);
+});
+
 test("the last voter cannot be removed, even without strict checks", async () => {
   for (const strict of [true, false]) {
     const { reconfiguration } = setup({ members: [member(1)], strict });
@@ -143,12 +167,24 @@ test("the last voter cannot be removed, even without strict checks", async () =>
   }
 });
 
-test("a learner becomes a voter when its log has 90 % of the leader's entries", async () => {
+test("a learner becomes a voter when it passes the probe, whatever it has acknowledged before", async () => {
   const members = [member(1), member(4, { isLearner: true })];
   const promote = (matches: Record<number, number>, n = 4): Promise<Outcome> =>
     ask((waiter) => setup({ members, matches }).reconfiguration.promote(id(n), waiter, () => false));
-  assert.equal(await promote({ 1: 100, 4: 89 }), errors.learnerNotReady);
-  assert.equal(await promote({ 1: 100, 4: 90 }), 2);
+  assert.equal(await promote({ 1: 100, 4: 0 }), errors.learnerNotReady);
+  assert.equal(await promote({ 1: 100, 4: 50 }), 2);
+  for (const result of ["impaired", "failed"] as const) {
+    const { reconfiguration } = setup({
+      members,
+      matches: { 1: 100, 4: 100 },
+      probed: { 4: result },
+      strict: false,
+    });
+    assert.equal(
+      await ask((waiter) => reconfiguration.promote(id(4), waiter, () => false)),
+      errors.learnerNotReady,
+    );
+  }
   assert.equal(await promote({ 1: 100, 4: 90 }, 1), errors.memberNotLearner);
   assert.equal(await promote({ 1: 100, 4: 90 }, 7), errors.memberNotFound);
   const unstarted = [

@@ -1,6 +1,6 @@
 // Handles membership changes requested by clients and by other members. Each change is checked as in etcd (a quorum of
-// started and of connected members must remain) and proposed. The response is sent once member-change.ts has applied
-// the change.
+// started and of connected members must remain) and then with a write probe, so that it never relies on a member that is
+// down, stalled or silent. The response is sent once member-change.ts has applied the change.
 import type { MemberId, Millis } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -29,6 +29,7 @@ export interface ReconfigurationHost extends ForwardingHost {
     readonly voters: ClusterMember[];
     members(): ClusterMember[];
     member(id: MemberId): ClusterMember | undefined;
+    validate(change: MemberChange): EtcdError | undefined;
     validateProposal(change: MemberChange): EtcdError | undefined;
   };
   readonly engine: {
@@ -51,8 +52,6 @@ export interface MembersWaiter {
 
 /** A connection counts as healthy after this time (etcd's HealthInterval). */
 const HEALTHY_MILLIS = 5000;
-/** A learner can be promoted when its log has this share of the leader's entries. */
-const READY_SHARE = 0.9;
 
 /** etcd's metrics label these errors with the messages of its membership package. */
 const REASONS: ReadonlyMap<EtcdError, string> = new Map([
@@ -71,40 +70,56 @@ const CHANGE_TYPES = {
 /** The membership calls of clients. */
 export type MemberRequests = Pick<Reconfiguration, "add" | "remove" | "update" | "promote">;
 
-/** See Health. */
-type NotCounting = (voters: readonly ClusterMember[]) => Promise<readonly MemberId[]>;
+/** An "impaired" member has stored the entry, but has not reported that it counts for the quorum. */
+export type ProbeResult = "healthy" | "impaired" | "failed";
+
+/** Tests whether a member stores the probe's entry in time. Never rejects. */
+export type MemberTest = (member: ClusterMember) => Promise<ProbeResult>;
+
+/** See health/write-probe.ts. */
+export interface Probe {
+  /** Resolves when a new entry is applied here, so the local membership is current. Rejects (EtcdFault) like any write. */
+  write(): Promise<MemberTest>;
+}
 
 export class Reconfiguration {
   readonly #host: ReconfigurationHost;
   readonly #propose: (change: MemberChange, waiter: ChangeWaiter) => void;
   readonly #rootToken: () => Promise<string | undefined>;
-  readonly #notCounting: NotCounting | undefined;
+  readonly #probe: Probe;
 
   /** `rootToken` authenticates requests that this member forwards without a client's token. */
   constructor(
     host: ReconfigurationHost,
     propose: (change: MemberChange, waiter: ChangeWaiter) => void,
+    probe: Probe,
     rootToken: () => Promise<string | undefined> = async () => undefined,
-    notCounting?: NotCounting,
   ) {
-    this.#notCounting = notCounting;
+    this.#probe = probe;
     this.#host = host;
     this.#propose = propose;
     this.#rootToken = rootToken;
   }
 
   add(member: ClusterMember, waiter: MembersWaiter): void {
+    const { options, membership } = this.#host;
+    const change = { kind: "add", member } as const;
     const refused = this.#mayAdd(member);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#configure({ kind: "add", member }, waiter);
+    // A learner does not change the quorum. As in etcd, a single voter may always add a second one.
+    else if (!options.strictReconfigCheck || member.isLearner || membership.voters.length === 1)
+      this.#configure(change, waiter);
+    else this.#configureIfSafe(change, waiter);
   }
 
   remove(id: MemberId, waiter: MembersWaiter): void {
     const refused = this.#mayRemove(id);
     if (refused !== undefined) waiter.failed(refused);
-    else this.#removeIfSafe(id, waiter);
+    else if (this.#host.options.strictReconfigCheck) this.#configureIfSafe({ kind: "remove", id }, waiter);
+    else this.#configure({ kind: "remove", id }, waiter);
   }
 
+  /** Needs no probe: the voters stay the same, and a member at a wrong URL still opens its own connections. */
   update(id: MemberId, peerUrls: readonly string[], waiter: MembersWaiter): void {
     const isLearner = this.#host.membership.member(id)?.isLearner === true;
     this.#configure({ kind: "update", id, peerUrls, isLearner }, waiter);
@@ -136,7 +151,7 @@ export class Reconfiguration {
       ready: () => {
         const refused = this.#mayPromote(id);
         if (refused !== undefined) waiter.failed(refused);
-        else this.#configure({ kind: "promote", id }, waiter);
+        else this.#configureIfSafe({ kind: "promote", id }, waiter);
       },
       failed: (error) => waiter.failed(error),
     });
@@ -148,10 +163,18 @@ export class Reconfiguration {
     abandoned: () => boolean,
     token: string | undefined,
   ): void {
-    const { peers } = this.#host.network;
+    const { clock, network } = this.#host;
+    const { peers } = network;
     callLeader(this.#host, {
-      ask: async (peerUrls, timeoutMillis) =>
-        peers.promote(peerUrls, id, timeoutMillis, token ?? (await this.#rootToken())),
+      ask: async (peerUrls, timeoutMillis) => {
+        const deadline = clock.now() + timeoutMillis;
+        // An etcd leader would promote a learner that is down.
+        const { cairn } = await peers.versions(peerUrls, timeoutMillis);
+        if (cairn?.storedIndex === undefined) await this.#requireSafe({ kind: "promote", id });
+        const millisLeft = deadline - clock.now();
+        if (millisLeft <= 0) throw new EtcdFault(errors.timeout);
+        return await peers.promote(peerUrls, id, millisLeft, token ?? (await this.#rootToken()));
+      },
       own: () =>
         new Promise<readonly ClusterMember[]>((resolve, reject) => {
           this.promoteHere(id, { changed: resolve, failed: (error) => reject(new EtcdFault(error)) });
@@ -167,31 +190,52 @@ export class Reconfiguration {
     );
   }
 
-  /** A connected voter may be unable to store entries. The removal is refused if the new quorum would depend on one. */
-  #removeIfSafe(removed: MemberId, waiter: MembersWaiter): void {
-    const change = { kind: "remove", id: removed } as const;
-    const { options, membership, network, localId, logger } = this.#host;
-    const { voters } = membership;
-    const connected = voters.filter(
-      ({ id }) => id === localId || network.transport.activeSince(id) !== undefined,
+  #configureIfSafe(change: MemberChange, waiter: MembersWaiter): void {
+    this.#requireSafe(change).then(
+      () => this.#configure(change, waiter),
+      (error: unknown) => waiter.failed(etcdErrorOf(error)),
     );
-    if (
-      !options.strictReconfigCheck ||
-      !connected.some(({ id }) => id === removed) ||
-      this.#notCounting === undefined
-    ) {
-      this.#configure(change, waiter);
-      return;
+  }
+
+  /** Rejects (EtcdFault) unless the members on which the change relies store a new entry. */
+  async #requireSafe(change: MemberChange): Promise<void> {
+    const { membership } = this.#host;
+    const test = await this.#probe.write();
+    const refused =
+      membership.validate(change) ??
+      (await (change.kind === "promote"
+        ? this.#testLearner(change.id, test)
+        : this.#testVoters(change, test)));
+    if (refused !== undefined) throw new EtcdFault(refused);
+  }
+
+  /** A quorum has committed the probe, and a promotion raises the quorum by at most one, so only the learner matters. */
+  async #testLearner(id: MemberId, test: MemberTest): Promise<EtcdError | undefined> {
+    const result = await test(this.#host.membership.member(id)!);
+    return result === "healthy" ? undefined : this.#learnerNotReady(id);
+  }
+
+  /** Resolves as soon as enough voters have passed, so that a silent one does not delay a change that can do without it. */
+  async #testVoters(change: MemberChange, test: MemberTest): Promise<EtcdError | undefined> {
+    const { membership, logger } = this.#host;
+    if (change.kind === "remove" && membership.member(change.id)!.isLearner) return undefined;
+    const results = new Map<MemberId, ProbeResult>();
+    const pending = new Map(
+      membership.voters.map((voter) => [voter.id, test(voter).then((result) => ({ id: voter.id, result }))]),
+    );
+    while (pending.size > 0) {
+      const { id, result } = await Promise.race(pending.values());
+      pending.delete(id);
+      results.set(id, result);
+      // Another change may have been applied meanwhile, so the voters are read again.
+      if (keepsQuorum(change, membership.voters, results)) return undefined;
     }
-    void this.#notCounting(connected).then((unfit) => {
-      const isSafe = unfit.includes(removed) || connected.length - unfit.length > quorumOf(voters.length - 1);
-      if (isSafe) return this.#configure(change, waiter);
-      logger.warn("rejecting member remove request; the quorum would depend on unhealthy members", {
-        "unhealthy-member-ids": unfit.map(hexId),
-        advice: 'run "cairn member list", and repair or remove those members first',
-      });
-      waiter.failed(errors.unhealthy);
+    logger.warn(`rejecting member ${change.kind} request; the quorum would depend on unhealthy members`, {
+      "unhealthy-member-ids": [...results.keys()].filter((id) => results.get(id) !== "healthy").map(hexId),
+      advice:
+        'run "cairn member list", and repair or remove those members first; if they are healthy, send the request to the leader',
     });
+    return errors.unhealthy;
   }
 
   #configure(change: MemberChange, waiter: MembersWaiter): void {
@@ -245,7 +289,7 @@ export class Reconfiguration {
     const readiness = readyToRemove(voters, id);
     if (!readiness.ready)
       return this.#notStarted("remove", readiness, { "requested-member-remove-id": hexId(id) });
-    // A disconnected member is not part of the active quorum, so its removal cannot break the quorum.
+    // etcd takes a disconnected member for dead. The probe finds out whether the others can do without it.
     if (id !== localId && network.transport.activeSince(id) === undefined) return undefined;
     const active = this.#connected(voters);
     if (active - 1 >= 1 + Math.trunc((voters.length - 1) / 2)) return undefined;
@@ -263,7 +307,7 @@ export class Reconfiguration {
 
   #mayPromote(id: MemberId): EtcdError | undefined {
     const { options, membership } = this.#host;
-    const refused = this.#isLearnerReady(id);
+    const refused = this.#hasProgress(id);
     if (refused !== undefined || !options.strictReconfigCheck) return refused;
     const readiness = readyToPromote(membership.voters);
     return readiness.ready
@@ -271,19 +315,21 @@ export class Reconfiguration {
       : this.#notStarted("promote", readiness, { "requested-member-remove-id": hexId(id) });
   }
 
-  /** Whether the member is a learner is checked when the change is applied. */
-  #isLearnerReady(id: MemberId): EtcdError | undefined {
-    const { engine, localId, logger } = this.#host;
+  /** A learner that has acknowledged nothing is refused without a probe. */
+  #hasProgress(id: MemberId): EtcdError | undefined {
+    const { engine, localId } = this.#host;
     const progress = engine.progress();
-    const own = progress.get(localId);
-    if (own === undefined) return errors.notLeader;
+    if (!progress.has(localId)) return errors.notLeader;
     const learner = progress.get(id);
     if (learner === undefined) return errors.memberNotFound;
-    const share = learner.match / own.match;
-    if (share >= READY_SHARE) return undefined;
-    logger.error("rejecting promote learner: learner is not ready", {
-      "learner-ready-percent": share,
-      "ready-percent-threshold": READY_SHARE,
+    return learner.match > 0 ? undefined : this.#learnerNotReady(id);
+  }
+
+  #learnerNotReady(id: MemberId): EtcdError {
+    this.#host.logger.error("rejecting promote learner: learner is not ready", {
+      "learner-member-id": hexId(id),
+      advice:
+        'repeat the promotion when it has caught up; "cairn member list" shows whether it is down or unhealthy',
     });
     return errors.learnerNotReady;
   }
@@ -313,6 +359,23 @@ export class Reconfiguration {
     });
     return error;
   }
+}
+
+/** Whether a quorum works after a voter is added or removed. A new voter does not run yet. */
+function keepsQuorum(
+  change: MemberChange,
+  voters: readonly ClusterMember[],
+  results: ReadonlyMap<MemberId, ProbeResult>,
+): boolean {
+  const count = (among: readonly ClusterMember[], result: ProbeResult): number =>
+    among.filter(({ id }) => results.get(id) === result).length;
+  if (change.kind !== "remove") return count(voters, "healthy") >= quorumOf(voters.length + 1);
+  const remaining = voters.filter(({ id }) => id !== change.id);
+  // The removal of a broken member may be the first step of a repair, so it only requires that commits go on.
+  const isBroken = (results.get(change.id) ?? "healthy") !== "healthy";
+  return (
+    count(remaining, "healthy") + (isBroken ? count(remaining, "impaired") : 0) >= quorumOf(remaining.length)
+  );
 }
 
 function describeChange(change: MemberChange): { readonly id: MemberId; readonly type: string } {

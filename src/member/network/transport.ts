@@ -209,6 +209,8 @@ export type CairnTraits = {
   readonly slowness?: Slowness | undefined;
   /** On a leader, the number of other voters that respond to it. */
   readonly followers?: number | undefined;
+  /** The last committed entry on a Raft member's disk. A member that reports it also probes a learner before a promotion. */
+  readonly storedIndex?: number | undefined;
 };
 
 export type Slowness = {

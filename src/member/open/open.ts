@@ -33,6 +33,7 @@ import { DirectoryGuard } from "../damage/repair/directory-guard.ts";
 import { RepairHistory } from "../damage/repair/repair-history.ts";
 import { refuseGardenerVolume, refuseIncomplete, refuseReplica } from "../directory/start-check.ts";
 import { refuseEmptiedLog, stampStart } from "../directory/start-stamp.ts";
+import { WriteProbe } from "../health/write-probe.ts";
 import type { Member, MemberParts } from "../member.ts";
 import { rejoiningOf } from "../membership/advice.ts";
 import { forceNewCluster, votersBeforeForce } from "../membership/force-new-cluster.ts";
@@ -203,8 +204,8 @@ async function openOn(log: Log, directory: string, options: MemberOptions, world
   const requests = new Reconfiguration(
     replica,
     (change, waiter) => proposeMemberChange(replica, change, waiter),
+    new WriteProbe(replica, () => member.health.report),
     () => rootToken(member),
-    (voters) => member.health.notCounting(voters),
   );
   member.start({
     startEngine: (metronome) => engine.start(network.transport, snapshots, metronome),

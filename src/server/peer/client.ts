@@ -7,7 +7,7 @@ import { errorText } from "../../base/error-text.ts";
 import { Code, type EtcdError, errors, etcdError } from "../../base/errors.ts";
 import { jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import { parseBool, strconvError } from "../../base/go/values.ts";
-import { CAIRN_CONDITIONS_HEADER, CAIRN_VERSION_HEADER } from "../../base/version.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import type { EntryRange } from "../../core/raft/log-matching.ts";
@@ -33,16 +33,7 @@ import {
   encodeLeaseKeepAliveRequest,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalResponse, encodeLeaseInternalRequest } from "../../wire/generated/leasepb.ts";
-import {
-  CAIRN_COPY_HEADER,
-  CAIRN_FOLLOWERS_HEADER,
-  CAIRN_HEALTH_HEADER,
-  CAIRN_MEMORY_HEADER,
-  CLUSTER_ID_MISMATCH,
-  HEALTH_FIGURES,
-  headerText,
-  idFromHex,
-} from "./compatibility.ts";
+import { CLUSTER_ID_MISMATCH, HEALTH_FIGURES, headerText, idFromHex } from "./compatibility.ts";
 import {
   COPIES_PATH,
   decodeBytesInUse,
@@ -397,12 +388,13 @@ function parseHash(text: string, cluster: bigint): PeerHash {
 }
 
 function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> {
-  const version = headerText(headers, CAIRN_VERSION_HEADER);
+  const version = headerText(headers, PEER_HEADERS.version.name);
   if (version === "") return {};
-  const conditions = headerText(headers, CAIRN_CONDITIONS_HEADER).split(" ").filter(Boolean);
-  const followers = Number.parseInt(headerText(headers, CAIRN_FOLLOWERS_HEADER), 10);
-  const copyFormat = Number.parseInt(headerText(headers, CAIRN_COPY_HEADER), 10) || 0;
-  const numbers = headerText(headers, CAIRN_MEMORY_HEADER).split(" ").map(Number);
+  const conditions = headerText(headers, PEER_HEADERS.conditions.name).split(" ").filter(Boolean);
+  const followers = Number.parseInt(headerText(headers, PEER_HEADERS.followers.name), 10);
+  const storedIndex = Number.parseInt(headerText(headers, PEER_HEADERS.stored.name), 10);
+  const copyFormat = Number.parseInt(headerText(headers, PEER_HEADERS.copyFormat.name), 10) || 0;
+  const numbers = headerText(headers, PEER_HEADERS.memory.name).split(" ").map(Number);
   const [limitBytes = 0, heapLimitBytes = 0, indexBytes = 0, heapBytes = 0] = numbers;
   const isValid = numbers.length >= 4 && heapLimitBytes > 0 && numbers.every((each) => each >= 0);
   const memory = { limitBytes, heapLimitBytes, indexBytes, heapBytes };
@@ -413,13 +405,14 @@ function cairnTraits(headers: IncomingHttpHeaders): Pick<PeerVersions, "cairn"> 
       copyFormat,
       ...(isValid && { memory }),
       ...(followers > 0 && { followers }),
+      ...(storedIndex >= 0 && { storedIndex }),
       ...slownessOf(headers),
     },
   };
 }
 
 function slownessOf(headers: IncomingHttpHeaders): { slowness?: Slowness } {
-  const numbers = headerText(headers, CAIRN_HEALTH_HEADER).split(" ").map(Number);
+  const numbers = headerText(headers, PEER_HEADERS.health.name).split(" ").map(Number);
   if (numbers.length < HEALTH_FIGURES.length || !numbers.every((each) => each >= 0)) return {};
   const figures = Object.fromEntries(HEALTH_FIGURES.map((name, at) => [name, numbers[at]]));
   return { slowness: figures as Slowness };

@@ -2,6 +2,7 @@
 // handled (rafthttp's util.go and http.go).
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import type { ClusterId, MemberId } from "../../base/brand.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { MIN_CLUSTER_VERSION } from "../../base/version.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { advice } from "../../member/membership/advice.ts";
@@ -40,7 +41,7 @@ export function introductionHeaders(introduction: Introduction): OutgoingHttpHea
     "X-Etcd-Cluster-ID": hexId(clusterId),
   };
   if (peerUrls.length > 0) headers["X-PeerURLs"] = peerUrls.join(",");
-  if (introduction.lineage !== undefined) headers[CAIRN_LINEAGE_HEADER] = introduction.lineage.text;
+  if (introduction.lineage !== undefined) headers[PEER_HEADERS.lineage.name] = introduction.lineage.text;
   return headers;
 }
 
@@ -51,7 +52,7 @@ export function sharesHistory(
   headers: IncomingHttpHeaders,
   isStream = true,
 ): boolean {
-  return local.lineage?.admits(remote, headerText(headers, CAIRN_LINEAGE_HEADER), isStream) ?? true;
+  return local.lineage?.admits(remote, headerText(headers, PEER_HEADERS.lineage.name), isStream) ?? true;
 }
 
 export function mismatchText(local: Introduction): string {
@@ -121,29 +122,8 @@ export function incompatibility(
   return CLUSTER_ID_MISMATCH;
 }
 
-// Only members of Cairn exchange these headers; etcd ignores them.
-/** On requests to /raft and their responses: the sender's lineage. */
-export const CAIRN_LINEAGE_HEADER = "x-cairn-lineage";
-/** The member's memory: its limit, its heap's limit, and the bytes used of each. */
-export const CAIRN_MEMORY_HEADER = "x-cairn-memory";
-/** The member's Slowness: the numbers of HEALTH_FIGURES. */
-export const CAIRN_HEALTH_HEADER = "x-cairn-health";
+/** The order of the numbers in the health header. */
 export const HEALTH_FIGURES = ["diskMillis", "cpuWait", "waitShare", "usedCores", "cores"] as const;
-/** On a leader: the number of other voters that respond to it. */
-export const CAIRN_FOLLOWERS_HEADER = "x-cairn-followers";
-/** On a stream response: the maximum interval of its heartbeats, in milliseconds. */
-export const CAIRN_HEARTBEAT_HEADER = "x-cairn-heartbeat";
-/** On a message stream: the reader's position in the request, and the starting one in the response (resumption.ts). */
-export const CAIRN_POSITION_HEADER = "x-cairn-position";
-/** The newest version of the snapshot copy format that this member accepts. */
-export const CAIRN_COPY_HEADER = "x-cairn-copy-form";
-
-/** On a snapshot message: the ticket with which the receiver can fetch the snapshot's body (snapshot-offers.ts). */
-export const CAIRN_TICKET_HEADER = "x-cairn-ticket";
-/** Beside a ticket: the sender repeats its offer until it has the result, and wants a response within this many ms. */
-export const CAIRN_POLL_HEADER = "x-cairn-poll";
-/** On the fetch of a snapshot: the number of bytes that the receiver already has. */
-export const CAIRN_OFFSET_HEADER = "x-cairn-offset";
 
 /** Like Go's types.IDFromString; undefined if invalid. */
 export function idFromHex(text: string): MemberId | undefined {

@@ -2,21 +2,14 @@
 // belong to our cluster and have a compatible version; otherwise it gets etcd's error.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { ALL_KEYS } from "../../base/key-range.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { socketOf } from "../../node/http1/connection.ts";
 import { sendError } from "../../node/net/http-reply.ts";
 import { remoteHostPort } from "../../node/net/socket-address.ts";
 import { anyKeys } from "../../service/audit/peer-auditor.ts";
-import {
-  CAIRN_HEARTBEAT_HEADER,
-  CAIRN_LINEAGE_HEADER,
-  CAIRN_OFFSET_HEADER,
-  CAIRN_POSITION_HEADER,
-  headerText,
-  idFromHex,
-  incompatibility,
-} from "./compatibility.ts";
+import { headerText, idFromHex, incompatibility } from "./compatibility.ts";
 import { StreamError } from "./frame-buffer.ts";
 import { PIPELINE_MESSAGE_BYTES_MAX } from "./limits.ts";
 import { parseMessage } from "./message-codec.ts";
@@ -44,7 +37,7 @@ export function checkCompatibility(
   setClusterId(host, response);
   const refusal = incompatibility(request.headers, host.introduction, host.logger);
   const { lineage } = host.introduction;
-  if (lineage !== undefined) response.setHeader(CAIRN_LINEAGE_HEADER, lineage.text);
+  if (lineage !== undefined) response.setHeader(PEER_HEADERS.lineage.name, lineage.text);
   if (refusal === undefined) return true;
   sendError(response, 412, refusal);
   return false;
@@ -179,7 +172,7 @@ export function handleStream(
   }
   // This check comes last, because a removed member must still learn of its removal.
   if (!host.access.checkMember("PeerStream", request, response)) return;
-  response.setHeader(CAIRN_HEARTBEAT_HEADER, Math.ceil(host.timings.heartbeatIntervalMillis));
+  response.setHeader(PEER_HEADERS.heartbeat.name, Math.ceil(host.timings.heartbeatIntervalMillis));
   beginStream(host, request, response, peer, kind);
 }
 
@@ -202,8 +195,8 @@ function beginStream(
   const details = { peer: hexId(peer.id), ...(name && { name }) };
   host.access.record(request, { method: "PeerStream", keys: anyKeys("watch"), details });
   if (kind === "msgappv2") host.access.appendStreamOpened(peer.id, socketOf(request));
-  peer.attach(kind, parsePosition(headerText(request.headers, CAIRN_POSITION_HEADER)), (start) => {
-    if (start !== undefined) response.setHeader(CAIRN_POSITION_HEADER, positionText(start));
+  peer.attach(kind, parsePosition(headerText(request.headers, PEER_HEADERS.position.name)), (start) => {
+    if (start !== undefined) response.setHeader(PEER_HEADERS.position.name, positionText(start));
     response.setHeader("Transfer-Encoding", "chunked");
     response.writeHead(200);
     response.flushHeaders();
@@ -220,7 +213,7 @@ export function handleOffer(
   path: string,
 ): void {
   if (!checkMethod("GET", request, response) || !checkCompatibility(host, request, response)) return;
-  const offset = Number(headerText(request.headers, CAIRN_OFFSET_HEADER));
+  const offset = Number(headerText(request.headers, PEER_HEADERS.offset.name));
   if (host.offers.serve(path.slice(OFFER_PREFIX.length), response, offset))
     host.access.record(request, { method: "PeerSnapshot", keys: [{ op: "get", ...ALL_KEYS }] });
   else sendError(response, 404, "no snapshot is offered here");

@@ -5,9 +5,9 @@ import { createServer as createHttpServer } from "node:http";
 import { connect, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { memberId, millis } from "../../base/brand.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
 import { listenOnLoopback } from "../../node/testing/listen.ts";
-import { CAIRN_POSITION_HEADER } from "./compatibility.ts";
 import { STREAM_QUEUE_BYTES_MAX, UNACKNOWLEDGED_PROPOSALS_MAX } from "./limits.ts";
 import { ReceivedProposals, SentProposals } from "./resumption.ts";
 import { TEST_TIMINGS, TestMember } from "./testing/test-member.ts";
@@ -107,7 +107,7 @@ test("the proposals in a dead stream arrive once and in order on its successor",
 
 test("the replaced stream of a writer that cannot resume is read to its end", async (t) => {
   const { leader, stall, forward } = await proxiedPair(t, (request) =>
-    request.replace(CAIRN_POSITION_HEADER, "x-ignored"),
+    request.replace(PEER_HEADERS.position.name, "x-ignored"),
   );
   const proceed = stall();
   forward(1, 2);

@@ -6,7 +6,7 @@ import { type LeaseId, memberId } from "../../base/brand.ts";
 import { type EtcdError, errors } from "../../base/errors.ts";
 import { FormatError } from "../../base/format-error.ts";
 import { formatBigJson, jsonObject, parseBigJson } from "../../base/go/json.ts";
-import { CAIRN_CONDITIONS_HEADER, CAIRN_VERSION_HEADER } from "../../base/version.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { etcdErrorOf } from "../../member/requests/fault.ts";
@@ -22,15 +22,7 @@ import {
   encodeLeaseKeepAliveResponse,
 } from "../../wire/generated/etcdserverpb.ts";
 import { decodeLeaseInternalRequest, encodeLeaseInternalResponse } from "../../wire/generated/leasepb.ts";
-import {
-  CAIRN_COPY_HEADER,
-  CAIRN_FOLLOWERS_HEADER,
-  CAIRN_HEALTH_HEADER,
-  CAIRN_MEMORY_HEADER,
-  CLUSTER_ID_MISMATCH,
-  HEALTH_FIGURES,
-  headerText,
-} from "./compatibility.ts";
+import { CLUSTER_ID_MISMATCH, HEALTH_FIGURES, headerText } from "./compatibility.ts";
 import { SERVICE_REQUEST_BYTES_MAX } from "./limits.ts";
 import { type PeerHost, sendHttpError, setClusterId } from "./peer-host.ts";
 import { checkMethod, remoteAddress } from "./raft-handlers.ts";
@@ -281,21 +273,22 @@ export function handleVersion(host: PeerHost, request: IncomingMessage, response
   if (!checkMethod("GET", request, response)) return;
   const { clusterVersion, storageVersion, traits } = host.service;
   if (traits !== undefined) {
-    response.setHeader(CAIRN_VERSION_HEADER, traits.version);
+    response.setHeader(PEER_HEADERS.version.name, traits.version);
     if (traits.conditions.length > 0)
-      response.setHeader(CAIRN_CONDITIONS_HEADER, traits.conditions.join(" "));
+      response.setHeader(PEER_HEADERS.conditions.name, traits.conditions.join(" "));
     if (traits.memory !== undefined) {
       const { limitBytes, heapLimitBytes, indexBytes, heapBytes } = traits.memory;
       const numbers = [limitBytes, heapLimitBytes, indexBytes, heapBytes];
-      response.setHeader(CAIRN_MEMORY_HEADER, numbers.map(Math.ceil).join(" "));
+      response.setHeader(PEER_HEADERS.memory.name, numbers.map(Math.ceil).join(" "));
     }
     const { slowness } = traits;
     if (slowness !== undefined) {
       const numbers = HEALTH_FIGURES.map((name) => Number(slowness[name].toFixed(3)));
-      response.setHeader(CAIRN_HEALTH_HEADER, numbers.join(" "));
+      response.setHeader(PEER_HEADERS.health.name, numbers.join(" "));
     }
-    if (traits.followers) response.setHeader(CAIRN_FOLLOWERS_HEADER, traits.followers);
-    if (traits.copyFormat > 0) response.setHeader(CAIRN_COPY_HEADER, traits.copyFormat);
+    if (traits.storedIndex !== undefined) response.setHeader(PEER_HEADERS.stored.name, traits.storedIndex);
+    if (traits.followers) response.setHeader(PEER_HEADERS.followers.name, traits.followers);
+    if (traits.copyFormat > 0) response.setHeader(PEER_HEADERS.copyFormat.name, traits.copyFormat);
   }
   const versions = {
     etcdserver: host.introduction.serverVersion,

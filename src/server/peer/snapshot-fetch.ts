@@ -4,7 +4,7 @@
 // one that continues at the same byte.
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CAIRN_OFFSET_HEADER } from "./compatibility.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { type Dialer, type GetOptions, isSecure } from "./dialer.ts";
 import { HttpResponseParser } from "./http-response.ts";
 import type { PeerTimings } from "./limits.ts";
@@ -86,7 +86,11 @@ async function fetchFrom(
   offset: number,
   { dialer, timings, url, path, headers }: FetchOptions,
 ): Promise<Fetched> {
-  const request = { url, path, headers: { ...headers, Connection: "close", [CAIRN_OFFSET_HEADER]: offset } };
+  const request = {
+    url,
+    path,
+    headers: { ...headers, Connection: "close", [PEER_HEADERS.offset.name]: offset },
+  };
   const fetched = await (isSecure(url) ? getBuffers : getSlabs)(dialer, request, timings.readTimeoutMillis);
   if (fetched.status === 200) return fetched;
   fetched.close();

@@ -8,11 +8,12 @@ import { errorText } from "../../base/error-text.ts";
 import { goDuration } from "../../base/go/duration.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
 import { BUFFER_OVERHEAD_BYTES, newCharge } from "../../base/input-account.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import { exceptionHandlerOf } from "../../node/net/containment.ts";
 import { sendError } from "../../node/net/http-reply.ts";
-import { CAIRN_POLL_HEADER, CAIRN_TICKET_HEADER, headerText, introductionHeaders } from "./compatibility.ts";
+import { headerText, introductionHeaders } from "./compatibility.ts";
 import { StreamError } from "./frame-buffer.ts";
 import { postedSilenceMillis, SNAPSHOT_MESSAGE_BYTES_MAX, SNAPSHOTS_RECEIVED_MAX } from "./limits.ts";
 import { MessageDecoder } from "./message-codec.ts";
@@ -71,7 +72,7 @@ export class SnapshotReceiver {
     const { readTimeoutMillis } = host.timings;
     let silenceMillis = readTimeoutMillis;
     const chunks = bodyChunks(request, () => silenceMillis);
-    const ticket = headerText(request.headers, CAIRN_TICKET_HEADER);
+    const ticket = headerText(request.headers, PEER_HEADERS.ticket.name);
     const head = await this.#readHead(chunks, request, response);
     if (head === undefined) return;
     const { message } = head;
@@ -86,7 +87,10 @@ export class SnapshotReceiver {
     // A sender begins another snapshot only when it has given up the last, whose connection may have been cut in silence.
     const abandoned = this.#transfers.get(from)?.posted;
     if (abandoned?.complete === false) abandoned.destroy();
-    const pollMillis = Math.min(Number(headerText(request.headers, CAIRN_POLL_HEADER)), readTimeoutMillis);
+    const pollMillis = Math.min(
+      Number(headerText(request.headers, PEER_HEADERS.poll.name)),
+      readTimeoutMillis,
+    );
     let reply: Reply;
     if (ticket === "") {
       if (this.#transfers.has(from)) await this.#awaitEnd(from, readTimeoutMillis);

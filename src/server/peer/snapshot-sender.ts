@@ -7,19 +7,13 @@ import type { Writable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MemberId } from "../../base/brand.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Message } from "../../core/raft/message.ts";
 import type { SnapshotBody } from "../../member/network/transport.ts";
 import { sendQueueOf } from "../../node/net/send-queue.ts";
 import type { Logger } from "../../ports/logger.ts";
-import {
-  CAIRN_POLL_HEADER,
-  CAIRN_TICKET_HEADER,
-  type Introduction,
-  introductionHeaders,
-  MEMBER_REMOVED,
-  postFailure,
-} from "./compatibility.ts";
+import { type Introduction, introductionHeaders, MEMBER_REMOVED, postFailure } from "./compatibility.ts";
 import { type Call, type Dialer, readBody } from "./dialer.ts";
 import {
   type PeerTimings,
@@ -188,8 +182,8 @@ export class SnapshotSender {
       return true;
     });
     const headers = {
-      [CAIRN_TICKET_HEADER]: ticket,
-      [CAIRN_POLL_HEADER]: Math.ceil(silenceMillis / CHECKS_PER_TIMEOUT),
+      [PEER_HEADERS.ticket.name]: ticket,
+      [PEER_HEADERS.poll.name]: Math.ceil(silenceMillis / CHECKS_PER_TIMEOUT),
     };
     const ask = (call: Call): void => {
       poll = call.end(head);

@@ -3,14 +3,13 @@
 // (decision 340).
 import type { MemberId } from "../../base/brand.ts";
 import { latin1FromBytes } from "../../base/bytes.ts";
+import { PEER_HEADERS } from "../../base/peer-headers.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { type Message, MessageType } from "../../core/raft/message.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { Logger } from "../../ports/logger.ts";
 import type { Metronome } from "../../ports/metronome.ts";
 import {
-  CAIRN_HEARTBEAT_HEADER,
-  CAIRN_POSITION_HEADER,
   CLUSTER_ID_MISMATCH,
   compareVersions,
   headerText,
@@ -143,7 +142,7 @@ export class StreamReader {
       headers: {
         ...introductionHeaders(introduction),
         "X-Raft-To": hexId(remote),
-        ...(proposals === undefined ? {} : { [CAIRN_POSITION_HEADER]: positionText(proposals) }),
+        ...(proposals === undefined ? {} : { [PEER_HEADERS.position.name]: positionText(proposals) }),
       },
     };
     let body: Body | undefined;
@@ -251,9 +250,9 @@ export class StreamReader {
   #read({ headers }: ResponseHead): Body {
     const { activity, proposals, timings, metronome } = this.#options;
     this.#retire();
-    const start = parsePosition(headerText(headers, CAIRN_POSITION_HEADER));
+    const start = parsePosition(headerText(headers, PEER_HEADERS.position.name));
     if (start !== undefined) proposals?.resume(start);
-    const announced = Number.parseInt(headerText(headers, CAIRN_HEARTBEAT_HEADER), 10);
+    const announced = Number.parseInt(headerText(headers, PEER_HEADERS.heartbeat.name), 10);
     const stallMillis = announced > 0 ? announced * HEARTBEATS_MISSED_MAX : timings.readTimeoutMillis;
     const tickMillis = Math.min(stallMillis / HEARTBEATS_MISSED_MAX, timings.heartbeatIntervalMillis);
     const stream: Stream = {

@@ -450,7 +450,7 @@ async function promote(
   if (own.state === "stopped" && !(await isRunning(local)))
     throw new Refusal(`${local.name} has exited`, doctorOn(local.name), procedure.again());
   if (entry.isLearner) {
-    // A learner that has stopped may still count as caught up, and would be a voter that is down.
+    // On etcd, a learner that has stopped may still count as caught up, and would be a voter that is down.
     if (own.state !== "serving" && !rejectsLogin(own.failure))
       return `${local.name} does not serve: ${own.failure?.text}`;
     const promoted = await orProblem(

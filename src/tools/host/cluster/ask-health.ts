@@ -1,7 +1,7 @@
 // Adds to a survey what a read cannot show: each member's conditions, and whether it can flush. The test appends an entry
 // to the log, as `etcdctl endpoint health` does, but changes no data. It never rejects because of a member.
 
-import { CAIRN_CONDITIONS_HEADER } from "../../../base/version.ts";
+import { PEER_HEADERS } from "../../../base/peer-headers.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { httpGet } from "../../../client/transport/http-get.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../../member/health/conditions.ts";
@@ -45,7 +45,7 @@ export async function conditionsAtPeerPort(
   for (const url of peerUrls) {
     const page = await httpGet(`${url.replace(/\/$/, "")}/version`, access.timeoutMillis, access.peerTls);
     if (page.ok && page.code === 200)
-      return `${page.headers[CAIRN_CONDITIONS_HEADER] ?? ""}`.split(" ").filter(Boolean);
+      return `${page.headers[PEER_HEADERS.conditions.name] ?? ""}`.split(" ").filter(Boolean);
   }
   return undefined;
 }

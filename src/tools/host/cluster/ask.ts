@@ -1,6 +1,6 @@
 // Asks one port of a member who it is and which members it knows. It only reads, and never rejects because of a member.
 import { parseBigJson } from "../../../base/go/json.ts";
-import { CAIRN_VERSION_HEADER } from "../../../base/version.ts";
+import { PEER_HEADERS } from "../../../base/peer-headers.ts";
 import { RpcError } from "../../../client/errors.ts";
 import { ServiceClient } from "../../../client/services/service-client.ts";
 import { httpGet } from "../../../client/transport/http-get.ts";
@@ -143,7 +143,9 @@ export async function releaseOf(access: Access, peer: Peer): Promise<string | un
   for (const url of peerUrls) {
     const answer = await httpGet(`${url}/version`, access.timeoutMillis, access.peerTls);
     if (!answer.ok || answer.code !== 200) continue;
-    return CAIRN_VERSION_HEADER in answer.headers ? `Cairn ${answer.headers[CAIRN_VERSION_HEADER]}` : etcd;
+    return PEER_HEADERS.version.name in answer.headers
+      ? `Cairn ${answer.headers[PEER_HEADERS.version.name]}`
+      : etcd;
   }
   return undefined;
 }

@@ -270,6 +270,12 @@ const LISTS: readonly FindingCase[] = [
   },
   {
     finding: "learner.behind",
+    when: "with most of a long log",
+    observation: withStatus(LEARNER, "c", { raftIndex: 570_000 }),
+    says: "warning",
+  },
+  {
+    finding: "learner.behind",
     when: "without a leader",
     observation: withDown(LEARNER, "b"),
     says: "missing",

@@ -3,7 +3,7 @@
 import { EFFECTS } from "../../../../member/health/conditions.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
 import { logStep, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
-import { evidence, percentText } from "../../evidence.ts";
+import { evidence } from "../../evidence.ts";
 import {
   type ClusterFacts,
   cluster,
@@ -31,7 +31,14 @@ const STATUS = "endpoint status --cluster -w table";
 const LIST = "member list -w table";
 /** etcd promotes a learner that has at least this share of the leader's log. */
 const READY_SHARE = 0.9;
+/** In an old cluster that share allows weeks of lag. This allows for the writes between two members' statuses. */
+const LAG_ENTRIES_MAX = 10_000;
 const LEARNER_SECONDS = 15 * 60;
+
+/** The index from which a learner counts as caught up. */
+function readyIndex(leaderIndex: number): number {
+  return Math.max(Math.ceil(READY_SHARE * leaderIndex), leaderIndex - LAG_ENTRIES_MAX);
+}
 
 /** A check that needs the member list. */
 export function withList(
@@ -151,7 +158,7 @@ export const quorumFindings: readonly Finding[] = [
     id: "member.change-refused",
     title: "A membership change was refused",
     symptom: "`re-configuration failed due to not enough started members`, or `unhealthy cluster`.",
-    cause: "A member is down or has just connected, and the change could have cost the quorum.",
+    cause: "A member is down, is stalled or has just connected, and the change could have cost the quorum.",
     check: (observation) =>
       inLog(observation, "change-refused", (hit) => {
         // The signature reports a saved log.
@@ -182,19 +189,19 @@ export const quorumFindings: readonly Finding[] = [
       const newest = leader?.status?.raftIndex;
       if (newest === undefined) return "no status of the leader";
       const index = view.status?.raftIndex ?? 0;
-      if (index >= READY_SHARE * newest) return undefined;
+      if (index >= readyIndex(newest)) return undefined;
       const refused = gauge(leader?.metrics, "etcd_server_learner_promote_failures") ?? 0;
       const isLate = refused > 0 || (uptimeSeconds(observation, view) ?? 0) > LEARNER_SECONDS;
       return {
         severity: isLate ? "warning" : "info",
         subject: nameOf(view),
-        summary: `${nameOf(view)} has ${percentText(index / newest)} of the leader's log`,
+        summary: `${nameOf(view)} lacks ${newest - index} of the leader's log entries`,
         evidence: [
-          evidence("index in the log", `${index} of ${newest}`, percentText(READY_SHARE)),
+          evidence("index in the log", `${index} of ${newest}`, `${readyIndex(newest)}`),
           evidence("refused promotions", `${refused}`, undefined, "since the leader started"),
         ],
         fix: [
-          { text: "wait, and check that the share grows. If it does not, lower the write load." },
+          { text: "wait, and check that the gap shrinks. If it does not, lower the write load." },
           ...recoverySteps(observation, { kind: "promote", member: view.id }),
         ],
         verify: etcdctl(observation, STATUS),
@@ -210,8 +217,7 @@ export const quorumFindings: readonly Finding[] = [
       const uptime = uptimeSeconds(observation, view);
       const isOld = (uptime ?? 0) > LEARNER_SECONDS;
       const isReady =
-        (view.status?.raftIndex ?? 0) >=
-        READY_SHARE * (leader?.status?.raftIndex ?? Number.POSITIVE_INFINITY);
+        (view.status?.raftIndex ?? 0) >= readyIndex(leader?.status?.raftIndex ?? Number.POSITIVE_INFINITY);
       // With an even number of voters, this vote lets the cluster tolerate one more failure.
       const isNeeded = isReady && voters.length % 2 === 0;
       // A learner serves neither writes nor linearizable reads, and kubeadm's API server has no other member.
