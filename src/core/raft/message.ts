@@ -3,6 +3,7 @@
 
 import type { Index, MemberId, Term } from "../../base/brand.ts";
 import { EMPTY } from "../../base/bytes.ts";
+import type { JournalEnvelope } from "../../wire/generated/raftpb.ts";
 
 /** No member: no leader is known, or no vote was cast. */
 export const NONE: MemberId = 0n as MemberId;
@@ -41,6 +42,8 @@ export const MessageType = {
   MsgStorageApply: 21,
   MsgStorageApplyResp: 22,
   MsgForgetLeader: 23,
+  /** Between replicas on a journal, which share the peer transport. Raft has no rule for it. */
+  MsgJournal: 1000,
 } as const;
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
@@ -112,6 +115,8 @@ export type Message = {
   earlyCommitVersion: number;
   /** In a MsgHeartbeatResp, the last index that the follower has, perhaps only in memory. It acknowledges nothing. */
   receivedIndex: number;
+  /** In a MsgJournal or MsgProp between replicas on a journal, which validate it. Raft does not read it. */
+  journal: JournalEnvelope | undefined;
 };
 
 export const NO_ENTRIES: readonly Entry[] = [];
@@ -139,6 +144,7 @@ export function newMessage(type: MessageType, to: MemberId): Message {
     leaderFlushed: 0,
     earlyCommitVersion: 0,
     receivedIndex: 0,
+    journal: undefined,
   };
 }
 

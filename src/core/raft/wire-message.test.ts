@@ -40,6 +40,7 @@ function full(): Message {
     rejectHint: 4,
     context: utf8ToBytes("c"),
     responses: [],
+    journal: undefined,
     logSummary: utf8ToBytes("l"),
     leaderFlushed: 12,
     earlyCommitVersion: 1,

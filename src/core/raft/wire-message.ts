@@ -23,7 +23,8 @@ const ENTRY_TYPE_MAX = EntryType.ConfChangeV2;
  * always empty, because it is only used between a member and its own storage.
  */
 export function messageFromWire(wire: raftpb.Message): Message | string {
-  if (wire.type < 0 || wire.type > MESSAGE_TYPE_MAX) return `unknown message type ${wire.type}`;
+  if (wire.type < 0 || (wire.type > MESSAGE_TYPE_MAX && wire.type !== MessageType.MsgJournal))
+    return `unknown message type ${wire.type}`;
   const numbers = [
     wire.term,
     wire.logTerm,
@@ -58,6 +59,7 @@ export function messageFromWire(wire: raftpb.Message): Message | string {
     leaderFlushed: wire.leaderFlushed,
     earlyCommitVersion: wire.earlyCommitVersion,
     receivedIndex: wire.receivedIndex,
+    journal: wire.journal,
   };
 }
 

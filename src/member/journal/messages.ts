@@ -1,10 +1,11 @@
-// The messages between replicas, any of which may be lost. They travel in the fields of Raft's messages, so that the peer
-// streams carry them unchanged. No other file may know which field holds what, and the bytes must not change, because
-// replicas of two versions exchange them.
+// The messages between replicas, any of which may be lost. Each is a JournalEnvelope (raftpb.proto) in one extension field
+// of Raft's message, so that the peer transport carries it. Replicas of two releases exchange them, so a field never
+// changes its meaning, and unknown content is ignored.
 import type { MemberId } from "../../base/brand.ts";
 import { EntryType, type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
+import type { JournalEnvelopeContent } from "../../wire/generated/raftpb.ts";
 import type { Position } from "./local-log.ts";
-import { decodeRow, type Proposal, type Row, shortHash, shortHashBytes } from "./row.ts";
+import { decodeRow, type Proposal, type Row } from "./row.ts";
 
 /** Asks for the receiver's position (survey.ts). */
 export type Question = {
@@ -48,124 +49,93 @@ export type Envelope = {
   readonly message: JournalMessage;
 };
 
-export const WireType = {
-  /** MsgApp is not used because its stream omits fields. */
-  Row: MessageType.MsgHeartbeat,
-  Proposals: MessageType.MsgProp,
-  Registration: MessageType.MsgHeartbeatResp,
-  Read: MessageType.MsgReadIndex,
-  ReadResponse: MessageType.MsgReadIndexResp,
-  Question: MessageType.MsgPreVote,
-  Position: MessageType.MsgPreVoteResp,
-  BlindPosition: MessageType.MsgVoteResp,
-} as const;
-
 /** The part of a mark that fits into an envelope's `receiverMark`. */
 export function shortMark(mark: bigint): number {
   return Number(BigInt.asUintN(48, mark));
 }
 
-export function encodeEnvelope(envelope: Envelope): Message {
-  const wire = encodeContent(envelope.message, envelope.to);
-  wire.from = envelope.from;
-  wire.term = envelope.epoch;
-  wire.logTerm = envelope.generation;
-  wire.vote = envelope.mark as MemberId;
-  wire.rejectHint = envelope.receiverMark;
+export function encodeEnvelope({
+  from,
+  to,
+  epoch,
+  generation,
+  mark,
+  receiverMark,
+  message,
+}: Envelope): Message {
+  // The transport delivers a MsgProp at most once, and resumes it on a new stream (decision 340).
+  const wire = newMessage(message.kind === "proposals" ? MessageType.MsgProp : MessageType.MsgJournal, to);
+  if (message.kind === "proposals")
+    wire.entries = message.proposals.map(({ type, data }) => newEntry(0, 0, type, data));
+  wire.from = from;
+  wire.journal = { epoch, generation, mark, receiverMark, content: encodeContent(message) };
   return wire;
 }
 
-/** Returns undefined for a message that no replica sends. */
-export function decodeEnvelope(wire: Message): Envelope | undefined {
-  const { from, to, term: epoch, logTerm: generation, vote: mark, rejectHint: receiverMark } = wire;
-  const message = decodeContent(wire);
+/** Returns undefined for a message that no replica of this release sends. */
+export function decodeEnvelope({ type, from, to, entries, journal }: Message): Envelope | undefined {
+  if (journal === undefined || !areExact(journal.epoch, journal.generation)) return undefined;
+  const { epoch, generation, mark, receiverMark, content } = journal;
+  let message: JournalMessage | undefined;
+  if (type === MessageType.MsgProp) message = { kind: "proposals", proposals: entries };
+  else if (type === MessageType.MsgJournal && content !== undefined) message = decodeContent(content);
   return message && { from, to, epoch, generation, mark, receiverMark, message };
 }
 
-function encodeContent(message: JournalMessage, to: MemberId): Message {
+function encodeContent(message: JournalMessage): JournalEnvelopeContent | undefined {
   switch (message.kind) {
+    case "proposals":
+      return undefined;
+    case "row":
+      return { case: "row", value: message.row };
+    case "registration":
+      return {
+        case: "registration",
+        value: { change: message.proposal.data, appliedIndex: message.appliedIndex },
+      };
+    case "read":
+      return { case: "read", value: message };
+    case "read response":
+      return { case: "readResponse", value: message };
+    case "question":
+      return { case: "question", value: message };
+    case "position":
+      return { case: "positionReport", value: message };
+  }
+}
+
+function decodeContent(content: JournalEnvelopeContent): JournalMessage | undefined {
+  switch (content.case) {
     case "row": {
-      const { epoch, seq, hash, body } = message.row;
-      const wire = newMessage(WireType.Row, to);
-      wire.context = hash;
-      wire.entries = [newEntry(epoch, seq, EntryType.Normal, body)];
-      return wire;
-    }
-    case "proposals": {
-      const wire = newMessage(WireType.Proposals, to);
-      wire.entries = message.proposals.map(({ type, data }) => newEntry(0, 0, type, data));
-      return wire;
+      const { seq, epoch, hash, body } = content.value;
+      const row = decodeRow({ seq, epoch, hash: Uint8Array.from(hash), body });
+      return row && areExact(seq, epoch) ? { kind: "row", row } : undefined;
     }
     case "registration": {
-      const wire = newMessage(WireType.Registration, to);
-      wire.index = message.appliedIndex;
-      wire.entries = [newEntry(0, 0, message.proposal.type, message.proposal.data)];
-      return wire;
+      const { change, appliedIndex } = content.value;
+      const proposal = { type: EntryType.ConfChange, data: change };
+      return areExact(appliedIndex) ? { kind: "registration", proposal, appliedIndex } : undefined;
     }
-    case "read": {
-      const wire = newMessage(WireType.Read, to);
-      wire.context = message.round;
-      return wire;
-    }
-    case "read response": {
-      const wire = newMessage(WireType.ReadResponse, to);
-      wire.context = message.round;
-      wire.index = message.readIndex;
-      return wire;
+    case "read":
+      return { kind: "read", round: Uint8Array.from(content.value.round) };
+    case "readResponse": {
+      const { round, readIndex } = content.value;
+      return areExact(readIndex) ? { kind: "read response", round, readIndex } : undefined;
     }
     case "question": {
-      const wire = newMessage(WireType.Question, to);
-      wire.index = message.askedAt;
-      wire.commit = message.nextSeq;
-      return wire;
+      const { askedAt, nextSeq } = content.value;
+      return areExact(askedAt, nextSeq) ? { kind: "question", askedAt, nextSeq } : undefined;
     }
-    case "position": {
-      const wire = newMessage(message.isBlind ? WireType.BlindPosition : WireType.Position, to);
-      wire.index = message.askedAt;
-      wire.reject = message.hasNextRow;
-      if (message.position === undefined) return wire;
-      wire.commit = message.position.seq;
-      wire.context = shortHashBytes(message.position.hash);
-      return wire;
+    case "positionReport": {
+      const { position, askedAt, hasNextRow, isBlind } = content.value;
+      return areExact(askedAt, position?.seq)
+        ? { kind: "position", position, askedAt, hasNextRow, isBlind }
+        : undefined;
     }
   }
 }
 
-function decodeContent({
-  type,
-  index,
-  commit,
-  context,
-  entries,
-  reject,
-}: Message): JournalMessage | undefined {
-  const [entry] = entries;
-  switch (type) {
-    case WireType.Row: {
-      const hash = Uint8Array.from(context);
-      const row = entry && decodeRow({ seq: entry.index, epoch: entry.term, hash, body: entry.data });
-      return row && { kind: "row", row };
-    }
-    case WireType.Proposals:
-      return { kind: "proposals", proposals: entries };
-    case WireType.Registration:
-      return entry && { kind: "registration", proposal: entry, appliedIndex: index };
-    case WireType.Read:
-      return { kind: "read", round: Uint8Array.from(context) };
-    case WireType.ReadResponse:
-      return { kind: "read response", round: context, readIndex: index };
-    case WireType.Question:
-      return { kind: "question", askedAt: index, nextSeq: commit };
-    case WireType.Position:
-    case WireType.BlindPosition:
-      return {
-        kind: "position",
-        position: context.length === 8 ? { seq: commit, hash: shortHash({ hash: context }) } : undefined,
-        askedAt: index,
-        hasNextRow: reject,
-        isBlind: type === WireType.BlindPosition,
-      };
-    default:
-      return undefined;
-  }
+/** The decoder rounds numbers above 2^53. */
+function areExact(first: number, second = 0): boolean {
+  return Number.isSafeInteger(first) && Number.isSafeInteger(second);
 }

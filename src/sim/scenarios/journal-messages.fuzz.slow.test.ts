@@ -7,10 +7,11 @@ import { test } from "node:test";
 import type { MemberId } from "../../base/brand.ts";
 import { EntryType, type Message, MessageType, newEntry, newMessage } from "../../core/raft/message.ts";
 import type { JournalEngine } from "../../member/journal/journal-engine.ts";
-import { decodeEnvelope, type JournalMessage, shortMark, WireType } from "../../member/journal/messages.ts";
+import { decodeEnvelope, type JournalMessage, shortMark } from "../../member/journal/messages.ts";
 import { decodeRow, nextRow, type Row } from "../../member/journal/row.ts";
 import { nodeDigest } from "../../node/digest.ts";
 import { fuzzRuns } from "../../node/testing/fuzz-runs.ts";
+import { createJournalEnvelope, type JournalEnvelopeContent } from "../../wire/generated/raftpb.ts";
 import { SeededRandom } from "../random.ts";
 import { beginGet, converges, names, replicas, responseOf } from "../testing/replicas.ts";
 
@@ -19,16 +20,23 @@ const RUNS = fuzzRuns({ short: 1, long: 3 });
 const MESSAGES = 300;
 
 function randomMessage(random: SeededRandom, to: MemberId): Message {
-  const message = newMessage(random.pick(Object.values(random.once(4) ? MessageType : WireType)), to);
+  const message = newMessage(random.once(6) ? MessageType.MsgProp : MessageType.MsgJournal, to);
   const number = (): number => random.pick([0, random.below(100), Number.MAX_SAFE_INTEGER]);
-  message.index = number();
-  const isPosition = message.type === WireType.Position || message.type === WireType.BlindPosition;
-  // A position that the database lacks is evidence of a loss, and rightly stops the cluster.
-  message.context = random.bytes(random.pick([0, 7, 32, isPosition ? 0 : 8]));
-  const types =
-    message.type === WireType.Proposals
-      ? [EntryType.ConfChange, EntryType.ConfChangeV2]
-      : Object.values(EntryType);
+  const bytes = (): Uint8Array => random.bytes(random.pick([0, 7, 8, 32, random.below(48)]));
+  const content = random.pick<JournalEnvelopeContent>([
+    { case: "row", value: { seq: number(), epoch: number(), hash: bytes(), body: bytes() } },
+    { case: "registration", value: { change: bytes(), appliedIndex: number() } },
+    { case: "read", value: { round: bytes() } },
+    { case: "readResponse", value: { round: bytes(), readIndex: number() } },
+    { case: "question", value: { askedAt: number(), nextSeq: 0 } },
+    // A position that the database lacks is evidence of a loss, and rightly stops the cluster.
+    {
+      case: "positionReport",
+      value: { position: undefined, askedAt: number(), hasNextRow: false, isBlind: random.once(2) },
+    },
+  ]);
+  message.journal = { ...createJournalEnvelope(), content };
+  const types = [EntryType.ConfChange, EntryType.ConfChangeV2];
   message.entries = Array.from({ length: random.below(3) }, () =>
     newEntry(number(), number(), random.pick(types), random.bytes(random.below(48))),
   );

@@ -565,6 +565,50 @@ export const messageRows: Readonly<Record<string, readonly FieldRow[]>> = {
     ["leaderFlushed", "leaderFlushed", 1001, "uint64", false, "", ""],
     ["earlyCommitVersion", "earlyCommitVersion", 1002, "uint64", false, "", ""],
     ["receivedIndex", "receivedIndex", 1003, "uint64", false, "", ""],
+    ["journal", "journal", 1010, "message", false, "raftpb.JournalEnvelope", ""],
+  ],
+  "raftpb.JournalEnvelope": [
+    ["epoch", "epoch", 1, "uint64", false, "", ""],
+    ["generation", "generation", 2, "uint64", false, "", ""],
+    ["mark", "mark", 3, "uint64", false, "", ""],
+    ["receiverMark", "receiverMark", 4, "uint64", false, "", ""],
+    ["row", "row", 5, "message", false, "raftpb.JournalRow", "content"],
+    ["registration", "registration", 6, "message", false, "raftpb.JournalRegistration", "content"],
+    ["read", "read", 7, "message", false, "raftpb.JournalRead", "content"],
+    ["readResponse", "readResponse", 8, "message", false, "raftpb.JournalReadResponse", "content"],
+    ["question", "question", 9, "message", false, "raftpb.JournalQuestion", "content"],
+    ["positionReport", "positionReport", 10, "message", false, "raftpb.JournalPositionReport", "content"],
+  ],
+  "raftpb.JournalRow": [
+    ["seq", "seq", 1, "uint64", false, "", ""],
+    ["epoch", "epoch", 2, "uint64", false, "", ""],
+    ["hash", "hash", 3, "bytes", false, "", ""],
+    ["body", "body", 4, "bytes", false, "", ""],
+  ],
+  "raftpb.JournalRegistration": [
+    ["change", "change", 1, "bytes", false, "", ""],
+    ["appliedIndex", "appliedIndex", 2, "uint64", false, "", ""],
+  ],
+  "raftpb.JournalRead": [
+    ["round", "round", 1, "bytes", false, "", ""],
+  ],
+  "raftpb.JournalReadResponse": [
+    ["round", "round", 1, "bytes", false, "", ""],
+    ["readIndex", "readIndex", 2, "uint64", false, "", ""],
+  ],
+  "raftpb.JournalQuestion": [
+    ["askedAt", "askedAt", 1, "uint64", false, "", ""],
+    ["nextSeq", "nextSeq", 2, "uint64", false, "", ""],
+  ],
+  "raftpb.JournalPosition": [
+    ["seq", "seq", 1, "uint64", false, "", ""],
+    ["hash", "hash", 2, "uint64", false, "", ""],
+  ],
+  "raftpb.JournalPositionReport": [
+    ["position", "position", 1, "message", false, "raftpb.JournalPosition", ""],
+    ["askedAt", "askedAt", 2, "uint64", false, "", ""],
+    ["hasNextRow", "hasNextRow", 3, "bool", false, "", ""],
+    ["isBlind", "isBlind", 4, "bool", false, "", ""],
   ],
   "raftpb.HardState": [
     ["term", "term", 1, "uint64", false, "", ""],
@@ -675,7 +719,7 @@ export const enumRows: Readonly<Record<string, EnumRow>> = {
   "grpc.health.v1.HealthCheckResponse.ServingStatus": { 0: "UNKNOWN", 1: "SERVING", 2: "NOT_SERVING", 3: "SERVICE_UNKNOWN" },
   "mvccpb.Event.EventType": { 0: "PUT", 1: "DELETE" },
   "raftpb.EntryType": { 0: "EntryNormal", 1: "EntryConfChange", 2: "EntryConfChangeV2" },
-  "raftpb.MessageType": { 0: "MsgHup", 1: "MsgBeat", 2: "MsgProp", 3: "MsgApp", 4: "MsgAppResp", 5: "MsgVote", 6: "MsgVoteResp", 7: "MsgSnap", 8: "MsgHeartbeat", 9: "MsgHeartbeatResp", 10: "MsgUnreachable", 11: "MsgSnapStatus", 12: "MsgCheckQuorum", 13: "MsgTransferLeader", 14: "MsgTimeoutNow", 15: "MsgReadIndex", 16: "MsgReadIndexResp", 17: "MsgPreVote", 18: "MsgPreVoteResp", 19: "MsgStorageAppend", 20: "MsgStorageAppendResp", 21: "MsgStorageApply", 22: "MsgStorageApplyResp", 23: "MsgForgetLeader" },
+  "raftpb.MessageType": { 0: "MsgHup", 1: "MsgBeat", 2: "MsgProp", 3: "MsgApp", 4: "MsgAppResp", 5: "MsgVote", 6: "MsgVoteResp", 7: "MsgSnap", 8: "MsgHeartbeat", 9: "MsgHeartbeatResp", 10: "MsgUnreachable", 11: "MsgSnapStatus", 12: "MsgCheckQuorum", 13: "MsgTransferLeader", 14: "MsgTimeoutNow", 15: "MsgReadIndex", 16: "MsgReadIndexResp", 17: "MsgPreVote", 18: "MsgPreVoteResp", 19: "MsgStorageAppend", 20: "MsgStorageAppendResp", 21: "MsgStorageApply", 22: "MsgStorageApplyResp", 23: "MsgForgetLeader", 1000: "MsgJournal" },
   "raftpb.ConfChangeTransition": { 0: "ConfChangeTransitionAuto", 1: "ConfChangeTransitionJointImplicit", 2: "ConfChangeTransitionJointExplicit" },
   "raftpb.ConfChangeType": { 0: "ConfChangeAddNode", 1: "ConfChangeRemoveNode", 2: "ConfChangeUpdateNode", 3: "ConfChangeAddLearnerNode" },
 };

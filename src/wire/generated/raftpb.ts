@@ -36,6 +36,7 @@ export const MessageType = {
   MsgStorageApply: 21,
   MsgStorageApplyResp: 22,
   MsgForgetLeader: 23,
+  MsgJournal: 1000,
 } as const;
 export type MessageType = number;
 
@@ -251,10 +252,11 @@ export type Message = {
   leaderFlushed: number;
   earlyCommitVersion: number;
   receivedIndex: number;
+  journal: JournalEnvelope | undefined;
 };
 
 export function createMessage(): Message {
-  return { type: 0, to: 0n, from: 0n, term: 0, logTerm: 0, index: 0, entries: [], commit: 0, vote: 0n, snapshot: undefined, reject: false, rejectHint: 0, context: EMPTY, responses: [], logSummary: EMPTY, leaderFlushed: 0, earlyCommitVersion: 0, receivedIndex: 0 };
+  return { type: 0, to: 0n, from: 0n, term: 0, logTerm: 0, index: 0, entries: [], commit: 0, vote: 0n, snapshot: undefined, reject: false, rejectHint: 0, context: EMPTY, responses: [], logSummary: EMPTY, leaderFlushed: 0, earlyCommitVersion: 0, receivedIndex: 0, journal: undefined };
 }
 
 export function readMessage(r: Reader, m: Message): Message {
@@ -343,6 +345,12 @@ export function readMessage(r: Reader, m: Message): Message {
         m.receivedIndex = r.uint64Number();
         break;
       }
+      case 8082: {
+        const outer = r.enter();
+        m.journal = readJournalEnvelope(r, m.journal ?? createJournalEnvelope());
+        r.leave(outer);
+        break;
+      }
       default:
         r.skip(tag);
     }
@@ -370,6 +378,7 @@ export function sizeMessage(m: Message): number {
   if (m.leaderFlushed !== 0) { size += 2 + sizeUint64Number(m.leaderFlushed); }
   if (m.earlyCommitVersion !== 0) { size += 2 + sizeUint64Number(m.earlyCommitVersion); }
   if (m.receivedIndex !== 0) { size += 2 + sizeUint64Number(m.receivedIndex); }
+  if (m.journal !== undefined) { size += 2 + sizeDelimited(sizeJournalEnvelope(m.journal)); }
   return size;
 }
 
@@ -392,6 +401,7 @@ export function writeMessage(m: Message, out: Uint8Array, at: number): number {
   if (m.leaderFlushed !== 0) { out[at++] = 200; out[at++] = 62; at = writeUint64Number(m.leaderFlushed, out, at); }
   if (m.earlyCommitVersion !== 0) { out[at++] = 208; out[at++] = 62; at = writeUint64Number(m.earlyCommitVersion, out, at); }
   if (m.receivedIndex !== 0) { out[at++] = 216; out[at++] = 62; at = writeUint64Number(m.receivedIndex, out, at); }
+  if (m.journal !== undefined) { out[at++] = 146; out[at++] = 63; at = writeJournalEnvelope(m.journal, out, writeVarint32(sizeJournalEnvelope(m.journal), out, at)); }
   return at;
 }
 
@@ -403,6 +413,554 @@ export function encodeMessage(m: Message): Uint8Array {
   const out = allocate(sizeMessage(m));
   assertWritten(writeMessage(m, out, 0), out);
   forgetSizes();
+  return out;
+}
+
+export type JournalEnvelopeContent =
+  | { case: "row"; value: JournalRow }
+  | { case: "registration"; value: JournalRegistration }
+  | { case: "read"; value: JournalRead }
+  | { case: "readResponse"; value: JournalReadResponse }
+  | { case: "question"; value: JournalQuestion }
+  | { case: "positionReport"; value: JournalPositionReport };
+
+export type JournalEnvelope = {
+  epoch: number;
+  generation: number;
+  mark: bigint;
+  receiverMark: number;
+  content: JournalEnvelopeContent | undefined;
+};
+
+export function createJournalEnvelope(): JournalEnvelope {
+  return { epoch: 0, generation: 0, mark: 0n, receiverMark: 0, content: undefined };
+}
+
+export function readJournalEnvelope(r: Reader, m: JournalEnvelope): JournalEnvelope {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 8: {
+        m.epoch = r.uint64Number();
+        break;
+      }
+      case 16: {
+        m.generation = r.uint64Number();
+        break;
+      }
+      case 24: {
+        m.mark = r.uint64Bigint();
+        break;
+      }
+      case 32: {
+        m.receiverMark = r.uint64Number();
+        break;
+      }
+      case 42: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "row" ? before.value : createJournalRow();
+        m.content = { case: "row", value: readJournalRow(r, into) };
+        r.leave(outer);
+        break;
+      }
+      case 50: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "registration" ? before.value : createJournalRegistration();
+        m.content = { case: "registration", value: readJournalRegistration(r, into) };
+        r.leave(outer);
+        break;
+      }
+      case 58: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "read" ? before.value : createJournalRead();
+        m.content = { case: "read", value: readJournalRead(r, into) };
+        r.leave(outer);
+        break;
+      }
+      case 66: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "readResponse" ? before.value : createJournalReadResponse();
+        m.content = { case: "readResponse", value: readJournalReadResponse(r, into) };
+        r.leave(outer);
+        break;
+      }
+      case 74: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "question" ? before.value : createJournalQuestion();
+        m.content = { case: "question", value: readJournalQuestion(r, into) };
+        r.leave(outer);
+        break;
+      }
+      case 82: {
+        const outer = r.enter();
+        const before = m.content;
+        const into = before?.case === "positionReport" ? before.value : createJournalPositionReport();
+        m.content = { case: "positionReport", value: readJournalPositionReport(r, into) };
+        r.leave(outer);
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalEnvelope(m: JournalEnvelope): number {
+  let size = 0;
+  if (m.epoch !== 0) { size += 1 + sizeUint64Number(m.epoch); }
+  if (m.generation !== 0) { size += 1 + sizeUint64Number(m.generation); }
+  if (m.mark !== 0n) { size += 1 + sizeBigint(m.mark); }
+  if (m.receiverMark !== 0) { size += 1 + sizeUint64Number(m.receiverMark); }
+  const content = m.content;
+  if (content !== undefined) {
+    switch (content.case) {
+      case "row":
+        size += 1 + sizeDelimited(sizeJournalRow(content.value));
+        break;
+      case "registration":
+        size += 1 + sizeDelimited(sizeJournalRegistration(content.value));
+        break;
+      case "read":
+        size += 1 + sizeDelimited(sizeJournalRead(content.value));
+        break;
+      case "readResponse":
+        size += 1 + sizeDelimited(sizeJournalReadResponse(content.value));
+        break;
+      case "question":
+        size += 1 + sizeDelimited(sizeJournalQuestion(content.value));
+        break;
+      case "positionReport":
+        size += 1 + sizeDelimited(sizeJournalPositionReport(content.value));
+        break;
+    }
+  }
+  return size;
+}
+
+export function writeJournalEnvelope(m: JournalEnvelope, out: Uint8Array, at: number): number {
+  if (m.epoch !== 0) { out[at++] = 8; at = writeUint64Number(m.epoch, out, at); }
+  if (m.generation !== 0) { out[at++] = 16; at = writeUint64Number(m.generation, out, at); }
+  if (m.mark !== 0n) { out[at++] = 24; at = writeBigint(m.mark, out, at); }
+  if (m.receiverMark !== 0) { out[at++] = 32; at = writeUint64Number(m.receiverMark, out, at); }
+  const content = m.content;
+  if (content !== undefined) {
+    switch (content.case) {
+      case "row":
+        out[at++] = 42; at = writeJournalRow(content.value, out, writeVarint32(sizeJournalRow(content.value), out, at));
+        break;
+      case "registration":
+        out[at++] = 50; at = writeJournalRegistration(content.value, out, writeVarint32(sizeJournalRegistration(content.value), out, at));
+        break;
+      case "read":
+        out[at++] = 58; at = writeJournalRead(content.value, out, writeVarint32(sizeJournalRead(content.value), out, at));
+        break;
+      case "readResponse":
+        out[at++] = 66; at = writeJournalReadResponse(content.value, out, writeVarint32(sizeJournalReadResponse(content.value), out, at));
+        break;
+      case "question":
+        out[at++] = 74; at = writeJournalQuestion(content.value, out, writeVarint32(sizeJournalQuestion(content.value), out, at));
+        break;
+      case "positionReport":
+        out[at++] = 82; at = writeJournalPositionReport(content.value, out, writeVarint32(sizeJournalPositionReport(content.value), out, at));
+        break;
+    }
+  }
+  return at;
+}
+
+export function decodeJournalEnvelope(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalEnvelope {
+  return readJournalEnvelope(new Reader(bytes, start, end), createJournalEnvelope());
+}
+
+export function encodeJournalEnvelope(m: JournalEnvelope): Uint8Array {
+  const out = allocate(sizeJournalEnvelope(m));
+  assertWritten(writeJournalEnvelope(m, out, 0), out);
+  return out;
+}
+
+export type JournalRow = {
+  seq: number;
+  epoch: number;
+  hash: Uint8Array;
+  body: Uint8Array;
+};
+
+export function createJournalRow(): JournalRow {
+  return { seq: 0, epoch: 0, hash: EMPTY, body: EMPTY };
+}
+
+export function readJournalRow(r: Reader, m: JournalRow): JournalRow {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 8: {
+        m.seq = r.uint64Number();
+        break;
+      }
+      case 16: {
+        m.epoch = r.uint64Number();
+        break;
+      }
+      case 26: {
+        m.hash = r.bytesField();
+        break;
+      }
+      case 34: {
+        m.body = r.bytesField();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalRow(m: JournalRow): number {
+  let size = 0;
+  if (m.seq !== 0) { size += 1 + sizeUint64Number(m.seq); }
+  if (m.epoch !== 0) { size += 1 + sizeUint64Number(m.epoch); }
+  if (m.hash.length !== 0) { size += 1 + sizeDelimited(m.hash.length); }
+  if (m.body.length !== 0) { size += 1 + sizeDelimited(m.body.length); }
+  return size;
+}
+
+export function writeJournalRow(m: JournalRow, out: Uint8Array, at: number): number {
+  if (m.seq !== 0) { out[at++] = 8; at = writeUint64Number(m.seq, out, at); }
+  if (m.epoch !== 0) { out[at++] = 16; at = writeUint64Number(m.epoch, out, at); }
+  if (m.hash.length !== 0) { out[at++] = 26; at = writeBytes(m.hash, out, at); }
+  if (m.body.length !== 0) { out[at++] = 34; at = writeBytes(m.body, out, at); }
+  return at;
+}
+
+export function decodeJournalRow(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalRow {
+  return readJournalRow(new Reader(bytes, start, end), createJournalRow());
+}
+
+export function encodeJournalRow(m: JournalRow): Uint8Array {
+  const out = allocate(sizeJournalRow(m));
+  assertWritten(writeJournalRow(m, out, 0), out);
+  return out;
+}
+
+export type JournalRegistration = {
+  change: Uint8Array;
+  appliedIndex: number;
+};
+
+export function createJournalRegistration(): JournalRegistration {
+  return { change: EMPTY, appliedIndex: 0 };
+}
+
+export function readJournalRegistration(r: Reader, m: JournalRegistration): JournalRegistration {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 10: {
+        m.change = r.bytesField();
+        break;
+      }
+      case 16: {
+        m.appliedIndex = r.uint64Number();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalRegistration(m: JournalRegistration): number {
+  let size = 0;
+  if (m.change.length !== 0) { size += 1 + sizeDelimited(m.change.length); }
+  if (m.appliedIndex !== 0) { size += 1 + sizeUint64Number(m.appliedIndex); }
+  return size;
+}
+
+export function writeJournalRegistration(m: JournalRegistration, out: Uint8Array, at: number): number {
+  if (m.change.length !== 0) { out[at++] = 10; at = writeBytes(m.change, out, at); }
+  if (m.appliedIndex !== 0) { out[at++] = 16; at = writeUint64Number(m.appliedIndex, out, at); }
+  return at;
+}
+
+export function decodeJournalRegistration(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalRegistration {
+  return readJournalRegistration(new Reader(bytes, start, end), createJournalRegistration());
+}
+
+export function encodeJournalRegistration(m: JournalRegistration): Uint8Array {
+  const out = allocate(sizeJournalRegistration(m));
+  assertWritten(writeJournalRegistration(m, out, 0), out);
+  return out;
+}
+
+export type JournalRead = {
+  round: Uint8Array;
+};
+
+export function createJournalRead(): JournalRead {
+  return { round: EMPTY };
+}
+
+export function readJournalRead(r: Reader, m: JournalRead): JournalRead {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 10: {
+        m.round = r.bytesField();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalRead(m: JournalRead): number {
+  let size = 0;
+  if (m.round.length !== 0) { size += 1 + sizeDelimited(m.round.length); }
+  return size;
+}
+
+export function writeJournalRead(m: JournalRead, out: Uint8Array, at: number): number {
+  if (m.round.length !== 0) { out[at++] = 10; at = writeBytes(m.round, out, at); }
+  return at;
+}
+
+export function decodeJournalRead(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalRead {
+  return readJournalRead(new Reader(bytes, start, end), createJournalRead());
+}
+
+export function encodeJournalRead(m: JournalRead): Uint8Array {
+  const out = allocate(sizeJournalRead(m));
+  assertWritten(writeJournalRead(m, out, 0), out);
+  return out;
+}
+
+export type JournalReadResponse = {
+  round: Uint8Array;
+  readIndex: number;
+};
+
+export function createJournalReadResponse(): JournalReadResponse {
+  return { round: EMPTY, readIndex: 0 };
+}
+
+export function readJournalReadResponse(r: Reader, m: JournalReadResponse): JournalReadResponse {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 10: {
+        m.round = r.bytesField();
+        break;
+      }
+      case 16: {
+        m.readIndex = r.uint64Number();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalReadResponse(m: JournalReadResponse): number {
+  let size = 0;
+  if (m.round.length !== 0) { size += 1 + sizeDelimited(m.round.length); }
+  if (m.readIndex !== 0) { size += 1 + sizeUint64Number(m.readIndex); }
+  return size;
+}
+
+export function writeJournalReadResponse(m: JournalReadResponse, out: Uint8Array, at: number): number {
+  if (m.round.length !== 0) { out[at++] = 10; at = writeBytes(m.round, out, at); }
+  if (m.readIndex !== 0) { out[at++] = 16; at = writeUint64Number(m.readIndex, out, at); }
+  return at;
+}
+
+export function decodeJournalReadResponse(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalReadResponse {
+  return readJournalReadResponse(new Reader(bytes, start, end), createJournalReadResponse());
+}
+
+export function encodeJournalReadResponse(m: JournalReadResponse): Uint8Array {
+  const out = allocate(sizeJournalReadResponse(m));
+  assertWritten(writeJournalReadResponse(m, out, 0), out);
+  return out;
+}
+
+export type JournalQuestion = {
+  askedAt: number;
+  nextSeq: number;
+};
+
+export function createJournalQuestion(): JournalQuestion {
+  return { askedAt: 0, nextSeq: 0 };
+}
+
+export function readJournalQuestion(r: Reader, m: JournalQuestion): JournalQuestion {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 8: {
+        m.askedAt = r.uint64Number();
+        break;
+      }
+      case 16: {
+        m.nextSeq = r.uint64Number();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalQuestion(m: JournalQuestion): number {
+  let size = 0;
+  if (m.askedAt !== 0) { size += 1 + sizeUint64Number(m.askedAt); }
+  if (m.nextSeq !== 0) { size += 1 + sizeUint64Number(m.nextSeq); }
+  return size;
+}
+
+export function writeJournalQuestion(m: JournalQuestion, out: Uint8Array, at: number): number {
+  if (m.askedAt !== 0) { out[at++] = 8; at = writeUint64Number(m.askedAt, out, at); }
+  if (m.nextSeq !== 0) { out[at++] = 16; at = writeUint64Number(m.nextSeq, out, at); }
+  return at;
+}
+
+export function decodeJournalQuestion(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalQuestion {
+  return readJournalQuestion(new Reader(bytes, start, end), createJournalQuestion());
+}
+
+export function encodeJournalQuestion(m: JournalQuestion): Uint8Array {
+  const out = allocate(sizeJournalQuestion(m));
+  assertWritten(writeJournalQuestion(m, out, 0), out);
+  return out;
+}
+
+export type JournalPosition = {
+  seq: number;
+  hash: bigint;
+};
+
+export function createJournalPosition(): JournalPosition {
+  return { seq: 0, hash: 0n };
+}
+
+export function readJournalPosition(r: Reader, m: JournalPosition): JournalPosition {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 8: {
+        m.seq = r.uint64Number();
+        break;
+      }
+      case 16: {
+        m.hash = r.uint64Bigint();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalPosition(m: JournalPosition): number {
+  let size = 0;
+  if (m.seq !== 0) { size += 1 + sizeUint64Number(m.seq); }
+  if (m.hash !== 0n) { size += 1 + sizeBigint(m.hash); }
+  return size;
+}
+
+export function writeJournalPosition(m: JournalPosition, out: Uint8Array, at: number): number {
+  if (m.seq !== 0) { out[at++] = 8; at = writeUint64Number(m.seq, out, at); }
+  if (m.hash !== 0n) { out[at++] = 16; at = writeBigint(m.hash, out, at); }
+  return at;
+}
+
+export function decodeJournalPosition(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalPosition {
+  return readJournalPosition(new Reader(bytes, start, end), createJournalPosition());
+}
+
+export function encodeJournalPosition(m: JournalPosition): Uint8Array {
+  const out = allocate(sizeJournalPosition(m));
+  assertWritten(writeJournalPosition(m, out, 0), out);
+  return out;
+}
+
+export type JournalPositionReport = {
+  position: JournalPosition | undefined;
+  askedAt: number;
+  hasNextRow: boolean;
+  isBlind: boolean;
+};
+
+export function createJournalPositionReport(): JournalPositionReport {
+  return { position: undefined, askedAt: 0, hasNextRow: false, isBlind: false };
+}
+
+export function readJournalPositionReport(r: Reader, m: JournalPositionReport): JournalPositionReport {
+  while (r.at < r.end) {
+    const tag = r.tag();
+    switch (tag) {
+      case 10: {
+        const outer = r.enter();
+        m.position = readJournalPosition(r, m.position ?? createJournalPosition());
+        r.leave(outer);
+        break;
+      }
+      case 16: {
+        m.askedAt = r.uint64Number();
+        break;
+      }
+      case 24: {
+        m.hasNextRow = r.bool();
+        break;
+      }
+      case 32: {
+        m.isBlind = r.bool();
+        break;
+      }
+      default:
+        r.skip(tag);
+    }
+  }
+  return m;
+}
+
+export function sizeJournalPositionReport(m: JournalPositionReport): number {
+  let size = 0;
+  if (m.position !== undefined) { size += 1 + sizeDelimited(sizeJournalPosition(m.position)); }
+  if (m.askedAt !== 0) { size += 1 + sizeUint64Number(m.askedAt); }
+  if (m.hasNextRow) { size += 1 + 1; }
+  if (m.isBlind) { size += 1 + 1; }
+  return size;
+}
+
+export function writeJournalPositionReport(m: JournalPositionReport, out: Uint8Array, at: number): number {
+  if (m.position !== undefined) { out[at++] = 10; at = writeJournalPosition(m.position, out, writeVarint32(sizeJournalPosition(m.position), out, at)); }
+  if (m.askedAt !== 0) { out[at++] = 16; at = writeUint64Number(m.askedAt, out, at); }
+  if (m.hasNextRow) { out[at++] = 24; out[at++] = 1; }
+  if (m.isBlind) { out[at++] = 32; out[at++] = 1; }
+  return at;
+}
+
+export function decodeJournalPositionReport(bytes: Uint8Array, start = 0, end: number = bytes.length): JournalPositionReport {
+  return readJournalPositionReport(new Reader(bytes, start, end), createJournalPositionReport());
+}
+
+export function encodeJournalPositionReport(m: JournalPositionReport): Uint8Array {
+  const out = allocate(sizeJournalPositionReport(m));
+  assertWritten(writeJournalPositionReport(m, out, 0), out);
   return out;
 }
 
