@@ -1,5 +1,7 @@
 // Tests that a Cairn member refuses membership changes that would rely on a stalled or frozen member, also if all the
 // others run etcd, which reports no conditions. Each fault begins in an idle cluster, just before the request.
+import { testLearner } from "../../../src/tools/host/cluster/ask-health.ts";
+import { probe } from "../../../src/tools/host/cluster/survey.ts";
 import { type Case, match } from "../../lib/case.ts";
 import type { Cluster, ClusterMember } from "../../lib/cluster.ts";
 import { underLoad, withCluster } from "../../lib/cluster-case.ts";
@@ -47,7 +49,20 @@ async function refusesUnsafeChanges(cluster: Cluster, command: ServerCommand, le
   );
 }
 
-export const unsafeChangeCases: readonly Case[] = ["Cairn", "etcd"].flatMap((others) =>
+async function findsStalledLearner(cluster: Cluster): Promise<void> {
+  const first = cluster.members[0]!;
+  const learner = await cluster.add(await withDegradedDisk(first.server.command), true);
+  const access = { options: {}, peerTls: undefined, timeoutMillis: 5000 };
+  const ask = ({ name, server }: ClusterMember, isLearner: boolean) =>
+    probe({ id: "", name, peerUrls: [server.peerUrl], clientUrls: [server.clientUrl], isLearner }, access);
+  const [own, via] = [await ask(learner, true), await ask(first, false)];
+  await until(async () => (await testLearner(own, via, access)) === undefined, "a healthy learner to pass");
+  delayFsyncs(learner.server, "stall");
+  const problem = await testLearner(own, via, access).finally(() => delayFsyncs(learner.server, 0));
+  match(problem ?? "", /has not stored a test write/, "the test of a stalled learner");
+}
+
+const refusalCases = ["Cairn", "etcd"].flatMap((others) =>
   ["leader", "follower"].map(
     (role): Case => ({
       name: `membership: a ${role} among ${others} members relies on none that is stalled or frozen`,
@@ -62,3 +77,13 @@ export const unsafeChangeCases: readonly Case[] = ["Cairn", "etcd"].flatMap((oth
     }),
   ),
 );
+
+export const unsafeChangeCases: readonly Case[] = [
+  ...refusalCases,
+  {
+    name: "membership: on etcd, the test before a join's promotion finds a disk that has just stalled",
+    limitMs: 180_000,
+    longOnly: true,
+    run: async () => withCluster([await realEtcd()], findsStalledLearner),
+  },
+];

@@ -243,7 +243,8 @@ test("a snapshot that does not fit is refused, and is not sent again and again",
 });
 
 test("a member that has stopped applying follows a leader that has joined since", async () => {
-  const { cluster, small, a, b } = await overfilled();
+  // The strict check would not add a voter in reliance on the small member.
+  const { cluster, small, a, b } = await overfilled({ strictReconfigCheck: false });
   await cluster.pass(6000);
   const url = "http://joined:2380";
   const add = encodeMemberAddRequest({ peerUrls: [url], isLearner: false });

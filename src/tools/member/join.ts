@@ -14,6 +14,7 @@ import { nodeDisk } from "../../node/disk.ts";
 import { createDirectories } from "../../node/durable-files.ts";
 import { AlarmType } from "../../wire/generated/etcdserverpb.ts";
 import { orProblem } from "../host/cluster/ask.ts";
+import { testLearner } from "../host/cluster/ask-health.ts";
 import {
   type Listed,
   listed,
@@ -453,6 +454,8 @@ async function promote(
     // On etcd, a learner that has stopped may still count as caught up, and would be a voter that is down.
     if (own.state !== "serving" && !rejectsLogin(own.failure))
       return `${local.name} does not serve: ${own.failure?.text}`;
+    const problem = await testLearner(own, cluster.via, access);
+    if (problem !== undefined) return problem;
     const promoted = await orProblem(
       cluster.call((client) => client.cluster.memberPromote(numericId(id), options)),
     );

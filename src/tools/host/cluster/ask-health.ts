@@ -7,7 +7,7 @@ import { httpGet } from "../../../client/transport/http-get.ts";
 import { CONDITION_NAMES, EFFECTS } from "../../../member/health/conditions.ts";
 import { type Access, metricsAt, orProblem, withClient } from "./ask.ts";
 import { failureOf } from "./failure.ts";
-import type { Peer } from "./peer.ts";
+import { nameOf, type Peer } from "./peer.ts";
 
 export async function withHealth(peer: Peer, access: Access): Promise<Peer> {
   // The test comes first, because an idle member notices a frozen disk only when it writes.
@@ -34,6 +34,26 @@ function testFlush({ endpoint }: Peer, access: Access): Promise<Peer["flush"]> {
     // An election or an overload can fail one request of a healthy member.
     return first.failure === undefined || first.failure.kind === "silent" ? first : await once();
   });
+}
+
+/**
+ * Says why a learner must not be promoted, because an etcd leader would promote one whose disk hangs. This is the test of
+ * member/health/write-probe.ts. A learner serves linearizable reads only on its peer port; if that does not admit
+ * this tool, the decision is left to the leader.
+ */
+export async function testLearner(learner: Peer, via: Peer, access: Access): Promise<string | undefined> {
+  const failure = (await testFlush(via, access))?.failure;
+  if (failure !== undefined) return `${nameOf(via)} did not complete a test write (${failure.text})`;
+  for (const url of learner.peerUrls) {
+    const responds = async (path: string): Promise<boolean> => {
+      const page = await httpGet(`${url.replace(/\/$/, "")}${path}`, access.timeoutMillis, access.peerTls);
+      return page.ok && page.code < 500;
+    };
+    if (!(await responds("/members"))) continue;
+    const hasStored = (await responds("/downgrade/enabled")) && (await responds("/downgrade/enabled"));
+    return hasStored ? undefined : `${nameOf(learner)} has not stored a test write`;
+  }
+  return undefined;
 }
 
 /** The peer port needs no login, and also responds while the member refuses its clients. */
