@@ -4,17 +4,14 @@
 import type { MemberId } from "../../base/brand.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { sleep } from "../../ports/clock.ts";
-import { AlarmAction, encodeAlarmRequest } from "../../wire/generated/etcdserverpb.ts";
 import type { MemberTest, Probe, ProbeResult } from "../membership/reconfiguration.ts";
 import { askTimeoutMillis } from "../network/peer-reports.ts";
 import type { CairnTraits } from "../network/transport.ts";
 import type { Replica } from "../replica.ts";
 import { EtcdFault } from "../requests/fault.ts";
-import { RequestField } from "../requests/request.ts";
+import { LIST_ALARMS, RequestField } from "../requests/request.ts";
 import { allow } from "./conditions.ts";
 
-/** Not an empty entry, at which an etcd leader would restart all leases. */
-const LIST_ALARMS = encodeAlarmRequest({ action: AlarmAction.GET, memberId: 0n, alarm: 0 });
 /** The pause between two requests to a member doubles up to this. */
 const PAUSE_MILLIS_MAX = 100;
 
