@@ -22,10 +22,9 @@ export type Config = {
   /**
    * The random delay between the election timeout and the election, as a number of ticks in [from, below). The default
    * is [0, electionTick), as in etcd. If this option is set, a candidate in an undecided election also retries after
-   * this delay when a voter rejects it, instead of waiting for another election timeout, and simultaneous
-   * pre-candidates break their tie by id.
+   * this delay when a voter rejects it, instead of waiting for another election timeout.
    */
-  readonly electionDelay?: { readonly from: number; readonly below: number };
+  readonly electionDelay?: { readonly from: number; readonly below: number } | undefined;
   readonly storage: Storage;
   readonly logger: RaftLogger;
   /** Returns an integer in [0, bound). Randomizes the election timeouts. */

@@ -28,14 +28,24 @@ test("pre-vote: a rejection with a higher term makes the pre-candidate a followe
   assert.equal(node.state, StateType.Follower);
 });
 
-test("a candidate that cannot win does not keep a slower member from campaigning", () => {
-  const node = newLeader();
-  const sent = Array.from({ length: 10 }).flatMap(() => {
-    const [response] = node.step(T.MsgVote, 2, { term: node.raw.term + 1, index: 0, logTerm: 0 });
-    assert.equal(response?.reject, true);
-    return node.ticks(5);
-  });
-  assert.ok(sent.some(({ type }) => type === T.MsgVote));
+test("a member that avoids leadership campaigns late, and the votes that it grants do not restart that wait", () => {
+  const node = new LoneNode(1, { voters: [1, 2, 3], avoidsLeadership: () => true, random: () => 0 });
+  const campaignsWithin = (ticks: number): boolean =>
+    node.ticks(ticks).some(({ type }) => type === T.MsgVote);
+  assert.equal(campaignsWithin(29), false);
+  node.step(T.MsgHeartbeat, 2, { term: 1 });
+  assert.equal(campaignsWithin(29), false);
+  assert.equal(node.step(T.MsgVote, 3, { term: 2 })[0]?.reject, false);
+  assert.equal(campaignsWithin(10), true);
+});
+
+test("a pre-candidate that grants the pre-vote of another one can still win its own", () => {
+  const node = delayed({ from: 1, below: 6 }, 0);
+  node.raw.campaign();
+  node.pump();
+  assert.equal(node.step(T.MsgPreVote, 3, { term: 1 })[0]?.reject, false);
+  node.step(T.MsgPreVoteResp, 2, { term: 1 });
+  assert.equal(node.state, StateType.Candidate);
 });
 
 test("check quorum: a leader without responses steps down; members with a leader ignore candidates", () => {

@@ -112,24 +112,8 @@ export function handleVoteRequest(raft: Raft, message: Message): void {
   if (grants && message.type === MessageType.MsgVote) {
     raft.vote = message.from;
     raft.electionElapsed = 0;
-  } else if (grants && yieldsTo(raft, message)) {
-    raft.tracker.resetVotes();
-    raft.tracker.recordVote(raft.id, false);
   }
   respondToVote(raft, message, grants);
-}
-
-/**
- * Of two pre-candidates, one withdraws its own pre-vote for this round: the one that still waits although the other has
- * responded, or else the one with the lower id. Otherwise both would win it and split the election, which costs an fsync
- * on every voter.
- */
-function yieldsTo(raft: Raft, { from }: Message): boolean {
-  return (
-    raft.retriesSplitElectionSoon &&
-    raft.state === StateType.PreCandidate &&
-    (raft.tracker.hasVoted(from) || from > raft.id)
-  );
 }
 
 function hasAllEntries(raft: Raft, { index, logTerm: term }: Message): boolean {

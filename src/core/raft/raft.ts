@@ -60,6 +60,8 @@ export class Raft {
    */
   electionElapsed = 0;
   heartbeatElapsed = 0;
+  /** Ticks since this member last was the leader or heard from one. */
+  leaderlessTicks = 0;
   /** The next campaign begins at this electionElapsed. See also retryElectionSoon(). */
   randomizedElectionTimeout = 0;
 

@@ -67,14 +67,9 @@ export class RawNode {
     return bootstrap(this.#raft, peers);
   }
 
-  /** Advances raft's logical clock by one tick. A "passive" follower forgets a silent leader, but does not campaign. */
-  tick(how?: "passive"): void {
-    const raft = this.#raft;
-    if (how === undefined) tick(raft);
-    else {
-      raft.log.retryUnreadable();
-      if (++raft.electionElapsed >= raft.randomizedElectionTimeout) this.forgetLeader();
-    }
+  /** Advances raft's logical clock by one tick. */
+  tick(): void {
+    tick(this.#raft);
   }
 
   /** Makes a leader send heartbeats now instead of at the next heartbeat tick. */

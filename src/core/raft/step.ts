@@ -85,6 +85,7 @@ function fromLeader(rule: Rule): Rule {
     if (raft.state !== StateType.Follower) becomeFollower(raft, raft.term, message.from);
     raft.lead = message.from;
     raft.electionElapsed = 0;
+    raft.leaderlessTicks = 0;
     rule(raft, message);
   };
 }

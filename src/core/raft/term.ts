@@ -27,19 +27,9 @@ export function reconcileTerms(raft: Raft, message: Message): boolean {
   raft.logger.info(
     `${raft.name} [term: ${raft.term}] ${verb} a ${describeMessageType(message.type)} message with ${relation} term from ${message.from.toString(16)} [term: ${message.term}]`,
   );
-  if (isAhead) adoptTerm(raft, message);
-  return isAhead;
-}
-
-/**
- * As in figure 2, and unlike in etcd, a vote request restarts a leaderless member's timer only if it is granted. Some members
- * wait longer than others (decision 030), and a candidate that cannot win would otherwise restart their timers forever.
- */
-function adoptTerm(raft: Raft, { type, term }: Message): void {
-  const { electionElapsed, lead } = raft;
   // The leader is set to unknown here. If the sender is the leader, the message's handler records it.
-  becomeFollower(raft, term, NONE);
-  if (type === MessageType.MsgVote && lead === NONE) raft.electionElapsed = electionElapsed;
+  if (isAhead) becomeFollower(raft, message.term, NONE);
+  return isAhead;
 }
 
 /**

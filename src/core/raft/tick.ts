@@ -8,16 +8,16 @@ import { checkQuorum } from "./step-leader/check-quorum.ts";
 
 /**
  * A member that avoids leadership lets the others campaign first, for this many election timeouts. It must campaign in the end,
- * because it may have the only log that can win.
+ * because it may be the only one that can win. So the votes that it grants do not restart this wait.
  */
 const AVOIDING_TIMEOUTS = 2;
 
 export function tick(raft: Raft): void {
   raft.log.retryUnreadable();
   const leads = raft.state === StateType.Leader;
-  const delay = raft.avoidsLeadership() ? AVOIDING_TIMEOUTS * raft.electionTimeout : 0;
-  const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout + delay;
-  if (++raft.electionElapsed >= timeout && (leads || promotable(raft))) {
+  const timeout = leads ? raft.electionTimeout : raft.randomizedElectionTimeout;
+  raft.leaderlessTicks = leads ? 0 : raft.leaderlessTicks + 1;
+  if (++raft.electionElapsed >= timeout && (leads || (promotable(raft) && !defersToOthers(raft)))) {
     raft.electionElapsed = 0;
     abortLeaderTransfer(raft);
     if (!leads) campaign(raft);
@@ -28,4 +28,15 @@ export function tick(raft: Raft): void {
     raft.heartbeatElapsed = 0;
     broadcastHeartbeat(raft);
   }
+}
+
+function defersToOthers({
+  avoidsLeadership,
+  leaderlessTicks,
+  randomizedElectionTimeout,
+  electionTimeout,
+}: Raft): boolean {
+  return (
+    avoidsLeadership() && leaderlessTicks < randomizedElectionTimeout + AVOIDING_TIMEOUTS * electionTimeout
+  );
 }

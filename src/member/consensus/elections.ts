@@ -28,15 +28,16 @@ type Timing = {
   readonly heartbeatMillis: number;
   readonly preVote: boolean;
 };
-type OwnDisk = Pick<LogThread, "isStoringVote" | "flushingMillis">;
+type OwnDisk = Pick<LogThread, "isStoringVote">;
 
 /** Keeps a member from starting or supporting a new election while the votes of the last one wait for a disk. */
 export class ElectionTimer {
   readonly #node: RawNode;
   readonly #disk: OwnDisk;
   readonly #timing: Timing;
-  /** Without a leader, only one in this many ticks counts. */
-  #slowdown = 1;
+  /** How many of this member's campaigns without pre-vote were answered since there was a leader, and the last one's term. */
+  #campaigns = 0;
+  #answeredTerm = 0;
   #skipped = 0;
   #transferredAt = Number.NEGATIVE_INFINITY;
 
@@ -54,13 +55,15 @@ export class ElectionTimer {
 
   /** Call before raft handles `message`. Returns false if it must be dropped. */
   admits(message: Message): boolean {
-    const { type, term, reject } = message;
+    const { type, term } = message;
     const isTransfer =
       type === MessageType.MsgTimeoutNow || (type === MessageType.MsgVote && isTransferRequest(message));
     if (isTransfer && term >= this.#node.term) this.transferBegun();
-    // With pre-vote, a late vote still finds its candidate in the same term.
-    if (type === MessageType.MsgVoteResp && !reject && term < this.#node.term && !this.#timing.preVote)
-      this.#slowdown = Math.min(2 * this.#slowdown, SLOWDOWN_MAX);
+    if (this.#node.lead !== NONE) this.endBackoff();
+    else if (type === MessageType.MsgVoteResp && term > this.#answeredTerm && !this.#timing.preVote) {
+      this.#answeredTerm = term;
+      this.#campaigns++;
+    }
     // The response would leave together with the vote, and depose the leader that this vote elects.
     return type !== MessageType.MsgPreVote || !this.#disk.isStoringVote;
   }
@@ -69,18 +72,27 @@ export class ElectionTimer {
     this.#transferredAt = this.#timing.clock.now();
   }
 
+  /** Call when a member has connected, because the next campaign may find a quorum that the earlier ones lacked. */
+  endBackoff(): void {
+    this.#campaigns = 0;
+  }
+
   /** Advances the clock of a member that is neither the leader nor the only voter. */
   tick(): void {
-    const { electionTicks, heartbeatMillis } = this.#timing;
     const node = this.#node;
-    if (node.lead !== NONE) this.#slowdown = 1;
-    else if (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown) {
+    if (node.lead === NONE && (this.#disk.isStoringVote || ++this.#skipped < this.#slowdown)) {
       node.log.retryUnreadable();
       return;
     }
     this.#skipped = 0;
-    // A member with a stalled disk must not campaign: it would depose the leader, and could not store its own vote.
-    const isStalled = (this.#disk.flushingMillis ?? 0) > electionTicks * heartbeatMillis;
-    node.tick(isStalled ? "passive" : undefined);
+    node.tick();
+  }
+
+  /**
+   * Without a leader, only one in this many ticks counts. Without pre-vote, every campaign ends the election before it. So a
+   * candidate that fails repeatedly must leave time for slow votes, and for a member that can win.
+   */
+  get #slowdown(): number {
+    return Math.min(Math.max(1, this.#campaigns), SLOWDOWN_MAX);
   }
 }

@@ -70,10 +70,9 @@ export class Inbox {
     return fits;
   }
 
-  /** A leader sends a heartbeat immediately, to learn which entries the member is missing. */
   reportConnected(id: MemberId): void {
     this.#parts.history.forget(id);
-    this.#report((node) => node.beat());
+    this.#parts.electionTimer.endBackoff();
   }
 
   reportUnreachable(id: MemberId): void {

@@ -151,6 +151,16 @@ test("a response without a write of its own waits only for earlier writes", () =
   assert.equal(writer.flushes.length, 1);
 });
 
+test("a hung disk holds only the newest pre-vote for each member", () => {
+  const { writer, log, delivered } = thread();
+  log.append(append([1], []), true);
+  log.flush(false);
+  for (const to of [LEADER, OTHER, LEADER, OTHER])
+    log.append({ ...append([], []), responses: [newMessage(MessageType.MsgPreVoteResp, to)] }, false);
+  writer.flushes[0]!();
+  assert.deepEqual(delivered, ["1:0", "2:0"]);
+});
+
 test("an idle log on a fast disk uses a blocking fsync", () => {
   const { writer, log, delivered } = thread();
   writer.prefersSync = true;

@@ -34,7 +34,10 @@ export interface FlushGate {
 export type LogThreadOptions = {
   readonly gate?: FlushGate | undefined;
   readonly votes?: VoteStore | undefined;
-  readonly writer: LogWriter;
+  readonly writer: Pick<
+    LogWriter,
+    "append" | "flush" | "tryFlushSync" | "prefersSync" | "failed" | "writtenMillis"
+  >;
   readonly clock: Clock;
   /** See Ticker. Only a flush that blocks the thread is timed with `clock`. */
   readonly runningMillis: () => number;
@@ -241,14 +244,17 @@ function hardStateOf({ term, vote, commit }: Message): HardState | undefined {
 function join(list: Message[], responses: readonly Message[]): void {
   for (let i = 0; i < responses.length; i++) {
     const next = responses[i]!;
-    const known = list.findIndex((earlier) => covers(next, earlier) || isRejectedAgain(next, earlier));
+    const known = list.findIndex((earlier) => covers(next, earlier) || isRepeated(next, earlier));
     if (known >= 0) list.splice(known, 1);
     list.push(next);
   }
 }
 
-/** The leader needs only the newest rejection, and a stalled disk must not collect one for each of its messages. */
-function isRejectedAgain(next: Message, earlier: Message): boolean {
-  const isRejection = ({ type, reject }: Message): boolean => reject && type === MessageType.MsgAppResp;
-  return isRejection(next) && isRejection(earlier) && next.to === earlier.to;
+/** Only the newest rejection or pre-vote matters, and a stalled disk must not collect one for each request. */
+function isRepeated(next: Message, earlier: Message): boolean {
+  if (next.type !== earlier.type || next.to !== earlier.to) return false;
+  return (
+    next.type === MessageType.MsgPreVoteResp ||
+    (next.type === MessageType.MsgAppResp && next.reject && earlier.reject)
+  );
 }

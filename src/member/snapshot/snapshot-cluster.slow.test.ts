@@ -448,24 +448,6 @@ for (const form of FORMS)
     assert.ok(left.length < files.length, `${files.join(" ")} became ${left.join(" ")}`);
   });
 
-test("a leader contacts a reconnected member immediately, not only with its next heartbeat", async () => {
-  const { cluster, transfers, leader, lagging } = await threeMembers("copy");
-  const receiver = transfers.receivers.get(lagging.id)!;
-  const { receive } = receiver;
-  let heard = 0;
-  receiver.receive = (message) => {
-    heard++;
-    return receive.call(receiver, message);
-  };
-  // Right after a heartbeat, so that the next one is not due soon.
-  await cluster.until("a message", () => heard > 0);
-  heard = 0;
-  const began = cluster.clock.now();
-  transfers.receivers.get(leader.replica.localId)!.reportConnected(lagging.id);
-  await cluster.until("a message", () => heard > 0);
-  assert.ok(cluster.clock.now() - began < leader.replica.options.heartbeatMillis / 2);
-});
-
 test("a member whose name came with a snapshot counts as published, although its proposal gets no result", async () => {
   const { cluster, transfers, leader, lagging, isolate } = await threeMembers("copy");
   await caughtUp(cluster, leader, lagging);
