@@ -6,6 +6,7 @@ const CAMPAIGNS: readonly (readonly [name: string, module: string, about: string
   ["calls", "scripts/fuzz/calls", "random calls and frames, sent to real members"],
   ["cost", "scripts/fuzz/cost", "CPU time and memory as an input grows"],
   ["edge", "scripts/fuzz/edge", "random connections to the network code"],
+  ["elections", "scripts/check/elections", "failovers of the raft core, beside etcd's rules"],
   ["model", "scripts/check/model", "the model of raft"],
   ["planted", "scripts/check/planted", "planted bugs, which the tests must find"],
   ["power-cuts", "interop/disks/run", "power cuts on real file systems"],

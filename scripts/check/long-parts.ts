@@ -27,7 +27,13 @@ const onNodes = (name: string, ...steps: string[]): Part => ({ ...weekly(name, .
 
 export const PARTS: readonly Part[] = [
   nightly("unit", `node ${TEST}`, `npx --yes node@20 ${TEST} --slow`, `npx --yes node@26 ${TEST} --all`),
-  nightly("simulation", sim("--minutes 20"), sim("--journal --minutes 10"), campaign("model --large")),
+  nightly(
+    "simulation",
+    sim("--minutes 20"),
+    sim("--journal --minutes 10"),
+    campaign("model --large"),
+    campaign("elections"),
+  ),
   nightly("upgrades", cases("upgrade:"), cases("import:|rollback:|snapshot:|bodies:")),
   weekly(
     "seeded",

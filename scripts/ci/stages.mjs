@@ -68,6 +68,7 @@ export function stages(seed) {
           "node dist/scripts/check/sim.js --liveness --seeds 6 --jobs 1",
           "node dist/scripts/check/sim.js --degraded --seeds 2 --jobs 1",
           "node dist/scripts/check/sim.js --damage --together --seeds 2 --jobs 1",
+          "node dist/scripts/check/elections.js --seeds 10000",
         ],
         ["node dist/scripts/check/model.js", `node dist/scripts/fuzz/calls.js --seed ${seed}`],
         `node dist/scripts/fuzz/cost.js --seed ${seed}`,

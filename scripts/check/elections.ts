@@ -1,0 +1,87 @@
+// `npm run campaign -- elections`: simulates each failover with Cairn's rules and with etcd's, and fails if only etcd's
+// elect a leader. It also measures what each rule gains. The last line is `N passed, N failed`.
+import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
+import { failover, LIMIT_MILLIS } from "../../src/sim/elections/failover.ts";
+import { describeLayout, FAST_FSYNC_MILLIS, type Layout, layoutOf } from "../../src/sim/elections/layout.ts";
+import { RULES } from "../../src/sim/elections/voter.ts";
+
+const USAGE = `npm run campaign -- elections [options]   compares failovers under Cairn's and etcd's election rules
+
+  --seeds N        number of failovers (100000, which take a few minutes)
+  --seed S         the first seed (1)
+  --without RULE   the control lacks only this rule: ${RULES.join(", ")}
+  --mixed          only every other voter runs Cairn
+  --log            prints the logs of Cairn's side; use it with --seeds 1`;
+/** Without pre-vote, each term is a race. This tells a series of lost races from an election that cannot end. */
+const UNLUCKY_LIMIT_MILLIS = 5 * LIMIT_MILLIS;
+const PROGRESS_SEEDS = 10_000;
+
+const { values } = readCommandLine(USAGE, {
+  options: {
+    seeds: { type: "string", default: "100000" },
+    seed: { type: "string", default: "1" },
+    without: { type: "string" },
+    mixed: { type: "boolean" },
+    log: { type: "boolean" },
+  },
+});
+const [count, first] = [Number(values.seeds), Number(values.seed)];
+if (![count, first].every((number) => Number.isSafeInteger(number) && number > 0))
+  refuse(USAGE, "--seeds and --seed need positive integers.");
+const controlRules = values.without === undefined ? [] : RULES.filter((rule) => rule !== values.without);
+if (controlRules.length === RULES.length) refuse(USAGE, `There is no rule "${values.without}".`);
+
+function groupsOf({ preVote, voters, isLinked }: Layout): string[] {
+  const isFast = voters.every(({ fsyncMillis }) => fsyncMillis === FAST_FSYNC_MILLIS);
+  const groups = ["all", `${preVote ? "" : "no "}pre-vote, ${isFast ? "fast" : "slow or hung"} disks`];
+  const isSound = voters.every(({ missed, isOutOfMemory }) => missed === "nothing" && !isOutOfMemory);
+  const isUsual = preVote && isFast && isSound && voters.length === 3 && !isLinked(0, 1) && !isLinked(0, 2);
+  return isUsual ? [...groups, "the leader of three dies"] : groups;
+}
+
+function summarize(times: readonly number[]): Record<string, number> {
+  const ended = times.filter(Number.isFinite).sort((a, b) => a - b);
+  const at = (share: number): number =>
+    Math.round(ended[Math.floor(share * (ended.length - 1))] ?? Number.NaN);
+  const counts = { failovers: times.length, "no leader": times.length - ended.length };
+  return { ...counts, median: at(0.5), p90: at(0.9), p99: at(0.99), worst: at(1) };
+}
+
+const times = new Map<string, number[]>();
+function record(row: string, millis: number): void {
+  if (!times.has(row)) times.set(row, []);
+  times.get(row)!.push(millis);
+}
+
+let failed = 0;
+for (let done = 0; done < count; done++) {
+  if (done > 0 && done % PROGRESS_SEEDS === 0) console.log(`${done} of ${count} failovers, ${failed} failed`);
+  const layout = layoutOf(first + done);
+  const rulesOf = (voter: number) => (values.mixed && voter % 2 === 0 ? [] : RULES);
+  const control = failover(layout, () => controlRules);
+  const limitMillis = Number.isFinite(control) && !layout.preVote ? UNLUCKY_LIMIT_MILLIS : LIMIT_MILLIS;
+  const cairn = failover(layout, rulesOf, { limitMillis, log: values.log ? console.log : undefined });
+  if (Number.isFinite(cairn) && cairn > LIMIT_MILLIS)
+    console.log(
+      `SLOW: seed ${layout.seed} takes ${Math.round(cairn)} ms, and the control ${Math.round(control)} ms`,
+    );
+  for (const group of groupsOf(layout)) {
+    record(`${group}: Cairn`, cairn);
+    record(`${group}: control`, control);
+  }
+  if (Number.isFinite(cairn) || !Number.isFinite(control)) continue;
+  failed++;
+  console.log(
+    `FAILED: seed ${layout.seed} has no leader, but the control has one after ${Math.round(control)} ms`,
+  );
+  console.log(describeLayout(layout));
+  console.log(
+    `  replay: npm run campaign -- elections --seeds 1 --seed ${layout.seed} --log${values.mixed ? " --mixed" : ""}`,
+  );
+}
+console.log(
+  `Milliseconds until a new leader commits, and failovers without one after ${LIMIT_MILLIS / 1000} s:`,
+);
+console.table(Object.fromEntries([...times.keys()].sort().map((row) => [row, summarize(times.get(row)!)])));
+console.log(`${count - failed} passed, ${failed} failed`);
+process.exitCode = failed > 0 ? 1 : 0;
