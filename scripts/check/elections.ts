@@ -11,7 +11,9 @@ const USAGE = `npm run campaign -- elections [options]   compares failovers unde
   --seed S         the first seed (1)
   --without RULE   the control lacks only this rule: ${RULES.join(", ")}
   --mixed          only every other voter runs Cairn
-  --log            prints the logs of Cairn's side; use it with --seeds 1`;
+  --log            prints the logs of Cairn's side; use it with --seeds 1
+
+A seed fails if the control elects a leader and Cairn does not. Some seeds have no possible leader.`;
 /** Without pre-vote, each term is a race. This tells a series of lost races from an election that cannot end. */
 const UNLUCKY_LIMIT_MILLIS = 5 * LIMIT_MILLIS;
 const PROGRESS_SEEDS = 10_000;

@@ -29,7 +29,7 @@ export const PEER_HEADERS = {
     name: "x-cairn-stored",
     sentOn: VERSION_RESPONSE,
     value: "The index of the last committed entry that is on the member's disk.",
-    ifAbsent: "A membership change tests the member with linearizable reads.",
+    ifAbsent: "A membership change relies on the member's acknowledgement, or on linearizable reads.",
   },
   memory: {
     name: "x-cairn-memory",

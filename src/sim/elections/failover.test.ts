@@ -9,7 +9,12 @@ import { RULES, type Rule } from "./voter.ts";
 type Shape = { voters: readonly Partial<VoterLayout>[]; links: readonly string[]; preVote?: boolean };
 
 /** The longest of `count` failovers, in seconds. A link such as "12" connects the voters 1 and 2. */
-function worstOf(count: number, { voters, links, preVote = true }: Shape, without?: Rule): number {
+function worstOf(
+  count: number,
+  { voters, links, preVote = true }: Shape,
+  without?: Rule,
+  log?: (line: string) => void,
+): number {
   const layout = (seed: number): Layout => ({
     seed,
     preVote,
@@ -18,7 +23,10 @@ function worstOf(count: number, { voters, links, preVote = true }: Shape, withou
     isLinked: (a, b) => a === b || links.includes(`${Math.min(a, b)}${Math.max(a, b)}`),
   });
   const rules = RULES.filter((rule) => rule !== without);
-  return Math.max(...Array.from({ length: count }, (_, seed) => failover(layout(seed), () => rules))) / 1000;
+  return (
+    Math.max(...Array.from({ length: count }, (_, seed) => failover(layout(seed), () => rules, { log }))) /
+    1000
+  );
 }
 
 test("the only member that reaches a quorum is elected, although the others campaign too", () => {
@@ -31,6 +39,18 @@ for (const preVote of [true, false])
       worstOf(20, { voters: [{}, {}, {}, { isOutOfMemory: true }], links: ["13", "23"], preVote }) < 40,
     );
   });
+
+test("a member that is out of memory leaves the leadership to a healthy one", () => {
+  const wins = (without?: Rule): number => {
+    const lines: string[] = [];
+    worstOf(50, { voters: [{}, {}, { isOutOfMemory: true }], links: ["12"] }, without, (line) =>
+      lines.push(line),
+    );
+    return lines.filter((line) => line.includes("2 became leader")).length;
+  };
+  assert.equal(wins(), 0);
+  assert.ok(wins("last-resort") > 15);
+});
 
 const SLOW = { fsyncMillis: 4000 };
 for (const [rule, shape] of [
