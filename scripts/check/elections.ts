@@ -1,9 +1,14 @@
 // `npm run campaign -- elections`: simulates each failover with Cairn's rules and with etcd's, and fails if only etcd's
 // elect a leader. It also measures what each rule gains. The last line is `N passed, N failed`.
 import { readCommandLine, refuse } from "../../interop/lib/command-line.ts";
-import { failover, LIMIT_MILLIS } from "../../src/sim/elections/failover.ts";
-import { describeLayout, FAST_FSYNC_MILLIS, type Layout, layoutOf } from "../../src/sim/elections/layout.ts";
-import { RULES } from "../../src/sim/elections/voter.ts";
+import { failover, LIMIT_MILLIS } from "../../src/member/consensus/testing/failover.ts";
+import {
+  describeLayout,
+  FAST_FSYNC_MILLIS,
+  type Layout,
+  layoutOf,
+} from "../../src/member/consensus/testing/layout.ts";
+import { RULES } from "../../src/member/consensus/testing/voter.ts";
 
 const USAGE = `npm run campaign -- elections [options]   compares failovers under Cairn's and etcd's election rules
 

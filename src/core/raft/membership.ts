@@ -64,9 +64,8 @@ function switchToConfig(raft: Raft, config: TrackerConfig, progress: ProgressMap
   raft.logger.info(`${raft.name} switched to configuration ${describeConfig(config)}`);
   const state = raft.tracker.confState();
   const own = progress.get(raft.id);
-  raft.isLearner = own?.isLearner ?? false;
   if (raft.state !== StateType.Leader) return state;
-  if (own === undefined || raft.isLearner) {
+  if (own === undefined || own.isLearner) {
     if (raft.stepDownOnRemoval) becomeFollower(raft, raft.term, NONE);
     return state;
   }

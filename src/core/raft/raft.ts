@@ -33,7 +33,6 @@ export class Raft {
   vote: MemberId = NONE;
   state: StateType = StateType.Follower;
   lead: MemberId = NONE;
-  isLearner = false;
   readonly lostLog: () => LogEnd | undefined;
   readonly avoidsLeadership: () => boolean;
   readonly log: RaftLog;

@@ -129,7 +129,8 @@ test("the data of a removed member is rejected with an instruction", async () =>
 
 for (const removed of ["itself", "another member"])
   test(`a survivor starts although an uncommitted removal of ${removed} precedes its last write`, async () => {
-    const cluster = await started();
+    // The strict check would wait for a test write, and never propose the removal.
+    const cluster = await started(3, { strictReconfigCheck: false });
     const leader = await cluster.leader();
     await cluster.pass(7000);
     const [survivor, third] = others(cluster, leader) as [Machine, Machine];

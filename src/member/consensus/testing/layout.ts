@@ -1,6 +1,6 @@
 // Derives a cluster and the fault that ends its leadership from a seed. Consecutive seeds go through every graph of links
 // of up to five voters in which some member reaches a quorum; larger graphs are drawn.
-import { SeededRandom } from "../random.ts";
+import { SeededRandom } from "../../../sim/random.ts";
 
 export type VoterLayout = {
   /** The average duration of an fsync from shortly before the fault on. Infinity is a hung disk. */

@@ -1,10 +1,10 @@
 // Simulates one failover of the raft core, which is cheap enough to repeat by the ten thousand. An election counts only
 // when its winner has committed an entry, because a leader that is deposed before that has served nobody.
-import { assert } from "../../base/assert.ts";
-import { memberId, millis } from "../../base/brand.ts";
-import { type Message, MessageType } from "../../core/raft/message.ts";
-import { SimClock } from "../clock.ts";
-import { SeededRandom } from "../random.ts";
+import { assert } from "../../../base/assert.ts";
+import { memberId, millis } from "../../../base/brand.ts";
+import { type Message, MessageType } from "../../../core/raft/message.ts";
+import { SimClock } from "../../../sim/clock.ts";
+import { SeededRandom } from "../../../sim/random.ts";
 import { FAST_FSYNC_MILLIS, type Layout } from "./layout.ts";
 import { HEARTBEAT_MILLIS, type Rule, Voter } from "./voter.ts";
 

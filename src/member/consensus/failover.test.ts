@@ -2,9 +2,9 @@
 // needed. Method: many timings of each layout. `npm run campaign -- elections` draws the layouts too.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { failover } from "./failover.ts";
-import { type Layout, layoutOf, type VoterLayout } from "./layout.ts";
-import { RULES, type Rule } from "./voter.ts";
+import { failover } from "./testing/failover.ts";
+import { type Layout, layoutOf, type VoterLayout } from "./testing/layout.ts";
+import { RULES, type Rule } from "./testing/voter.ts";
 
 type Shape = { voters: readonly Partial<VoterLayout>[]; links: readonly string[]; preVote?: boolean };
 

@@ -1,8 +1,8 @@
 // The parts of a member that decide an election: the raft core, its append thread and its election timer, with the default
 // timeouts. Each of Cairn's rules can be turned off here, so that the same code is also the control.
-import { type MemberId, millis } from "../../base/brand.ts";
-import { EMPTY } from "../../base/bytes.ts";
-import type { RaftLogger } from "../../core/raft/errors.ts";
+import { type MemberId, millis } from "../../../base/brand.ts";
+import { EMPTY } from "../../../base/bytes.ts";
+import type { RaftLogger } from "../../../core/raft/errors.ts";
 import {
   EMPTY_CONF_STATE,
   LOCAL_APPEND_THREAD,
@@ -10,14 +10,14 @@ import {
   type Message,
   MessageType,
   newSnapshot,
-} from "../../core/raft/message.ts";
-import { StateType } from "../../core/raft/raft.ts";
-import { RawNode } from "../../core/raft/raw-node.ts";
-import { MemoryStorage } from "../../core/raft/testing/memory-storage.ts";
-import { ElectionTimer, elections } from "../../member/consensus/elections.ts";
-import { LogThread } from "../../member/consensus/log-thread.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { SeededRandom } from "../random.ts";
+} from "../../../core/raft/message.ts";
+import { StateType } from "../../../core/raft/raft.ts";
+import { RawNode } from "../../../core/raft/raw-node.ts";
+import { MemoryStorage } from "../../../core/raft/testing/memory-storage.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import type { SeededRandom } from "../../../sim/random.ts";
+import { ElectionTimer, elections } from "../elections.ts";
+import { LogThread } from "../log-thread.ts";
 
 /** Cairn's departures from etcd's elections, as docs/design/replication.md names them. */
 export const RULES = ["short-delay", "late-votes", "storing-vote", "backoff", "last-resort"] as const;
