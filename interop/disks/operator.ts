@@ -1,8 +1,9 @@
 // An operator who brings a cluster back with nothing but what is printed: a member's last log line or the doctor's
 // steps, and then the "Next" lines of each command. It must never look into a data directory or invent a command.
+
 import { appendFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { shellQuote } from "../../src/base/shell-quote.ts";
+import { shellWords } from "../../src/base/shell.ts";
 import { describing } from "../lib/member-commands.ts";
 import { nextLines } from "../lib/next-lines.ts";
 import { runCommand, tail } from "../lib/process/command.ts";
@@ -70,7 +71,7 @@ export class Operator {
   doctor(server: Server, words = ""): Promise<string> {
     const { clientUrl, options, logFile } = server;
     const flags = [`--endpoints=${clientUrl}`, `--data-dir=${options.dataDir}`, `--log-file=${logFile}`];
-    return this.#run(`cairn doctor ${words} ${flags.map(shellQuote).join(" ")}`);
+    return this.#run(`cairn doctor ${words} ${shellWords(flags)}`);
   }
 
   async #doctorSteps(server: Server): Promise<readonly Step[]> {
@@ -102,7 +103,10 @@ export class Operator {
         `--endpoints=${this.#servers.filter((other) => other !== server).map(({ clientUrl }) => clientUrl)}`,
       );
     this.commands.push(command);
-    const output = await this.#run([command, ...location.map(shellQuote)].join(" "), "2>&1");
+    const output = await this.#run(
+      [command, ...location.map((word) => shellWords([word]))].join(" "),
+      "2>&1",
+    );
     for (const next of nextLines(output)) {
       const on = /^m\d/.exec(next.on)?.[0];
       if (on !== undefined) await this.#follow(server, { ...next, on }, depth + 1);

@@ -1,8 +1,9 @@
 // Runs `cairn member` and `cairn restore` for the members of a test cluster. It also acts as their supervisor: the
 // --stop-command and --start-command call back into this process, so that no server outlives its case.
+
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { shellQuote } from "../../src/base/shell-quote.ts";
+import { shellWords } from "../../src/base/shell.ts";
 import { equal, match } from "./case.ts";
 import type { Cluster, ClusterMember } from "./cluster.ts";
 import { type CommandOptions, runCommand } from "./process/command.ts";
@@ -52,7 +53,7 @@ export async function withMemberCommands(
   const run: MemberCommands["run"] = async ({ name, server }, words, options) => {
     const callbacks = ["stop", "start"].map((action) => {
       const script = `http.get("http://127.0.0.1:${port}/${action}/${name}", () => process.exit())`;
-      return `--${action}-command=${[process.execPath, "-e", script].map(shellQuote).join(" ")}`;
+      return `--${action}-command=${shellWords([process.execPath, "-e", script])}`;
     });
     // The last value of a flag counts, so `words` can override the description.
     const [tool, ...rest] = words.split(" ");

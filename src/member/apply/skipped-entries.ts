@@ -7,6 +7,7 @@ import { crc32c } from "../../base/crc32c.ts";
 import { errorText } from "../../base/error-text.ts";
 import { formatBigJson, jsonObject, jsonText, jsonUint64, parseBigJson } from "../../base/go/json.ts";
 import type { InapplicableError } from "../../base/inapplicable.ts";
+import { type Shell, sh } from "../../base/shell.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Fields } from "../../ports/logger.ts";
 import type { Entry } from "../../storage/log/contract.ts";
@@ -60,14 +61,14 @@ export function mayBeSkipped(
 
 type Directories = Pick<MemberOptions, "dataDirectory" | "walDirectory">;
 
-function directoryFlags({ dataDirectory, walDirectory }: Directories): string {
-  return `--data-dir ${dataDirectory}${walDirectory === "" ? "" : ` --wal-dir ${walDirectory}`}`;
+function directoryFlags({ dataDirectory, walDirectory }: Directories): Shell {
+  return sh`--data-dir ${dataDirectory}${walDirectory === "" ? [] : [sh` --wal-dir ${walDirectory}`]}`;
 }
 
 /** `cairn entry skip` needs --force for an entry that some member could apply. */
-function skipCommand(options: Directories, entry: Entry): string {
-  const force = problemOf(entry) === undefined ? " --force" : "";
-  return `cairn entry skip ${directoryFlags(options)} --index ${entry.index}${force}`;
+function skipCommand(options: Directories, entry: Entry): Shell {
+  const force = problemOf(entry) === undefined ? [sh` --force`] : [];
+  return sh`cairn entry skip ${[directoryFlags(options)]} --index ${entry.index}${force}`;
 }
 
 function inapplicableAdvice(options: Directories, entry: Entry, reason: string): Fields {
@@ -75,7 +76,7 @@ function inapplicableAdvice(options: Directories, entry: Entry, reason: string):
     `${reason}. The entry is committed: members that support it have applied it, and continuing without it ` +
     "would make this member diverge from them. Its data is intact, and no further entry was applied";
   return advice(why, [
-    `inspect the entry: cairn entry show ${directoryFlags(options)} --index ${entry.index}`,
+    `inspect the entry: ${sh`cairn entry show ${[directoryFlags(options)]} --index ${entry.index}`}`,
     "if members of another version run in this cluster: start this member with that version",
     `if no member can apply it, or its effect is not wanted here: run ${skipCommand(options, entry)} on each member ` +
       "that stops at it; then start them",

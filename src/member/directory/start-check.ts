@@ -1,5 +1,6 @@
 // Rejects a data directory that is partly missing or partly replaced, because the member would start empty or with old
 // data (decision 153). It changes nothing.
+import { sh } from "../../base/shell.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { EtcdDataError } from "../../storage/etcdfile/import.ts";
 import { parseWalName } from "../../storage/etcdfile/wal-reader.ts";
@@ -171,7 +172,7 @@ async function missingPart(
   const hasDatabase = await disk.exists(`${data}/${DATABASE}`);
   if (hasDatabase && (await disk.exists(`${log}${IMPORT_SUFFIX}`))) return undefined;
   const ifLost = `If it is lost: in a cluster, run cairn member join; otherwise move ${folders(data, wal)} away and restore a snapshot`;
-  const salvage = `. Before that, see what can be salvaged: cairn inspect ${data}`;
+  const salvage = `. Before that, see what can be salvaged: ${sh`cairn inspect ${data}`}`;
   const inside = logDirectory(data, "");
   if (inside !== log && (await disk.exists(inside)))
     return `this member's data is in ${inside}, not in ${log}: start without --wal-dir, or move that directory there`;

@@ -1,5 +1,6 @@
 // Determines at startup which journal a data directory belongs to. If the database is empty, creates the journal, but
 // only if the directory is empty too. Otherwise the database has lost its content or is the wrong database.
+import { sh } from "../../base/shell.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { sleep } from "../../ports/clock.ts";
 import { type Journal, JournalError, type JournalIdentity } from "../../ports/journal.ts";
@@ -61,9 +62,9 @@ export async function joinJournal(journal: Journal, data: string, world: World):
     throw refusal(`${data} contains a replica's data, but the database contains ${there}`, [
       "check --journal-url and --journal-schema",
       found === undefined
-        ? `if the database has lost its content: cairn journal recover --data-dir ${data}`
+        ? `if the database has lost its content: ${sh`cairn journal recover --data-dir ${data}`}`
         : "if the database lost its content and a new replica created a cluster in it: stop that replica, run cairn journal " +
-          `recover --data-dir ${data} --journal-schema NEW, and start the old replicas with that schema`,
+          `${sh`recover --data-dir ${data} --journal-schema NEW`}, and start the old replicas with that schema`,
       `only if you do not need this data, which may be the last copy: move ${data} away`,
     ]);
   }

@@ -1,6 +1,6 @@
 // Instructions for the operator of a member that cannot continue: the reason and the exact commands, as additional
 // fields of etcd's own log lines. Only builds messages.
-import { shellQuote } from "../../base/shell-quote.ts";
+import { recordedWords, type Shell, sh } from "../../base/shell.ts";
 import type { Fields } from "../../ports/logger.ts";
 import type { MemberOptions } from "../options.ts";
 import type { Replica } from "../replica.ts";
@@ -58,22 +58,32 @@ export function joinStep(member: Pick<Rejoining, "endpoints">): string {
   return `on this member's node, run: ${joinCommand(member)}`;
 }
 
-function joinCommand({ endpoints }: Pick<Rejoining, "endpoints">): string {
-  return `cairn member join${endpoints.length === 0 ? "" : ` --endpoints ${endpoints.join(",")}`}`;
+function joinCommand({ endpoints }: Pick<Rejoining, "endpoints">): Shell {
+  return endpoints.length === 0
+    ? sh`cairn member join`
+    : sh`cairn member join --endpoints ${endpoints.join(",")}`;
 }
 
 /** The dry run of a restore from this member's damaged data, with the flags that describe the member. */
 export function salvageCommand(
   options: Pick<MemberOptions, "name" | "dataDirectory" | "walDirectory" | "peerUrls" | "clientUrls">,
-): string {
+): Shell {
   const flags = Object.entries({
     name: options.name,
     "data-dir": options.dataDirectory,
     "wal-dir": options.walDirectory,
     "initial-advertise-peer-urls": options.peerUrls.join(","),
     "advertise-client-urls": options.clientUrls.join(","),
-  }).flatMap(([name, value]) => (value === "" ? [] : `--${name}=${shellQuote(value)}`));
-  return `cairn restore --from-member ${flags.join(" ")}`;
+  }).flatMap(([name, value]) => (value === "" ? [] : sh`--${name}=${value}`));
+  return sh`cairn restore --from-member ${flags}`;
+}
+
+/** Accepts a `salvageCommand` from a peer or a file. Another flag, such as --stop-command, could run anything. */
+export function reportedSalvageCommand(text: string): Shell | undefined {
+  const command = recordedWords(text);
+  const form =
+    /^cairn restore --from-member(?: --(?:name|data-dir|wal-dir|initial-advertise-peer-urls|advertise-client-urls)=[^ $]+)*$/;
+  return form.test(command.replace(/\\'|\$?'[^']*'/g, "_")) ? command : undefined;
 }
 
 export function rejoiningOf({ membership, options }: Pick<Replica, "membership" | "options">): Rejoining {

@@ -1,8 +1,10 @@
 // Prevents etcd and Cairn from writing to one data directory alternately, which would silently lose data. Every
 // directory used by Cairn has a marker that makes etcd 3.5 to 3.7 refuse to start, and a record of where etcd's own
 // data ended. Cairn renames the imported database, but never changes the content of etcd's files.
+
 import { utf8FromBytes, utf8ToBytes } from "../../base/bytes.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { sh } from "../../base/shell.ts";
 import type { Digest } from "../../ports/digest.ts";
 import type { Disk } from "../../ports/disk.ts";
 import { BoltFile } from "../../storage/bbolt/reader.ts";
@@ -224,9 +226,9 @@ etcd would not see that data. To prevent silent data loss, etcd refuses to start
   ${data}/${MARKER}
 
 To go back to etcd with all data, stop Cairn and run
-  cairn export --data-dir ${data} backup.db
+  ${sh`cairn export --data-dir ${data} backup.db`}
 then move ${data} away, and make a new one for etcd:
-  etcdutl snapshot restore backup.db --data-dir ${data} --name NAME \\
+  ${sh`etcdutl snapshot restore backup.db --data-dir ${data}`} --name NAME \\
     --initial-cluster NAME=PEER-URL --initial-advertise-peer-urls PEER-URL
 In a cluster, replace one member at a time instead: member remove, member add, and start etcd on an empty directory.
 

@@ -1,6 +1,8 @@
 // The welcome text after a start from a terminal: the server's address, commands to try, and the data
 // directory. Never printed when stdout carries log lines.
+
 import { isAbsolute, join, relative, resolve } from "node:path";
+import { sh, shellWords } from "../../base/shell.ts";
 import { CAIRN_VERSION, SERVER_VERSION } from "../../base/version.ts";
 import type { Config } from "../../config/config.ts";
 import { type EndpointUrl, isSecure, isUnix } from "../../node/net/urls.ts";
@@ -41,7 +43,7 @@ export function welcomeText(config: Config, directory: string): string {
     `  ${etcdctl} watch --prefix greet`,
     `  ${etcdctl} endpoint status -w table`,
   ];
-  if (!isUnix(url) && !isSecure(url)) lines.push(`  curl ${endpoint}/metrics`);
+  if (!isUnix(url) && !isSecure(url)) lines.push(sh`  curl ${endpoint}/metrics`);
   lines.push("", "Press Ctrl-C to stop. The same command starts it again with its data.", "");
   return `${lines.join("\n")}\n`;
 }
@@ -62,7 +64,7 @@ function reachable(url: EndpointUrl): string {
 function clientFlags(config: Config, url: EndpointUrl, endpoint: string): string[] {
   const { clientTls } = config;
   const isDefault = !isUnix(url) && !isSecure(url) && /^(localhost|127\.0\.0\.1):2379$/.test(url.host);
-  const flags = isDefault ? [] : [`--endpoints ${endpoint}`];
+  const flags: string[] = isDefault ? [] : [sh`--endpoints ${endpoint}`];
   if (!isSecure(url)) return flags;
   flags.push(clientTls.autoTls ? "--insecure-skip-tls-verify" : "--cacert CA_FILE");
   if (clientTls.clientCertAuth || clientTls.trustedCaFile !== "")
@@ -72,11 +74,11 @@ function clientFlags(config: Config, url: EndpointUrl, endpoint: string): string
 
 /** Returns the command that runs a Cairn executable from `directory`. */
 function command(name: string, directory: string): string {
-  if (IS_EXECUTABLE) return ownCommand(name).join(" ");
+  if (IS_EXECUTABLE) return shellWords(ownCommand(name));
   const path = join(packageRoot(), "bin", name);
   const near = relative(directory, path);
   const shown = near.startsWith("..") || isAbsolute(near) ? path : near;
   // Windows does not read the first line of a script.
   if (process.platform === "win32") return `node ${shown.includes(" ") ? `"${shown}"` : shown}`;
-  return shown;
+  return sh`${shown}`;
 }

@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { withoutPort } from "../../base/host-port.ts";
-import { shellQuote } from "../../base/shell-quote.ts";
+import { shellWords } from "../../base/shell.ts";
 import type { FlagSet } from "../../cli/flag-set.ts";
 import type { RequestLine } from "../../service/audit/line.ts";
 import { STORE_FLAGS } from "../backup/store/flags.ts";
@@ -36,7 +36,7 @@ export function restoreCommand(flags: FlagSet, member: MemberSettings | undefine
 }
 
 function flag(name: string, value: string): string[] {
-  return value === "" ? [] : [`${name} ${shellQuote(value)}`];
+  return value === "" ? [] : [shellWords([name, value])];
 }
 
 export function isDeletion({ deleted, revision }: RequestLine): boolean {

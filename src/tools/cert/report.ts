@@ -1,5 +1,5 @@
 // What the commands print: names and dates, the plan, and the next command.
-import { shellQuote } from "../../base/shell-quote.ts";
+import { shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import type { Certificate } from "../../node/x509/certificate.ts";
 import { type Next, type Plan, runPlan, type Step } from "../host/procedure/plan.ts";
@@ -33,7 +33,7 @@ export function givenFlags({ flags }: Invocation, names: readonly string[]): str
 }
 
 export function commandOn(node: string, words: readonly string[]): Next {
-  return { on: node, command: words.map(shellQuote).join(" ") };
+  return { on: node, command: shellWords(words) };
 }
 
 /** Prints the changes, and makes them with --apply. `next` is called once the files are as they should be. */

@@ -1,7 +1,9 @@
 // `cairn cert rotate-ca`: one phase of a CA's replacement on this member (decision 219). It stores no state: the files
 // and the running members show what is left. A phase must not change a file until every member has completed the
 // previous one.
+
 import { dirname } from "node:path";
+import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, SilentExit } from "../../cli/exit.ts";
 import { healthWarnings } from "../host/cluster/health.ts";
@@ -257,7 +259,7 @@ function catchUp(run: Run, phase: Phase, behind: readonly Laggard[]): Left {
   if (isDown)
     return {
       text: `${reasons}Start ${name}, or remove it from the cluster if it is gone. Then repeat this command. If ${name} accepts clients only on its own node, add --offline.\n`,
-      next: [{ on: name, command: "cairn member start --apply" }],
+      next: [{ on: name, command: sh`cairn member start --apply` }],
     };
   if (name !== run.local.name) return { text: reasons, next: [phaseOn(run, phase, name)] };
   if (phase === "reissue") return { text: reasons, next: [doctorOn(nodeOf(run.local))] };

@@ -2,6 +2,7 @@
 // read, except that `collect` writes its file.
 
 import { hostname } from "node:os";
+import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { credentialsOf } from "../../cli/connection/context.ts";
 import { ExitError } from "../../cli/exit.ts";
@@ -120,7 +121,7 @@ export async function runCollect({ flags, args, output }: Invocation): Promise<v
   output.out(`${path}: ${members}, ${Math.ceil(bytes / 1024)} KiB\n`);
   for (const { what, why } of observation.gaps) output.out(`  not in it: ${what}: ${why}\n`);
   if (!flags.bool("keep-text")) output.out(REDUCED);
-  output.out(`Diagnose it anywhere: cairn doctor --from ${path}\n`);
+  output.out(`Diagnose it anywhere: ${sh`cairn doctor --from ${path}`}\n`);
 }
 
 /** Runs until the process is ended. A failed observation is reported like any other change. */

@@ -1,5 +1,6 @@
 // The type of a finding: a pure check of an observation, and the texts that describe the fault. The first part of its
 // id names its file or folder below findings/.
+import type { Shell } from "../../base/shell.ts";
 import type { Look, Observation } from "./observation.ts";
 
 /** Worst first. */
@@ -49,7 +50,7 @@ export type Occurrence = {
   readonly against?: readonly string[];
   readonly fix: readonly Step[];
   /** The command that shows whether the fix worked. */
-  readonly verify: string;
+  readonly verify: Shell;
 };
 
 export type Evidence = {
@@ -64,7 +65,7 @@ export type Step = {
   /** An imperative sentence. */
   readonly text: string;
   /** Ready to paste, with names and paths filled in. Absent if the step is manual. */
-  readonly command?: string;
+  readonly command?: Shell;
   /** Name of the member on whose machine the command must run. Absent if it runs anywhere. */
   readonly on?: string;
   /**

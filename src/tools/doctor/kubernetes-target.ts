@@ -3,6 +3,7 @@
 // etcd.
 
 import { existsSync } from "node:fs";
+import { sh } from "../../base/shell.ts";
 import { dial } from "../host/cluster/dial.ts";
 import type { EksAsked } from "./collect/eks/eks.ts";
 import { eksInKubeconfig } from "./collect/kubernetes/eks-cluster.ts";
@@ -103,11 +104,11 @@ export function eksTarget(
   });
   if (source !== undefined && leading !== undefined)
     return { foundBy, kubeconfig: { ...source, context: leading.context } };
-  const where = region === "" ? "" : ` --region ${region}`;
+  const where = region === "" ? [] : [sh` --region ${region}`];
   const gap = {
     what: "controllers, webhooks and objects of the cluster",
     why: `no context of the kubeconfig leads to ${name}`,
-    advice: `add one, which the printed kubectl commands need as well: aws eks update-kubeconfig --name ${name}${where}`,
+    advice: `add one, which the printed kubectl commands need as well: ${sh`aws eks update-kubeconfig --name ${name}${where}`}`,
   };
   return { foundBy, gaps: [gap] };
 }

@@ -1,6 +1,7 @@
 // The order of a report. What is certainly broken comes first, from the bottom up, because a higher layer cannot be
 // judged while a lower one is broken. Then come the user's error, slowness, and risks. A broken layer never moves because it
 // fits the user's error: that only decides whether the report may call it the cause.
+import { recordedWords } from "../../base/shell.ts";
 import type { Complaint } from "./complaint.ts";
 import type { Hop } from "./errors/row.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
@@ -252,7 +253,8 @@ function place(found: Found, others: readonly Found[], scene: Scene): { problem:
     SEVERITIES.indexOf(occurrence.severity),
   ];
   // The user's own command shows best whether its cause is gone.
-  const verify = (isCause && scene.complaint?.attempt.command) || occurrence.verify;
+  const own = isCause && scene.complaint?.attempt.command;
+  const verify = own ? recordedWords(own) : occurrence.verify;
   return { problem: { finding, occurrence: { ...occurrence, verify }, stage, isCause, isSign, delay }, key };
 }
 

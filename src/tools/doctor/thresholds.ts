@@ -1,4 +1,5 @@
 // Findings that compare a measured value with limits, as rows of a table: `threshold({...})` turns a row into a finding.
+import type { Shell } from "../../base/shell.ts";
 import { evidence, overReadings } from "./evidence.ts";
 import { nameOf } from "./facts/cluster-facts.ts";
 import type { Evidence, Finding, Occurrence, Step } from "./finding.ts";
@@ -32,7 +33,7 @@ export type Threshold<M extends Measured> = Omit<Finding, "check"> & {
   /** `shown` is the formatted value. */
   readonly summary: (measured: M, shown: string) => string;
   readonly fix: (measured: M, observation: Observation) => readonly Step[];
-  readonly verify: (measured: M, observation: Observation) => string;
+  readonly verify: (measured: M, observation: Observation) => Shell;
 };
 
 export function threshold<M extends Measured>(row: Threshold<M>): Finding {

@@ -3,7 +3,7 @@
 import { existsSync, renameSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
 import { errorText } from "../../base/error-text.ts";
-import { shellQuote } from "../../base/shell-quote.ts";
+import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { Exit, fail, fileCall } from "../../cli/exit.ts";
 import { NoStateError } from "../../member/damage/salvage/newest-state.ts";
@@ -76,8 +76,8 @@ async function exportSalvaged(
   const print = (line: string): void => output.out(`${line}\n`);
   const work = { signal: new AbortController().signal, progress: progressLines(print) };
   const keepsLaterWrites = flags.bool("keep-later-writes");
-  const wal = source.walDirectory && ` --wal-dir=${shellQuote(source.walDirectory)}`;
-  const command = `cairn export --data-dir=${shellQuote(source.dataDirectory)}${wal} ${shellQuote(path)}${keepsLaterWrites ? " --keep-later-writes" : ""}`;
+  const wal = source.walDirectory ? [sh` --wal-dir=${source.walDirectory}`] : [];
+  const command = sh`cairn export --data-dir=${source.dataDirectory}${wal} ${path}${keepsLaterWrites ? [sh` --keep-later-writes`] : []}`;
   await withSalvaged({ ...source, keepsLaterWrites }, async (state, salvaged) => {
     const { loss, contents } = salvaged;
     for (const line of salvageLines(salvaged)) print(line);

@@ -3,6 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { sh } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { ExitError } from "../../cli/exit.ts";
 import { wantsJson } from "../../cli/output-flag.ts";
@@ -257,7 +258,8 @@ function lineOf(outcome: Outcome): string {
   const hands = byHand === undefined ? "" : `; by hand: ${byHand}`;
   if (result === "passed") return `ok      ${name} ${finding}: ${times}; ${writesText(outcome)}${hands}\n`;
   const commands = outcome.commands.map((command) => `          $ ${command}\n`).join("");
-  const kept = seen === undefined ? "" : `        to replay the diagnosis: cairn doctor --from ${seen}\n`;
+  const kept =
+    seen === undefined ? "" : `        to replay the diagnosis: ${sh`cairn doctor --from ${seen}`}\n`;
   return `FAILED  ${name} ${times}\n        ${reason}\n${commands}${kept}`;
 }
 

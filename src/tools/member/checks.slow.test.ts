@@ -1,8 +1,10 @@
 // Goal: each check refuses exactly where data or the quorum is at risk, and never because it saw nothing. Method: tables of
 // surveys, for the member a of the cluster a, b, c.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterId, memberId } from "../../base/brand.ts";
+import { sh } from "../../base/shell.ts";
 import type { Listed, Peer, PeerState } from "../host/cluster/peer.ts";
 import { clusterOf } from "../host/cluster/rules.ts";
 import type { Caller } from "../host/procedure/caller.ts";
@@ -36,7 +38,7 @@ function caller(...gone: string[]): Caller {
     local: { ...A, dataDirectory: "/data" },
     endpoints: [],
     gone,
-    again: (...flags) => ({ on: "a", command: ["again", ...flags].join(" ") }),
+    again: (...flags) => ({ on: "a", command: sh`${[sh`again`, ...flags]}` }),
     here: (command) => ({ on: "a", command }),
     there: (on, command) => ({ on, command }),
   };

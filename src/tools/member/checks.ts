@@ -1,5 +1,6 @@
 // The reasons for which the `cairn member` commands refuse. Each check is a pure function of the survey and the facts of
 // the directory, and returns a Refusal or nothing. What was not seen must never count as safe.
+import { sh } from "../../base/shell.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { countsForQuorum, impairmentOf } from "../host/cluster/health.ts";
 import { type Listed, nameOf, nodeOf, type Peer, publicUrl, sharesUrl } from "../host/cluster/peer.ts";
@@ -39,7 +40,7 @@ export function checkNoSplit(
 ): Refusal | undefined {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const join =
-    serving && here(`member join${endpoints.length > 0 ? "" : ` --endpoints=${serving.endpoint}`}`);
+    serving && here(sh`member join${[endpoints.length > 0 ? sh`` : sh` --endpoints=${serving.endpoint}`]}`);
   const refusal = (reason: string): Refusal => new Refusal(reason, join ?? doctorOn(local.name));
   if (facts.condition === "absent" || facts.condition === "empty") {
     const hasRun = others.some(({ members }) =>
@@ -186,7 +187,7 @@ export function checkReplacement(
   if (namesake !== undefined)
     return new Refusal(
       `the cluster has another member named ${local.name}, at ${namesake.peerUrls.join(",")}. If that was this node's old address, remove it; otherwise give this member another --name`,
-      there(nameOf(cluster.via), `member remove ${namesake.id}`),
+      there(nameOf(cluster.via), sh`member remove ${namesake.id}`),
       again(),
     );
   const healthy = countingVoters(others, cluster).filter(
@@ -213,12 +214,12 @@ export function checkReplacement(
   if (learner !== undefined && isAbandoned(learner))
     return new Refusal(
       `the learner at ${peerUrls.join(",")} has never started, and members join one at a time. Remove it, unless its node is joining right now`,
-      there(nameOf(cluster.via), `member remove ${id}`),
+      there(nameOf(cluster.via), sh`member remove ${id}`),
       again(),
     );
   return new Refusal(
-    `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "cairn member remove ${id}" instead`,
-    there(nodeOf(learner ?? learners[0]!), `member join --endpoints=${publicUrl(cluster.via)} --apply`),
+    `the learner at ${peerUrls.join(",")} has not been promoted yet, and members join one at a time. If its machine is gone, run "${sh`cairn member remove ${id}`}" instead`,
+    there(nodeOf(learner ?? learners[0]!), sh`member join --endpoints=${publicUrl(cluster.via)} --apply`),
     again(),
   );
 }
@@ -238,7 +239,7 @@ export function checkRemoval(
   const refusal = (sign: string): Refusal =>
     new Refusal(
       `${name} ${sign}: check the name, or stop that member first`,
-      there(name, "member stop --apply"),
+      there(name, sh`member stop --apply`),
       again(),
     );
   if (peer?.status !== undefined)
@@ -251,7 +252,7 @@ export function checkRemoval(
   if (contacts !== undefined || gone.includes(name) || gone.includes(member.id)) return undefined;
   return new Refusal(
     `${name} cannot be reached from this node, and the other members serve no metrics that would show whether they reach it. Use --gone if its machine is switched off or destroyed`,
-    again(`--gone=${name}`),
+    again(sh`--gone=${name}`),
   );
 }
 
@@ -271,7 +272,7 @@ export function checkScheme(
     `the member list has ${entry!.peerUrls[0]}, but the settings use ${wanted}, so the members cannot reach each other`,
     {
       on: "each node",
-      command: `put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
+      command: sh`put ${known} back into the peer URLs, and restart the member. Then change one member at a time: "etcdctl member update" first, then its settings`,
     },
   );
 }
@@ -291,7 +292,7 @@ export function checkNoOtherCluster(
   if (other === undefined) return undefined;
   return new Refusal(
     `${nameOf(other)} of --initial-cluster serves another cluster than ${nameOf(cluster.via)}, and lists this node. To move the node to the cluster of ${nameOf(cluster.via)}, correct its --initial-cluster first`,
-    here(`member join --endpoints=${other.endpoint}`),
+    here(sh`member join --endpoints=${other.endpoint}`),
   );
 }
 
@@ -302,7 +303,7 @@ export function checkAddressIsFree({ local, here }: Caller, others: readonly Pee
     taken &&
     new Refusal(
       `${nameOf(taken)} is running at ${taken.peerUrls.join(",")}`,
-      here("member set-address ANOTHER-ADDRESS"),
+      here(sh`member set-address ANOTHER-ADDRESS`),
     )
   );
 }

@@ -2,6 +2,7 @@
 // it. A command never chooses between two clusters that both serve.
 
 import { errors } from "../../base/errors.ts";
+import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -53,7 +54,7 @@ export async function lookAround(
   if (denied !== undefined && !peers.some(({ state }) => state === "serving"))
     throw new Refusal(
       `${nameOf(denied)} has authentication enabled (${denied.failure!.text}): give a user with the root role in --user`,
-      procedure.again(...(procedure.invocation.flags.changed("user") ? [] : ["--user=root"])),
+      procedure.again(...(procedure.invocation.flags.changed("user") ? [] : [sh`--user=root`])),
     );
   return {
     own: peers.find((peer) => isLocal(peer, local)),
@@ -191,7 +192,7 @@ export async function refuseJournal({ local, access }: Reach, peers: readonly Pe
   if (await areReplicas(access, peers))
     throw new Refusal(`the cluster's data is in PostgreSQL. ${FOR_REPLICAS}`, {
       on: local.name,
-      command: "cairn journal status",
+      command: sh`cairn journal status`,
     });
 }
 

@@ -1,8 +1,10 @@
 // Checks, while etcd still serves, that Cairn will import the member's data and can hold it in the member's memory. It
 // reads the data with the import's own code, and never changes it.
+
 import { totalmem } from "node:os";
 import { errorText } from "../../base/error-text.ts";
 import { FormatError } from "../../base/format-error.ts";
+import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
 import { checkedSnapshot } from "../../client/snapshot.ts";
 import { advisedLimitMib, memoryQuotaBytes } from "../../core/apply/memory-quota.ts";
@@ -76,7 +78,7 @@ export function checkMemory(
       : pod !== undefined
         ? `Set resources.limits.memory to ${needed}Mi in ${pod.manifest}`
         : unit !== undefined
-          ? `Run "systemctl set-property ${unit} MemoryMax=${needed}M MemoryHigh=infinity"`
+          ? `Run "${sh`systemctl set-property ${unit} MemoryMax=${needed}M`} MemoryHigh=infinity"`
           : "Raise the limit";
   return new Refusal(
     `${name} may use ${mib(limitBytes)} of memory, but Cairn needs a limit of ${needed} MiB for its keys and revisions. ${how}, or compact the history first`,
@@ -131,7 +133,7 @@ async function readSnapshot(asker: Asker, found: Surroundings): Promise<number |
 function damaged({ local, here }: Asker, { others }: Surroundings, problem: string): Refusal {
   return new Refusal(
     `Cairn would not import the data of ${local.name}: ${problem}. Repair the member first`,
-    here(others.some(({ state }) => state === "serving") ? "member join" : "restore --from-member"),
+    here(others.some(({ state }) => state === "serving") ? sh`member join` : sh`restore --from-member`),
   );
 }
 

@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { clusterId, memberId } from "../../base/brand.ts";
 import { errors } from "../../base/errors.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
+import { sh } from "../../base/shell.ts";
 import { RpcError } from "../../client/errors.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import { lastLogDirectory, namesIn } from "../../member/directory/layout.ts";
@@ -138,7 +139,7 @@ export async function readDirectory({ local, access }: Reach): Promise<Directory
   if (facts.isRestoring)
     throw new Refusal(`${facts.problem}`, {
       on: local.name,
-      command: "repeat the interrupted cairn restore",
+      command: sh`repeat the interrupted cairn restore`,
     });
   return facts;
 }
@@ -151,7 +152,7 @@ function noCluster(caller: Caller, { others }: Surroundings): Refusal {
     );
   return new Refusal(
     "no other member is known here: name one that serves in --endpoints",
-    caller.again("--endpoints=URL"),
+    caller.again(sh`--endpoints=URL`),
   );
 }
 
@@ -164,8 +165,8 @@ function withIdentity(procedure: Procedure, { members }: Serving): Procedure {
     throw new Refusal(
       `${local.dataDirectory} does not say which member this is: specify its --name and --initial-advertise-peer-urls`,
       procedure.again(
-        ...(local.settings.flags["name"] ? [] : ["--name=NAME"]),
-        "--initial-advertise-peer-urls=URL",
+        ...(local.settings.flags["name"] ? [] : [sh`--name=NAME`]),
+        sh`--initial-advertise-peer-urls=URL`,
       ),
     );
   return { ...procedure, local: { ...local, peerUrls: entry.peerUrls, clientUrls: entry.clientUrls } };
@@ -267,7 +268,7 @@ export async function replacement(
     async run() {
       const { isContained, text } = await compare(procedure, cluster, facts);
       if (!isContained)
-        throw new Refusal(`the data has changed meanwhile. ${text}`, procedure.again("--accept-loss"));
+        throw new Refusal(`the data has changed meanwhile. ${text}`, procedure.again(sh`--accept-loss`));
     },
   };
   let newId = "";
@@ -354,7 +355,7 @@ async function alternative({ procedure, cluster, facts }: Joining): Promise<stri
   const all = await orProblem(cluster.call(({ kv }) => kv.get(ZERO_BYTE, options)));
   const sizes =
     all instanceof RpcError ? "" : `Keys on this node: ${facts.keys}. In the cluster: ${all.count}. `;
-  return `${sizes}Only if this node has the right data, and the cluster's must be given up, run "${procedure.here("restore --from-member").command}" here instead.`;
+  return `${sizes}Only if this node has the right data, and the cluster's must be given up, run "${procedure.here(sh`restore --from-member`).command}" here instead.`;
 }
 
 function compare(reach: Reach, cluster: Serving, facts: DirectoryFacts): Promise<Comparison> {
@@ -368,7 +369,7 @@ function removalOfAbsent({ procedure, cluster, others }: Joining, entries: reado
   const serving = servingVoters(others, cluster);
   return votersOf(cluster.members)
     .filter((member) => !entries.includes(member) && !serving.some(({ id }) => id === member.id))
-    .map((member) => procedure.there(nameOf(cluster.via), `member remove ${nameOf(member)}`));
+    .map((member) => procedure.there(nameOf(cluster.via), sh`member remove ${nameOf(member)}`));
 }
 
 /** Creates the missing directories of a new member, and returns their owner. */
@@ -391,8 +392,8 @@ async function startAndPromote(
 ): Promise<Plan> {
   const { local, access, here } = procedure;
   if (!isStarted && local.service === undefined) {
-    const endpoints = procedure.endpoints.length > 0 ? "" : ` --endpoints=${cluster.via.endpoint}`;
-    return { steps: [], next: () => [...startByHand(local), here(`member join${endpoints} --apply`)] };
+    const endpoints = procedure.endpoints.length > 0 ? sh`` : sh` --endpoints=${cluster.via.endpoint}`;
+    return { steps: [], next: () => [...startByHand(local), here(sh`member join${[endpoints]} --apply`)] };
   }
   const hasData = async ({ name, status, failure }: Peer): Promise<string | undefined> => {
     if (rejectsLogin(failure)) return undefined;
@@ -492,17 +493,17 @@ function afterJoin(joining: Joining, own: readonly Next[]): readonly Next[] {
   if (known.length > 0 || voters.length !== 1) return known;
   procedure.print("\nWith two voters the cluster tolerates no failure.");
   // Without these flags, the command could select a member that was started by hand on the same machine.
-  const selecting = procedure.local.service === undefined ? " --name=NAME --data-dir=DIR" : "";
-  const command = `member join --endpoints=${publicUrl(cluster.via)}${selecting} --apply`;
+  const selecting = procedure.local.service === undefined ? sh` --name=NAME --data-dir=DIR` : sh``;
+  const command = sh`member join --endpoints=${publicUrl(cluster.via)}${[selecting]} --apply`;
   return [procedure.there("a third node", command)];
 }
 
 /** The nodes that this member's old data lists and the cluster does not, as after a restore. */
 function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
   if (stored.clusterId === cluster.id) return [];
-  const command = `member join --endpoints=${publicUrl(cluster.via)}`;
+  const command = sh`member join --endpoints=${publicUrl(cluster.via)}`;
   // If this node has lost writes, the others probably will too. Their dry run shows which, and names the flag.
-  const confirmation = procedure.acceptsLoss ? "" : " --apply";
+  const confirmation = procedure.acceptsLoss ? sh`` : sh` --apply`;
   const missing = others.filter(
     ({ id, name }) =>
       id !== stored.memberId &&
@@ -515,5 +516,5 @@ function remaining({ procedure, cluster, stored, others }: Joining): Next[] {
     );
   return missing
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => procedure.there(nodeOf(peer), command + confirmation));
+    .map((peer) => procedure.there(nodeOf(peer), sh`${[command]}${[confirmation]}`));
 }

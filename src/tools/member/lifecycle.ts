@@ -1,5 +1,7 @@
 // `cairn member stop` and `restart`, which change neither data nor membership.
+
 import { setTimeout as pause } from "node:timers/promises";
+import { sh } from "../../base/shell.ts";
 import { mayBeAheadOfDisk } from "../host/cluster/health.ts";
 import { probe } from "../host/cluster/survey.ts";
 import { isReplica } from "../host/data-directory/inspect.ts";
@@ -38,7 +40,7 @@ export async function stop(procedure: Procedure): Promise<void> {
       if (await isRunning(local))
         throw new Refusal(
           `${local.name} was started again by a supervisor that this command does not know`,
-          procedure.again("--stop-command=COMMAND", "--start-command=COMMAND"),
+          procedure.again(sh`--stop-command=COMMAND`, sh`--start-command=COMMAND`),
         );
       // Processes and locks show only who uses the directory in the settings, and only if this user may see them.
       const { status, peerPort } = await probe(listedOf(local), access);
@@ -53,9 +55,9 @@ export async function stop(procedure: Procedure): Promise<void> {
   // A member that was found as a process cannot be found once it has stopped.
   const undo =
     local.service === undefined
-      ? "start it with its usual flags"
-      : `run "${here("member start --apply").command}"`;
-  const command = `continue with the command for which you stopped it, or ${undo}`;
+      ? sh`start it with its usual flags`
+      : sh`run "${[here(sh`member start --apply`).command]}"`;
+  const command = sh`continue with the command for which you stopped it, or ${[undo]}`;
   await runPlan({ steps, next: () => [{ on: local.name, command }] }, procedure);
 }
 
@@ -94,8 +96,8 @@ export async function restart(procedure: Procedure): Promise<void> {
         "Neither the kubelet nor systemd runs this member. With --stop-command and --start-command, this command restarts it.",
       );
     const next = [
-      { on: local.name, command: "restart the member with its usual flags" },
-      here("member list"),
+      { on: local.name, command: sh`restart the member with its usual flags` },
+      here(sh`member list`),
     ];
     return await runPlan(
       { steps: handOver, next: () => next, shortfall: cannotStart(local, "restarted") },

@@ -1,5 +1,6 @@
 // `cairn member remove`: removes a member that is not running, such as one whose machine is gone. The cluster has a
 // quorum, so it has every committed write, and nothing is lost.
+import { sh } from "../../base/shell.ts";
 import type { Access } from "../host/cluster/ask.ts";
 import { type Listed, nameOf, sharesUrl } from "../host/cluster/peer.ts";
 import { type Cluster, differenceFrom, votersOf } from "../host/cluster/rules.ts";
@@ -39,7 +40,7 @@ export async function remove(procedure: Procedure): Promise<void> {
   if (matching.length > 1)
     throw new Refusal(
       `several members are named ${wanted}: ${matching.map(({ id, peerUrls }) => `${id} at ${peerUrls[0]}`).join(", ")}. Give the id`,
-      procedure.here("member remove ID"),
+      procedure.here(sh`member remove ID`),
     );
   const peer = peers.find(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls));
   await requireRemovable(procedure, member, peers, cluster);
@@ -53,7 +54,7 @@ export async function remove(procedure: Procedure): Promise<void> {
       ? [
           {
             on: local.name,
-            command: `kubectl --kubeconfig=/etc/kubernetes/admin.conf delete node ${member.name} --ignore-not-found`,
+            command: sh`kubectl --kubeconfig=/etc/kubernetes/admin.conf delete node ${member.name} --ignore-not-found`,
           },
         ]
       : [];

@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { basename } from "node:path";
+import { sh } from "../../base/shell.ts";
 import { hostProcesses } from "../../node/host/processes.ts";
 import { readText } from "../../node/read-text.ts";
 import { readCertificates, replaceFile } from "../cert/files.ts";
@@ -49,7 +50,7 @@ export async function setAddress(given: Procedure): Promise<void> {
   if (facts.memberId === undefined || old === "")
     throw new Refusal(
       `${given.local.dataDirectory} does not say which member this is: correct the address in its settings, and let it join`,
-      given.here("member join"),
+      given.here(sh`member join`),
     );
   refuseUnusable(given, old, address);
   const moved = (urls: readonly string[]): string[] =>
@@ -97,9 +98,9 @@ export async function setAddress(given: Procedure): Promise<void> {
       .filter((node) => node !== first)
       .map(nameOf)
       .sort();
-    const restore = `restore --from-member --gone=${rest.join(",")}`;
+    const restore = sh`restore --from-member --gone=${rest.join(",")}`;
     const next = [
-      ...others.map((peer) => procedure.there(nodeOf(peer), "member set-address ITS-NEW-ADDRESS --apply")),
+      ...others.map((peer) => procedure.there(nodeOf(peer), sh`member set-address ITS-NEW-ADDRESS --apply`)),
       first === nodes[0] ? procedure.here(restore) : procedure.there(first.name, restore),
     ];
     return await runPlan(
@@ -155,7 +156,7 @@ function listeningStep({ local, access, here }: Pick<Procedure, "local" | "acces
     if (isOpen) return;
     throw new Refusal(
       `${local.name} runs, but cannot be reached at ${url} (${failure?.text}). If that address is right, add it to the member's --listen-peer-urls and --listen-client-urls, and restart the member`,
-      here("member set-address THE-RIGHT-ADDRESS"),
+      here(sh`member set-address THE-RIGHT-ADDRESS`),
     );
   };
   return { text: `Check that ${url} accepts connections.`, run };
@@ -164,17 +165,20 @@ function listeningStep({ local, access, here }: Pick<Procedure, "local" | "acces
 async function nextOf(procedure: Procedure, others: readonly Peer[], isListed: boolean): Promise<Next[]> {
   const { local, access, there, again } = procedure;
   if (!(await isRunning(local)) && local.service === undefined) {
-    const flags = `start the member with --initial-advertise-peer-urls=${local.peerUrls.join(",")}, and its other URLs likewise`;
+    const flags = sh`start the member with --initial-advertise-peer-urls=${local.peerUrls.join(",")}, and its other URLs likewise`;
     const start =
       settingsFiles(local.settings).length > 0 ? startByHand(local) : [{ on: local.name, command: flags }];
-    return [...start, isListed ? procedure.here("member list") : again()];
+    return [...start, isListed ? procedure.here(sh`member list`) : again()];
   }
   if (isListed && (await probe(listedOf(local), access)).state === "serving") return [];
   const lost = others.filter(({ state }) => state === "unreachable");
   // Unless another member is started first, this command would only repeat itself.
   const canHelp = others.some(({ state }) => state === "stopped");
   if (lost.length === 0) return [...waysToQuorum(procedure, others), ...(canHelp ? [again()] : [])];
-  return [...lost.map((peer) => there(nodeOf(peer), "member set-address ITS-NEW-ADDRESS --apply")), again()];
+  return [
+    ...lost.map((peer) => there(nodeOf(peer), sh`member set-address ITS-NEW-ADDRESS --apply`)),
+    again(),
+  ];
 }
 
 /** The member could not listen at an address that the node does not have, or at a name. */
@@ -190,7 +194,7 @@ function refuseUnusable(
   if (!listens || own.includes(address) || (isIP(address) === 4 && address.startsWith("127."))) return;
   throw new Refusal(
     `the member listens at its address, and ${isIP(address) === 0 ? "etcd cannot listen at a host name" : `this node does not have ${address}`}. Its addresses are ${own.join(", ")}`,
-    here("member set-address ONE-OF-THESE"),
+    here(sh`member set-address ONE-OF-THESE`),
   );
 }
 

@@ -1,5 +1,6 @@
 // `cairn member start`, and the steps before and after a start that other commands share. A start can overwrite the
 // local data or form a second cluster, so it is never harmless.
+import { sh } from "../../base/shell.ts";
 import { findJoinMarker } from "../../member/membership/join-marker.ts";
 import { nodeDisk } from "../../node/disk.ts";
 import { type Access, withClient } from "../host/cluster/ask.ts";
@@ -77,7 +78,7 @@ export async function start(procedure: Procedure): Promise<void> {
   );
   const next = async (): Promise<Next[]> => {
     if (local.service === undefined && !isStarted) return startByHand(local);
-    if (isJoining) return [here("member join --apply")];
+    if (isJoining) return [here(sh`member join --apply`)];
     if (!(await serves())) return waysToQuorum(procedure, found.others);
     return needsOf(procedure, await probeWaiting(access, found.others));
   };
@@ -122,7 +123,7 @@ export async function beforeStartSteps(
   if (isAlone || (await isRunning(local))) return [];
   const isElsewhere = await refuseFork(procedure, others);
   enforce(checkOthersAreKnown(procedure, others));
-  return isElsewhere || invocation.flags.bool("no-copy") ? [] : safetyCopySteps(local, again("--no-copy"));
+  return isElsewhere || invocation.flags.bool("no-copy") ? [] : safetyCopySteps(local, again(sh`--no-copy`));
 }
 
 /** Looks again at the members that lacked a quorum, because they may have been waiting for the local one. */
@@ -196,8 +197,8 @@ async function refuseFork(
     );
     if (relation === "forked" || (relation === "ahead" && cluster !== undefined))
       throw new Refusal(
-        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here("member join").command}"`,
-        cluster === undefined ? doctorOn(local.name) : here("restore --from-member"),
+        `${local.name} has data that the running members lack, and a start could overwrite it. ${text} To keep this data, restore from it. To give it up, run "${here(sh`member join`).command}"`,
+        cluster === undefined ? doctorOn(local.name) : here(sh`restore --from-member`),
       );
     isElsewhere ||= isContained;
   }

@@ -1,4 +1,5 @@
 // The result of a survey as the local member sees it, and the advice that follows from it. These are pure functions.
+import { sh } from "../../base/shell.ts";
 import { quorumOf } from "../../core/cluster/quorum.ts";
 import { nameOf, nodeOf, type Peer, publicUrl } from "../host/cluster/peer.ts";
 import { type Cluster, countingVoters, impairedVoters, votersOf } from "../host/cluster/rules.ts";
@@ -27,7 +28,7 @@ export const IF_MOST_ARE_LOST =
 /** The ways to a quorum: starting the stopped members loses nothing, so that comes first. */
 export function waysToQuorum({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
   const stopped = others.filter(({ state }) => state === "stopped");
-  const start = "member start --apply";
+  const start = sh`member start --apply`;
   if (stopped.length > 0)
     return stopped.map((peer) => (isLocal(peer, local) ? here(start) : there(nodeOf(peer), start)));
   return [doctorOn(local.name)];
@@ -43,7 +44,7 @@ export function isAbandoned({ id, name, state }: Peer): boolean {
  */
 export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
   const abandoned = others.filter((peer) => isAbandoned(peer) && !peer.isLearner);
-  if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(`member remove ${id}`));
+  if (abandoned.length > 0) return abandoned.map(({ id }) => caller.here(sh`member remove ${id}`));
   const impaired = impairedVoters(others);
   // If only a learner is missing, a join was interrupted. Starting the learner would not make it a voter.
   const missing = others.filter(({ state }) => state !== "serving");
@@ -61,11 +62,11 @@ export function waysToHealth(caller: Caller, others: readonly Peer[]): Next[] {
 export function needsOf({ here, there, local }: Caller, others: readonly Peer[]): Next[] {
   const serving = others.find(({ state, members }) => state === "serving" && members !== undefined);
   const current = others.filter(({ id }) => serving?.members?.some((member) => member.id === id) ?? true);
-  const endpoint = local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`;
+  const endpoint = local.clientUrls.length === 0 ? sh`` : sh` --endpoints=${publicUrl(local)}`;
   const known = current.flatMap((peer) => {
-    if (isAbandoned(peer)) return here(`member remove ${peer.id}`);
-    if (peer.isLearner) return there(nodeOf(peer), `member join${endpoint} --apply`);
-    return peer.state === "stopped" ? there(nodeOf(peer), "member start --apply") : [];
+    if (isAbandoned(peer)) return here(sh`member remove ${peer.id}`);
+    if (peer.isLearner) return there(nodeOf(peer), sh`member join${[endpoint]} --apply`);
+    return peer.state === "stopped" ? there(nodeOf(peer), sh`member start --apply`) : [];
   });
   const isUnexplained =
     current.some(({ state }) => state === "waiting" || state === "unreachable") ||

@@ -1,5 +1,6 @@
 // `cairn member switch`: changes the program that runs the local member. Cairn imports etcd's files in place. etcd cannot
 // read Cairn's, so it gets its data from the other members, or from a restore if they have no quorum.
+import { sh } from "../../base/shell.ts";
 
 import { isCairnDirectory } from "../datafile/export.ts";
 import { nodeOf } from "../host/cluster/peer.ts";
@@ -74,7 +75,7 @@ export async function switchServer(procedure: Procedure): Promise<void> {
   // The version can be lowered only while the member serves, and the rest of the plan needs the operator to stop it.
   if (downgrade.length > 0 && local.service === undefined)
     return await runPlan(
-      { steps: downgrade, next: () => [procedure.here("member stop --apply"), procedure.again()] },
+      { steps: downgrade, next: () => [procedure.here(sh`member stop --apply`), procedure.again()] },
       procedure,
     );
   if (!isThere && server === "cairn" && facts.format === "etcd")
@@ -95,16 +96,16 @@ export async function switchServer(procedure: Procedure): Promise<void> {
       );
     if (local.service === undefined && left.some(({ command }) => command === startByHand(local)[0]!.command))
       return [
-        { on: local.name, command: `start the member with ${NAMES[server]}, and its usual flags` },
+        { on: local.name, command: sh`start the member with ${NAMES[server]}, and its usual flags` },
         procedure.again(),
       ];
     if (left.length > 0) return left;
     const given = ["image", "program"]
       .filter((name) => invocation.flags.string(name) !== "")
-      .map((name) => ` --${name}=${invocation.flags.string(name)}`);
+      .map((name) => sh`--${name}=${invocation.flags.string(name)}`);
     for (const peer of found.others)
       if (peer.endpoint !== undefined && (await serverOf(procedure.access, peer)) !== server)
-        return [there(nodeOf(peer), `member switch ${server}${given.join("")} --apply`)];
+        return [there(nodeOf(peer), sh`member switch ${server} ${[...given, sh`--apply`]}`)];
     if (local.settings.distribution === "kubeadm")
       print(
         '\nThe next "kubeadm join" or "kubeadm upgrade" takes the image from etcd.local in the ConfigMap kubeadm-config: change it there too.',
@@ -162,14 +163,15 @@ async function inPlace(
 /** If Cairn does not start, its refusal also says how to return to etcd. */
 function withWayBack({ text, run }: Step, { local, here }: Procedure): Step {
   const { image, launcher } = local.settings;
-  const before = image !== undefined ? ` --image=${image}` : launcher ? ` --program=${launcher.program}` : "";
+  const before =
+    image !== undefined ? sh` --image=${image}` : launcher ? sh` --program=${launcher.program}` : sh``;
   const explain = (error: unknown): never => {
     if (!(error instanceof Refusal)) throw error;
     const isUnchanged = !isCairnDirectory(local.dataDirectory);
     const back =
       isUnchanged && before === ""
         ? "start etcd as before"
-        : `run "${here(`member switch etcd${before}`).command}"`;
+        : `run "${here(sh`member switch etcd${[before]}`).command}"`;
     throw new Refusal(
       `${error.message}. ${isUnchanged ? "etcd's files are unchanged. " : ""}To go back, ${back}`,
       ...error.next,
@@ -202,10 +204,10 @@ async function toEtcd(
     );
   const others = found.others
     .filter(({ state }) => state !== "unreachable")
-    .map((peer) => there(nodeOf(peer), "member switch etcd"));
+    .map((peer) => there(nodeOf(peer), sh`member switch etcd`));
   return {
     steps: [...(await stopSteps(procedure)), ...installation],
-    next: () => [...others, here("restore --from-member --apply")],
+    next: () => [...others, here(sh`restore --from-member --apply`)],
   };
 }
 
@@ -238,7 +240,7 @@ async function imageOf({ local, again }: Procedure, server: Server, given: strin
   if (given === "" && current.includes("cairn") !== (server === "cairn"))
     throw new Refusal(
       `the manifest has the image ${current}: name the new one with --image. For etcd, "kubeadm config images list" shows the default`,
-      again("--image=IMAGE"),
+      again(sh`--image=IMAGE`),
     );
   if (server === "etcd" && /:[\w.-]*cairn/.test(image)) throw new Refusal(`${image} is an image of Cairn`);
   const version = versionOfImage(image);
@@ -271,7 +273,7 @@ async function executableOf({ local, again }: Procedure, server: Server, given: 
   if (about.includes("Cairn") !== (server === "cairn"))
     throw new Refusal(
       `${program} is ${server === "cairn" ? "etcd" : "Cairn"}: name the other program with --program`,
-      ...(given === "" ? [again("--program=PATH")] : []),
+      ...(given === "" ? [again(sh`--program=PATH`)] : []),
     );
   const version = versionIn(about);
   if (program === current) return { version, preparation: [], installation: [] };

@@ -1,10 +1,11 @@
 // `cairn restore-keys --lost-values`: writes values that are damaged on disk from a backup into the running cluster. It never
 // changes a key that can be read. A value that the backup lacks is given up only with --accept-loss, and only if every
 // member confirms that it has no sound copy.
+
 import { countOf } from "../../base/count-of.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import { ZERO_BYTE } from "../../base/key-range.ts";
-import { shellQuote } from "../../base/shell-quote.ts";
+import { sh, shellWords } from "../../base/shell.ts";
 import type { Invocation } from "../../cli/command.ts";
 import { RpcError } from "../../client/errors.ts";
 import { compare, op } from "../../client/services/kv.ts";
@@ -173,8 +174,8 @@ function etcdctlWords(flags: Invocation["flags"]): string[] {
   for (const [name, value] of Object.entries(values)) {
     const variable = `ETCDCTL_${name.toUpperCase()}`;
     if (value === "") continue;
-    if (!process.env[variable]) words.push(shellQuote(`--${name}=${value}`));
-    else if (name !== "user") words.unshift(`${variable}=${shellQuote(value)}`);
+    if (!process.env[variable]) words.push(shellWords([`--${name}=${value}`]));
+    else if (name !== "user") words.unshift(sh`${variable}=${value}`);
   }
   return words;
 }

@@ -5,6 +5,7 @@ import { latin1FromBytes, latin1ToBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
 import { goQuoteBytes } from "../../base/go/quote.ts";
 import { type KeyRange, overlaps } from "../../base/key-range.ts";
+import { shellWords } from "../../base/shell.ts";
 import type { ServiceClient } from "../../client/services/service-client.ts";
 import { BoltFile, bytesSource } from "../../storage/bbolt/reader.ts";
 import { readTables } from "../../storage/etcdfile/backend.ts";
@@ -278,7 +279,7 @@ class PartialRestore {
         );
       if (now === undefined && !writes.some((each) => each.key === key))
         print(
-          `Warning: some objects depend on a key that no longer exists. Create it again or, if the backup has it, add --prefix ${key}`,
+          `Warning: some objects depend on a key that no longer exists. Create it again or, if the backup has it, add ${shellWords(["--prefix", key])}`,
         );
     }
     const unread = objects.filter(({ metadata }) => metadata === undefined).length;

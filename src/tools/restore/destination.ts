@@ -1,5 +1,7 @@
 // Checks that the local member's directory may be replaced by a restore. Never changes it.
+
 import { join } from "node:path";
+import { sh } from "../../base/shell.ts";
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { isWithin } from "../../node/host/same-path.ts";
 import type { DirectoryFacts } from "../host/data-directory/facts.ts";
@@ -51,7 +53,7 @@ function noOwnData(facts: DirectoryFacts, name: string): Refusal {
       "member's --wal-dir. If the log is lost, --from-member cannot work here: restore on another member, or " +
       `${isSalvageable ? "export what the database has, " : ""}move ${dataDirectory}/member away and replace ` +
       "--from-member with a snapshot FILE or --store STORE",
-    { on: name, command: isSalvageable ? `cairn ${salvageWords(facts)}` : "cairn doctor" },
+    { on: name, command: isSalvageable ? sh`cairn ${[salvageWords(facts)]}` : sh`cairn doctor` },
   );
 }
 
@@ -64,6 +66,6 @@ export function withPeerUrls(procedure: Procedure, members: readonly ClusterMemb
   const listed = members.map(({ name, peerUrls }) => `${name}=${peerUrls[0]}`).join(", ");
   throw new Refusal(
     `${local.dataDirectory} does not say which member this is: specify its name and peer URL${listed && `. The data is from ${listed}`}`,
-    again(...(local.name === "default" ? ["--name=NAME"] : []), "--initial-advertise-peer-urls=URL"),
+    again(...(local.name === "default" ? [sh`--name=NAME`] : []), sh`--initial-advertise-peer-urls=URL`),
   );
 }

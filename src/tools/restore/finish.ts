@@ -3,6 +3,7 @@
 
 import { join } from "node:path";
 import { must } from "../../base/assert.ts";
+import { sh } from "../../base/shell.ts";
 import { Exit, SilentExit } from "../../cli/exit.ts";
 import { httpGet } from "../../client/transport/http-get.ts";
 import { hexId } from "../../core/cluster/ids.ts";
@@ -149,7 +150,7 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
   const receipt = must(readReceipt(local.dataDirectory), "the restored data has its receipt");
   if (applies && !receipt.isFinished)
     writeReceipt(join(local.dataDirectory, "member"), { ...receipt, isFinished: true }, ownerOf(local));
-  const command = `member join${local.clientUrls.length === 0 ? "" : ` --endpoints=${publicUrl(local)}`}`;
+  const command = sh`member join${[local.clientUrls.length === 0 ? sh`` : sh` --endpoints=${publicUrl(local)}`]}`;
   const gone = receipt.gone.filter((name) => !joined.includes(name));
   if (gone.length > 0)
     print(
@@ -165,10 +166,12 @@ export async function nextAfterRestore(procedure: Procedure, joined: readonly st
     print(
       "\nEach join below is a dry run. It compares that member's data with the restored data, and prints the next command.",
     );
-  const flags = receipt.isSalvaged ? "" : receipt.givesUpNewerWrites ? " --accept-loss --apply" : " --apply";
+  const flags = receipt.isSalvaged
+    ? []
+    : [receipt.givesUpNewerWrites ? sh`--accept-loss --apply` : sh`--apply`];
   return [
     ...((await isRunning(local)) ? [] : startByHand(local)),
-    ...stopped.map((name) => there(name, command + flags)),
+    ...stopped.map((name) => there(name, sh`${[command, ...flags]}`)),
     // After all addresses have changed, these machines exist, and only wait for this command.
     ...gone.map((name) => there(`${name} or its replacement`, command)),
   ];

@@ -1,5 +1,6 @@
 // Decides whether the other members allow a restore. None of them may run, because two clusters would then serve the
 // same clients. This file only reads: it never changes another member.
+import { type Shell, sh } from "../../base/shell.ts";
 
 import type { ClusterMember } from "../../core/cluster/membership.ts";
 import { withClient } from "../host/cluster/ask.ts";
@@ -60,7 +61,7 @@ export async function requireOthersStopped(
     throw new Refusal(
       `${names(unknown)} cannot be reached, and may still be serving clients. Repair the network and stop the member there. ` +
         "Use --gone only for a machine that is switched off or destroyed",
-      again(`--gone=${unknown.map(nameOf).join(",")}`),
+      again(sh`--gone=${unknown.map(nameOf).join(",")}`),
     );
   const stopped = others.filter((peer) => !gone.includes(peer));
   const confirmations = requireOnlyRestore(procedure, stopped);
@@ -72,16 +73,16 @@ export async function requireOthersStopped(
  * were restored too, as etcd's own guide teaches. So every node names the same one, and any other needs a confirmation.
  * Returns the flags that a dry run must add to its next command.
  */
-function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): string[] {
+function requireOnlyRestore(procedure: Procedure, stopped: readonly Peer[]): Shell[] {
   const { local, invocation, there, again, print, applies } = procedure;
   // A member without a name has never run.
   const chosen = firstNode([local, ...stopped.filter(({ name }) => name !== "")]);
   if (local.service !== undefined || chosen === local || invocation.flags.bool("only-here")) return [];
   const first = chosen.name === local.name ? chosen.peerUrls[0] : chosen.name;
   const reason = `a restore runs on one node only, and this command cannot see whether ${first} was restored. If it was, start it, and let ${local.name} join it. If no other node is restored, add --only-here`;
-  if (applies) throw new Refusal(reason, there(first!, "member list"), again("--only-here"));
+  if (applies) throw new Refusal(reason, there(first!, sh`member list`), again(sh`--only-here`));
   print(`Warning: ${reason}, as the command below does.`);
-  return ["--only-here"];
+  return [sh`--only-here`];
 }
 
 /**
@@ -100,8 +101,8 @@ export function rivalSteps(procedure: Procedure, stopped: readonly Listed[]): St
     throw new Refusal(
       `${local.name} is restored, but ${nameOf(rival)} now serves another cluster. A restore must run on one node only: keep the cluster of ${keepsOwn ? local.name : nameOf(rival)}, and ignore other advice`,
       keepsOwn
-        ? there(nameOf(rival), `member join --endpoints=${publicUrl(local)}`)
-        : here(`member join --endpoints=${rival.endpoint}`),
+        ? there(nameOf(rival), sh`member join --endpoints=${publicUrl(local)}`)
+        : here(sh`member join --endpoints=${rival.endpoint}`),
     );
   };
   return [{ text: "Check that no other node was restored or started meanwhile.", run }];
@@ -137,13 +138,13 @@ async function refusalFor(
   const { clusterId } = storedIn(facts);
   const { local, access, print, here, there, again } = procedure;
   const serving = running.filter(({ state }) => state === "serving");
-  const join = `member join --endpoints=${serving[0]?.endpoint}`;
+  const join = sh`member join --endpoints=${serving[0]?.endpoint}`;
   const foreign = serving.find(({ status }) => clusterId !== undefined && status!.clusterId !== clusterId);
   if (foreign !== undefined)
     return new Refusal(
       `${nameOf(foreign)} serves another cluster, ${foreign.status!.clusterId}. If it was restored, this member only has to join it: ` +
         `a restore runs on one node. To restore here instead, first run cairn member stop --apply on ${names(running)}`,
-      here(`member join --endpoints=${foreign.endpoint}`),
+      here(sh`member join --endpoints=${foreign.endpoint}`),
     );
 
   const ahead: Peer[] = [];
@@ -161,7 +162,7 @@ async function refusalFor(
       ahead.push(peer);
   }
   const stop = (peers: readonly Peer[]): Next[] =>
-    peers.map((peer) => there(nodeOf(peer), "member stop --apply"));
+    peers.map((peer) => there(nodeOf(peer), sh`member stop --apply`));
   const revisionOf = ({ status }: Peer): number => status!.revision;
   const [best] = ahead.toSorted((a, b) => revisionOf(b) - revisionOf(a));
   const quorum =
@@ -181,8 +182,8 @@ async function refusalFor(
   }
   return new Refusal(
     `${nameOf(best)} has newer data than ${local.name}, so restore there.${quorum} To restore here anyway, first run cairn member stop --apply on ${names(running)}`,
-    here("member stop --apply"),
+    here(sh`member stop --apply`),
     ...stop(running.filter((peer) => peer !== best)),
-    there(nameOf(best), "restore --from-member"),
+    there(nameOf(best), sh`restore --from-member`),
   );
 }

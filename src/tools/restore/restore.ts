@@ -4,7 +4,7 @@
 import { utf8FromBytes } from "../../base/bytes.ts";
 import { countOf } from "../../base/count-of.ts";
 import { humanBytes } from "../../base/go/human-bytes.ts";
-import { shellQuote } from "../../base/shell-quote.ts";
+import { sh } from "../../base/shell.ts";
 import { hexId } from "../../core/cluster/ids.ts";
 import type { Loss } from "../../member/damage/salvage/loss.ts";
 import { NoStateError } from "../../member/damage/salvage/newest-state.ts";
@@ -45,8 +45,8 @@ import { OWN_DATA, type Snapshot, type Source, withOwnData, withStateFile } from
 export async function restoreCluster(procedure: Procedure, source: Source): Promise<void> {
   // This comes before the directory is read, because its disk may hang.
   if (source === OWN_DATA) {
-    const gone = procedure.gone.length === 0 ? "" : ` --gone=${shellQuote(procedure.gone.join(","))}`;
-    await keepNewestData(procedure, [procedure.here(`restore ${RESCUE_FILE}${gone}`)]);
+    const gone = procedure.gone.length === 0 ? sh`` : sh` --gone=${procedure.gone.join(",")}`;
+    await keepNewestData(procedure, [procedure.here(sh`restore ${RESCUE_FILE}${[gone]}`)]);
   }
   const facts = await inspectDestination(procedure);
   if (await finishEarlierRestore(procedure, source, facts)) return;
@@ -129,7 +129,7 @@ class Restore {
       applies || local.service !== undefined ? await stopSteps(procedure, { isDataKept: true }) : [];
     if (local.service === undefined && !applies && (await isRunning(local)))
       print(
-        `${local.name} is running. Stop it before you add --apply: ${procedure.here("member stop --apply").command}`,
+        `${local.name} is running. Stop it before you add --apply: ${procedure.here(sh`member stop --apply`).command}`,
       );
     const steps = [
       ...stop,
@@ -141,7 +141,7 @@ class Restore {
     const loss = losses.length === 0 ? undefined : losses.join(" ");
     const unknownLoss = this.#unknownLoss(others);
     const isLossless = stopped === "";
-    const dryRun = procedure.again("--keep-later-writes").command.replace(/ --apply(?= )/, "");
+    const dryRun = procedure.again(sh`--keep-later-writes`).command.replace(/ --apply(?= )/, "");
     const alternative = this.#loss && laterWritesAdvice(this.#loss, dryRun);
     await runPlan(
       {
@@ -205,7 +205,7 @@ class Restore {
     const { local, invocation, again } = this.#procedure;
     const { condition, problem, dataDirectory, isSalvageable } = this.#facts;
     const instead = "restore on another member, or from a snapshot file or a backup";
-    const doctor = { on: local.name, command: "cairn doctor" };
+    const doctor = { on: local.name, command: sh`cairn doctor` };
     if (!isSalvageable)
       throw new Refusal(
         `${dataDirectory} is ${condition}${problem === undefined ? "" : ` (${problem})`}: ${instead}`,
@@ -229,7 +229,7 @@ class Restore {
       if (error.cause instanceof NoStateError && error.cause.hasLaterWrites)
         throw new Refusal(
           `${error.message}. If you can, ${instead}. Otherwise recover the writes that are still in the log`,
-          again("--keep-later-writes"),
+          again(sh`--keep-later-writes`),
         );
       throw new Refusal(`${error.message}. Instead, ${instead}`, doctor);
     }
@@ -282,11 +282,11 @@ class Restore {
       if (bump !== undefined)
         throw new Refusal(error.message, {
           on: local.name,
-          command: "repeat this command with another --bump-revision, or without it",
+          command: sh`repeat this command with another --bump-revision, or without it`,
         });
       throw new Refusal(`${error.message}. Copy the keys to a new cluster with etcdctl make-mirror instead`, {
         on: "any node",
-        command: "etcdctl make-mirror --help",
+        command: sh`etcdctl make-mirror --help`,
       });
     }
   }
@@ -300,7 +300,7 @@ class Restore {
       if (this.#comparison?.isContained === false && !acceptsLoss)
         throw new Refusal(
           `${local.name} received writes before it stopped. ${this.#comparison.text} Its data is unchanged: to cancel the restore, run cairn member start --apply`,
-          again("--accept-loss"),
+          again(sh`--accept-loss`),
         );
     }
     if (this.#snapshot !== undefined) return await this.#stage(this.#snapshot.file, others, report);

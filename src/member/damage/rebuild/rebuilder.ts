@@ -3,6 +3,7 @@
 // is durable.
 
 import type { MemberId } from "../../../base/brand.ts";
+import { sh } from "../../../base/shell.ts";
 import type { ClusterMember } from "../../../core/cluster/membership.ts";
 import { coversLostLog, UNKNOWN_INDEX } from "../../../core/raft/lost-log.ts";
 import type { Timer } from "../../../ports/clock.ts";
@@ -195,7 +196,7 @@ export class Rebuilder implements Job {
         replica.logger.error("the cluster has lost writes that this member's damaged log had committed", {
           "commit-index": lostCommit,
           "damaged-log": path,
-          "next-step": `do not delete that path, which may be their only copy; save it with "cairn export --data-dir ${path} FILE --accept-loss"`,
+          "next-step": `do not delete that path, which may be their only copy; save it with "${sh`cairn export --data-dir ${path} FILE --accept-loss`}"`,
         });
       const isKept = isSound !== true || lostCommit !== undefined;
       if (isKept) await cleanUpRebuild(disk, replica.options, (each) => each !== slot);

@@ -1,8 +1,9 @@
 // What a member tells the operator when damaged logs keep its cluster from electing a leader. All members that have the
 // same responses must name the same member and the same command.
+
 import { compareEnds } from "../../../core/raft/log-matching.ts";
 import type { Fields } from "../../../ports/logger.ts";
-import { advice } from "../../membership/advice.ts";
+import { advice, reportedSalvageCommand } from "../../membership/advice.ts";
 import type { Holdings } from "../../network/transport.ts";
 
 export type Survey = {
@@ -31,7 +32,7 @@ export function waitReport({ holdings, absent }: Survey, failure: string | undef
     best === undefined
       ? `${otherwise}keep all data directories, and restore the newest backup with "cairn restore"`
       : `${otherwise}${best.name} has the most data, up to entry ${best.reach.index} of term ${best.reach.term}. ` +
-          `Stop all members, and run on the node of ${best.name}: ${best.command}`,
+          `Stop all members, and run on the node of ${best.name}: ${reportedSalvageCommand(best.command) ?? "cairn restore --from-member"}`,
   );
   return {
     ...advice(
@@ -39,6 +40,9 @@ export function waitReport({ holdings, absent }: Survey, failure: string | undef
       steps,
     ),
     "not-compared": absent,
-    ...(best && { "best-member": best.name, command: best.command }),
+    ...(best && {
+      "best-member": best.name,
+      command: reportedSalvageCommand(best.command) ?? "cairn restore --from-member",
+    }),
   };
 }

@@ -1,6 +1,8 @@
 // Holds back all acknowledgements of a Raft member while files of its log are deleted or moved, and recreates the
 // deleted ones (decision 331). It never stops the process, whose open files may be the only copy of the data.
+
 import { errorText } from "../../../base/error-text.ts";
+import { sh } from "../../../base/shell.ts";
 import { type Disk, DiskError } from "../../../ports/disk.ts";
 import type { LogSource } from "../../../storage/log/contract.ts";
 import { LogOpenError } from "../../../storage/log/errors.ts";
@@ -156,7 +158,7 @@ export class DirectoryGuard implements FlushGate {
     logger.error(
       "this member has lost its data directory and acknowledges no writes",
       advice(why, [
-        `do not restart it before you have run "etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db"`,
+        `do not restart it before you have run "${sh`etcdctl --endpoints ${options.clientUrls[0]} snapshot save rescue.db`}"`,
         "move the directory back, or clear its path and free some space: the member then continues by itself",
         'otherwise stop it, and run "cairn member join" in a cluster, or "cairn restore rescue.db" for a single member',
       ]),

@@ -1,5 +1,6 @@
 // Names the client behind a load on the API server, and the steps that find and slow it. The metrics never name a
 // client, so when no other source did, the texts say so.
+import { type Shell, sh } from "../../../base/shell.ts";
 import { evidence } from "../evidence.ts";
 import { clientsOf } from "../facts/api-load.ts";
 import { kubectl } from "../facts/api-view.ts";
@@ -22,9 +23,9 @@ const COUNTED = {
 /** Other characters could mean something to the shell. */
 const PLAIN_NAME = /^[\w:.@/-]{1,253}$/;
 
-export function showRequestsInFlight(observation: Observation): string {
-  const dump = "get --raw '/debug/api_priority_and_fairness/dump_requests?includeRequestDetails=1'";
-  return kubectl(observation, `${dump} | cut -d, -f1,11,12,17 | sort | uniq -c | sort -rn | head`);
+export function showRequestsInFlight(observation: Observation): Shell {
+  const dump = sh`get --raw '/debug/api_priority_and_fairness/dump_requests?includeRequestDetails=1'`;
+  return kubectl(observation, sh`${[dump]} | cut -d, -f1,11,12,17 | sort | uniq -c | sort -rn | head`);
 }
 
 export function culpritOf(observation: Observation, action: ApiClient["action"], resource: string): Culprit {
@@ -54,17 +55,16 @@ function findStep(observation: Observation, action: string, resource: string, us
       text: "find the pods that use this service account, and stop or fix them.",
       command: kubectl(
         observation,
-        `-n ${namespace} get pods -o wide --field-selector spec.serviceAccountName=${account}`,
+        sh`-n ${namespace} get pods -o wide --field-selector spec.serviceAccountName=${account}`,
       ),
     };
   if (action === "write") {
-    const columns =
-      "'custom-columns=NAMESPACE:.metadata.namespace,WRITERS:.metadata.managedFields[*].manager'";
+    const columns = "custom-columns=NAMESPACE:.metadata.namespace,WRITERS:.metadata.managedFields[*].manager";
     return {
       text: "see which programs write them, and in which namespaces; stop or fix the first.",
       command: kubectl(
         observation,
-        `get ${resource} -A --no-headers -o ${columns} | sort | uniq -c | sort -rn | head`,
+        sh`get ${resource} -A --no-headers -o ${columns} | sort | uniq -c | sort -rn | head`,
       ),
     };
   }
@@ -99,8 +99,8 @@ function throttleSteps(observation: Observation, resource: string, user = ""): S
   };
   return [
     {
-      text: `until then, reject its excess requests for ${resource}; \`kubectl delete flowschema throttle-${name}\` ends this.`,
-      command: `echo '${JSON.stringify(schema)}' | ${kubectl(observation, "apply -f -")}`,
+      text: `until then, reject its excess requests for ${resource}; \`${sh`kubectl delete flowschema throttle-${name}`}\` ends this.`,
+      command: sh`echo '${JSON.stringify(schema)}' | ${[kubectl(observation, sh`apply -f -`)]}`,
       destructive: true,
     },
   ];

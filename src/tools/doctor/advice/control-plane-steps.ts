@@ -1,15 +1,16 @@
 // Steps that run on a control-plane node. On EKS they are replaced by a support case (see eks-advice.ts).
+import { type Shell, sh } from "../../../base/shell.ts";
 import { localApiServer } from "../facts/route-facts.ts";
 import type { Occurrence, Step } from "../finding.ts";
 import type { Observation, ProcessView } from "../observation.ts";
 
-export function onControlPlane(text: string, command: string): Step {
+export function onControlPlane(text: string, command: Shell): Step {
   return { text, command, onControlPlane: true };
 }
 
 export const EXAMINE_NODE = onControlPlane(
   "run the doctor on a control-plane node, where it can examine the processes and etcd.",
-  "cairn doctor",
+  sh`cairn doctor`,
 );
 
 /** Leaves out the step that would send the reader to the machine that the doctor has just examined. */
@@ -39,16 +40,16 @@ export function apiServerSettings(observation: Observation): string {
   return localApiServer(observation)?.settings ?? usual;
 }
 
-export function logCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): string {
+export function logCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): Shell {
   return unit === undefined
-    ? `crictl logs --tail 50 $(crictl ps -a --name ${name} -q | head -1)`
-    : `journalctl -u ${unit.replace(/\.service$/, "")} -n 50 --no-pager`;
+    ? sh`crictl logs --tail 50 $(crictl ps -a --name ${name} -q | head -1)`
+    : sh`journalctl -u ${unit.replace(/\.service$/, "")} -n 50 --no-pager`;
 }
 
-export function restartCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): string {
+export function restartCommand({ name, unit }: Pick<ProcessView, "name" | "unit">): Shell {
   return unit === undefined
-    ? `crictl stop $(crictl ps --name ${name} -q)`
-    : `systemctl restart ${unit.replace(/\.service$/, "")}`;
+    ? sh`crictl stop $(crictl ps --name ${name} -q)`
+    : sh`systemctl restart ${unit.replace(/\.service$/, "")}`;
 }
 
 /** The process in which a component of Kubernetes runs. */
@@ -79,13 +80,13 @@ export function renewalSteps(observation: Observation): Step[] {
       {
         ...onControlPlane(
           "restart k3s, which renews its expired certificates and its kubeconfig.",
-          "systemctl restart k3s",
+          sh`systemctl restart k3s`,
         ),
         destructive: true,
       },
     ];
   return [
-    onControlPlane("see which certificates have expired.", "kubeadm certs check-expiration"),
+    onControlPlane("see which certificates have expired.", sh`kubeadm certs check-expiration`),
     {
       text: "renew those with `kubeadm certs renew`, restart the static pods that use them, and replace your copies of admin.conf, such as ~/.kube/config.",
     },

@@ -1,6 +1,7 @@
 // Advice for faults of a managed control plane, which only AWS can repair: wait and retry, open a support
 // case with the evidence, or save data before the cluster is created again. The doctor writes the support
 // case and its command, but never submits it.
+import { type Shell, sh } from "../../../base/shell.ts";
 
 import { percentText } from "../evidence.ts";
 import { kubectl } from "../facts/api-view.ts";
@@ -37,11 +38,11 @@ function supportSteps(observation: Observation, problem: Occurrence): Step[] {
   const command = caseCommand(observation, problem, text);
   return [
     command === undefined
-      ? { text: `open a support case at ${CONSOLE} with this text`, command: `echo ${quoted(text)}` }
+      ? { text: `open a support case at ${CONSOLE} with this text`, command: sh`echo ${text}` }
       : { text: "open a support case with this evidence", command },
     {
       text: "add the Audit-Id of a request that failed to the case",
-      command: kubectl(observation, "get --raw /readyz -v=8 2>&1 | grep -i audit-id"),
+      command: kubectl(observation, sh`get --raw /readyz -v=8 2>&1 | grep -i audit-id`),
     },
   ];
 }
@@ -52,13 +53,13 @@ export function recreateSteps(observation: Observation): Step[] {
   return [
     {
       text: "save all manifests now, while the API still answers; the files hold Secrets, so keep them safe",
-      command: `for r in $(${kubectl(observation, "api-resources --verbs=list -o name")} | grep -v ^events); do ${kubectl(observation, 'get "$r" -A -o yaml')} > "${name}-$r.yaml"; done`,
+      command: sh`for r in $(${[kubectl(observation, sh`api-resources --verbs=list -o name`)]} | grep -v ^events); do ${[kubectl(observation, sh`get "$r" -A -o yaml`)]} > "${name}-$r.yaml"; done`,
     },
     {
       text: "list the volumes, and take a snapshot of each with `aws ec2 create-snapshot --volume-id ID`",
       command: kubectl(
         observation,
-        "get pv -o custom-columns=NAME:.metadata.name,CLAIM:.spec.claimRef.name,VOLUME:.spec.csi.volumeHandle",
+        sh`get pv -o custom-columns=NAME:.metadata.name,CLAIM:.spec.claimRef.name,VOLUME:.spec.csi.volumeHandle`,
       ),
     },
     {
@@ -113,7 +114,7 @@ function caseCommand(
   observation: Observation,
   { summary, severity }: Occurrence,
   text: string,
-): string | undefined {
+): Shell | undefined {
   const { DescribeSeverityLevels: levels = [], DescribeServices: services = [] } = eksAnswers(observation);
   const allowed = SEVERITY_CODES.filter((code) => levels.some((level) => level.code === code));
   const service = services[0];
@@ -124,20 +125,14 @@ function caseCommand(
   const code = allowed.filter((one) => SEVERITY_CODES.indexOf(one) <= wanted).at(-1) ?? allowed[0]!;
   const subject = `EKS ${observation.eks?.name ?? ""}: ${summary}`.slice(0, 200);
   const flags = {
-    subject: quoted(subject),
+    subject,
     "service-code": service.code,
     "category-code": category.code,
     "severity-code": code,
     "issue-type": "technical",
     language: "en",
-    "communication-body": quoted(text),
+    "communication-body": text,
   };
-  const words = Object.entries(flags).map(([name, value]) => `--${name} ${value}`);
-  return `aws support create-case --region ${globalRegion(observation.eks?.region ?? "")} ${words.join(" ")}`;
-}
-
-/** Quotes a text for bash and zsh, on one line, because reports indent commands. */
-function quoted(text: string): string {
-  const inside = text.replaceAll("\\", "\\\\").replaceAll("'", "\\'").replaceAll("\n", "\\n");
-  return `$'${inside}'`;
+  const words = Object.entries(flags).map(([name, value]) => sh`--${name} ${value}`);
+  return sh`aws support create-case --region ${globalRegion(observation.eks?.region ?? "")} ${words}`;
 }

@@ -1,5 +1,6 @@
 // Advice for replicas on PostgreSQL. It never changes the membership and never deletes a directory. Commands for the
 // database are in the texts, because an observation does not have its credentials.
+import { sh } from "../../../base/shell.ts";
 import { etcdctl } from "../facts/cluster-facts.ts";
 import { troublesOf } from "../facts/journal-facts.ts";
 import { nodeOf } from "../facts/node-facts.ts";
@@ -49,6 +50,6 @@ export function rebuildSteps(observation: Observation, names: readonly string[])
   return [
     check,
     ...names.flatMap(rebuild),
-    ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(observation, "alarm disarm") }] : []),
+    ...(isAlarmed ? [{ text: "end the alarm.", command: etcdctl(observation, sh`alarm disarm`) }] : []),
   ];
 }

@@ -1,6 +1,6 @@
 // Commands for one member that are ready to paste, and the steps that many findings advise.
+import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 
-import { shellQuote } from "../../../base/shell-quote.ts";
 import { mayBeAheadOfDisk } from "../../host/cluster/health.ts";
 import { selectingFlags } from "../../host/procedure/neighbours.ts";
 import { clientCommand, etcdctl, impairmentsOf, nameOf } from "../facts/cluster-facts.ts";
@@ -9,33 +9,36 @@ import { nodeOf } from "../facts/node-facts.ts";
 import type { Step } from "../finding.ts";
 import type { MemberView, NodeView, Observation } from "../observation.ts";
 
+export const POD_LOG = sh`crictl logs --tail 50 $(crictl ps -a --name '^etcd$' -q | head -1)`;
+
 /** The command that starts, stops or restarts a member, or shows its log. */
 export function supervise(
   observation: Observation,
   verb: "start" | "stop" | "restart" | "logs",
   name: string,
   gone: readonly string[] = [],
-): string {
+): Shell {
   const { logs, own } = nodeOf(observation, name)?.supervisor ?? observation.target.supervisor;
-  if (verb === "logs") return logs.replaceAll("{name}", name);
-  return own?.[verb] ?? cairnCommand(observation, name, `member ${verb}${goneFlag(gone)} --apply`);
+  if (verb === "logs")
+    return logs === POD_LOG ? POD_LOG : recordedWords(logs.replaceAll("{name}", () => sh`${name}`));
+  if (own !== undefined)
+    return own[verb]
+      .split(" && ", 2)
+      .map(recordedWords)
+      .reduce((first, then) => sh`${[first]} && ${[then]}`);
+  return cairnCommand(observation, name, sh`member ${verb}${[goneFlag(gone)]} --apply`);
 }
 
 /** Returns the --gone flag with a leading space, or "" if no member is gone. */
-export function goneFlag(gone: readonly string[] = []): string {
-  return gone.length === 0 ? "" : ` --gone=${shellQuote(gone.join(","))}`;
+export function goneFlag(gone: readonly string[] = []): Shell {
+  return gone.length === 0 ? sh`` : sh` --gone=${gone.join(",")}`;
 }
 
 /**
  * A command of `cairn member` or `cairn restore` for a member's own node. It finds the member and its certificates by
  * itself, unless the member has a bare configuration. `endpoint` is the client URL of another member.
  */
-export function cairnCommand(
-  observation: Observation,
-  name: string,
-  words: string,
-  endpoint?: string,
-): string {
+export function cairnCommand(observation: Observation, name: string, words: Shell, endpoint?: string): Shell {
   const node = nodeOf(observation, name);
   const isBare = node !== undefined && isBareNode(node);
   const selecting =
@@ -49,9 +52,9 @@ export function cairnCommand(
   );
   return clientCommand(
     { ...observation, target: { ...observation.target, etcdctlFlags, variables } },
-    ["cairn", words, ...(isBare ? describingFlags(node) : selecting)].join(" "),
-    endpoint === undefined ? [] : [shellQuote(endpoint)],
-    "",
+    sh`${[sh`cairn`, words, ...(isBare ? describingFlags(node) : selecting)]}`,
+    endpoint === undefined ? [] : [endpoint],
+    sh``,
   );
 }
 
@@ -61,7 +64,7 @@ export function isBareNode(node: NodeView | undefined): boolean {
 }
 
 /** These describe the member even when its process has exited. Their values come from another machine. */
-function describingFlags({ flags, dataDirectory, directory }: NodeView): string[] {
+function describingFlags({ flags, dataDirectory, directory }: NodeView): Shell[] {
   // The commands cannot read the member's URLs from a damaged directory before they salvage it.
   const stored = directory?.salvage && directory.members?.find(({ id }) => id === directory.memberId);
   const values: NodeView["flags"] = {
@@ -72,7 +75,7 @@ function describingFlags({ flags, dataDirectory, directory }: NodeView): string[
   const names = flags["config-file"]
     ? ["config-file"]
     : ["name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "advertise-client-urls"];
-  return names.flatMap((name) => (values[name] ? `--${name}=${shellQuote(values[name])}` : []));
+  return names.flatMap((name) => (values[name] ? sh`--${name}=${values[name]}` : []));
 }
 
 export function logStep(
@@ -109,7 +112,7 @@ export function stopStep(observation: Observation, name: string, text = `stop ${
 export function rescueSteps(observation: Observation, member: MemberView | undefined): Step[] {
   if (member === undefined || !mayBeAheadOfDisk(impairmentsOf(member))) return [];
   const text = `save a snapshot of ${nameOf(member)} to another disk before it stops: its newest writes may exist only in its memory.`;
-  return [{ text, command: etcdctl(observation, "snapshot save rescued.db", member) }];
+  return [{ text, command: etcdctl(observation, sh`snapshot save rescued.db`, member) }];
 }
 
 /** For a member that does not serve. */
@@ -123,11 +126,16 @@ export function restartStep(observation: Observation, name: string, text = `rest
 }
 
 /** A command that shows one metric of a member. */
-export function showMetric({ target }: Observation, { endpoint }: MemberView, name: SeriesName): string {
+export function showMetric({ target }: Observation, { endpoint }: MemberView, name: SeriesName): Shell {
   const isSecure = target.etcdctlFlags.some((flag) => flag.startsWith("--cacert"));
   const url = /^https?:/.test(endpoint) ? endpoint : `${isSecure ? "https" : "http"}://${endpoint}`;
-  const flags = target.etcdctlFlags
-    .filter((flag) => /^--(cacert|cert|key)=/.test(flag))
-    .map((flag) => flag.replace("=", " "));
-  return ["curl -s", ...flags, `${url.replace(/\/$/, "")}/metrics`, "| grep", name].join(" ");
+  return sh`curl -s ${[...curlFiles(target), sh`${url.replace(/\/$/, "")}/metrics`]} | grep ${name}`;
+}
+
+/** etcdctl's TLS flags, as curl takes them. */
+export function curlFiles({ etcdctlFlags }: Observation["target"]): Shell[] {
+  return etcdctlFlags.flatMap((flag) => {
+    const [, name, path] = /^--(cacert|cert|key)=(.*)/s.exec(flag) ?? [];
+    return name === undefined ? [] : sh`--${name} ${path}`;
+  });
 }

@@ -1,6 +1,6 @@
 // Steps for a slow or unavailable admission webhook. A step that undoes another one is given in words, because every
 // printed command must be safe to run in order.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
 import { kubectl } from "../facts/api-view.ts";
 import type { Step } from "../finding.ts";
 import type { KubernetesView, Observation } from "../observation.ts";
@@ -11,33 +11,35 @@ export type WebhookView = NonNullable<KubernetesView["webhooks"]>[number];
 export function serviceStep(observation: Observation, service: string | undefined): Step {
   if (service === undefined) return { text: "check the server that its URL names, and the network to it." };
   const [namespace, name] = service.split("/");
-  const inNamespace = (command: string): string => kubectl(observation, `-n ${namespace} ${command}`);
+  const inNamespace = (command: Shell): Shell => kubectl(observation, sh`-n ${namespace} ${[command]}`);
   return {
     text: `examine the pods behind its service ${service}.`,
-    command: `${inNamespace("get pods -o wide")}; ${inNamespace(`describe service ${name}`)}`,
+    command: sh`${[inNamespace(sh`get pods -o wide`)]}; ${[inNamespace(sh`describe service ${name}`)]}`,
   };
 }
 
 /** The commands change nothing unless they have found a certificate. */
 export function caBundleSteps(observation: Observation, webhook: WebhookView): Step[] {
   const { configuration, index, service, pod, address, serverName = "" } = webhook;
-  const patch = `'[{"op":"add","path":"/webhooks/${index}/clientConfig/caBundle","value":"'"$ca"'"}]'`;
-  const setTo = (source: string): string =>
-    `ca=$(${source}) && [ -n "$ca" ] && ${kubectl(observation, `patch ${configuration} --type=json -p ${patch}`)}`;
+  const patch = sh`'[{"op":"add","path":"/webhooks/${index}/clientConfig/caBundle","value":"'"$ca"'"}]'`;
+  const setTo = (source: Shell): Shell =>
+    sh`ca=$(${[source]}) && [ -n "$ca" ] && ${[kubectl(observation, sh`patch ${[kindAndName(configuration)]} --type=json -p ${[patch]}`)]}`;
   if (pod !== undefined) {
-    const get = kubectl(observation, `-n ${shellQuote(service!.split("/")[0]!)} get`);
-    const secret = `$(${get} pod ${shellQuote(pod)} -o jsonpath='{.spec.volumes[*].secret.secretName}')`;
+    const get = kubectl(observation, sh`-n ${service!.split("/")[0]!} get`);
+    const secret = sh`$(${[get]} pod ${pod} -o jsonpath='{.spec.volumes[*].secret.secretName}')`;
     const text =
       "copy the CA from the Secret that its pod mounts. If the patch changes nothing, restart the pod, which still serves an earlier certificate.";
-    return [{ text, command: setTo(`${get} secret ${secret} -o jsonpath='{.data.ca\\.crt}{.data.ca}'`) }];
+    return [
+      { text, command: setTo(sh`${[get]} secret ${[secret]} -o jsonpath='{.data.ca\\.crt}{.data.ca}'`) },
+    ];
   }
   if (address === undefined) return [];
-  const connect = `openssl s_client -showcerts -connect ${shellQuote(address)} -servername ${shellQuote(serverName)}`;
+  const connect = sh`openssl s_client -showcerts -connect ${address} -servername ${serverName}`;
   return [
     {
       text: `if you lack that CA's file, and are sure that ${address} is your webhook, use the certificates that it serves. This lasts until they are renewed.`,
       command: setTo(
-        `${connect} </dev/null 2>/dev/null | sed -n '/BEGIN CERT/,/END CERT/p' | openssl base64 -A`,
+        sh`${[connect]} </dev/null 2>/dev/null | sed -n '/BEGIN CERT/,/END CERT/p' | openssl base64 -A`,
       ),
     },
   ];
@@ -55,8 +57,8 @@ export function ignoreSteps(
   return [
     {
       text: "only if writes cannot wait for the repair, let them pass while it fails.",
-      command: kubectl(observation, `patch ${configuration} --type=json -p '${patch}'`),
-      caution: `${UNCHECKED} When it works again, set failurePolicy back to Fail: \`kubectl edit ${configuration}\`.`,
+      command: kubectl(observation, sh`patch ${[kindAndName(configuration)]} --type=json -p '${patch}'`),
+      caution: `${UNCHECKED} When it works again, set failurePolicy back to Fail: \`${sh`kubectl edit ${[kindAndName(configuration)]}`}\`.`,
     },
   ];
 }
@@ -77,9 +79,14 @@ export function pauseSteps(
       text: isDead
         ? "pause the webhook, which checks nothing while it is down."
         : "if writes cannot wait and may pass unchecked, pause the webhook.",
-      command: kubectl(observation, `patch ${configuration} -p '${patch}'`),
+      command: kubectl(observation, sh`patch ${[kindAndName(configuration)]} -p '${patch}'`),
       ...(isDead ? {} : { destructive: true }),
-      caution: `${UNCHECKED} When it works again, remove its match condition "paused": \`kubectl edit ${configuration}\`.`,
+      caution: `${UNCHECKED} When it works again, remove its match condition "paused": \`${sh`kubectl edit ${[kindAndName(configuration)]}`}\`.`,
     },
   ];
+}
+
+function kindAndName(configuration = ""): Shell {
+  const [kind, ...name] = configuration.split(" ");
+  return name.length === 0 ? sh`${kind}` : sh`${kind} ${name.join(" ")}`;
 }

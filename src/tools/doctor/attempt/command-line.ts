@@ -1,7 +1,8 @@
 // Decides whether the user's command is harmless, and with which arguments it runs. A subcommand or a flag that is not
 // listed here must never run. The arguments are rebuilt from what was parsed, so the program cannot read them differently.
+
 import { basename } from "node:path";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { shellWords } from "../../../base/shell.ts";
 import type { Attempt } from "../attempt.ts";
 
 export type CommandLine = {
@@ -95,16 +96,16 @@ export function parseCommand([path = "", ...words]: readonly string[]): CommandL
     const isUnclear = !hasOnlyNames && operands.indexOf(one) >= (program === undefined ? 1 : 2);
     const isForeign = program === undefined && name !== undefined;
     const isHidden = isSecret(one) || one.isUnknown || isForeign || mayBeValue || isUnclear;
-    const text = isHidden ? placeholder(name, at) : shellQuote(value ?? "");
+    const text = isHidden ? placeholder(name, at) : shellWords([value ?? ""]);
     if (name === undefined) return text;
-    if (value === undefined) return shellQuote(dashed(name));
-    return shellQuote(dashed(name)) + (isSecret(one) || name.length === 1 ? " " : "=") + text;
+    if (value === undefined) return shellWords([dashed(name)]);
+    return shellWords([dashed(name)]) + (isSecret(one) || name.length === 1 ? " " : "=") + text;
   });
   if (trailing.length > 0) shown.push("--", placeholder("arguments").replaceAll('"', ""));
   const line = {
     program,
     flags,
-    shown: [path.includes("=") ? placeholder("program") : shellQuote(path), ...shown].join(" "),
+    shown: [path.includes("=") ? placeholder("program") : shellWords([path]), ...shown].join(" "),
     secrets: given.filter(isSecret).flatMap(({ value = "" }) => [value, value.replace(/^[^=:]*[=:]/, "")]),
   };
 

@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { errorText } from "../../../base/error-text.ts";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { sh } from "../../../base/shell.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
 import { readText } from "../../../node/read-text.ts";
 import { Catalog } from "../../backup/catalog.ts";
@@ -59,7 +59,7 @@ async function viewOf(catalog: Catalog, url: string, flags: FlagSet): Promise<Ba
     const given = name === "store" ? url : flags.string(name);
     if (given === "") return [];
     const value = /file|cacert/.test(name) ? resolve(given) : given;
-    return `--${name}=${shellQuote(value)}`;
+    return sh`--${name}=${value}`;
   });
   return { url, flags: words.join(" "), newest, pins, alarms };
 }

@@ -1,21 +1,21 @@
 // The errors of kubectl and Helm themselves. The files are those of client-go, cli-runtime and kubectl 0.37.2.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { sh } from "../../../base/shell.ts";
 import type { Step } from "../finding.ts";
 import type { Observation } from "../observation.ts";
 import { type Captures, type Cause, type ErrorRow, errorRow } from "./row.ts";
 
 const CONTEXTS = {
   text: "see which contexts exist, and which is current.",
-  command: "kubectl config get-contexts",
+  command: sh`kubectl config get-contexts`,
 };
-const CONFIG = { text: "see the settings that kubectl uses.", command: "kubectl config view --minify" };
+const CONFIG = { text: "see the settings that kubectl uses.", command: sh`kubectl config view --minify` };
 const PLUGIN = {
   text: "see the plugin's command, and run it by hand.",
-  command: "kubectl config view --minify -o 'jsonpath={.users[0].user.exec}'",
+  command: sh`kubectl config view --minify -o 'jsonpath={.users[0].user.exec}'`,
 };
 const PODS = {
   text: "see which pods are not ready, and describe one of them.",
-  command: "kubectl get pods -A",
+  command: sh`kubectl get pods -A`,
 };
 const HISTORY = { text: "see the state of the release's revisions with `helm history`." };
 
@@ -35,7 +35,7 @@ export const LOCAL_ERRORS: readonly ErrorRow[] = [
     { text: "run the command in a terminal, and log in there." }),
   errorRow(["kubeconfig", "kubectl's policy does not allow the credential plugin"],
     /credential plugin allowlist|not allowed: policy set to/,
-    { text: "see the policy.", command: "cat ~/.kube/kuberc" },
+    { text: "see the policy.", command: sh`cat ~/.kube/kuberc` },
     "if you trust the plugin, add it to the allowlist in your kuberc."),
   errorRow(["kubeconfig", "the kubeconfig's credential plugin fails to return credentials"],
     /getting credentials: /,
@@ -76,7 +76,7 @@ export const LOCAL_ERRORS: readonly ErrorRow[] = [
     CONTEXTS, noKubeconfig),
   errorRow(["kubeconfig", "the client expects a pod's service account, and finds none"],
     /unable to load in-cluster configuration|serviceaccount\/token: no such file/,
-    { text: "see whether a token is mounted.", command: "ls /var/run/secrets/kubernetes.io/serviceaccount" },
+    { text: "see whether a token is mounted.", command: sh`ls /var/run/secrets/kubernetes.io/serviceaccount` },
     "in a pod, set automountServiceAccountToken to true. Elsewhere, give the client a kubeconfig."),
   errorRow(["kubeconfig", "the selected context has no credentials"],
     /Please enter Username|^error: EOF$/m,
@@ -96,7 +96,7 @@ export const CLIENT_ERRORS: readonly ErrorRow[] = [
   // pkg/resource: builder.go, visitor.go, mapper.go; pkg/cmd/util/helpers.go; apimachinery's pkg/api/meta/errors.go
   errorRow(["request", "the client has not found this resource type or version in the cluster"],
     /doesn't have a resource type (?<type>"[^"]{1,300}")|no matches for (?<kind>kind "[^"]{1,99}" in \w{5,8} \S{1,300})/,
-    { text: "see which types and versions the cluster serves.", command: "kubectl api-resources" }, unknownType),
+    { text: "see which types and versions the cluster serves.", command: sh`kubectl api-resources` }, unknownType),
   errorRow(["command", "the command finds no manifest to read"],
     /the path "(?<file>[^"]{1,999})" (?:does not exist|cannot be accessed)|recognized file extensions are|unable to read URL|no objects passed to/,
     showFile, "give -f a readable file or URL that has at least one object."),
@@ -114,7 +114,7 @@ export const CLIENT_ERRORS: readonly ErrorRow[] = [
   // tools/portforward, tools/remotecommand; pkg/cmd/{exec,portforward,version}, pkg/polymorphichelpers
   errorRow(["command", "the local port is in use or reserved"],
     /unable to listen on any of the requested ports/,
-    { text: "see what listens there.", command: "ss -ltnp" }, "choose a free local port above 1023."),
+    { text: "see what listens there.", command: sh`ss -ltnp` }, "choose a free local port above 1023."),
   errorRow(["command", "the request has worked, and the program in the container has failed"],
     /command terminated with exit code/,
     { text: "read what that program has printed." }),
@@ -123,7 +123,7 @@ export const CLIENT_ERRORS: readonly ErrorRow[] = [
     PODS),
   errorRow(["command", "kubectl and the API server are more than one minor version apart"],
     /exceeds the supported minor version skew/,
-    { text: "see both versions.", command: "kubectl version" }, "install a kubectl of the server's minor version."),
+    { text: "see both versions.", command: sh`kubectl version` }, "install a kubectl of the server's minor version."),
   // Helm 3 and 4: pkg/action/{action,install,validate}.go, pkg/storage/driver/driver.go
   errorRow(["command", "another operation on the Helm release is running, or was interrupted"],
     /another operation \(install\/upgrade\/rollback\) is in progress/,
@@ -141,7 +141,7 @@ export const CLIENT_ERRORS: readonly ErrorRow[] = [
 function showFile({ file = "." }: Captures): Step {
   return {
     text: "see whether the file exists, and who may read it.",
-    command: `ls -ld -- ${shellQuote(file)}`,
+    command: sh`ls -ld -- ${file}`,
   };
 }
 
@@ -158,7 +158,7 @@ function noKubeconfig(_: Captures, { attempt, route }: Observation): Cause | und
         ? {
             text: "name your kubeconfig in KUBECONFIG (sudo drops it), and select a context with `kubectl config use-context`.",
           }
-        : { text: "use this machine's kubeconfig.", command: `export KUBECONFIG=${shellQuote(admin)}` },
+        : { text: "use this machine's kubeconfig.", command: sh`export KUBECONFIG=${admin}` },
     ],
   };
 }
@@ -176,7 +176,7 @@ function unknownType({ type, kind }: Captures, { kubernetes }: Observation): Cau
         text: BUILT_IN_PRERELEASE.test(kind ?? "")
           ? "change the manifest's apiVersion to the one in this list, because Kubernetes has removed or disabled that version."
           : "use a name and an apiVersion from this list, or install the type's CustomResourceDefinition first.",
-        command: "kubectl api-resources",
+        command: sh`kubectl api-resources`,
       },
     ],
   };

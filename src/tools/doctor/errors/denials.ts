@@ -1,6 +1,6 @@
 // Explains a denial of authorization. The advice must never grant more than the denied request needs, except to the
 // cluster's own administrator.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { sh } from "../../../base/shell.ts";
 import { apiServerSettings, isK3s, onControlPlane } from "../advice/control-plane-steps.ts";
 import { kubectl } from "../facts/api-view.ts";
 import { failingOnlyKubeconfig } from "../facts/route-facts.ts";
@@ -9,7 +9,7 @@ import type { Captures, Cause } from "./row.ts";
 
 export const ADMIN_GROUP = "kubeadm:cluster-admins";
 const ADMIN_USER = "kubernetes-admin";
-const SUPER_ADMIN = "kubectl --kubeconfig=/etc/kubernetes/super-admin.conf";
+const SUPER_ADMIN = sh`kubectl --kubeconfig=/etc/kubernetes/super-admin.conf`;
 
 /** The authenticated user that an error of authorization names. */
 export function deniedUser(error = ""): string | undefined {
@@ -34,13 +34,11 @@ export function lostBinding(
   const isInGroup = groups?.includes(ADMIN_GROUP) ?? user === ADMIN_USER;
   if (isK3s(observation) || !(isAdmin || isInGroup))
     return { summary, fix: [{ text: `ask an administrator to bind a role to ${user}.` }, settings] };
-  const binding = isInGroup
-    ? `${ADMIN_GROUP} --group=${ADMIN_GROUP}`
-    : `administrator --user=${shellQuote(user)}`;
+  const binding = isInGroup ? sh`${ADMIN_GROUP} --group=${ADMIN_GROUP}` : sh`administrator --user=${user}`;
   // Unlike create, reconcile also repairs a binding that exists with another role or other subjects.
   const repair = onControlPlane(
     "bind cluster-admin again with super-admin.conf, which kubeadm leaves on the first control-plane node.",
-    `${SUPER_ADMIN} create clusterrolebinding ${binding} --clusterrole=cluster-admin --dry-run=client -o yaml | ${SUPER_ADMIN} auth reconcile -f -`,
+    sh`${[SUPER_ADMIN]} create clusterrolebinding ${[binding]} --clusterrole=cluster-admin --dry-run=client -o yaml | ${[SUPER_ADMIN]} auth reconcile -f -`,
   );
   const lost = { text: "if that file is missing, `kubeadm init phase kubeconfig super-admin` writes it." };
   return { summary, fix: [repair, lost, settings] };
@@ -63,7 +61,7 @@ export function missingPermission(captures: Captures, observation: Observation):
     };
   if (user === ADMIN_USER)
     return lostBinding(observation, { path: "the kubeconfig", error: `User "${user}" cannot` });
-  const create = kubectl(observation, namespace ? `-n ${shellQuote(namespace)} create ` : "create cluster");
+  const create = kubectl(observation, namespace ? sh`-n ${namespace} create ` : sh`create cluster`);
   const name = `${user}-${verb}-${resource}`.replace(/\W+/g, "-").replace(/^-/, "");
   const qualified = group ? resource.replace(/^[^/]*/, `$&.${group}`) : resource;
   const groups = [observation.route?.own, observation.route?.used].find((one) => one?.user === user)?.groups;
@@ -73,7 +71,7 @@ export function missingPermission(captures: Captures, observation: Observation):
       { text: "check that this is the user and the namespace that you meant." },
       {
         text: "if the user should have this permission, grant it as an administrator.",
-        command: `${create}role ${name} --verb=${shellQuote(verb)} --resource=${shellQuote(qualified)} && ${create}rolebinding ${name} --${namespace ? "" : "cluster"}role=${name} --user=${shellQuote(user)}`,
+        command: sh`${[create]}role ${name} --verb=${verb} --resource=${qualified} && ${[create]}rolebinding ${name} --${namespace ? "role" : "clusterrole"}=${name} --user=${user}`,
       },
     ],
   };

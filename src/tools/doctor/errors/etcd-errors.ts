@@ -1,28 +1,30 @@
 // The errors of etcdctl and of etcd, from etcd 3.7.5 and grpc-go 1.83. The repair of a fault of the cluster is left to
 // the findings, which know the state of every member.
+
 import { errors } from "../../../base/errors.ts";
+import { sh } from "../../../base/shell.ts";
 import { resolve, showCertificate } from "./network-errors.ts";
 import { type ErrorRow, errorRow } from "./row.ts";
 
 const STATUS = {
   text: "see which members respond, their leader and their sizes.",
-  command: "etcdctl endpoint status -w table",
+  command: sh`etcdctl endpoint status -w table`,
 };
 const MEMBERS = {
   text: "see the members, and which of them have started.",
-  command: "etcdctl member list -w table",
+  command: sh`etcdctl member list -w table`,
 };
-const ALARMS = { text: "see which member has raised an alarm.", command: "etcdctl alarm list" };
+const ALARMS = { text: "see which member has raised an alarm.", command: sh`etcdctl alarm list` };
 const USERS = {
   text: "as root, list the users, and see their rights with `user get --detail`.",
-  command: "etcdctl user list",
+  command: sh`etcdctl user list`,
 };
 const SCHEME = {
   text: "compare the endpoint with the member's --listen-client-urls. Use the same scheme, and for https:// add --cacert, --cert and --key.",
 };
 const REVISION = {
   text: "compare it with the current revision.",
-  command: "etcdctl endpoint status -w json",
+  command: sh`etcdctl endpoint status -w json`,
 };
 const READ_AGAIN =
   "read again without a revision, and watch from there. Restart a client that keeps asking for it.";
@@ -36,10 +38,10 @@ export const ETCDCTL_ERRORS: readonly ErrorRow[] = [
   // pkg/flags/flag.go, client/pkg/transport/listener.go, client/v3/snapshot/v3_snapshot.go
   errorRow(["command", "etcdctl refuses a flag together with its environment variable"],
     /conflicting environment variable.{1,200}?(?<variable>ETCDCTL_\w{1,50})/,
-    { text: "see which variables are set.", command: "env | grep -o '^ETCDCTL_[A-Z_]*'" },
+    { text: "see which variables are set.", command: sh`env | grep -o '^ETCDCTL_[A-Z_]*'` },
     ({ variable }) => ({
       summary: `${variable} is set, and etcdctl refuses it together with its flag`,
-      fix: [{ text: "remove the flag, or the variable.", command: `unset ${variable}` }],
+      fix: [{ text: "remove the flag, or the variable.", command: sh`unset ${variable}` }],
     })),
   errorRow(["command", "a file that the command names cannot be opened"],
     /(?:Error|error): (?:could not )?open [^:]{1,999}: (?:no such file|permission denied)/,
@@ -74,7 +76,7 @@ export const ETCDCTL_ERRORS: readonly ErrorRow[] = [
     resolve),
   errorRow(["etcd", "no connection to etcd's endpoint can be opened"],
     /transport: [Ee]rror while dialing:? (?!dial unix)/,
-    { text: "on the member's machine, see whether it listens at this address.", command: "ss -ltnp" }),
+    { text: "on the member's machine, see whether it listens at this address.", command: sh`ss -ltnp` }),
   errorRow(["etcd", "etcd's port closes the connection, as it does for a wrong scheme (http:// or https://) or client certificate"],
     /error reading server preface|authentication handshake failed|transport: failed to write|(?:balancer|connection) error: (?:write tcp|connection closed)/,
     SCHEME),
@@ -138,7 +140,7 @@ export const ETCD_ERRORS: readonly ErrorRow[] = [
     STATUS),
   errorRow(["etcd", "the lease has expired, or its id is wrong"],
     anyOf("leaseNotFound", "leaseExist", "sessionExpired"),
-    { text: "see which leases exist.", command: "etcdctl lease list" }),
+    { text: "see which leases exist.", command: sh`etcdctl lease list` }),
   errorRow(["command", "etcd rejects the request's arguments"],
     anyOf("emptyKey", "keyNotFound", "valueProvided", "leaseProvided", "tooManyOps", "duplicateKey", "invalidSortOption", "leaseTtlTooLarge"),
     { text: "compare them with the command's --help." }, "correct the argument that the error names."),

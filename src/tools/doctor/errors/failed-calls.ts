@@ -1,5 +1,6 @@
 // Tells why the API server's own call of a webhook, an aggregated API or a kubelet fails, from the error that it quotes
 // and from what the doctor has read. An error that is not listed gets no cause.
+import { sh } from "../../../base/shell.ts";
 import { caBundleSteps, ignoreSteps, serviceStep } from "../advice/webhook-steps.ts";
 import { kubectl } from "../facts/api-view.ts";
 import type { Observation } from "../observation.ts";
@@ -119,7 +120,7 @@ export function aggregationCause({ group }: Captures, observation: Observation):
       serviceStep(observation, service),
       {
         text: "only if nobody needs this API any more, remove it.",
-        command: kubectl(observation, `delete apiservice ${name}`),
+        command: kubectl(observation, sh`delete apiservice ${name}`),
         destructive: true,
         losesData: true,
         caution: "Its clients, such as autoscalers, fail until it is installed again.",

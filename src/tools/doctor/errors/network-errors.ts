@@ -1,6 +1,6 @@
 // The errors of the connection from a client to the API server. The files are those of Go 1.26 and client-go 0.37.2.
 // Node's wordings are included for the requests that the doctor sends itself.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { sh } from "../../../base/shell.ts";
 import { certificateNameStep, renewalSteps } from "../advice/control-plane-steps.ts";
 import type { Step } from "../finding.ts";
 import { type Captures, type ErrorRow, errorRow } from "./row.ts";
@@ -9,7 +9,7 @@ const WRONG_NAME =
   /certificate (?:is valid for|is not valid for any|relies on legacy)|cannot validate certificate for/;
 const READINESS = {
   text: "see whether the API server is ready.",
-  command: "kubectl get --raw '/readyz?verbose' --request-timeout=10s",
+  command: sh`kubectl get --raw '/readyz?verbose' --request-timeout=10s`,
 };
 
 /** kubectl prints these like errors of the API server, but another program has sent them (rest/request.go). */
@@ -39,7 +39,7 @@ export const NETWORK_ERRORS: readonly ErrorRow[] = [
     (captures) => ({
       summary: "the request is sent to a proxy (HTTPS_PROXY, or proxy-url in the kubeconfig), which does not forward it",
       fix: [
-        { text: "if the cluster needs no proxy, exempt its address, and remove any proxy-url.", command: `export NO_PROXY="\${NO_PROXY:-$no_proxy}",${shellQuote(hostOf(captures))}` },
+        { text: "if the cluster needs no proxy, exempt its address, and remove any proxy-url.", command: sh`export NO_PROXY="\${NO_PROXY:-$no_proxy}",${hostOf(captures)}` },
         { text: "otherwise, check that the proxy or tunnel runs, accepts your login, and reaches the API server." },
       ],
     })),
@@ -53,7 +53,7 @@ export const NETWORK_ERRORS: readonly ErrorRow[] = [
     showCertificate,
     ({ side, date }, observation) => ({
       summary: `by the client's clock, the server's certificate is not valid ${side === undefined ? "now" : `${side} ${date}`}`,
-      fix: [{ text: "check this machine's clock.", command: "date -u" }, ...(side === "before" ? [] : renewalSteps(observation))],
+      fix: [{ text: "check this machine's clock.", command: sh`date -u` }, ...(side === "before" ? [] : renewalSteps(observation))],
     })),
   errorRow(["kubeconfig", "the server's certificate does not include the name that the client uses"],
     WRONG_NAME,
@@ -71,7 +71,7 @@ export const NETWORK_ERRORS: readonly ErrorRow[] = [
     })),
   errorRow(["authentication", "the server rejects the client's certificate, or requires one"],
     /remote error: tls: (?:(?:bad|unsupported|revoked|expired|unknown) certificate|certificate required)/,
-    { text: "see the dates and the issuer of the client's certificate.", command: "kubectl config view --minify --flatten -o 'jsonpath={..client-certificate-data}' | base64 -d | openssl x509 -noout -dates -issuer" }),
+    { text: "see the dates and the issuer of the client's certificate.", command: sh`kubectl config view --minify --flatten -o 'jsonpath={..client-certificate-data}' | base64 -d | openssl x509 -noout -dates -issuer` }),
   errorRow(["address", "the port does not use TLS"],
     /server gave HTTP response to HTTPS client|does not look like a TLS handshake|wrong version number/,
     connect,
@@ -85,7 +85,7 @@ export const NETWORK_ERRORS: readonly ErrorRow[] = [
     connect),
   errorRow(["address", "the client's machine cannot open a connection"],
     /socket: too many open files|connect: (?:cannot assign requested address|operation not permitted|permission denied)/,
-    { text: "see its limit of open files, its sockets and its firewall.", command: "ulimit -n; ss -s; nft list ruleset" }),
+    { text: "see its limit of open files, its sockets and its firewall.", command: sh`ulimit -n; ss -s; nft list ruleset` }),
   errorRow(["address", "packets do not reach the server's machine, or do not return"],
     /no route to host|network is unreachable|host is down|E(?:HOST|NET)UNREACH|connect ETIMEDOUT|dial tcp \S{1,99} (?:i\/o timeout|connect)/,
     connect),
@@ -110,20 +110,20 @@ function hostOf({ dialed = "HOST" }: Captures): string {
 function connect({ dialed = "HOST:PORT" }: Captures): Step {
   return {
     text: "see how far a connection gets without a proxy and without credentials, from here and from a control-plane node.",
-    command: `curl -vk --noproxy '*' --max-time 10 ${shellQuote(`https://${dialed}/livez`)}`,
+    command: sh`curl -vk --noproxy '*' --max-time 10 ${`https://${dialed}/livez`}`,
   };
 }
 
 export function resolve({ host = "HOST" }: Captures): Step {
   return {
     text: "see whether the name is unknown, or the name server is silent.",
-    command: `time getent hosts ${shellQuote(host)}`,
+    command: sh`time getent hosts ${host}`,
   };
 }
 
 export function showCertificate({ dialed = "HOST:PORT" }: Captures): Step {
   return {
     text: "see the dates, names and issuer of the certificate that it serves.",
-    command: `openssl s_client -connect ${shellQuote(/:\w{1,5}$/.test(dialed) ? dialed : `${dialed}:443`)} </dev/null 2>/dev/null | openssl x509 -noout -dates -issuer -ext subjectAltName`,
+    command: sh`openssl s_client -connect ${/:\w{1,5}$/.test(dialed) ? dialed : `${dialed}:443`} </dev/null 2>/dev/null | openssl x509 -noout -dates -issuer -ext subjectAltName`,
   };
 }

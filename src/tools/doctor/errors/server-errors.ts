@@ -1,6 +1,6 @@
 // The errors that the API server returns, from the sources of Kubernetes v1.37.2; the comments name files below k8s.io.
 // The first matching row wins, so an error that can quote another comes before it.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { replaceWords, type Shell, sh } from "../../../base/shell.ts";
 import { EXAMINE_NODE, onControlPlane } from "../advice/control-plane-steps.ts";
 import type { Step } from "../finding.ts";
 import { missingPermission } from "./denials.ts";
@@ -18,9 +18,13 @@ type Entry = readonly [
 function at(hop: Hop | undefined, ...entries: readonly Entry[]): ErrorRow[] {
   return entries.map(([pattern, meaning, step, repair]) => {
     const measurement = (captures: Captures): Step => {
-      const command = step.command?.replace(/\$([a-z]+)/g, (_, name: string) =>
-        shellQuote(captures[name] ?? name.toUpperCase()),
-      );
+      const command =
+        step.command &&
+        replaceWords(
+          step.command,
+          /\$[a-z]+/g,
+          (word) => sh`${captures[word.slice(1)] ?? word.slice(1).toUpperCase()}`,
+        );
       return command === undefined ? step : { ...step, command };
     };
     const cause =
@@ -34,28 +38,28 @@ function at(hop: Hop | undefined, ...entries: readonly Entry[]): ErrorRow[] {
   });
 }
 
-const see = (what: string, command: string): Step => ({
+const see = (what: string, command: Shell): Step => ({
   text: `see ${what}.`,
-  command: `kubectl ${command}`,
+  command: sh`kubectl ${[command]}`,
 });
 const flags = (word: string): Step =>
   onControlPlane(
     `see the API server's ${word} settings.`,
-    `grep -e ${word} /etc/kubernetes/manifests/kube-apiserver.yaml`,
+    sh`grep -e ${word} /etc/kubernetes/manifests/kube-apiserver.yaml`,
   );
 
-const IDENTITY = see("as which user and groups you are logged in", "auth whoami");
-const PERMISSIONS = see("what your user may do", "auth can-i --list");
-const READINESS = see("which health check fails", "get --raw '/readyz?verbose'");
+const IDENTITY = see("as which user and groups you are logged in", sh`auth whoami`);
+const PERMISSIONS = see("what your user may do", sh`auth can-i --list`);
+const READINESS = see("which health check fails", sh`get --raw '/readyz?verbose'`);
 const WEBHOOKS = see(
   "where the webhook is configured",
-  "get validatingwebhookconfigurations,mutatingwebhookconfigurations -o 'custom-columns=NAME:.metadata.name,WEBHOOKS:.webhooks[*].name,SERVICES:.webhooks[*].clientConfig.service.name'",
+  sh`get validatingwebhookconfigurations,mutatingwebhookconfigurations -o 'custom-columns=NAME:.metadata.name,WEBHOOKS:.webhooks[*].name,SERVICES:.webhooks[*].clientConfig.service.name'`,
 );
-const API_SERVICES = see("which aggregated API is unavailable, and why", "get apiservices");
-const NODES = see("the node's state and address", "get nodes -o wide");
-const QUOTAS = see("the quotas and their use", "describe resourcequota -A");
-const RESOURCES = see("the resources, versions and verbs that the cluster serves", "api-resources -o wide");
-const POD = see("the pod's events", "get events -A --field-selector involvedObject.name=$name");
+const API_SERVICES = see("which aggregated API is unavailable, and why", sh`get apiservices`);
+const NODES = see("the node's state and address", sh`get nodes -o wide`);
+const QUOTAS = see("the quotas and their use", sh`describe resourcequota -A`);
+const RESOURCES = see("the resources, versions and verbs that the cluster serves", sh`api-resources -o wide`);
+const POD = see("the pod's events", sh`get events -A --field-selector involvedObject.name=$name`);
 const OBJECT: Step = {
   text: "compare your object with the stored one, which `kubectl get -o yaml --show-managed-fields` prints.",
 };
@@ -75,12 +79,12 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
       "the API server's call of an admission webhook fails", WEBHOOKS, webhookCause],
     // apiextensions-apiserver/pkg/apiserver/conversion/webhook_converter.go
     [/conversion webhook for (?<group>\w[\w.-]*)(?<error>.*)/,
-      "the conversion webhook of a custom resource fails", see("the webhook's service", "get crd -o custom-columns=NAME:.metadata.name,SERVICE:.spec.conversion.webhook.clientConfig.service | grep $group"), conversionCause],
+      "the conversion webhook of a custom resource fails", see("the webhook's service", sh`get crd -o custom-columns=NAME:.metadata.name,SERVICE:.spec.conversion.webhook.clientConfig.service | grep $group`), conversionCause],
   ),
   ...at("request",
     // apiserver/pkg/admission/plugin: policy/validating/dispatcher.go, resourcequota/controller.go, namespace/lifecycle
     [/[pP]olicy ['"](?<name>\w[\w.-]*)['"] (?:with binding \S+ )?denied request/,
-      "an admission policy denies this request", see("the policy's rules", "get validatingadmissionpolicy $name -o yaml"),
+      "an admission policy denies this request", see("the policy's rules", sh`get validatingadmissionpolicy $name -o yaml`),
       "change the object as the message asks, or have the policy or its binding corrected."],
     [/exceeded quota: (?<name>[\w.-]+)|insufficient quota to/,
       "the request exceeds the namespace's ResourceQuota", QUOTAS,
@@ -89,36 +93,36 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
       "the object lacks requests or limits that a ResourceQuota requires", QUOTAS,
       "set them on every container, or add defaults with a LimitRange."],
     [/status unknown for quota: (?<name>[\w.-]+)/,
-      "kube-controller-manager has not computed the use of a ResourceQuota", see("whether it renews its Lease", "-n kube-system get lease kube-controller-manager -o yaml"),
+      "kube-controller-manager has not computed the use of a ResourceQuota", see("whether it renews its Lease", sh`-n kube-system get lease kube-controller-manager -o yaml`),
       "if the ResourceQuota is not new, start or repair kube-controller-manager."],
     [/new content in namespace (?<name>\w[\w-]*) because it is being terminated/,
-      "the namespace is being deleted, and is still Terminating", see("what its deletion waits for", "describe namespace $name"),
+      "the namespace is being deleted, and is still Terminating", see("what its deletion waits for", sh`describe namespace $name`),
       "repair the APIService or the finalizer's controller that it waits for, and create the namespace again when it is gone."],
     [/custom resource definition is terminating|object is being deleted: /,
       "a deletion of the object or its definition has not finished", OBJECT,
       "wait for it, or repair the controller that its finalizers name."],
     // pod-security-admission/admission/admission.go; kubernetes/plugin/pkg/admission/*/admission.go
     [/violates PodSecurity "(?<name>\w[\w:.]*)/,
-      "the pod violates the PodSecurity level of its namespace", see("each namespace's level", "get namespaces -L pod-security.kubernetes.io/enforce"),
+      "the pod violates the PodSecurity level of its namespace", see("each namespace's level", sh`get namespaces -L pod-security.kubernetes.io/enforce`),
       "set the fields that the message lists in the pod and its securityContext."],
     [/(?:usage|limit to request ratio) per (?:Container|Pod|PersistentVolumeClaim) is/,
-      "the object's resources are outside the namespace's LimitRange", see("the ranges", "describe limitrange -A"),
+      "the object's resources are outside the namespace's LimitRange", see("the ranges", sh`describe limitrange -A`),
       "bring the requests and limits into that range."],
     [/error looking up service account (?<namespace>\w[\w-]*)\/(?<name>[\w.-]+): serviceaccount/,
-      "the pod's service account does not exist", see("the namespace's service accounts", "-n $namespace get serviceaccounts"),
+      "the pod's service account does not exist", see("the namespace's service accounts", sh`-n $namespace get serviceaccounts`),
       'create it, or correct serviceAccountName. If "default" is missing, repair kube-controller-manager, which creates it.'],
     [/no PriorityClass with name|pod rejected: RuntimeClass/,
-      "the pod's PriorityClass or RuntimeClass does not exist", see("the classes", "get priorityclasses,runtimeclasses"),
+      "the pod's PriorityClass or RuntimeClass does not exist", see("the classes", sh`get priorityclasses,runtimeclasses`),
       "create the class, or correct its name in the pod."],
     [/provisioned pvc can be resized|volume claims can be expanded/,
-      "this volume claim cannot be expanded", see("which classes allow it", "get storageclasses"),
+      "this volume claim cannot be expanded", see("which classes allow it", sh`get storageclasses`),
       "use a bound claim whose StorageClass has allowVolumeExpansion."],
     // kubernetes/pkg/registry/core/service: ipallocator/interfaces.go, portallocator/allocator.go
     [/range is full/,
-      "the range of Service IPs or node ports is full", see("what uses it", "get services -A"),
+      "the range of Service IPs or node ports is full", see("what uses it", sh`get services -A`),
       "delete unused Services, add a ServiceCIDR, or widen --service-node-port-range."],
     [/provided (?:IP|port) is already allocated|is not in the valid range/,
-      "the Service's IP or node port is taken or out of range", see("which are taken", "get services -A"),
+      "the Service's IP or node port is taken or out of range", see("which are taken", sh`get services -A`),
       "choose another, or leave the field out."],
     // apimachinery/pkg: api/validation, util/validation/field/errors.go, util/managedfields/internal/conflict.go
     [/is immutable|updates may not change fields|updates to statefulset spec|may not change once set|cannot change roleRef/,
@@ -140,13 +144,13 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
   ...at("kubelet",
     // kubernetes/pkg/kubelet: server/server.go, kubelet_pods.go; apimachinery/pkg/util/proxy/upgradeaware.go
     [/Forbidden \(user=(?<name>[\w:@.-]+), verb=/,
-      "the kubelet denies the API server's user, which lacks an RBAC binding", see("whether it is allowed", "auth can-i get nodes --subresource=proxy --as=$name"),
+      "the kubelet denies the API server's user, which lacks an RBAC binding", see("whether it is allowed", sh`auth can-i get nodes --subresource=proxy --as=$name`),
       "bind the ClusterRole system:kubelet-api-admin to that user."],
     [/upgrade connection: Unauthorized|provide credentials \( ?pods\/log/,
       "the kubelet does not accept the API server's client certificate", flags("kubelet"),
       "set --kubelet-client-certificate to a valid certificate of the CA in the kubelet's clientCAFile."],
     [/No agent available/,
-      "no konnectivity agent connects the API server to the nodes", see("the agents", "-n kube-system get pods -o wide -l k8s-app=konnectivity-agent"),
+      "no konnectivity agent connects the API server to the nodes", see("the agents", sh`-n kube-system get pods -o wide -l k8s-app=konnectivity-agent`),
       "start the agents, and let them through the firewall to the konnectivity server."],
     [/(?:\/containerLogs\/|error dialing backend|:10250\/(?:exec|attach|portForward)\/)(?<error>.*)|no preferred addresses found|Authorization error \(user=/,
       "the API server's call of the node's kubelet fails", NODES, kubeletCause],
@@ -156,7 +160,7 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
   ...at("authentication",
     // apiserver/pkg/endpoints/filters/authentication.go gives its reason only to the log.
     [/User "system:anonymous" cannot/,
-      "the request arrives without credentials, as system:anonymous", see("the context's user", "config view --minify"),
+      "the request arrives without credentials, as system:anonymous", see("the context's user", sh`config view --minify`),
       "give that user a certificate or token. If it has a certificate, make the load balancer pass TLS through."],
     [/\(Unauthorized\)|(?:^|: )Unauthorized$|must be logged in to the server|asked for the client to provide credentials/m,
       "the API server does not accept the certificate or token", { text: 'search the API server\'s log for "Unable to authenticate", which tells an expired credential from one of another CA or issuer.' },
@@ -170,7 +174,7 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
       "RBAC does not let a user grant permissions that the user lacks", PERMISSIONS,
       "have an administrator apply this role or binding."],
     [/RBAC: \[?(?:cluster)?role\.rbac\.authorization\.k8s\.io "(?!system:|cluster-admin" )(?<name>\w[\w:.-]*)/,
-      "an RBAC binding of the user names a role that does not exist", see("that binding, as an administrator", "get clusterrolebindings,rolebindings -A | grep $name"),
+      "an RBAC binding of the user names a role that does not exist", see("that binding, as an administrator", sh`get clusterrolebindings,rolebindings -A | grep $name`),
       "create the role, or bind an existing one."],
     [/User "system:node:(?<name>[\w.-]+)/,
       "the request has a node's credentials, which reach only that node's objects", IDENTITY,
@@ -205,10 +209,10 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
       "the API server gets no response from its datastore", READINESS],
   ),
   // apiserver/pkg/server/filters: priority-and-fairness.go, with_retry_after.go, wrap.go
-  ...at("queue", [/Too many requests, please try again|has received too many requests/, "API Priority and Fairness rejects the request, because its priority level is full", see("which level is full", "get --raw /debug/api_priority_and_fairness/dump_priority_levels")]),
+  ...at("queue", [/Too many requests, please try again|has received too many requests/, "API Priority and Fairness rejects the request, because its priority level is full", see("which level is full", sh`get --raw /debug/api_priority_and_fairness/dump_priority_levels`)]),
   ...at("process", [/apiserver is shutting down|apiserver hasn't been fully initialized|not yet ready to handle request|caused apiserver to panic/, "the API server is starting, is shutting down or has panicked", READINESS]),
   // kubernetes/pkg/registry/core/pod/storage/eviction.go
-  ...at("request", [/violate the pod's disruption budget/, "a PodDisruptionBudget allows no eviction", see("the allowed disruptions", "get poddisruptionbudgets -A"), "add replicas, or repair those that are not ready."]),
+  ...at("request", [/violate the pod's disruption budget/, "a PodDisruptionBudget allows no eviction", see("the allowed disruptions", sh`get poddisruptionbudgets -A`), "add replicas, or repair those that are not ready."]),
   // kube-aggregator/pkg/apiserver/handler_proxy.go, apimachinery/pkg/util/proxy/transport.go, kubectl/pkg/cmd/top
   ...at("aggregation",
     [/unable to handle the request \(\w+ \w+\.(?<group>[\w-]+\.[\w.-]+)/,
@@ -216,17 +220,17 @@ export const SERVER_ERRORS: readonly ErrorRow[] = [
     [/Metrics API not available/,
       "metrics-server is unavailable or not installed", API_SERVICES, (_, observation) => aggregationCause({ group: "metrics.k8s.io" }, observation)],
     [/error trying to reach service|no endpoints available for service/,
-      "the API server cannot reach the service to which it forwards this request", see("the service's endpoints", "get endpointslices -A")],
+      "the API server cannot reach the service to which it forwards this request", see("the service's endpoints", sh`get endpointslices -A`)],
   ),
   // The client's rows would take this for the client's own connection.
   ...at(undefined, [/Error from server.{0,500}(?:dial tcp|x509:)/, "the API server cannot connect to the server that the error names", READINESS]),
   // The reasons of a Status that no row above explains: apimachinery/pkg/api/errors/errors.go.
   ...at("request",
     [/namespaces "(?<name>\w[\w-]*)" not found/,
-      "the namespace does not exist", see("the namespaces", "get namespaces"),
+      "the namespace does not exist", see("the namespaces", sh`get namespaces`),
       "create it, or correct the namespace or the context."],
     [/\(NotFound\).{0,500}" not found/,
-      "the object does not exist", see("which cluster and namespace you use", "config get-contexts")],
+      "the object does not exist", see("which cluster and namespace you use", sh`config get-contexts`)],
     [/\(AlreadyExists\)|" already exists/,
       "an object of this name already exists", OBJECT,
       "choose another name, or change it with `kubectl apply`."],

@@ -1,6 +1,8 @@
 // Finds the row of an error in all that a client has printed. It must never take a warning for the error, nor a network
 // error that the API server quotes for one of the client.
+
 import { stripVTControlCharacters } from "node:util";
+import { recordedWords, replaceWords, sh } from "../../../base/shell.ts";
 import type { Attempt } from "../attempt.ts";
 import { etcdctl } from "../facts/cluster-facts.ts";
 import type { Step } from "../finding.ts";
@@ -89,12 +91,14 @@ export function adviceFor(
       ? (kubernetes?.kubectl ?? "kubectl")
       : `kubectl${attempt.command.match(CLUSTER_FLAGS)?.join("") ?? ""}`;
   const withFlags = (step: Step): Step => {
-    const command = step.command
-      ?.replace(/(?<=^|[|;&] |\$\()kubectl(?= (?!--kubeconfig|--context))/g, () => kubectl)
-      .replace(/^etcdctl (\w.*)/, (all, rest) =>
-        target.endpoints.length > 0 ? etcdctl(observation, rest) : all,
-      );
-    return command === undefined ? step : { ...step, command };
+    if (step.command === undefined) return step;
+    const command = replaceWords(
+      step.command,
+      /(?<=^|[|;&] |\$\()kubectl(?= (?!--kubeconfig|--context))/g,
+      () => recordedWords(kubectl),
+    );
+    if (target.endpoints.length === 0) return { ...step, command };
+    return { ...step, command: replaceWords(command, /^etcdctl(?= \w)/g, () => etcdctl(observation, sh``)) };
   };
   const server = attempt?.program === "etcdctl" ? target.endpoints[0] : kubernetes?.server;
   const all = { ...captures, dialed: captures["dialed"] ?? server?.replace(/^\w+:\/\//, "").split("/")[0] };

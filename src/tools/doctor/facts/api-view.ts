@@ -1,4 +1,5 @@
 // Functions for findings about the Kubernetes API server: its metrics over all replicas, and kubectl commands.
+import { recordedWords, type Shell, sh } from "../../../base/shell.ts";
 
 import type { KubernetesView, MetricsView, Observation } from "../observation.ts";
 import { type ApiMetric, type KEPT, type KEPT_BUCKETS, labelOf } from "./api-metrics.ts";
@@ -143,13 +144,12 @@ export function secondsOf(replicas: Replicas): number {
   return Math.max(0, ...replicas.map(({ seconds }) => seconds)) || Number.POSITIVE_INFINITY;
 }
 
-export function kubectl({ kubernetes }: Observation, command: string): string {
-  return `${kubernetes?.kubectl ?? "kubectl"} ${command}`;
+export function kubectl({ kubernetes }: Observation, command: Shell): Shell {
+  return sh`${[recordedWords(kubernetes?.kubectl ?? "kubectl")]} ${[command]}`;
 }
 
-/** `pattern` is passed to the shell as it is. */
-export function showApiMetric(observation: Observation, pattern: string): string {
-  return kubectl(observation, `get --raw /metrics | grep ${pattern}`);
+export function showApiMetric(observation: Observation, pattern: Shell): Shell {
+  return kubectl(observation, sh`get --raw /metrics | grep ${[pattern]}`);
 }
 
 /** "over 5 s" */
@@ -158,16 +158,16 @@ export function apiSpan(replicas: readonly MetricsView[]): string {
 }
 
 /** Lists the resources with the most objects. */
-export function showObjectCounts(observation: Observation): string {
-  return showApiMetric(observation, "-E '^apiserver_(resource|storage)_objects' | sort -k2 -gr | head");
+export function showObjectCounts(observation: Observation): Shell {
+  return showApiMetric(observation, sh`-E '^apiserver_(resource|storage)_objects' | sort -k2 -gr | head`);
 }
 
-export function showReadiness(observation: Observation): string {
-  return kubectl(observation, "get --raw '/readyz?verbose'");
+export function showReadiness(observation: Observation): Shell {
+  return kubectl(observation, sh`get --raw '/readyz?verbose'`);
 }
 
-export function timeWrite(observation: Observation): string {
-  return `time ${kubectl(observation, "create configmap doctor-check --dry-run=server")}`;
+export function timeWrite(observation: Observation): Shell {
+  return sh`time ${[kubectl(observation, sh`create configmap doctor-check --dry-run=server`)]}`;
 }
 
 export function perSecondText(rate: number): string {

@@ -1,7 +1,9 @@
 // Functions for findings about certificates: owner, remaining days, and the names for which a certificate is
 // valid.
+
 import { isIP } from "node:net";
 import { joinHostPort } from "../../../base/host-port.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
 import { hostOf, portOf } from "../addresses.ts";
 import type { Verdict } from "../finding.ts";
 import type { CertificateView, MemberView, Observation } from "../observation.ts";
@@ -49,6 +51,6 @@ export function isValidFor({ names }: CertificateView, host: string): boolean {
 }
 
 /** The command that shows a certificate. `from` is a file, or the endpoint that serves it. */
-export function showCertificate(from: string): string {
-  return `cairn cert list ${from.startsWith("/") ? from : `https://${joinHostPort(hostOf(from), portOf(from))}`}`;
+export function showCertificate(from: string): Shell {
+  return sh`cairn cert list ${from.startsWith("/") ? from : `https://${joinHostPort(hostOf(from), portOf(from))}`}`;
 }

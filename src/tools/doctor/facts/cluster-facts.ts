@@ -1,5 +1,6 @@
 // Functions for many findings: voters, learners, reachable members and the leader, and etcdctl commands that
 // reach the cluster.
+import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 
 import { quorumOf } from "../../../core/cluster/quorum.ts";
 import { allow } from "../../../member/health/conditions.ts";
@@ -95,10 +96,10 @@ export function nameOf({ name, endpoint }: Pick<MemberView, "name" | "endpoint">
  * with its variable. So a flag is omitted if its variable already has the value; otherwise the command sets
  * the variable.
  */
-export function etcdctl(observation: Observation, command: string, at?: MemberView): string {
+export function etcdctl(observation: Observation, command: Shell, at?: MemberView): Shell {
   return clientCommand(
     observation,
-    "etcdctl",
+    sh`etcdctl`,
     at === undefined ? observation.target.endpoints : [at.endpoint],
     command,
   );
@@ -107,23 +108,23 @@ export function etcdctl(observation: Observation, command: string, at?: MemberVi
 /** The same for any program with etcdctl's flags and variables. Without endpoints, the program finds them. */
 export function clientCommand(
   { target }: Observation,
-  program: string,
+  program: Shell,
   endpoints: readonly string[],
-  command: string,
-): string {
+  command: Shell,
+): Shell {
   const { etcdctlFlags, variables = {} } = target;
-  const assignments: string[] = [];
-  const flags: string[] = [];
+  const assignments: Shell[] = [];
+  const flags: Shell[] = [];
   for (const flag of [
     ...(endpoints.length === 0 ? [] : [`--endpoints=${endpoints.join(",")}`]),
     ...etcdctlFlags,
   ]) {
     const [, name = "", value = "true"] = /^--([^=]+)(?:=(.*))?$/s.exec(flag) ?? [];
     const variable = `ETCDCTL_${name.toUpperCase().replaceAll("-", "_")}`;
-    if (variables[variable] === undefined) flags.push(flag);
-    else if (variables[variable] !== value) assignments.push(`${variable}=${value}`);
+    if (variables[variable] === undefined) flags.push(shellWords([flag]));
+    else if (variables[variable] !== value) assignments.push(sh`${variable}=${value}`);
   }
-  return [...assignments, program, ...flags, command].join(" ").trimEnd();
+  return sh`${[...assignments, program, ...flags, command].filter(Boolean)}`;
 }
 
 /** The conditions because of which a member does not count for the quorum. */

@@ -1,5 +1,6 @@
 // Types of AWS's responses about an EKS cluster, as far as findings use them, and shared functions: limits of
 // the tier, recent metrics, and `aws` commands.
+import { type Shell, sh } from "../../../base/shell.ts";
 import type { Finding, Occurrence } from "../finding.ts";
 import { judged } from "../judge.ts";
 import type { Observation } from "../observation.ts";
@@ -128,14 +129,14 @@ export function judgeEks<Operation extends keyof EksAnswers>(
   return judged(ofEks(operation, judge));
 }
 
-export function showCluster(observation: Observation, field: string): string {
-  return `${awsEks(observation, "describe-cluster")} --query cluster.${field}`;
+export function showCluster(observation: Observation, field: string): Shell {
+  return sh`${[awsEks(observation, sh`describe-cluster`)]} --query cluster.${field}`;
 }
 
 /** `aws eks COMMAND --name NAME --region REGION`, the form of most commands. */
-export function awsEks(observation: Observation, command: string, nameFlag = "--name"): string {
+export function awsEks(observation: Observation, command: Shell, nameFlag = sh`--name`): Shell {
   const { name = "NAME", region = "REGION" } = observation.eks ?? {};
-  return `aws eks ${command} ${nameFlag} ${name} --region ${region}`;
+  return sh`aws eks ${[command]} ${[nameFlag]} ${name} --region ${region}`;
 }
 
 export function daysUntil({ takenAt }: Observation, time: string | undefined): number | undefined {

@@ -1,4 +1,5 @@
 // The codes with which EKS reports a cluster's health: their meaning, their fix, and who can apply it.
+import { type Shell, sh } from "../../../base/shell.ts";
 
 /** "you": the owner of the account. "aws": a support case. "lost": the cluster cannot be repaired. */
 export type Remedy = "you" | "aws" | "lost";
@@ -7,25 +8,24 @@ export type HealthCode = {
   readonly meaning: string;
   readonly fix: string;
   /** Follows `aws `. {name}, {region} and {resource} are replaced. */
-  readonly command?: string;
+  readonly command?: Shell;
   readonly remedy: Remedy;
 };
 
-const SUBNETS =
-  "eks update-cluster-config --name {name} --region {region} --resources-vpc-config subnetIds=SUBNET1,SUBNET2";
-const SHOW = "eks describe-cluster --name {name} --region {region}";
+const SUBNETS = sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config subnetIds=SUBNET1,SUBNET2`;
+const SHOW = sh`eks describe-cluster --name {name} --region {region}`;
 
 export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   AccessDenied: {
     meaning: "EKS may not act in this account",
     fix: "attach AmazonEKSClusterPolicy to the cluster's role again, and check its trust policy and the service-linked role",
-    command: `${SHOW} --query cluster.roleArn`,
+    command: sh`${[SHOW]} --query cluster.roleArn`,
     remedy: "you",
   },
   IamRoleNotFound: {
     meaning: "the cluster's IAM role was deleted",
     fix: "create a role with the same name, the trust policy for eks.amazonaws.com and AmazonEKSClusterPolicy",
-    command: `${SHOW} --query cluster.roleArn`,
+    command: sh`${[SHOW]} --query cluster.roleArn`,
     remedy: "you",
   },
   Ec2SubnetNotFound: {
@@ -37,8 +37,7 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   Ec2SecurityGroupNotFound: {
     meaning: "a security group of the cluster was deleted",
     fix: "give the cluster security groups that exist",
-    command:
-      "eks update-cluster-config --name {name} --region {region} --resources-vpc-config securityGroupIds=GROUP",
+    command: sh`eks update-cluster-config --name {name} --region {region} --resources-vpc-config securityGroupIds=GROUP`,
     remedy: "you",
   },
   InsufficientFreeAddresses: {
@@ -55,26 +54,25 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   Ec2ServiceNotSubscribed: {
     meaning: "the account is not subscribed to EC2",
     fix: "finish the account's registration, and see that its bills are paid",
-    command: "ec2 describe-account-attributes --region {region}",
+    command: sh`ec2 describe-account-attributes --region {region}`,
     remedy: "you",
   },
   StsRegionalEndpointDisabled: {
     meaning: "STS is switched off in the cluster's region",
     fix: "switch on the region's STS endpoint in the IAM console, under account settings",
-    command: "sts get-caller-identity --region {region}",
+    command: sh`sts get-caller-identity --region {region}`,
     remedy: "you",
   },
   KmsKeyDisabled: {
     meaning: "the key that encrypts the Secrets is disabled: they cannot be read",
     fix: "enable the key now",
-    command: "kms enable-key --region {region} --key-id {resource}",
+    command: sh`kms enable-key --region {region} --key-id {resource}`,
     remedy: "you",
   },
   KmsKeyMarkedForDeletion: {
     meaning: "the key that encrypts the Secrets will be deleted, and the cluster is lost with it",
     fix: "cancel the deletion today: later it is final",
-    command:
-      "kms cancel-key-deletion --region {region} --key-id {resource} && aws kms enable-key --region {region} --key-id {resource}",
+    command: sh`kms cancel-key-deletion --region {region} --key-id {resource} && aws kms enable-key --region {region} --key-id {resource}`,
     remedy: "you",
   },
   KmsKeyNotFound: {
@@ -102,7 +100,7 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   ResourceLimitExceeded: {
     meaning: "a quota of the account is used up",
     fix: "ask for a higher quota, or delete what is not needed",
-    command: "service-quotas list-service-quotas --service-code eks --region {region}",
+    command: sh`service-quotas list-service-quotas --service-code eks --region {region}`,
     remedy: "you",
   },
   ResourceNotFound: {
@@ -114,7 +112,7 @@ export const HEALTH_CODES: Readonly<Record<string, HealthCode>> = {
   UnsupportedVersion: {
     meaning: "this version of Kubernetes is no longer supported",
     fix: "upgrade by one minor version at a time",
-    command: "eks update-cluster-version --name {name} --region {region} --kubernetes-version VERSION",
+    command: sh`eks update-cluster-version --name {name} --region {region} --kubernetes-version VERSION`,
     remedy: "you",
   },
   InternalFailure: {

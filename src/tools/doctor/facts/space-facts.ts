@@ -1,5 +1,6 @@
 // Functions for findings about the database's size: use of the quota, length of the history, and the commands
 // that free space, for etcd and for Cairn.
+import { type Shell, sh } from "../../../base/shell.ts";
 
 import type { Step } from "../finding.ts";
 import { isCairn } from "../judge.ts";
@@ -101,18 +102,18 @@ export function compactSteps(observation: Observation): Step[] {
   if (revision < 2 || history?.kept === 0) return [];
   // Without --physical, etcd responds before the space is free, and the following defragmentation gains
   // little.
-  const compact = (at: string): string =>
+  const compact = (at: Shell): Shell =>
     etcdctl(
       observation,
-      `--command-timeout=10m compact ${isAllCairn(observation) ? "" : "--physical "}${at}`,
+      sh`--command-timeout=10m compact ${[isAllCairn(observation) ? sh`` : sh`--physical `]}${[at]}`,
     );
   if (history === undefined || history.kept <= COMPACT_AT_ONCE_MAX)
-    return [{ text: "remove old revisions.", command: compact(String(revision)) }];
+    return [{ text: "remove old revisions.", command: compact(sh`${revision}`) }];
   const from = history.compacted + COMPACT_STEP;
   return [
     {
       text: "remove old revisions a million at a time, so that the members' memory stays flat.",
-      command: `for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${revision}; do ${compact("$r")}; done`,
+      command: sh`for r in $(seq ${from} ${COMPACT_STEP} ${revision}) ${revision}; do ${[compact(sh`$r`)]}; done`,
     },
   ];
 }
@@ -132,7 +133,7 @@ export function defragSteps(
   const ordered = [...members].sort((a, b) => Number(a === leader) - Number(b === leader));
   return ordered.map((member) => ({
     text: `defragment ${nameOf(member)}; it does not respond meanwhile${member === leader ? " (the leader, so last)" : ""}.`,
-    command: etcdctl(observation, "--command-timeout=10m defrag", member),
+    command: etcdctl(observation, sh`--command-timeout=10m defrag`, member),
     destructive: true,
   }));
 }

@@ -1,4 +1,5 @@
 // Why a member that works is slow, apart from its disk and its network: too little CPU, or clients that ask too much.
+import { sh } from "../../../base/shell.ts";
 
 import { failureOf } from "../../host/cluster/failure.ts";
 import { logStep, showMetric, writerStep } from "../advice/member-commands.ts";
@@ -60,7 +61,7 @@ const cpuStarved: Finding = {
 const MOVE_AWAY = "move other programs away, or give the member a higher CPU weight.";
 const TOP: Step = {
   text: "see what else runs there.",
-  command: "top -b -n 1 | head -15",
+  command: sh`top -b -n 1 | head -15`,
   look: { at: "top CPU users" },
 };
 
@@ -87,7 +88,7 @@ function starved(name: string, all: readonly Shortage[], isLocal: boolean): Occu
         ...(fixes.some((fix) => fix.includes("other programs")) ? [{ ...TOP, on: name }] : []),
         ...fixes.map((text) => ({ text, on: name })),
       ],
-      verify: "cairn doctor",
+      verify: sh`cairn doctor`,
     },
   ];
 }
@@ -242,11 +243,11 @@ function flood(observation: Observation, member: MemberView): Occurrence | strin
     fix: [
       writerStep(observation, {
         text: "find the client by the keys that it writes, and stop it.",
-        command: "cairn doctor --count-keys --all",
+        command: sh`cairn doctor --count-keys --all`,
       }),
       { text: "keep large objects elsewhere, and only their addresses in etcd." },
     ],
-    verify: `${showMetric(observation, member, WRITTEN)}   # grows slowly`,
+    verify: sh`${[showMetric(observation, member, WRITTEN)]}   # grows slowly`,
   };
 }
 

@@ -1,4 +1,5 @@
 // Findings about the programs on a request's path besides etcd. They know no particular error: they quote the program.
+import { literalPattern, recordedWords, sh } from "../../../base/shell.ts";
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { logCommand, restartCommand } from "../advice/control-plane-steps.ts";
 import { bytesText, evidence, percentText, secondsText } from "../evidence.ts";
@@ -85,7 +86,7 @@ function down(observation: Observation, process: ProcessView): Occurrence | unde
     summary: faultText(process, fault, result),
     evidence: processEvidence(observation, process, fault),
     fix: repairSteps(process, fault),
-    verify: "cairn doctor",
+    verify: sh`cairn doctor`,
   };
 }
 
@@ -159,15 +160,15 @@ export function repairSteps(process: ProcessView, { kind, blames }: ProcessFault
         }
       : { text: `start ${name}.`, command: restartCommand(process) };
   const commands = defects.flatMap(({ command, text }) =>
-    command ? [{ text: `correct this: ${text}.`, command }] : [],
+    command ? [{ text: `correct this: ${text}.`, command: recordedWords(command) }] : [],
   );
   if (kind === "frozen")
-    return [{ text: "let it continue.", command: `pkill -CONT -f '^(\\S*/)?${name}\\b'` }];
+    return [{ text: "let it continue.", command: sh`pkill -CONT -f '^(\\S*/)?${literalPattern(name)}\\b'` }];
   if (blames === "disk")
     return [
       {
         text: "free space on that volume, but delete nothing in the database's directory.",
-        command: "df -h; df -i",
+        command: sh`df -h; df -i`,
       },
       start,
     ];
@@ -203,7 +204,7 @@ export function repairSteps(process: ProcessView, { kind, blames }: ProcessFault
     return [
       {
         text: "read what the kubelet says about it.",
-        command: `journalctl -u kubelet -n 500 --no-pager | grep ${name} | tail`,
+        command: sh`journalctl -u kubelet -n 500 --no-pager | grep ${name} | tail`,
       },
       log,
     ];
@@ -245,7 +246,7 @@ function earlierKill({ takenAt }: Observation, process: ProcessView): Occurrence
     summary: `${name} runs again, but the kernel killed it ${secondsText(seconds)} ago because it ran out of memory (OOM)`,
     evidence: [evidence("last exit", exit.text, undefined, exit.at)],
     fix: repairSteps(process, { kind: "memory", says: "" }).slice(0, 1),
-    verify: "cairn doctor",
+    verify: sh`cairn doctor`,
   };
 }
 
@@ -254,7 +255,7 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
   if (role !== "apiserver" && role !== "balancer") return undefined;
   // A limit that no request notices is only a note.
   const isFelt = apiSymptoms(observation).length > 0;
-  const where = manifest ?? `its unit (systemctl edit ${unit})`;
+  const where = manifest ?? `its unit (${sh`systemctl edit ${unit}`})`;
   const found = (summary: string, proof: Evidence, text: string): Occurrence => ({
     severity: !isFelt ? "info" : isApiReached(observation) ? "warning" : "critical",
     subject: name,
@@ -266,7 +267,7 @@ function atLimit(observation: Observation, process: ProcessView): Occurrence | u
         : []),
     ],
     fix: [{ text }],
-    verify: "cairn doctor",
+    verify: sh`cairn doctor`,
   });
   if (
     filesystem !== undefined &&

@@ -1,5 +1,6 @@
 // Findings about the user's own request. They say only what its error proves, and must never guess a cause. The order
 // leaves them out if a measured fault produces that error.
+import { recordedWords, sh } from "../../../base/shell.ts";
 import { type Complaint, complaintOf, requestText } from "../complaint.ts";
 import { HOP_LABELS } from "../errors/row.ts";
 import { adviceFor } from "../errors/table.ts";
@@ -41,7 +42,7 @@ export const requestFindings: readonly Finding[] = [
             text: "bring back the controller or node that has to release it. For a namespace, `kubectl describe` names the objects and APIs that it waits for.",
           },
         ],
-        verify: "# the object is no longer listed",
+        verify: sh`# the object is no longer listed`,
       };
     }),
   },
@@ -76,6 +77,6 @@ function occurrenceOf({ attempt, summary, known }: Complaint, observation: Obser
       evidence("its error", error || "none", undefined, attempt.source === "pasted" ? "pasted" : "now"),
     ],
     fix: cause?.fix ?? [measurement ?? trace],
-    verify: command ?? "# repeat the request that failed",
+    verify: command ? recordedWords(command) : sh`# repeat the request that failed`,
   };
 }

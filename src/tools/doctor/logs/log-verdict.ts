@@ -1,5 +1,6 @@
 // Adds what logs show to the verdict of a finding. Signatures stand in for measurements where there are none, and a
 // line from the past never counts as much as the present.
+import { sh } from "../../../base/shell.ts";
 import { evidence } from "../evidence.ts";
 import { cluster } from "../facts/cluster-facts.ts";
 import { gauge } from "../facts/metrics-view.ts";
@@ -120,7 +121,10 @@ function occurrence({ severity, next }: Report, summary: string, proof: Evidence
     severity,
     summary,
     evidence: [proof],
-    fix: [{ text: next }, { text: "get the exact commands on the member's node.", command: "cairn doctor" }],
-    verify: "cairn doctor",
+    fix: [
+      { text: next },
+      { text: "get the exact commands on the member's node.", command: sh`cairn doctor` },
+    ],
+    verify: sh`cairn doctor`,
   };
 }

@@ -1,7 +1,9 @@
 // Goal: the known texts of a log are counted without revealing keys, servers are distinguished from other
 // programs, and printed commands also work if ETCDCTL_* variables are set. Method: small inputs.
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sh } from "../../../base/shell.ts";
 import { flagsIn, serverArgs } from "../../host/settings/flags.ts";
 import { etcdctl } from "../facts/cluster-facts.ts";
 import { healthy } from "../testing/observe.ts";
@@ -58,5 +60,5 @@ test("a printed command sets a variable where etcdctl would refuse the flag", ()
   const variables = { ETCDCTL_ENDPOINTS: target.endpoints.join(","), ETCDCTL_CACERT: "other.crt" };
   const observation = { ...rest, target: { ...target, variables } };
   const flags = "--cert=client.crt --key=client.key";
-  assert.equal(etcdctl(observation, "get a"), `ETCDCTL_CACERT=ca.crt etcdctl ${flags} get a`);
+  assert.equal(etcdctl(observation, sh`get a`), `ETCDCTL_CACERT=ca.crt etcdctl ${flags} get a`);
 });

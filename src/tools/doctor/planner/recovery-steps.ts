@@ -1,7 +1,9 @@
 // The one place from which findings get advice that touches data or membership. A finding names its concern; the
 // steps are planned for the whole cluster.
 
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { recordedWords, sh, shellWords } from "../../../base/shell.ts";
+import { reportedSalvageCommand } from "../../../member/membership/advice.ts";
+
 import { ownProcedure } from "../../host/procedure/distributions.ts";
 import { rebuildSteps } from "../advice/journal-steps.ts";
 import { cairnCommand, stopStep } from "../advice/member-commands.ts";
@@ -65,7 +67,7 @@ export function emptiedSteps({ memberName: on, dataDirectory, snapshots = [] }: 
       ? { text: `${restore} ${FIND_BACKUP}`, on }
       : {
           text: `${restore} This shows the plan for the newest one here, of ${backup.modified}.`,
-          command: `cairn restore ${shellQuote(backup.path)}`,
+          command: sh`cairn restore ${backup.path}`,
           destructive: true,
           losesData: true,
           on,
@@ -103,7 +105,7 @@ export function recoverySteps(observation: Observation, concern: Concern): Step[
     alarms?.some(({ alarm }) => alarm === "CORRUPT"),
   );
   if (isAlarmed && !has("restore"))
-    steps.push({ text: "disarm the alarm.", command: etcdctl(observation, "alarm disarm") });
+    steps.push({ text: "disarm the alarm.", command: etcdctl(observation, sh`alarm disarm`) });
   // `cairn restore` and `cairn member join` restart and check a kubeadm node's API server themselves.
   if (observation.node?.distribution !== "kubeadm")
     steps.push(...kubernetesSteps(observation, has("restore") || concern.kind === "split"));
@@ -117,7 +119,7 @@ function unnamedStep(observation: Observation): Step {
   if (directory?.salvage === undefined) return WITHOUT_MEMBERSHIP;
   return {
     text: "if there is no other member, salvage this one. This dry run asks for its name and peer URL, which are lost.",
-    command: cairnCommand(observation, on, "restore --from-member"),
+    command: cairnCommand(observation, on, sh`restore --from-member`),
     on,
     destructive: true,
     losesData: true,
@@ -132,13 +134,11 @@ function agreedSteps(
 ): Step[] {
   const other = backup === undefined ? "" : ` Compare with the backup ${backup.path} of ${backup.modified}.`;
   const text = `restore the cluster from ${name}, which has the most data. This dry run names what is lost, and prints the next command.${other}`;
-  // The command comes from a peer or a saved file, so it must not be able to run anything else.
-  const isPlain = /^cairn restore(?: (?:[\w=:/.,@%+-]|'[^'\n]*')+)+$/.test(command);
   return [
     ...copies.map((copy) => stopStep(observation, copy.name)),
     {
       text,
-      command: isPlain ? command : cairnCommand(observation, name, "restore --from-member"),
+      command: reportedSalvageCommand(command) ?? cairnCommand(observation, name, sh`restore --from-member`),
       on: name,
       destructive: true,
       losesData: true,
@@ -212,7 +212,7 @@ function storeSteps({ backupStore }: Observation): Step[] {
   if (!backupStore?.newest) return [];
   const { url, flags, newest, pins } = backupStore;
   const pinned = pins.map(({ revision }) => `, and revision ${revision} from before an accident`).join("");
-  const text = `compare with the backup in ${url}: it has revision ${newest.revision} of ${newest.time}${pinned}. If that loses less, follow the dry run of \`cairn restore ${flags}\` instead.`;
+  const text = `compare with the backup in ${url}: it has revision ${newest.revision} of ${newest.time}${pinned}. If that loses less, follow the dry run of \`${sh`cairn restore ${[recordedWords(flags)]}`}\` instead.`;
   return [{ text }];
 }
 
@@ -244,7 +244,7 @@ function kubernetesSteps({ kubernetes, node }: Observation, hasOtherHistory: boo
   const kubectl = kubernetes?.kubectl ?? own[distribution] ?? "kubectl";
   return [
     ...(hasOtherHistory ? [{ text: "restart the API servers, so that they drop their caches." }] : []),
-    { text: "check that Kubernetes has its data.", command: `${kubectl} get nodes` },
+    { text: "check that Kubernetes has its data.", command: sh`${[recordedWords(kubectl)]} get nodes` },
   ];
 }
 
@@ -253,7 +253,13 @@ export function lostValueStep({ target }: Observation, name: string, others: rea
   const endpoints = target.variables?.["ETCDCTL_ENDPOINTS"]
     ? []
     : [`--endpoints=${target.endpoints.join(",")}`];
-  const restore = ["cairn restore-keys --lost-values", ...endpoints, ...target.etcdctlFlags].join(" ");
+  const restore = shellWords([
+    "cairn",
+    "restore-keys",
+    "--lost-values",
+    ...endpoints,
+    ...target.etcdctlFlags,
+  ]);
   const text =
     others.length > 0
       ? `${others.join(" or ")} may have a sound copy. Keep every data directory, and fix stopped members, broken links and alarms: ${name} then repairs itself.`

@@ -1,5 +1,5 @@
 // Turns the planner's actions into steps: a sentence, a node and one command. It decides nothing.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
 import { publicUrl, sharesUrl } from "../../host/cluster/peer.ts";
 import {
   cairnCommand,
@@ -47,11 +47,11 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
   const { on } = action;
   const machine = (name: string): Machine => machines.find((one) => one.name === name)!;
   const known = situation.copies.find((one) => one.name === on)!;
-  const step = (text: string, words: string, loss?: Loss, endpoint?: string): Step => {
-    const flags = loss?.isAccepted ? "--accept-loss --apply" : "--apply";
+  const step = (text: string, words: Shell, loss?: Loss, endpoint?: string): Step => {
+    const flags = loss?.isAccepted ? sh`--accept-loss --apply` : sh`--apply`;
     return {
       text: loss === undefined ? text : `${text} ${lossText(loss)}`,
-      command: cairnCommand(observation, on, `${words} ${flags}`, endpoint),
+      command: cairnCommand(observation, on, sh`${[words]} ${[flags]}`, endpoint),
       on,
       destructive: true,
       ...(loss !== undefined || action.do === "restore" ? { losesData: true } : {}),
@@ -67,10 +67,10 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
     case "remove": {
       const { member } = action;
       const entry = machine(on).view?.memberList?.find((one) => machine(member).listed.includes(one));
-      return step(`remove ${member} from the cluster.`, `member remove ${shellQuote(entry?.name || member)}`);
+      return step(`remove ${member} from the cluster.`, sh`member remove ${entry?.name || member}`);
     }
     case "join": {
-      const words = `member join${goneFlag(action.gone)}`;
+      const words = sh`member join${[goneFlag(action.gone)]}`;
       const via = urlOf(observation, machine(action.via));
       if (known.state === "serving" && machine(on).view?.status?.isLearner && action.loss === undefined)
         return {
@@ -86,7 +86,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
         backup === undefined
           ? `the data of ${described(known)}`
           : `${backup.path} of ${backup.modified}, unless the data is only on a volume that is not mounted`;
-      const words = `restore ${backup === undefined ? "--from-member" : shellQuote(backup.path)}${goneFlag(action.gone)}`;
+      const words = sh`restore ${[backup === undefined ? sh`--from-member` : sh`${backup.path}`]}${[goneFlag(action.gone)]}`;
       const { salvage, isLogMissing } = machine(on).node?.directory ?? {};
       if (backup === undefined && salvage !== undefined) {
         const other = situation.backup;
@@ -101,7 +101,7 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
           command: cairnCommand(
             observation,
             on,
-            salvage.needsLaterWrites ? `${words} --keep-later-writes` : words,
+            salvage.needsLaterWrites ? sh`${[words]} --keep-later-writes` : words,
           ),
         };
       }
@@ -109,8 +109,8 @@ function stepOf(action: Extract<Action, { on: string }>, { observation, machines
       const later = revision === undefined ? "All later writes" : `Any writes after revision ${revision}`;
       const lost = known.state === "serving" && backup === undefined ? "" : ` ${later} are lost.`;
       // The plan restores one node, and the others join it.
-      const only = isBareNode(machine(on).node) && machines.length > 1 ? " --only-here" : "";
-      return step(`start a new cluster from ${source}.${lost}`, words + only, loss);
+      const only = isBareNode(machine(on).node) && machines.length > 1 ? [sh`--only-here`] : [];
+      return step(`start a new cluster from ${source}.${lost}`, sh`${[words, ...only]}`, loss);
     }
   }
 }
@@ -144,11 +144,11 @@ function question(action: Extract<Action, { names: unknown }>, { machines, situa
           text: names.includes(on)
             ? `unless all members serve now, record what ${on} holds: it was not seen, and may have the newest data.`
             : `record ${on} too.`,
-          command: `cairn doctor collect ${fileOf(on)}`,
+          command: sh`cairn doctor collect ${fileOf(on)}`,
           on,
         })),
         {
-          text: `copy the files to one machine, and get the next steps: \`cairn doctor ${all.map((name) => `--from ${fileOf(name)}`).join(" ")}\`.`,
+          text: `copy the files to one machine, and get the next steps: \`${sh`cairn doctor ${all.map((name) => sh`--from ${fileOf(name)}`)}`}\`.`,
         },
       ];
     }

@@ -1,5 +1,6 @@
 // The diagnosis for a terminal, on one screen: the verdict, the faults in the order of repair, and the evidence and the
 // commands of the first. Only uses colours if the caller enables them.
+import { replaceWords, type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Diagnosis } from "../diagnose.ts";
 import type { Severity } from "../finding.ts";
 import type { Target } from "../observation.ts";
@@ -187,16 +188,19 @@ function problemLines(
  * A shell function that holds the flags, if several commands have them. Variables would not do: etcdctl refuses a flag
  * together with its variable, so they would break the reader's later commands.
  */
-function etcdctlFunction(target: Target | undefined, commands: readonly string[]) {
+function etcdctlFunction(target: Target | undefined, commands: readonly Shell[]) {
   const { endpoints = [], etcdctlFlags = [] } = target ?? {};
-  const [all, flags] = [endpoints.join(","), etcdctlFlags.map((flag) => ` ${flag}`).join("")];
-  const shorten = (command: string): string =>
-    [all, ...endpoints].reduce(
+  const [all, flags] = [endpoints.join(","), etcdctlFlags.map((flag) => shellWords([flag]))];
+  const shorten = (command: Shell): Shell =>
+    [all, ...endpoints].reduce<Shell>(
       (rest, at) =>
-        rest.replaceAll(`etcdctl --endpoints=${at}${flags} `, at === all ? "ctl " : `AT=${at} ctl `),
+        replaceWords(rest, sh`etcdctl ${[sh`--endpoints=${at}`, ...flags]} `, () =>
+          at === all ? sh`ctl ` : sh`AT=${at} ctl `,
+        ),
       command,
     );
-  if (commands.filter((command) => shorten(command) !== command).length < 2)
-    return { shorten: (command: string) => command };
-  return { definition: `ctl() { etcdctl --endpoints="\${AT:-${all}}"${flags} "$@"; }`, shorten };
+  // Quotes have other rules inside the braces of a variable.
+  if (sh`${all}` !== all || commands.filter((command) => shorten(command) !== command).length < 2)
+    return { shorten: (command: Shell) => command };
+  return { definition: sh`ctl() { etcdctl ${[sh`--endpoints="\${AT:-${all}}"`, ...flags]} "$@"; }`, shorten };
 }

@@ -4,7 +4,7 @@ import { latin1ToBytes } from "../../../base/bytes.ts";
 import { countOf } from "../../../base/count-of.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { escapeKey } from "../../../base/key-escape.ts";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
 import { bool } from "../../../cli/specs.ts";
 import { NO_SLOT } from "../../../core/mvcc/contract.ts";
 import type { Loss } from "../../../member/damage/salvage/loss.ts";
@@ -84,10 +84,10 @@ export async function withSalvaged(
 }
 
 /** The `cairn` command that salvages this directory. A restore would refuse one whose log may be on another disk. */
-export function salvageWords({ dataDirectory, walDirectory, isLogMissing }: DirectoryFacts): string {
-  const wal = walDirectory && ` --wal-dir=${shellQuote(walDirectory)}`;
-  const place = `--data-dir=${shellQuote(dataDirectory)}${wal}`;
-  return isLogMissing ? `export ${place} salvaged.db` : `restore --from-member ${place}`;
+export function salvageWords({ dataDirectory, walDirectory, isLogMissing }: DirectoryFacts): Shell {
+  const wal = walDirectory ? sh` --wal-dir=${walDirectory}` : sh``;
+  const place = sh`--data-dir=${dataDirectory}${[wal]}`;
+  return isLogMissing ? sh`export ${[place]} salvaged.db` : sh`restore --from-member ${[place]}`;
 }
 
 /** What is lost, in whole sentences and without the names of keys. */

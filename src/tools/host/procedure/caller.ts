@@ -1,5 +1,6 @@
 // What a check knows about the command that asks it. A check is a pure function of this, the survey and the facts of the
 // directory, and returns a Refusal or nothing, so that it can be tested without processes.
+import { type Shell, sh } from "../../../base/shell.ts";
 import { type Listed, nameOf, type Peer, sharesUrl } from "../cluster/peer.ts";
 import { unaccounted } from "../cluster/rules.ts";
 import { type Next, Refusal, type Run } from "./plan.ts";
@@ -13,12 +14,12 @@ export type Caller = Pick<Run, "again"> & {
   /** From --gone. */
   readonly gone: readonly string[];
   /** Another `cairn` command for this member, with the flags that were needed to find it: `here("member start --apply")`. */
-  readonly here: (command: string) => Next;
+  readonly here: (command: Shell) => Next;
   /**
    * Builds a `cairn` command for another node, with --user if this one needed it. If members are started by hand, it
    * adds the flags that select that node's member.
    */
-  readonly there: (node: string, command: string) => Next;
+  readonly there: (node: string, command: Shell) => Next;
 };
 
 /** The local member, as far as its settings describe it. */
@@ -67,7 +68,7 @@ export function otherNode(name: string): string {
 }
 
 export function doctorOn(node: string): Next {
-  return { on: node, command: "cairn doctor" };
+  return { on: node, command: sh`cairn doctor` };
 }
 
 /** Refuses unless each of these voters has responded, refuses connections, or is named in --gone. */
@@ -80,6 +81,6 @@ export function checkAccounted(
   if (unknown.length === 0) return undefined;
   return new Refusal(
     `${unknown.join(", ")} cannot be reached, ${risk}. Repair the network, or use --gone for a machine that is switched off or destroyed`,
-    again(`--gone=${unknown.join(",")}`),
+    again(sh`--gone=${unknown.join(",")}`),
   );
 }

@@ -1,8 +1,10 @@
 // Finds the member that a command works on: the one that the doctor finds on this node, or the one that the flags
 // describe. It never guesses between several.
+
 import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, isAbsolute, resolve } from "node:path";
+import { sh } from "../../../base/shell.ts";
 import { Exit, fail } from "../../../cli/exit.ts";
 import type { FlagSpec } from "../../../cli/flag.ts";
 import type { FlagSet } from "../../../cli/flag-set.ts";
@@ -83,7 +85,7 @@ export async function findLocalMember(
       `the member's settings cannot be read: ${settings.defects?.[0]?.text ?? settings.source}`,
       {
         on: settings.flags["name"] ?? hostname(),
-        command: "cairn doctor",
+        command: sh`cairn doctor`,
       },
     );
   const place = {

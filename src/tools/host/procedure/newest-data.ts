@@ -1,6 +1,6 @@
 // A member that cannot flush still applies what the others commit (decision 381). If they are then lost, the newest data
 // exists only in its memory, and no command may stop it before a snapshot is saved.
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { sh } from "../../../base/shell.ts";
 import type { Access } from "../cluster/ask.ts";
 import { withConditions } from "../cluster/ask-health.ts";
 import { impairmentOf, isStoredElsewhere, mayBeAheadOfDisk } from "../cluster/health.ts";
@@ -20,10 +20,8 @@ export const RESCUE_FILE = "rescued.db";
 /** The command that saves a snapshot of the local member. It needs no quorum. */
 export function rescueCommand(local: LocalMember, { endpoint = local.clientUrls[0] }: Peer): Next {
   const files = Object.entries(clientFilesOf(local.settings, "")).filter(([, path]) => path !== "");
-  const flags = [["endpoints", endpoint], ...files].map(
-    ([name, value]) => `--${name}=${shellQuote(value ?? "")}`,
-  );
-  return { on: local.name, command: `etcdctl ${flags.join(" ")} snapshot save ${RESCUE_FILE}` };
+  const flags = [["endpoints", endpoint], ...files].map(([name, value]) => sh`--${name}=${value ?? ""}`);
+  return { on: local.name, command: sh`etcdctl ${flags} snapshot save ${RESCUE_FILE}` };
 }
 
 /**
@@ -52,7 +50,7 @@ export async function keepNewestData(
   throw new Refusal(
     `${risk}. Before ${local.name} stops, save a snapshot in a directory on another disk`,
     rescueCommand(local, own),
-    here("member stop --accept-loss --apply"),
+    here(sh`member stop --accept-loss --apply`),
     ...then,
   );
 }

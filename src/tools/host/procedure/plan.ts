@@ -1,13 +1,15 @@
 // What all recovery and membership commands have in common (decision 221): a command looks at the node and the cluster,
 // prints its plan and what would be lost, acts only with --apply, and ends by naming the next command and its node.
+
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
+import { type Shell, sh } from "../../../base/shell.ts";
 
 /** Prints one line. */
 export type Print = (line: string) => void;
 
 /** What the operator does next: a command line, or a sentence for what no command of ours can do. */
-export type Next = { readonly on: string; readonly command: string };
+export type Next = { readonly on: string; readonly command: Shell; readonly details?: string };
 
 export type Step = {
   /** A sentence in the imperative: "Stop the member." */
@@ -25,7 +27,7 @@ export type Plan = {
   /** True if a comparison has shown that the data which the steps give up exists elsewhere. */
   readonly isLossless?: boolean;
   /** Further flags without which --apply would be refused. */
-  readonly confirmations?: readonly string[];
+  readonly confirmations?: readonly Shell[];
   /** Lines about a way to lose less. They are printed until the loss is accepted. */
   readonly alternative?: readonly string[] | undefined;
   /** Why the steps cannot do what the command is for. With --apply, it fails with this message before it prints `next`. */
@@ -42,7 +44,7 @@ export type Run = {
   /** Called before each step. Until then a refusal says that nothing was changed. */
   readonly onStep: () => void;
   /** This command as it was typed, on this node, with the given flags added if it lacks them. */
-  readonly again: (...flags: readonly string[]) => Next;
+  readonly again: (...flags: readonly Shell[]) => Next;
 };
 
 /** The command cannot begin, or cannot go on. It exits with code 1, after the message and `next`. */
@@ -73,7 +75,11 @@ export async function runPlan(
     if (unknownLoss !== undefined) print(`May be lost: ${unknownLoss}`);
     if ((loss ?? unknownLoss) === undefined && isLossless) print("Nothing will be lost.");
     if (!(applies && acceptsLoss)) for (const line of alternative) print(line);
-    const confirmed = again(...confirmations, ...(loss === undefined ? [] : ["--accept-loss"]), "--apply");
+    const confirmed = again(
+      ...confirmations,
+      ...(loss === undefined ? [] : [sh`--accept-loss`]),
+      sh`--apply`,
+    );
     if (!applies) {
       print("\nThis was a dry run. Nothing was changed.");
       return printNext([confirmed], print);
@@ -95,7 +101,8 @@ export async function runPlan(
 
 /** A member without --name is called "default". That is the local one here, because the others go through `otherNode`. */
 export function printNext(next: readonly Next[], print: Print): void {
-  for (const { on, command } of next) print(`Next, on ${on === "default" ? hostname() : on}: ${command}`);
+  for (const { on, command, details = "" } of next)
+    print(`Next, on ${on === "default" ? hostname() : on}: ${command}${details && ` ${details}`}`);
 }
 
 const POLL_MILLIS = 250;

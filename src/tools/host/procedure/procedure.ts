@@ -3,7 +3,7 @@
 
 import { hostname } from "node:os";
 import { formatDuration } from "../../../base/go/duration.ts";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { type Shell, sh, shellWords } from "../../../base/shell.ts";
 import type { Invocation } from "../../../cli/command.ts";
 import { openContext, tlsOf } from "../../../cli/connection/context.ts";
 import { variableName } from "../../../cli/connection/environment.ts";
@@ -111,9 +111,8 @@ export function withLocalMember(
 function aimed(next: Next, local: LocalMember | undefined): Next {
   if (local?.settings.kind !== "file" || local.settings.distribution !== undefined) return next;
   if (next.on !== local.name || next.command !== doctorOn(local.name).command) return next;
-  const endpoints =
-    local.clientUrls.length === 0 ? "" : ` --endpoints=${shellQuote(local.clientUrls.join(","))}`;
-  return { ...next, command: `${next.command} --data-dir=${shellQuote(local.dataDirectory)}${endpoints}` };
+  const endpoints = local.clientUrls.length === 0 ? [] : [sh` --endpoints=${local.clientUrls.join(",")}`];
+  return { ...next, command: sh`${[next.command]} --data-dir=${local.dataDirectory}${endpoints}` };
 }
 
 /**
@@ -126,9 +125,9 @@ async function keepDeletedFiles(
 ): Promise<void> {
   if ((mayGiveUp && acceptsLoss) || !(await runsOnDeletedFiles(local))) return;
   throw new Refusal(
-    `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here("member join").command}". Otherwise save a snapshot now`,
+    `the files of ${local.name} were deleted while it ran, so its data is lost when it stops. If other members serve, run "${here(sh`member join`).command}". Otherwise save a snapshot now`,
     rescueCommand(local, await probe(listedOf(local), access)),
-    mayGiveUp ? again("--accept-loss") : here(`restore ${RESCUE_FILE} --accept-loss`),
+    mayGiveUp ? again(sh`--accept-loss`) : here(sh`restore ${RESCUE_FILE} --accept-loss`),
   );
 }
 
@@ -138,13 +137,13 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
   const typed = flags
     .all()
     .filter(({ changed, spec }) => changed && !["password", "auth-jwt-token"].includes(spec.name));
-  const words = (isWanted: (name: string) => boolean): string[] =>
+  const words = (isWanted: (name: string) => boolean): Shell[] =>
     typed
       .filter(({ spec }) => isWanted(spec.name))
       .map(({ spec: { name, kind }, value }) => {
-        if (value === true) return `--${name}`;
+        if (value === true) return sh`--${name}`;
         const text = kind === "duration" ? formatDuration(value as bigint) : String(value);
-        return `--${name}=${shellQuote(name === "user" ? text.split(":")[0]! : text)}`;
+        return sh`--${name}=${name === "user" ? text.split(":")[0]! : text}`;
       });
   // Unlike in etcdctl, a flag overrides its variable, so that a printed command works in any shell.
   for (const { spec } of flags.all().filter(({ changed }) => changed))
@@ -152,7 +151,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
   const refuseManaged = ({ distribution }: MemberSettings): void => {
     const own = ownProcedure(distribution, need);
     if (own === undefined) return;
-    const next = { on: hostname(), command: `follow the procedure of ${distribution}. ${own}` };
+    const next = { on: hostname(), command: sh`follow the procedure of ${distribution}.`, details: own };
     throw new Refusal(`${distribution} manages etcd itself, and would undo this command`, next);
   };
   const hasEndpoints = flags.changed("endpoints") || Boolean(process.env[variableName("endpoints")]);
@@ -178,7 +177,7 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
   const isBare = local.service === undefined || flags.string("stop-command") !== "";
   // This is read first, because a restore or a join replaces the data that names the other members.
   const neighbours = isBare ? await neighboursOf(local) : [];
-  const line = (on: string, ...parts: readonly string[]): Next => ({ on, command: parts.join(" ") });
+  const line = (on: string, ...parts: readonly Shell[]): Next => ({ on, command: sh`${parts}` });
   return {
     invocation,
     local,
@@ -190,18 +189,23 @@ async function openProcedure(invocation: Invocation, need: Need, onStep: () => v
     applies: isSet("apply"),
     acceptsLoss: isSet("accept-loss"),
     again: (...more) =>
-      line(local.name, command.path(), ...args.map(shellQuote), ...new Set([...words(() => true), ...more])),
+      line(
+        local.name,
+        shellWords(command.path().split(" ")),
+        ...args.map((word) => sh`${word}`),
+        ...new Set([...words(() => true), ...more]),
+      ),
     here: (text) =>
       line(
         local.name,
-        "cairn",
+        sh`cairn`,
         text,
         ...words((name) => PROCEDURE_FLAGS.some((flag) => flag.name === name) && !text.includes(`--${name}`)),
       ),
     there: (node, text) =>
       line(
         otherNode(node),
-        "cairn",
+        sh`cairn`,
         text,
         ...(isBare ? selectingFlags(node, neighbours) : []),
         ...words((name) => name === "user"),
@@ -284,7 +288,7 @@ export async function stopSteps(procedure: Procedure, { isDataKept = false } = {
   if (!(await isRunning(local))) return [];
   throw new Refusal(
     `${dataDirectory} is in use, and neither the kubelet nor systemd runs ${name}: stop this member first, or specify --stop-command and --start-command`,
-    here("member stop --apply"),
+    here(sh`member stop --apply`),
     again(),
   );
 }
@@ -331,7 +335,7 @@ export function startSteps(
 
 /** What the operator of a bare member does after its data was changed. */
 export function startByHand({ name, service }: LocalMember): Next[] {
-  return service === undefined ? [{ on: name, command: "start the member with its usual flags" }] : [];
+  return service === undefined ? [{ on: name, command: sh`start the member with its usual flags` }] : [];
 }
 
 /** The `shortfall` of a command whose whole job is to start the member. Undefined if it is able to. */

@@ -1,6 +1,7 @@
 // Runs the node's own programs, such as systemctl, crictl and kubectl.
+
 import { execFile } from "node:child_process";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { shellWords } from "../../../base/shell.ts";
 import { Refusal } from "./plan.ts";
 
 export type Outcome =
@@ -22,7 +23,7 @@ export function tryProgram(command: readonly string[], seconds = 30): Promise<Ou
         : error.killed
           ? `no result within ${seconds} s`
           : errors.trim().split("\n").at(-1) || `exit code ${error.code}`;
-      resolve({ ok: false, problem: `${command.map(shellQuote).join(" ")} failed: ${reason}`, isMissing });
+      resolve({ ok: false, problem: `${shellWords(command)} failed: ${reason}`, isMissing });
     });
   });
 }

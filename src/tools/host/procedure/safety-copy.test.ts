@@ -1,13 +1,15 @@
 // Goal: the copy before a start has all of the member's files, and is made again only if they have changed.
+
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { sh } from "../../../base/shell.ts";
 import { linuxOnly } from "../../../node/testing/other-systems.ts";
 import { temporaryDirectory } from "../../../node/testing/temporary-directory.ts";
 import { safetyCopySteps } from "./safety-copy.ts";
 
-const WITHOUT = { on: "m1", command: "cairn member start --no-copy" };
+const WITHOUT = { on: "m1", command: sh`cairn member start --no-copy` };
 
 test(
   "the data and a separate log are copied once, and not without room",

@@ -1,8 +1,9 @@
 // What is known to be wrong with a member's settings: dangerous flags, and what a start needs and the machine lacks. The
 // doctor reports these, and the commands refuse because of them. A file that this user may not read is not a blocker.
+
 import { readlinkSync, statSync } from "node:fs";
 import { posix } from "node:path";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { type Shell, sh } from "../../../base/shell.ts";
 import { mountOf } from "../../../node/host/mounts.ts";
 import { hostProcesses } from "../../../node/host/processes.ts";
 import { keyPairProblem } from "./client-access.ts";
@@ -65,7 +66,7 @@ export function startBlockersOf(member: LocalMember, dataDirectory: string, root
           {
             reason: "kubelet" as const,
             text: "there is no such process",
-            command: "journalctl -u kubelet -n 50 --no-pager",
+            command: sh`journalctl -u kubelet -n 50 --no-pager`,
           },
         ]
       : []),
@@ -90,10 +91,10 @@ function linkedPath(path: string, files: MachineFiles, linksLeft = 40): string {
 }
 
 /** The mount points of /etc/fstab and of systemd's mount units, each with the file that names it. */
-function configuredMounts(files: MachineFiles): { path: string; source: string; command: string }[] {
+function configuredMounts(files: MachineFiles): { path: string; source: string; command: Shell }[] {
   const inTable = [
     ...(files.text("/etc/fstab") ?? "").matchAll(/^[ \t]*[^#\s]+[ \t]+(\/\S+?)\/?[ \t]/gm),
-  ].map(([, path]) => ({ path: path!, source: "/etc/fstab", command: `mount ${path}` }));
+  ].map(([, path]) => ({ path: path!, source: "/etc/fstab", command: sh`mount ${path}` }));
   const inUnits = files
     .names(UNITS)
     .filter((name) => name.endsWith(".mount"))
@@ -101,7 +102,7 @@ function configuredMounts(files: MachineFiles): { path: string; source: string; 
       const path = /^Where *= *(\/\S+?)\/?\s*$/m.exec(files.text(`${UNITS}/${name}`) ?? "")?.[1];
       return path === undefined
         ? []
-        : { path, source: `${UNITS}/${name}`, command: `systemctl start ${shellQuote(name)}` };
+        : { path, source: `${UNITS}/${name}`, command: sh`systemctl start ${name}` };
     });
   return [...inTable, ...inUnits];
 }
@@ -154,6 +155,6 @@ function wrongOwner(user: string | undefined, directory: string, files: MachineF
       return stat !== undefined && stat.uid !== uid && (stat.mode & 0o022) === 0;
     });
   if (path === undefined) return [];
-  const command = `chown -R ${user}: '${directory}'`;
+  const command = sh`chown -R ${user}: '${directory}'`;
   return [{ reason: "permission", text: `it runs as ${user}, who is not the owner of ${path}`, command }];
 }

@@ -1,5 +1,6 @@
 // How a member of this machine is run: the result of `findMembers(root)` and `settingsOf(dataDirectory)` in
 // discovery.ts.
+import type { Shell } from "../../../base/shell.ts";
 
 /** Indexed by etcd's flag names, without the leading dashes. */
 export type Flags = Readonly<Record<string, string>>;
@@ -25,7 +26,7 @@ export type Defect = {
     | "volume";
   readonly text: string;
   /** A command that fixes the error. */
-  readonly command?: string;
+  readonly command?: Shell;
 };
 
 export type MemberSettings = {

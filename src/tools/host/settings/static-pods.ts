@@ -1,5 +1,7 @@
 // Finds the static pods that start a member, and where their volumes lie on the host.
+
 import { basename, dirname, join, relative, resolve } from "node:path";
+import { sh } from "../../../base/shell.ts";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
@@ -89,7 +91,7 @@ function duplicate(copy: string, manifest: string): Defect {
   return {
     reason: "manifest-twice",
     text: `${copy} defines the same pod as ${manifest}`,
-    command: `mv -n '${copy}' ${dirname(dirname(copy))}/`,
+    command: sh`mv -n '${copy}' ${dirname(dirname(copy))}/`,
   };
 }
 
@@ -235,5 +237,5 @@ function remount(source: string, { container, volumes, flags }: Mounted): Pick<D
   if (![source, mounted, host, wanted].every((path) => /^\/[\w/.-]+$/.test(path ?? ""))) return {};
   // If the volume already leads elsewhere, that may be the directory that was meant.
   if (host !== mounted && host !== wanted) return {};
-  return { command: `sed -i -E 's,(mountPath|path): ${mounted}$,\\1: ${wanted},' ${source}` };
+  return { command: sh`sed -i -E 's,(mountPath|path): ${mounted}$,\\1: ${wanted},' ${source}` };
 }

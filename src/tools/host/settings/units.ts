@@ -1,8 +1,10 @@
 // Finds the systemd units that start a member, with their drop-ins and environment files, as systemd.unit(5) and
 // systemd.exec(5) describe them. It reads files and never queries systemd, which may not be running.
+
 import { existsSync, lstatSync, readlinkSync, statSync } from "node:fs";
 import { hostname, totalmem } from "node:os";
 import { basename, resolve } from "node:path";
+import { sh } from "../../../base/shell.ts";
 import { flagsIn, type Launch, serverArgs } from "./flags.ts";
 import type { MachineFiles } from "./machine-files.ts";
 import type { Defect, Flags } from "./member-settings.ts";
@@ -157,7 +159,7 @@ export function unitDefects(name: string, { command, list }: Unit, files: Machin
       }),
     );
   if (isMask(`${DIRECTORIES[0]}/${name}`, files))
-    defects.push({ reason: "masked", text: name, command: `systemctl unmask ${name}` });
+    defects.push({ reason: "masked", text: name, command: sh`systemctl unmask ${name}` });
   return defects;
 }
 

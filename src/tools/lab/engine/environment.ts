@@ -1,5 +1,6 @@
 // The environment of commands on a member's node. It never refers to another member. On an isolated node, it inherits
 // nothing from the host and does not reveal to the doctor that this is a lab.
+import { sh } from "../../../base/shell.ts";
 import {
   defaultDirectory,
   endpointOf,
@@ -13,7 +14,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The command line that addresses this lab: `cairn lab`, with --dir unless the directory is the default. */
 export function labCommand(directory: string): string {
-  return directory === defaultDirectory() ? "cairn lab" : `cairn lab --dir ${directory}`;
+  return directory === defaultDirectory() ? "cairn lab" : sh`cairn lab --dir ${directory}`;
 }
 
 export function nodeEnvironment(directory: string, state: LabState, name: string): Environment {

@@ -1,8 +1,9 @@
 // Writes the files of a member's node, laid out as Debian's package of etcd does. systemd does not run there: systemctl
 // and journalctl are scripts that support only the etcd unit.
+
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { shellQuote } from "../../../base/shell-quote.ts";
+import { shellWords } from "../../../base/shell.ts";
 import { ownCommand } from "../../../node/process/own-files.ts";
 import { type LabState, NODE_PATHS } from "../../lab-state/layout.ts";
 
@@ -47,7 +48,7 @@ export function writeNode(root: string, state: LabState): void {
   const script = (name: string, body: string): void =>
     write(`${NODE_PATHS.bin}/${name}`, `#!/bin/sh\n${body}\n`, 0o755);
   const launcher = (name: string, args: readonly string[]): void =>
-    script(name, `exec ${args.map(shellQuote).join(" ")} "$@"`);
+    script(name, `exec ${shellWords(args)} "$@"`);
   for (const folder of ["/root", "/run/systemd/system", "/var/tmp", "/var/backups", dirname(NODE_PATHS.data)])
     mkdirSync(root + folder, { recursive: true });
   write(UNIT_FILE, UNIT);

@@ -1,7 +1,9 @@
 // Checks, while etcd still serves, that Cairn runs under the member's unit. It never loosens the unit: it prints the
 // drop-in that Cairn needs, and leaves the decision to the operator.
+
 import { existsSync, realpathSync } from "node:fs";
 import { basename } from "node:path";
+import { hereDocument, type Shell, sh } from "../../../base/shell.ts";
 import { Refusal } from "../../host/procedure/plan.ts";
 import type { Procedure } from "../../host/procedure/procedure.ts";
 import { MachineFiles } from "../../host/settings/machine-files.ts";
@@ -71,17 +73,10 @@ export async function requireRunsUnderUnit({ local, invocation, print, again }: 
 }
 
 /** The shell commands that add a drop-in. systemd applies drop-ins by name, so it is named to follow the sorted `dropIns`. */
-export function dropInCommands(unit: string, dropIns: readonly string[], lines: readonly Setting[]): string {
+export function dropInCommands(unit: string, dropIns: readonly string[], lines: readonly Setting[]): Shell {
   const folder = `/etc/systemd/system/${unit}.d`;
   const last = dropIns.at(-1) ?? "";
   const file = last < "zz-sandbox.conf" ? "zz-sandbox.conf" : last.replace(/\.conf$/, "_cairn.conf");
-  const settings = lines.map((line) => line.join("="));
-  return [
-    `mkdir -p ${folder}`,
-    `cat > ${folder}/${file} <<'EOF'`,
-    "[Service]",
-    ...settings,
-    "EOF",
-    "systemctl daemon-reload",
-  ].join("\n");
+  const settings = hereDocument(["[Service]", ...lines.map((line) => line.join("="))]);
+  return sh`mkdir -p ${folder}\ncat > ${folder}/${file} ${[settings]}\nsystemctl daemon-reload`;
 }

@@ -1,6 +1,8 @@
 // Explains failed AWS calls to the operator and says how to fix them: a missing permission (by name), an
 // expired login, the network, or throttling.
+
 import { errorText } from "../../../../base/error-text.ts";
+import { sh } from "../../../../base/shell.ts";
 import type { ServiceName } from "../../facts/aws-services.ts";
 import type { Gap } from "../../observation.ts";
 import { MissingSdk, type ReadOperation } from "./aws-reader.ts";
@@ -77,12 +79,12 @@ export function awsGap(what: string, error: unknown, call: AwsCall): Gap {
 
 function adviceFor(cause: AwsCause, error: unknown, call: AwsCall): string {
   const { service, operation, cluster, region, profile } = call;
-  const asProfile = profile === "" ? "" : ` --profile ${profile}`;
-  const inRegion = region === "" ? "" : ` --region ${region}`;
+  const asProfile = profile === "" ? [] : [sh` --profile ${profile}`];
+  const inRegion = region === "" ? [] : [sh` --region ${region}`];
   const advice: Readonly<Record<AwsCause, string>> = {
     sdk: `install AWS's clients: ${error instanceof MissingSdk ? error.command : ""}`,
-    credentials: `log in, or name a profile with --profile; this must work: aws sts get-caller-identity${asProfile}`,
-    expired: `log in again: aws sso login${asProfile}, or renew the keys`,
+    credentials: `log in, or name a profile with --profile; this must work: ${sh`aws sts get-caller-identity${asProfile}`}`,
+    expired: `log in again: ${sh`aws sso login${asProfile}`}, or renew the keys`,
     region: "name the region with --region, or set AWS_REGION",
     denied: `allow the action ${service}:${operation} in the IAM policy of this user or role; docs/eks.md has the whole policy`,
     plan: PLAN_ADVICE[service] ?? "the account has not subscribed to this service",
@@ -91,10 +93,10 @@ function adviceFor(cause: AwsCause, error: unknown, call: AwsCall): string {
       "check DNS, the way to the internet or the VPC endpoint, and whether a proxy is needed (HTTPS_PROXY)",
     late: "check the network and the login, or give it more time with --timeout 60s",
     clock: "set this machine's clock: AWS refuses requests that are more than 5 minutes off",
-    absent: `check name, region and account: aws eks list-clusters${inRegion}${asProfile}`,
+    absent: `check name, region and account: ${sh`aws eks list-clusters${inRegion}${asProfile}`}`,
     service:
       "AWS's own service failed: run the doctor again, and see https://health.aws.amazon.com/health/status",
-    other: `see what the aws command says: aws eks describe-cluster --name ${cluster}${inRegion}${asProfile}`,
+    other: `see what the aws command says: ${sh`aws eks describe-cluster --name ${cluster}${inRegion}${asProfile}`}`,
   };
   return advice[cause];
 }

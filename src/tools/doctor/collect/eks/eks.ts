@@ -1,6 +1,7 @@
 // Collects data about an EKS cluster from AWS's APIs: health, updates, limits, metrics and AWS's
 // own events. Only reads, ends within the deadline, and never throws: a refused call becomes a gap that names
 // the missing permission.
+import { sh } from "../../../../base/shell.ts";
 
 import type { ServiceName } from "../../facts/aws-services.ts";
 import type { EksAnswers, EksCluster, EksUpdate } from "../../facts/eks-facts.ts";
@@ -142,7 +143,7 @@ class EksLook {
       this.#gaps.push({
         what: `${what}: ${missing.join(" and ")}`,
         why: "EKS does not write them for this cluster",
-        advice: `switch them on: aws eks update-cluster-config --name ${name} --region ${this.#reader.region} --logging '{"clusterLogging":[{"types":["api","audit"],"enabled":true}]}'`,
+        advice: `switch them on: ${sh`aws eks update-cluster-config --name ${name} --region ${this.#reader.region}`} --logging '{"clusterLogging":[{"types":["api","audit"],"enabled":true}]}'`,
       });
     if (missing.length === 2) return;
     let operation: ReadOperation = "StartQuery";

@@ -1,10 +1,11 @@
 // Reads kubeconfig files like kubectl: several files are merged, the first entry with a name counts, and
 // paths are relative to their file. Returns the API server and the credentials. Starts no plugin and opens no
 // connection.
+
 import { existsSync, readFileSync } from "node:fs";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { errorText } from "../../../../base/error-text.ts";
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import { parseYaml } from "../../../../config/yaml-text.ts";
 import { unlessRefused } from "../../../../node/host/unless-refused.ts";
 import type { Gap } from "../../observation.ts";
@@ -221,8 +222,8 @@ function accessOf(merged: Merged, source: KubeSource): KubeconfigRead {
 }
 
 function kubectlOf({ kubectlFlag }: KubeSource, context: string): string {
-  const file = kubectlFlag === "" ? "" : ` --kubeconfig=${shellQuote(kubectlFlag)}`;
-  return `kubectl${file} --context=${shellQuote(context)}`;
+  const file = kubectlFlag === "" ? [] : [sh` --kubeconfig=${kubectlFlag}`];
+  return sh`kubectl${file} --context=${context}`;
 }
 
 function notesOf({ context, contexts }: KubeAccess, { context: asked }: KubeSource): Gap[] {

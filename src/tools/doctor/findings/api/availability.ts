@@ -1,4 +1,5 @@
 // Findings about an API server that is down, is not ready, or fails requests.
+import { sh } from "../../../../base/shell.ts";
 
 import {
   apiServerSettings,
@@ -40,7 +41,7 @@ const NO_READY = "no /readyz of the Kubernetes API server";
 /** Fewer failed requests say nothing about a rate. */
 const FAILURES_MIN = 5;
 const TERMINATIONS = "apiserver_request_terminations_total";
-const SERVER_ERRORS = `-e '^apiserver_request_total.*code="5' -e ^${TERMINATIONS}`;
+const SERVER_ERRORS = sh`-e '^apiserver_request_total.*code="5' -e ^${TERMINATIONS}`;
 
 export const apiAvailabilityFindings: readonly Finding[] = [
   {
@@ -108,7 +109,7 @@ function down({ server }: KubernetesView, observation: Observation): Occurrence 
     summary,
     evidence: [evidence(server, error), ...servers.map(directEvidence)],
     fix: [...(isExplained ? [] : serverFlagSteps(observation)), ...fix],
-    verify: kubectl(observation, "get --raw /livez"),
+    verify: kubectl(observation, sh`get --raw /livez`),
   });
   if (failed.failedAt === "tls")
     return found(`TLS with the API server ${server} fails: ${error}`, certificateSteps(observation, error));
@@ -144,12 +145,12 @@ function downElsewhere(observation: Observation): Occurrence[] {
       summary: `the API server on ${one.name} does not respond: ${one.error}`,
       evidence: [directEvidence(one)],
       fix: [examineStep(one.name!)],
-      verify: `curl -k ${one.url}/livez`,
+      verify: sh`curl -k ${one.url}/livez`,
     }));
 }
 
 function examineStep(on: string): Step {
-  return { text: `run the doctor on ${on}, where it can read why.`, command: "cairn doctor", on };
+  return { text: `run the doctor on ${on}, where it can read why.`, command: sh`cairn doctor`, on };
 }
 
 function certificateSteps(observation: Observation, error: string): Step[] {
@@ -192,11 +193,11 @@ function etcdUnready(api: KubernetesView, observation: Observation): Judgement {
       ...(observation.members.length > 0 ? [] : [EXAMINE_NODE]),
       onControlPlane(
         "check that its datastore runs, and that the address and certificates in its settings are right.",
-        `grep -E 'etcd-|datastore-(ca|cert|key)file' ${apiServerSettings(observation)}`,
+        sh`grep -E 'etcd-|datastore-(ca|cert|key)file' ${apiServerSettings(observation)}`,
       ),
       componentLogStep(observation, "kube-apiserver"),
     ],
-    verify: `${showReadiness(observation)} | grep etcd`,
+    verify: sh`${[showReadiness(observation)]} | grep etcd`,
   };
 }
 
@@ -219,6 +220,6 @@ function unready({ replicas }: KubernetesView, observation: Observation): Judgem
       { text: "if it has just started, wait a minute and check again.", command: showReadiness(observation) },
       componentLogStep(observation, "kube-apiserver"),
     ],
-    verify: kubectl(observation, "get --raw /readyz"),
+    verify: kubectl(observation, sh`get --raw /readyz`),
   };
 }

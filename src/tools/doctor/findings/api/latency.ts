@@ -1,5 +1,6 @@
 // Findings that explain the parts of a slow request to the API server: its queue, admission webhooks, its own work and
 // etcd.
+import { type Shell, sh } from "../../../../base/shell.ts";
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { EXAMINE_NODE, onControlPlane } from "../../advice/control-plane-steps.ts";
 import { ignoreSteps, pauseSteps, serviceStep, type WebhookView } from "../../advice/webhook-steps.ts";
@@ -98,7 +99,7 @@ export const apiLatencyFindings: readonly Finding[] = [
       },
       onControlPlane(
         "if no client stands out, check the API server's CPU and memory, and give it more.",
-        "top -b -n 1 | head -15",
+        sh`top -b -n 1 | head -15`,
       ),
     ]),
   },
@@ -134,10 +135,10 @@ export const apiLatencyFindings: readonly Finding[] = [
         },
         {
           text: "fix or stop that client; if it must go on, give it a separate flow schema and priority level.",
-          command: kubectl(observation, `get flowschema ${schema} -o yaml`),
+          command: kubectl(observation, sh`get flowschema ${schema} -o yaml`),
         },
       ],
-      verify: (_, observation) => showApiMetric(observation, REJECTED),
+      verify: (_, observation) => showApiMetric(observation, sh`${REJECTED}`),
     }),
   ),
 ];
@@ -156,10 +157,10 @@ function withOwnRejection(finding: Finding): Finding {
       fix: [
         {
           text: "find the flow schema that matches your user, and give its priority level more shares, or stop the client that fills it.",
-          command: kubectl(observation, "get flowschemas,prioritylevelconfigurations"),
+          command: kubectl(observation, sh`get flowschemas,prioritylevelconfigurations`),
         },
       ],
-      verify: "kubectl get --raw /api",
+      verify: sh`kubectl get --raw /api`,
     };
     return { occurrences: [own] };
   };
@@ -225,9 +226,9 @@ function deadWebhook(observation: Observation, webhook: WebhookView): Occurrence
 }
 
 /** A write of a ConfigMap proves nothing about a webhook that does not match it. */
-function webhookCheck(observation: Observation, webhook: WebhookView | undefined): string {
+function webhookCheck(observation: Observation, webhook: WebhookView | undefined): Shell {
   if (webhook?.catchAll || webhook?.matches?.includes("configmaps")) return timeWrite(observation);
-  return "cairn doctor   # and repeat the write that has failed or was slow";
+  return sh`cairn doctor   # and repeat the write that has failed or was slow`;
 }
 
 function slowWebhook(observation: Observation, name: string, seconds: number): Occurrence | undefined {

@@ -1,4 +1,5 @@
 // Findings about clients that load the API server and etcd. They name the resource and, if a source shows it, the client.
+import { sh } from "../../../../base/shell.ts";
 import { culpritOf } from "../../advice/client-steps.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
 import { type Load, listFloods, WRITES, writeFloods } from "../../facts/api-load.ts";
@@ -78,7 +79,7 @@ export const apiLoadFindings: readonly Finding[] = [
     summary: ({ subject, who, rate }, ratio) =>
       `lists of ${subject} by ${who} read ${ratio} objects from etcd for each one that they return, ${rate}`,
     fix: ({ steps }) => [...steps, USE_A_WATCH],
-    verify: (_, observation) => showApiMetric(observation, FETCHED),
+    verify: (_, observation) => showApiMetric(observation, sh`${FETCHED}`),
   }),
   {
     id: "events.flood",
@@ -111,7 +112,7 @@ function flood(observation: Observation, action: "list" | "write", load: Load): 
         ? USE_A_WATCH
         : { text: "make the client write only when something has changed, and keep large data elsewhere." },
     ],
-    verify: showApiMetric(observation, `'^${REQUEST_TIME}_count.*resource="${resource.split(".")[0]}"'`),
+    verify: showApiMetric(observation, sh`'^${REQUEST_TIME}_count.*resource="${resource.split(".")[0]}"'`),
   };
 }
 
@@ -142,13 +143,13 @@ function eventsFlood(observation: Observation): Occurrence | string | undefined 
         text: "see which objects cause most of them, and fix those first.",
         command: kubectl(
           observation,
-          `get events -A -o ${columns} --no-headers | sort | uniq -c | sort -rn | head`,
+          sh`get events -A -o ${columns} --no-headers | sort | uniq -c | sort -rn | head`,
         ),
       },
       {
         text: "shorten --event-ttl, or store Events in a separate etcd (--etcd-servers-overrides=/events#URL).",
       },
     ],
-    verify: kubectl(observation, "get events -A --no-headers | wc -l"),
+    verify: kubectl(observation, sh`get events -A --no-headers | wc -l`),
   };
 }

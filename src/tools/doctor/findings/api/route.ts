@@ -1,6 +1,6 @@
 // Findings about the hops before the API server's own work: the kubeconfig, the name lookup, the shared address and
 // authentication. Each quotes the error of its hop, and rests on another path that works where there is one.
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import {
   apiServerSettings,
   certificateNameStep,
@@ -36,7 +36,7 @@ import { faultText, repairSteps } from "../process.ts";
 
 const NO_BALANCER = "its load balancer or virtual IP is down, or the address is outdated or blocked";
 const WRONG_NAME = /valid for|SANs|any names/;
-const OWN_CHECK = "kubectl get --raw /api";
+const OWN_CHECK = sh`kubectl get --raw /api`;
 
 export const routeFindings: readonly Finding[] = [
   {
@@ -84,7 +84,7 @@ export const routeFindings: readonly Finding[] = [
         severity: "critical",
         ...lostBinding(observation, used),
         evidence: [evidence("response", used.error!)],
-        verify: kubectl(observation, "get nodes"),
+        verify: kubectl(observation, sh`get nodes`),
       };
     }),
   },
@@ -133,7 +133,7 @@ function brokenKubeconfig(observation: Observation): Occurrence | undefined {
           text: "time its credential plugin, and compare its address and proxy with those of the other file.",
         },
       ],
-      verify: `time ${OWN_CHECK}`,
+      verify: sh`time ${[OWN_CHECK]}`,
     }
   );
 }
@@ -151,7 +151,7 @@ function otherKubeconfig(observation: Observation): Occurrence | undefined {
   });
   const useAdmin = {
     text: "use this machine's kubeconfig.",
-    command: `export KUBECONFIG=${shellQuote(used.path)}`,
+    command: sh`export KUBECONFIG=${used.path}`,
   };
   if (own.path === "")
     return note(
@@ -162,7 +162,7 @@ function otherKubeconfig(observation: Observation): Occurrence | undefined {
     const fails = own.error === undefined ? "" : `, and fails: ${own.error}`;
     const examine = {
       text: "or examine that cluster.",
-      command: `cairn doctor --kubeconfig=${shellQuote(own.path)}`,
+      command: sh`cairn doctor --kubeconfig=${own.path}`,
     };
     return note(
       `${own.path} leads to another cluster, at ${own.server}${fails}`,
@@ -202,7 +202,7 @@ function copySteps(path: string, admin: KubeconfigView): Step[] {
   return [
     {
       text: `replace it with a copy of ${admin.path}. The old file is kept, because it may have other clusters or your own login.`,
-      command: `cp --backup=numbered ${shellQuote(admin.path)} ${shellQuote(path)} && chown --reference="$(dirname ${shellQuote(path)})" ${shellQuote(path)}`,
+      command: sh`cp --backup=numbered ${admin.path} ${path} && chown --reference="$(dirname ${path})" ${path}`,
     },
   ];
 }
@@ -235,7 +235,7 @@ function nameLookup(observation: Observation): Occurrence | undefined {
             { text: `add ${name} to DNS or to /etc/hosts, or correct the server in the kubeconfig.` },
           ]),
     ],
-    verify: `time getent hosts ${shellQuote(name)}`,
+    verify: sh`time getent hosts ${name}`,
   };
 }
 
@@ -260,7 +260,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
     summary,
     evidence: addressEvidence(observation),
     fix: [...serverFlagSteps(observation), ...fix],
-    verify: kubectl(observation, "get --raw /readyz"),
+    verify: kubectl(observation, sh`get --raw /readyz`),
   });
   const error = connectionError(failed)!;
   const isDirectOpen =
@@ -271,7 +271,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
       [
         {
           text: "bypass the proxy for this address, or remove proxy-url from the kubeconfig.",
-          command: `export NO_PROXY="$NO_PROXY,${hostname}"`,
+          command: sh`export NO_PROXY="$NO_PROXY,${hostname}"`,
         },
       ],
     );
@@ -284,7 +284,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
       [
         {
           text: `check that this machine has the address ${hostname}, and that no firewall rule blocks the port.`,
-          command: "ip -br address",
+          command: sh`ip -br address`,
         },
         FIREWALL_STEP,
       ],
@@ -304,7 +304,7 @@ function deadAddress(observation: Observation): Occurrence | undefined {
           ? { text: `use the same port in ${apiServerSettings(observation)} and in the kubeconfigs.` }
           : balancerStep(host),
       ]),
-      { text: `until then, give kubectl --server=${ready.url} --tls-server-name=kubernetes.` },
+      { text: `until then, give ${sh`kubectl --server=${ready.url}`} --tls-server-name=kubernetes.` },
     ],
   );
 }
@@ -373,7 +373,7 @@ function unreliableAddress(observation: Observation): Occurrence | undefined {
           ]),
       EXAMINE_NODE,
     ],
-    verify: `for i in 1 2 3 4 5 6; do ${kubectl(observation, "get --raw /readyz")}; done`,
+    verify: sh`for i in 1 2 3 4 5 6; do ${[kubectl(observation, sh`get --raw /readyz`)]}; done`,
   };
 }
 
@@ -428,7 +428,7 @@ function rejection(observation: Observation): Occurrence | undefined {
     summary: `the API server rejects the credentials in ${used.path} (${used.error})${why === undefined ? "" : `: ${why}`}`,
     evidence: [evidence("response", used.error!), ...dates],
     fix,
-    verify: kubectl(observation, "get --raw /api"),
+    verify: kubectl(observation, sh`get --raw /api`),
   };
 }
 
@@ -448,14 +448,14 @@ function slowFilter(observation: Observation): Occurrence | undefined {
       fix: [
         onControlPlane(
           "repair the server that its configuration names.",
-          `grep -E '(${filter.subject}|oidc)-' ${apiServerSettings(observation)}`,
+          sh`grep -E '(${filter.subject}|oidc)-' ${apiServerSettings(observation)}`,
         ),
         {
           text: "only if it cannot be repaired, remove that setting.",
           caution: "The logins, access rules or audit records that this server provides then end.",
         },
       ],
-      verify: `time ${kubectl(observation, "get --raw /api")}`,
+      verify: sh`time ${[kubectl(observation, sh`get --raw /api`)]}`,
     }
   );
 }

@@ -1,4 +1,5 @@
 // Findings about what the API server stores in etcd and holds in its watch cache.
+import { sh } from "../../../../base/shell.ts";
 
 import { culpritOf } from "../../advice/client-steps.ts";
 import {
@@ -106,7 +107,7 @@ export const apiStorageFindings: readonly Finding[] = [
             fix: conversionCause({ error }, observation)?.fix ?? [
               serviceStep(observation, webhook || undefined),
             ],
-            verify: kubectl(observation, `get ${resource} -A`),
+            verify: kubectl(observation, sh`get ${resource} -A`),
           })),
       ),
     ),
@@ -135,10 +136,10 @@ export const apiStorageFindings: readonly Finding[] = [
       ),
       {
         text: "if it happens again, compare the members of etcd: their data may differ.",
-        command: "cairn doctor",
+        command: sh`cairn doctor`,
       },
     ],
-    verify: (_, observation) => showApiMetric(observation, CACHE_CHECKS),
+    verify: (_, observation) => showApiMetric(observation, sh`${CACHE_CHECKS}`),
   }),
 ];
 
@@ -177,17 +178,17 @@ function undecodable(replicas: Replicas, observation: Observation): Occurrence[]
       fix: [
         onControlPlane(
           "check that all API servers use the same encryption keys, and add a lost key again as the last in the list.",
-          `grep encryption ${apiServerSettings(observation)}`,
+          sh`grep encryption ${apiServerSettings(observation)}`,
         ),
         {
           text: "if it is a custom resource, serve the version again in which its objects are stored.",
           command: kubectl(
             observation,
-            `get crd -o custom-columns=NAME:.metadata.name,STORED:.status.storedVersions | grep ${resource}`,
+            sh`get crd -o custom-columns=NAME:.metadata.name,STORED:.status.storedVersions | grep ${resource}`,
           ),
         },
       ],
-      verify: kubectl(observation, `get ${resource} -A`),
+      verify: kubectl(observation, sh`get ${resource} -A`),
     };
   });
 }
@@ -222,7 +223,7 @@ function hiddenEtcd(replicas: Replicas, observation: Observation): Judgement {
       { text: "see which resources have the most objects.", command: showObjectCounts(observation) },
       EXAMINE_NODE,
     ],
-    verify: showApiMetric(observation, "-e apiserver_storage_size_bytes -e etcd_request_errors_total"),
+    verify: showApiMetric(observation, sh`-e apiserver_storage_size_bytes -e etcd_request_errors_total`),
   };
 }
 

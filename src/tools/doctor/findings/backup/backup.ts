@@ -1,5 +1,7 @@
 // Findings about backups: the snapshot files on this machine, and the store of `cairn backup`.
+
 import { dirname } from "node:path/posix";
+import { recordedWords, sh } from "../../../../base/shell.ts";
 import { evidence } from "../../evidence.ts";
 import { etcdctl } from "../../facts/cluster-facts.ts";
 import type { Finding, Step } from "../../finding.ts";
@@ -34,7 +36,7 @@ export const backupFindings: readonly Finding[] = [
             saveStep(observation),
             ...(good ? [{ text: `until then the newest good one is ${good.path}.` }] : []),
           ],
-          verify: `etcdutl snapshot status ${first.path} -w table`,
+          verify: sh`etcdutl snapshot status ${first.path} -w table`,
         }
       );
     }),
@@ -56,7 +58,7 @@ export const backupFindings: readonly Finding[] = [
           saveStep(observation),
           { text: "let a timer do this every day, and copy the files to another machine." },
         ],
-        verify: "cairn doctor --all   # without backup.none",
+        verify: sh`cairn doctor --all   # without backup.none`,
       };
     }),
   },
@@ -85,7 +87,7 @@ export const backupFindings: readonly Finding[] = [
       saveStep(observation),
       { text: "read in the log of the job that saves them why it failed." },
     ],
-    verify: ({ path }) => `ls -lt ${dirname(path)} | head`,
+    verify: ({ path }) => sh`ls -lt ${dirname(path)} | head`,
   }),
   {
     id: "backup.same-disk",
@@ -103,7 +105,7 @@ export const backupFindings: readonly Finding[] = [
         summary: `all ${snapshots.length} snapshots are on the disk of ${observation.node!.dataDirectory}`,
         evidence: [evidence("newest snapshot", newest.path, "on another machine")],
         fix: [{ text: `copy them to another machine or an object store: ${newest.path}` }],
-        verify: `df ${newest.path} ${observation.node!.dataDirectory}   # two file systems`,
+        verify: sh`df ${newest.path} ${observation.node!.dataDirectory}   # two file systems`,
       };
     }),
   },
@@ -132,9 +134,12 @@ export const backupFindings: readonly Finding[] = [
           ...(problems.length > 0
             ? [{ text: "check that cairn backup run still runs, and read its output." }]
             : []),
-          { text: "check every object in the store.", command: `cairn backup verify ${flags}` },
+          {
+            text: "check every object in the store.",
+            command: sh`cairn backup verify ${[recordedWords(flags)]}`,
+          },
         ],
-        verify: `cairn backup status ${flags}`,
+        verify: sh`cairn backup status ${[recordedWords(flags)]}`,
       };
     }),
   },
@@ -158,7 +163,7 @@ function saveStep(observation: Observation): Step {
     text: "save a snapshot now.",
     command: etcdctl(
       observation,
-      `snapshot save ${folder}/etcd-${observation.takenAt.slice(0, 10)}.db`,
+      sh`snapshot save ${folder}/etcd-${observation.takenAt.slice(0, 10)}.db`,
       from,
     ),
   };

@@ -1,5 +1,6 @@
 // Compares the members with each other, and what runs on this machine with what is configured. Most incidents follow a
 // change that was made in one place only.
+import { recordedWords, sh } from "../../../../base/shell.ts";
 import { KUBEADM_MANIFEST } from "../../../host/settings/static-pods.ts";
 import { restartComponentStep } from "../../advice/control-plane-steps.ts";
 import { bytesText, evidence } from "../../evidence.ts";
@@ -121,7 +122,7 @@ function compare(
     summary: `the members differ in their ${name}: ${groups.map(({ value, names }) => `${value} on ${names}`).join("; ")}`,
     evidence: groups.map(({ value, names }) => evidence(`${name} of ${names}`, value, "equal on all")),
     fix: [{ text: fix }],
-    verify: "cairn doctor --all",
+    verify: sh`cairn doctor --all`,
     ...judge?.(members, observation),
   };
 }
@@ -156,18 +157,18 @@ function quotas(members: readonly MemberView[], observation: Observation): Judge
     summary: `${nameOf(sorted[0]!)} has a smaller quota than other members, ${bytesText(small)} against ${bytesText(large)}, and ${effect}`,
     fix: [
       ...lower.map((member) => quotaStep(observation, nameOf(member), large)),
-      ...(isCause ? [{ text: "disarm the alarm.", command: etcdctl(observation, "alarm disarm") }] : []),
+      ...(isCause ? [{ text: "disarm the alarm.", command: etcdctl(observation, sh`alarm disarm`) }] : []),
     ],
   };
 }
 
 /** The nodes of kubeadm all have their manifest in the same place, and the kubelet restarts a pod that has changed. */
 function quotaStep({ node }: Observation, on: string, bytes: number): Step {
-  const flag = `--quota-backend-bytes=${bytes}`;
+  const flag = sh`--quota-backend-bytes=${bytes}`;
   const step = { text: `set ${flag} on ${on}, restart it, and wait until it responds.`, on };
   if (node?.distribution !== "kubeadm") return step;
-  const edit = `/- --quota-backend-bytes=/d; s/^( *- )--data-dir=.*/&\\n\\1${flag}/`;
-  return { ...step, command: `sed -i -E '${edit}' ${KUBEADM_MANIFEST}`, destructive: true };
+  const edit = sh`/- --quota-backend-bytes=/d; s/^( *- )--data-dir=.*/&\\n\\1${[flag]}/`;
+  return { ...step, command: sh`sed -i -E '${[edit]}' ${KUBEADM_MANIFEST}`, destructive: true };
 }
 
 /** A path outside the pod's volumes lies in the container's own file system, which is empty at each start. */
@@ -188,12 +189,17 @@ function outsideVolume(observation: Observation, node: NodeView): Occurrence | u
     summary: `${on} runs ${isData ? "on an empty directory inside its container" : "without a file of the host"}, because ${fault.text}`,
     evidence: [evidence("on the machine", fault.text)],
     fix: [
-      { text, on, ...(fault.command && { command: fault.command }), ...(isData && { destructive: true }) },
+      {
+        text,
+        on,
+        ...(fault.command && { command: recordedWords(fault.command) }),
+        ...(isData && { destructive: true }),
+      },
       ...(isData && node.apiServerFlags
         ? [restartComponentStep(observation, restart, "kube-apiserver")]
         : []),
     ],
-    verify: "cairn doctor",
+    verify: sh`cairn doctor`,
   };
 }
 
@@ -210,6 +216,6 @@ function pendingFlags({ memberName, flags, nextFlags = flags, settings }: NodeVi
       evidence(`running with --${flag}`, flags[flag] ?? "not set", nextFlags[flag]),
     ),
     fix: [{ text: "restart the member if the change is meant, and otherwise take it back.", on: memberName }],
-    verify: "cairn doctor --all",
+    verify: sh`cairn doctor --all`,
   };
 }

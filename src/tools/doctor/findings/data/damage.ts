@@ -3,6 +3,7 @@
 // be the only sound copy of other values.
 
 import { countOf } from "../../../../base/count-of.ts";
+import { replaceWords, sh } from "../../../../base/shell.ts";
 import { logStep, showMetric } from "../../advice/member-commands.ts";
 import { evidence, overReadings, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -66,7 +67,10 @@ function withMetrics(judge: (observation: Observation, member: MemberView) => Ju
 /** The lines may be hours old. */
 function damageLogStep(observation: Observation, name: string, text: string): Step {
   const step = logStep(observation, name, text);
-  return { ...step, command: `${step.command!.replace(/ (-n|--tail) 50/, "")} 2>&1 | grep damaged | tail` };
+  return {
+    ...step,
+    command: sh`${[replaceWords(step.command!, / (-n|--tail) 50/g, () => sh``)]} 2>&1 | grep damaged | tail`,
+  };
 }
 
 function repaired(observation: Observation, member: MemberView): Judgement {
@@ -87,7 +91,7 @@ function repaired(observation: Observation, member: MemberView): Judgement {
     summary: `${name} repaired damaged data ${secondsText(seconds)} ago: its disk or memory may be failing`,
     evidence: [counted("files replaced", "file"), counted("whole copies taken", "copy")],
     fix: [damageLogStep(observation, name, "see which files were damaged."), { text: HARDWARE, on: name }],
-    verify: `${showMetric(observation, member, REPAIRS)}   # no longer grows; this warning ends 24 hours after the last repair`,
+    verify: sh`${[showMetric(observation, member, REPAIRS)]}   # no longer grows; this warning ends 24 hours after the last repair`,
   };
 }
 
@@ -108,7 +112,7 @@ function damaged(observation: Observation, member: MemberView): Judgement {
       logStep(observation, name),
       { text: HARDWARE, on: name },
     ],
-    verify: `${showMetric(observation, member, DAMAGED)}   # 0`,
+    verify: sh`${[showMetric(observation, member, DAMAGED)]}   # 0`,
   };
 }
 
@@ -127,7 +131,7 @@ function lost(observation: Observation, member: MemberView): Judgement {
       lostValueStep(observation, name, others),
       { text: HARDWARE, on: name },
     ],
-    verify: `${showMetric(observation, member, LOST)}   # 0`,
+    verify: sh`${[showMetric(observation, member, LOST)]}   # 0`,
   };
 }
 
@@ -148,7 +152,7 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
     fix: [
       {
         text: "save the data before any restart.",
-        command: etcdctl(observation, "snapshot save rescue.db", member),
+        command: etcdctl(observation, sh`snapshot save rescue.db`, member),
       },
       logStep(observation, name, "see what keeps it from writing its files again."),
       {
@@ -156,6 +160,6 @@ function directoryLost(observation: Observation, member: MemberView): Judgement 
         on: name,
       },
     ],
-    verify: etcdctl(observation, "endpoint health", member),
+    verify: etcdctl(observation, sh`endpoint health`, member),
   };
 }

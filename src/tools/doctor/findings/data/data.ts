@@ -1,5 +1,6 @@
 // Findings about the integrity of the data: members that differ, a store that was emptied, a revision that went back,
 // and risky settings.
+import { sh } from "../../../../base/shell.ts";
 import { unsafeFlagsOf } from "../../../host/settings/hazards.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { compareHashes } from "../../corrupt-member.ts";
@@ -14,7 +15,7 @@ import { emptiedSteps, recoverySteps } from "../../planner/recovery-steps.ts";
 const FEATURES = "etcd_server_feature_enabled";
 const REVISION = "etcd_debugging_mvcc_current_revision";
 const CACHE_REVISION = "apiserver_watch_cache_resource_version";
-const HASHES = "endpoint hashkv --cluster -w table";
+const HASHES = sh`endpoint hashkv --cluster -w table`;
 /** The readings are some seconds apart, and the revision grows in between. */
 const APART_SECONDS = 60;
 const SLACK_REVISIONS = 100;
@@ -86,7 +87,7 @@ export const dataFindings: readonly Finding[] = [
                   on: name,
                 },
           ],
-          verify: "cairn doctor   # without data.unsafe-flags",
+          verify: sh`cairn doctor   # without data.unsafe-flags`,
         })),
       );
     },
@@ -115,7 +116,7 @@ export const dataFindings: readonly Finding[] = [
               on: name,
             },
           ],
-          verify: `${showMetric(observation, member, FEATURES)} | grep CompactHashCheck`,
+          verify: sh`${[showMetric(observation, member, FEATURES)]} | grep CompactHashCheck`,
         };
       }),
   },
@@ -138,7 +139,7 @@ function corruptMembers(observation: Observation): Judgement[] {
       fix: member
         ? recoverySteps(observation, { kind: "unusable", member: name })
         : [{ text: "find the member whose hash differs.", command: etcdctl(observation, HASHES) }],
-      verify: etcdctl(observation, `${HASHES}   # equal hashes`),
+      verify: etcdctl(observation, sh`${[HASHES]}   # equal hashes`),
     };
   };
   const alarms = members.flatMap((member) => member.alarms ?? []).filter(({ alarm }) => alarm === "CORRUPT");
@@ -170,7 +171,7 @@ function differentHashes(observation: Observation): Judgement[] {
       ),
     ),
     fix: recoverySteps(observation, { kind: "differs" }),
-    verify: etcdctl(observation, `${HASHES}   # equal hashes`),
+    verify: etcdctl(observation, sh`${[HASHES]}   # equal hashes`),
   } as const;
   const names = odd.map(nameOf);
   return hasMajority
@@ -194,7 +195,7 @@ function emptiedStore(observation: Observation): Judgement {
     evidence: [evidence("kubeadm's ConfigMap and ClusterRoleBindings", "none", "present")],
     against: ["`kubeadm init` may still be running, or may have failed before it created them"],
     fix: emptiedSteps(node),
-    verify: "kubectl -n kube-system get configmap kubeadm-config",
+    verify: sh`kubectl -n kube-system get configmap kubeadm-config`,
   };
 }
 
@@ -215,7 +216,7 @@ function loweredRevision(observation: Observation): Judgement {
     ],
     verify: etcdctl(
       observation,
-      "endpoint status --cluster -w json   # a revision above any that clients have seen",
+      sh`endpoint status --cluster -w json   # a revision above any that clients have seen`,
     ),
   });
   // The API server has a series for each resource.

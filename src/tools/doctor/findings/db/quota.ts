@@ -1,5 +1,5 @@
 // Findings about the database's quota: the NOSPACE alarm, the way towards it, and what fills the database.
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { type Shell, sh } from "../../../../base/shell.ts";
 import { memoryForQuota, memoryQuotaBytes } from "../../../../core/apply/memory-quota.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
@@ -34,7 +34,7 @@ const HOUR = 3600;
 const NO_ALARMS = "no member reported its alarms";
 const NO_SIZE = "no member reported its database's size and quota";
 const NO_KEYS = "keys by prefix: they are counted when the database has a problem, or with --count-keys";
-const STATUS = "endpoint status --cluster -w table";
+const STATUS = sh`endpoint status --cluster -w table`;
 const RESTART = "on each member, and run `cairn member restart --apply` there.";
 
 export const quotaFindings: readonly Finding[] = [
@@ -58,7 +58,7 @@ export const quotaFindings: readonly Finding[] = [
       const clearsItself = isAllCairn(observation) && names.every((name) => up.includes(name));
       const clears = {
         text: "the alarm clears itself once space is freed and the rejected write fits into 95 % of the quota; there is nothing to defragment.",
-        command: etcdctl(observation, "alarm list"),
+        command: etcdctl(observation, sh`alarm list`),
       };
       return {
         severity: "critical",
@@ -72,7 +72,7 @@ export const quotaFindings: readonly Finding[] = [
           ...contentEvidence(observation, 2),
         ],
         fix: freeingSteps(observation, clearsItself ? clears : disarmStep(observation)),
-        verify: etcdctl(observation, "alarm list"),
+        verify: etcdctl(observation, sh`alarm list`),
       };
     }),
   },
@@ -97,7 +97,7 @@ export const quotaFindings: readonly Finding[] = [
           evidence("used of the quota, fullest member", percentText(space.share), "< 90 %"),
         ],
         fix: [disarmStep(observation)],
-        verify: etcdctl(observation, "alarm list"),
+        verify: etcdctl(observation, sh`alarm list`),
       };
     }),
   },
@@ -177,7 +177,7 @@ export const quotaFindings: readonly Finding[] = [
     unit: percentText,
     summary: ({ used }) => `the database has ${bytesText(used)}, and may only grow to 2 GiB`,
     fix: () => [{ text: `set --quota-backend-bytes=${8 * GIB} ${RESTART}` }],
-    verify: () => "cairn doctor --all",
+    verify: () => sh`cairn doctor --all`,
   }),
   {
     id: "mem.quota",
@@ -204,13 +204,16 @@ export const quotaFindings: readonly Finding[] = [
     check: judged((observation) => {
       const [top] = contentOf(observation);
       if (top === undefined) return observation.keys === undefined ? NO_KEYS : undefined;
-      const prefix = shellQuote(observation.keys === undefined ? "/registry/" : top.name);
+      const prefix = observation.keys === undefined ? "/registry/" : top.name;
       return {
         severity: "info",
         summary: top.text,
         evidence: contentEvidence(observation, 5),
         fix: [reduceStep(observation)],
-        verify: etcdctl(observation, `get ${prefix} --prefix --keys-only --limit=1 -w fields   # Count`),
+        verify: etcdctl(
+          observation,
+          sh`${[get(prefix, sh`--prefix --keys-only --limit=1 -w fields`)]}   # Count`,
+        ),
       };
     }),
   },
@@ -237,7 +240,7 @@ export const quotaFindings: readonly Finding[] = [
         text: "find the client that writes it: the API server's audit log has the user agent. Stop or fix that controller.",
       },
     ],
-    verify: ({ key }, observation) => etcdctl(observation, `get ${shellQuote(key)} --keys-only -w fields`),
+    verify: ({ key }, observation) => etcdctl(observation, get(key, sh`--keys-only -w fields`)),
   }),
 ];
 
@@ -325,7 +328,7 @@ function causeText(observation: Observation): string {
 }
 
 function disarmStep(observation: Observation): Step {
-  return { text: "allow writes again.", command: etcdctl(observation, "alarm disarm") };
+  return { text: "allow writes again.", command: etcdctl(observation, sh`alarm disarm`) };
 }
 
 /** A compaction frees only old revisions. If the present objects fill the database, some must be deleted first. */
@@ -361,4 +364,8 @@ function servesKubernetes({ kubernetes, target, keys }: Observation): boolean {
     target.supervisor.kind === "static-pod" ||
     (keys?.prefixes.some(({ prefix }) => prefix.startsWith("/registry/")) ?? false)
   );
+}
+
+function get(key: string, flags: Shell): Shell {
+  return key.startsWith("-") ? sh`get ${[flags]} -- ${key}` : sh`get ${key} ${[flags]}`;
 }

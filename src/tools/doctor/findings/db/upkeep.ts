@@ -1,4 +1,5 @@
 // Findings about compaction and defragmentation. Cairn has no database file, so those about the file skip its members.
+import { sh } from "../../../../base/shell.ts";
 import { showMetric, writerStep } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -14,8 +15,8 @@ const DEFRAGMENTING = "etcd_disk_defrag_inflight";
 /** Smaller files are not worth a defragmentation. */
 const FILE_BYTES_MIN = 100_000_000;
 const NO_FILES = "the sizes of the members' databases";
-const HASHES = "endpoint hashkv --cluster -w json";
-const STATUS = "endpoint status --cluster -w table";
+const HASHES = sh`endpoint hashkv --cluster -w json`;
+const STATUS = sh`endpoint status --cluster -w table`;
 
 export const upkeepFindings: readonly Finding[] = [
   threshold({

@@ -1,4 +1,5 @@
 // disk.fsync-slow: fsyncs of a member's log take long, which delays the writes that wait for that member.
+import { sh } from "../../../../base/shell.ts";
 
 import { evidence, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
@@ -36,7 +37,7 @@ export const diskFsyncSlow: Finding = {
         fix: [
           {
             text: "see what else uses the disk, with pidstat (package sysstat).",
-            command: "pidstat -d 1 5",
+            command: sh`pidstat -d 1 5`,
             look: { at: "top disk users" },
             on: name,
           },
@@ -46,7 +47,7 @@ export const diskFsyncSlow: Finding = {
           // A slow disk never costs Cairn its leader.
           ...(gauge(member.metrics, "cairn_member_degraded") === undefined ? [LONGER_TIMEOUTS] : []),
         ],
-        verify: "cairn doctor",
+        verify: sh`cairn doctor`,
       };
     }),
 };

@@ -1,4 +1,5 @@
 // Findings about the volume of a member's data: its free space, its kind, its other users and its speed.
+import { sh } from "../../../../base/shell.ts";
 import { restartStep, showMetric, startStep } from "../../advice/member-commands.ts";
 import { bytesText, evidence, percentText, secondsText } from "../../evidence.ts";
 import { nameOf } from "../../facts/cluster-facts.ts";
@@ -68,7 +69,7 @@ export const volumeFindings: readonly Finding[] = [
       { text: "if the machine has just started, wait: this ends when the values have been read once." },
       {
         text: "otherwise see how much memory the host has left for the page cache.",
-        command: "grep MemAvailable /proc/meminfo",
+        command: sh`grep MemAvailable /proc/meminfo`,
         on,
       },
       {
@@ -76,7 +77,7 @@ export const volumeFindings: readonly Finding[] = [
       },
     ],
     verify: ({ member }, observation) =>
-      `${showMetric(observation, member, `${COLD}_sum`)}   # no longer grows`,
+      sh`${[showMetric(observation, member, `${COLD}_sum`)]}   # no longer grows`,
   }),
   {
     id: "disk.full",
@@ -124,14 +125,14 @@ export const volumeFindings: readonly Finding[] = [
     fix: ({ node, mountPoint }, observation) => [
       {
         text: "see which directories hold the most files, largest last.",
-        command: `du -x --inodes --max-depth=3 ${mountPoint} | sort -n | tail -20`,
+        command: sh`du -x --inodes --max-depth=3 ${mountPoint} | sort -n | tail -20`,
         look: { at: "directories with the most files", of: mountPoint },
         on: node.memberName,
       },
       { text: `delete the files that nobody needs; touch nothing in ${node.dataDirectory}/member.` },
       ...(memberHere(observation)?.reachable === false ? [startStep(observation, node.memberName)] : []),
     ],
-    verify: ({ node }) => `df -i ${node.dataDirectory}`,
+    verify: ({ node }) => sh`df -i ${node.dataDirectory}`,
   }),
   {
     id: "disk.kind",
@@ -156,14 +157,14 @@ export const volumeFindings: readonly Finding[] = [
           fix: [
             {
               text: "see whether a mount is missing.",
-              command: `findmnt --verify; findmnt -T ${dataDirectory}`,
+              command: sh`findmnt --verify; findmnt -T ${dataDirectory}`,
               on: memberName,
             },
             {
               text: "stop the member, copy its directory with `cp -a` to a local disk, mount that in its place, and start the member.",
             },
           ],
-          verify: `findmnt -T ${dataDirectory}`,
+          verify: sh`findmnt -T ${dataDirectory}`,
         }
       );
     }),
@@ -193,7 +194,7 @@ export const volumeFindings: readonly Finding[] = [
       if (walFiles <= walFilesMax && !hasSnapshots) return undefined;
       const clean: Step = {
         text: "list received snapshots that were left behind. Take a backup, then delete those older than a day; never `db` itself.",
-        command: `find ${dataDirectory}/member/snap -name '*.snap.db' -mtime +1 -ls`,
+        command: sh`find ${dataDirectory}/member/snap -name '*.snap.db' -mtime +1 -ls`,
         on: name,
       };
       return {
@@ -210,7 +211,7 @@ export const volumeFindings: readonly Finding[] = [
           restartStep(observation, name, "restart the member: it purges old WAL files then."),
           ...(hasSnapshots ? [clean] : []),
         ],
-        verify: `ls ${dataDirectory}/member/wal | wc -l`,
+        verify: sh`ls ${dataDirectory}/member/wal | wc -l`,
       };
     }),
   },
@@ -222,7 +223,7 @@ function commitSteps(observation: Observation, member: MemberView): Step[] {
     return [
       {
         text: "see whether the CPU is busy: Cairn applies batches in memory.",
-        command: "top -b -n 1 | head -20",
+        command: sh`top -b -n 1 | head -20`,
         on: nameOf(member),
       },
       {
@@ -247,7 +248,7 @@ function isFullDevice({ metrics, status }: MemberView): boolean {
 }
 
 function usageStep(directory: string, on: string): Step {
-  const command = `du -xh --max-depth=3 ${directory} | sort -h | tail -20`;
+  const command = sh`du -xh --max-depth=3 ${directory} | sort -h | tail -20`;
   return {
     text: "see what fills the volume, largest last.",
     command,
@@ -264,10 +265,10 @@ function fullElsewhere(name: string): Occurrence {
     evidence: [evidence("free space, as reported by the member", "none", "> 20 %")],
     fix: [
       usageStep("/", name),
-      { text: "if it has free space, see whether its inodes have run out.", command: "df -i", on: name },
+      { text: "if it has free space, see whether its inodes have run out.", command: sh`df -i`, on: name },
       { text: "delete or move what is not etcd's; the member resumes by itself as soon as there is space." },
     ],
-    verify: "df -h",
+    verify: sh`df -h`,
   };
 }
 
@@ -317,7 +318,7 @@ function fullHere(
         { text: `delete or move what is not etcd's; touch nothing in ${dataDirectory}/member.` },
         {
           text: "see which deleted files are still open.",
-          command: "find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20",
+          command: sh`find /proc/[0-9]*/fd -lname '* (deleted)' -ls 2>/dev/null | head -20`,
           look: { at: "deleted files that are still open", of: filesystem?.mountPoint ?? dataDirectory },
           on: name,
         },
@@ -325,7 +326,7 @@ function fullHere(
         ...(isDown ? [startStep(observation, name, `start ${name} again.`)] : []),
         { text: "give etcd a dedicated volume, so that others cannot fill it." },
       ],
-      verify: `df -h ${dataDirectory}`,
+      verify: sh`df -h ${dataDirectory}`,
     }
   );
 }

@@ -1,4 +1,5 @@
 // Findings about the state of an EKS cluster, as AWS reports it: status, health issues, updates and events.
+import { replaceWords, type Shell, sh } from "../../../../base/shell.ts";
 import { recreateSteps, waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence } from "../../evidence.ts";
 import { showReadiness } from "../../facts/api-view.ts";
@@ -46,7 +47,7 @@ export const eksClusterFindings: readonly Finding[] = [
         verify: showCluster(observation, "status"),
       };
       if (status !== "DELETING") return withSupportCase(observation, found);
-      const command = `aws cloudtrail lookup-events --region ${observation.eks?.region} --lookup-attributes AttributeKey=EventName,AttributeValue=DeleteCluster`;
+      const command = sh`aws cloudtrail lookup-events --region ${observation.eks?.region} --lookup-attributes AttributeKey=EventName,AttributeValue=DeleteCluster`;
       return { ...found, fix: [{ text: "find out who deletes it; a deletion cannot be stopped", command }] };
     }),
   },
@@ -105,8 +106,8 @@ export const eksClusterFindings: readonly Finding[] = [
   },
 ];
 
-function showUpdate(observation: Observation, { id }: EksUpdate): string {
-  return awsEks(observation, `describe-update --update-id ${id}`);
+function showUpdate(observation: Observation, { id }: EksUpdate): Shell {
+  return awsEks(observation, sh`describe-update --update-id ${id}`);
 }
 
 function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
@@ -114,10 +115,15 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
   const known = Object.hasOwn(HEALTH_CODES, code) ? HEALTH_CODES[code] : undefined;
   const said = message.trim() || "no message";
   const text = known?.fix ?? "do what the message of EKS says; if it names nothing, ask AWS";
-  const command = known?.command
-    ?.replaceAll("{name}", observation.eks!.name)
-    .replaceAll("{region}", observation.eks!.region)
-    .replaceAll("{resource}", resourceIds[0] ?? "KEY");
+  const { name, region } = observation.eks!;
+  const values: Record<string, string> = {
+    "{name}": name,
+    "{region}": region,
+    "{resource}": resourceIds[0] ?? "KEY",
+  };
+  const command =
+    known?.command &&
+    replaceWords(known.command, /\{(?:name|region|resource)\}/g, (word) => sh`${values[word]}`);
   const found: Occurrence = {
     severity: known === undefined || code === "Other" ? "warning" : "critical",
     subject: code,
@@ -126,7 +132,7 @@ function healthIssue(observation: Observation, issue: HealthIssue): Occurrence {
       evidence("message of EKS", said),
       ...(resourceIds.length > 0 ? [evidence("resources", resourceIds.join(", "))] : []),
     ],
-    fix: [command === undefined ? { text } : { text, command: `aws ${command}` }],
+    fix: [command === undefined ? { text } : { text, command: sh`aws ${[command]}` }],
     verify: showCluster(observation, "health"),
   };
   const remedy = known === undefined ? "aws" : known.remedy;
@@ -139,7 +145,7 @@ function awsEvent(event: AwsEvent, region: string): Occurrence {
   const { arn = "ARN", eventTypeCode = "event", eventTypeCategory = "event", statusCode = "open" } = event;
   const mustAct = event.actionability === "ACTION_REQUIRED";
   const isIncident = ["issue", "investigation"].includes(eventTypeCategory) && statusCode !== "upcoming";
-  const command = `aws health describe-event-details --region ${globalRegion(region)} --event-arns ${arn}`;
+  const command = sh`aws health describe-event-details --region ${globalRegion(region)} --event-arns ${arn}`;
   return {
     severity: mustAct || isIncident ? "warning" : "info",
     subject: eventTypeCode,
@@ -195,9 +201,9 @@ function unreachable(
     : cidrs.length > 0 && !cidrs.includes("0.0.0.0/0")
       ? {
           text: `see whether your public address is in ${cidrs.join(", ")}`,
-          command: "curl -s https://checkip.amazonaws.com",
+          command: sh`curl -s https://checkip.amazonaws.com`,
         }
-      : { text: "check the network path to the endpoint", command: `curl -kvm 5 https://${host}/livez` };
+      : { text: "check the network path to the endpoint", command: sh`curl -kvm 5 https://${host}/livez` };
   return withSupportCase(observation, {
     severity: "critical",
     summary: `AWS reports the cluster as active, but no connection to its API server succeeds (${failedAt})`,
@@ -205,7 +211,7 @@ function unreachable(
       evidence("connections", error, "a response"),
       evidence("public access", isPublic ? cidrs.join(", ") || "on" : "off"),
     ],
-    fix: [access, { text: "check that the name resolves", command: `getent hosts ${host}` }],
-    verify: `curl -km 5 https://${host}/livez && ${showCluster(observation, "status")}`,
+    fix: [access, { text: "check that the name resolves", command: sh`getent hosts ${host}` }],
+    verify: sh`curl -km 5 https://${host}/livez && ${[showCluster(observation, "status")]}`,
   });
 }

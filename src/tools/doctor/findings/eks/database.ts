@@ -1,5 +1,6 @@
 // Findings about the etcd that AWS runs for an EKS cluster. Its users cannot compact or defragment it, so only fewer
 // objects or a larger tier give it more space.
+import { sh } from "../../../../base/shell.ts";
 import { culpritOf } from "../../advice/client-steps.ts";
 import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { bytesText, evidence, percentText } from "../../evidence.ts";
@@ -94,7 +95,7 @@ export const eksDatabaseFindings: readonly Finding[] = [
         evidence: errors.map(({ text, times }) =>
           evidence(text, `${times} times`, undefined, `over ${minutes} minutes`),
         ),
-        verify: "cairn doctor --logs",
+        verify: sh`cairn doctor --logs`,
       };
       if (isFull) return { ...found, severity: "critical", fix: spaceSteps(observation) };
       const fix = [waitStep("AWS replaces a broken member of etcd by itself")];
@@ -125,7 +126,7 @@ function spaceSteps(observation: Observation): Step[] {
     },
     {
       text: "let events expire sooner; the minimum is 10 minutes",
-      command: awsEks(observation, "update-cluster-config --kube-api-server-config eventTtl=10m"),
+      command: awsEks(observation, sh`update-cluster-config --kube-api-server-config eventTtl=10m`),
     },
   ];
 }
@@ -154,6 +155,6 @@ function readOnly({ health }: EksCluster, observation: Observation): Judgement {
     ],
     fix: spaceSteps(observation),
     // A dry run would succeed even now, because it never writes to etcd.
-    verify: `${kubectl(observation, "create configmap doctor-check")} && ${kubectl(observation, "delete configmap doctor-check")}`,
+    verify: sh`${[kubectl(observation, sh`create configmap doctor-check`)]} && ${[kubectl(observation, sh`delete configmap doctor-check`)]}`,
   });
 }

@@ -266,7 +266,7 @@ test("the support case can be pasted, holds the evidence, and asks for no severi
   const command = diagnosis.problems[0]!.occurrence.fix.flatMap(({ command: one = [] }) => one)[0]!;
   assert.match(command, /^aws support create-case .*--severity-code normal .*--communication-body \$'/);
   assert.match(command, /arn:aws:eks:eu-central-1:111122223333:cluster\/shop/);
-  assert.match(command, /it\\'s broken\\nbadly/);
+  assert.match(command, /it\\047s broken\\nbadly/);
   assert.doesNotMatch(command, /\n/);
 });
 

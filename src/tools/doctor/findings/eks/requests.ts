@@ -1,4 +1,5 @@
 // Findings about the requests to an EKS cluster's API server, from CloudWatch's metrics and the audit log.
+import { type Shell, sh } from "../../../../base/shell.ts";
 import { showRequestsInFlight } from "../../advice/client-steps.ts";
 import { waitStep, withSupportCase } from "../../advice/eks-advice.ts";
 import { evidence, percentText, secondsText } from "../../evidence.ts";
@@ -29,7 +30,7 @@ const LONG_SPAN = `over ${LONG_MINUTES} minutes`;
 const NO_REQUESTS = "the metric of requests is missing from CloudWatch";
 /** Kubernetes' objectives for the 99th percentile, in seconds. */
 const OBJECTIVES = { GET: 1, LIST: 30, POST: 1, PUT: 1, PATCH: 1, DELETE: 1 };
-const SEATS = "apiserver_flowcontrol_current_executing_seats";
+const SEATS = sh`apiserver_flowcontrol_current_executing_seats`;
 const THROTTLED = "apiserver_flowcontrol_rejected_requests_total";
 /** Kubernetes 1.28 is the first version that sends these metrics. */
 const METRICS_MINOR_MIN = 28;
@@ -79,7 +80,7 @@ export const eksRequestFindings: readonly Finding[] = [
       },
       {
         text: "if all requests are needed, change to the next tier",
-        command: awsEks(observation, "update-cluster-config --control-plane-scaling-config tier=TIER"),
+        command: awsEks(observation, sh`update-cluster-config --control-plane-scaling-config tier=TIER`),
       },
     ],
     verify: (_, observation) => showApiMetric(observation, SEATS),
@@ -130,7 +131,7 @@ export const eksRequestFindings: readonly Finding[] = [
         text: "repair the pods behind it; see which service each webhook calls",
         command: kubectl(
           observation,
-          "get validatingwebhookconfigurations,mutatingwebhookconfigurations -o 'custom-columns=NAME:.metadata.name,SERVICE:.webhooks[*].clientConfig.service.name,POLICY:.webhooks[*].failurePolicy'",
+          sh`get validatingwebhookconfigurations,mutatingwebhookconfigurations -o 'custom-columns=NAME:.metadata.name,SERVICE:.webhooks[*].clientConfig.service.name,POLICY:.webhooks[*].failurePolicy'`,
         ),
       },
     ],
@@ -164,7 +165,7 @@ export const eksRequestFindings: readonly Finding[] = [
         fix: [
           { text: "make this client watch instead of list, send fewer requests, or select fewer objects" },
         ],
-        verify: "cairn doctor --logs --all",
+        verify: sh`cairn doctor --logs --all`,
       };
     }),
   },
@@ -176,8 +177,8 @@ function recentMean(observation: Observation, series: EksSeries | undefined): nu
   return values.length === 0 ? [] : [sum(values) / values.length];
 }
 
-function showLargest(observation: Observation, metric: string): string {
-  return showApiMetric(observation, `^${metric} | sort -k2 -gr | head`);
+function showLargest(observation: Observation, metric: string): Shell {
+  return showApiMetric(observation, sh`^${metric} | sort -k2 -gr | head`);
 }
 
 function serverErrors(metrics: EksMetrics, observation: Observation): Judgement {
@@ -210,7 +211,7 @@ function latency(metrics: EksMetrics, observation: Observation): Judgement {
   if (times.length === 0) return "the metric of request latency is missing from CloudWatch";
   const slow = times.filter(({ seconds, limit }) => seconds > limit);
   if (slow.length === 0) return undefined;
-  const parts = "-E '^(apiserver_admission_webhook_admission|etcd_request)_duration_seconds_(sum|count)'";
+  const parts = sh`-E '^(apiserver_admission_webhook_admission|etcd_request)_duration_seconds_(sum|count)'`;
   return withSupportCase(observation, {
     severity: "warning",
     summary: `slow requests: ${slow.map(({ verb, seconds }) => `${verb} ${secondsText(seconds)}`).join(", ")}`,
@@ -223,7 +224,7 @@ function latency(metrics: EksMetrics, observation: Observation): Judgement {
         command: showApiMetric(observation, parts),
       },
     ],
-    verify: `time ${kubectl(observation, "get nodes")}`,
+    verify: sh`time ${[kubectl(observation, sh`get nodes`)]}`,
   });
 }
 
@@ -244,6 +245,6 @@ function metricGap(metrics: EksMetrics, observation: Observation): Judgement {
     summary: `CloudWatch got no metrics of the control plane ${since}`,
     evidence: [evidence("metrics in CloudWatch", "none", "every minute", since)],
     fix: [],
-    verify: `aws cloudwatch list-metrics --region ${region} --namespace AWS/EKS --recently-active PT3H --dimensions Name=ClusterName,Value=${name}`,
+    verify: sh`aws cloudwatch list-metrics --region ${region} --namespace AWS/EKS --recently-active PT3H --dimensions Name=ClusterName,Value=${name}`,
   });
 }

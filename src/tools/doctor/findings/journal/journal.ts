@@ -1,4 +1,5 @@
 // Findings about replicas on PostgreSQL: a database that fails or is slow, and replicas that are absent or behind.
+import { sh } from "../../../../base/shell.ts";
 import { RECOVER_STEPS } from "../../advice/journal-steps.ts";
 import { logStep, showMetric, startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { bytesText, evidence, secondsText } from "../../evidence.ts";
@@ -346,7 +347,7 @@ function databaseVerdict(
       summary,
       evidence: troubles.map(({ name, text }) => evidence(`${name} says`, text)),
       fix,
-      verify: etcdctl(observation, "endpoint health --cluster"),
+      verify: etcdctl(observation, sh`endpoint health --cluster`),
     },
   ]);
 }
@@ -395,7 +396,7 @@ function absentReplicas(observation: Observation): Occurrence[] {
             : stopAndStartSteps(observation, name, `stop ${name}, unless it is still loading the journal.`)),
           logStep(observation, name, "if it does not serve then, read why."),
         ],
-        verify: etcdctl(observation, "endpoint status --cluster -w table"),
+        verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
       };
     });
 }

@@ -1,4 +1,5 @@
 // leader.flapping: the leader changes again and again, because something slows it down.
+import { sh } from "../../../../base/shell.ts";
 import { logStep } from "../../advice/member-commands.ts";
 import { overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -41,7 +42,10 @@ export const leaderFlapping = threshold({
       .map((member) => logStep(observation, nameOf(member))),
   ],
   verify: (_, observation) =>
-    etcdctl(observation, "endpoint status --cluster -w table   # twice, a minute apart: the same raft term"),
+    etcdctl(
+      observation,
+      sh`endpoint status --cluster -w table   # twice, a minute apart: the same raft term`,
+    ),
 });
 
 /** The changes of the last `seconds`. */

@@ -1,4 +1,5 @@
 // Findings about clients that misuse a member: logins, permissions, connections, leases, watches and request sizes.
+import { sh } from "../../../../base/shell.ts";
 import { portOf } from "../../addresses.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { percentText } from "../../evidence.ts";
@@ -32,13 +33,13 @@ export const clientFindings: readonly Finding[] = [
     limits: { warning: 10 },
     summary: ({ subject }, shown) => `${subject} refused ${shown} requests for lack of permission`,
     fix: (_, observation) => [
-      { text: "list the roles.", command: etcdctl(observation, "role list") },
+      { text: "list the roles.", command: etcdctl(observation, sh`role list`) },
       {
         text: "give the role what its client needs: `role grant-permission ROLE readwrite KEY --prefix`. For invalid tokens, restart the client.",
       },
     ],
     verify: ({ member }, observation) =>
-      `${showMetric(observation, member, HANDLED)} | grep PermissionDenied`,
+      sh`${[showMetric(observation, member, HANDLED)]} | grep PermissionDenied`,
   }),
   memberThreshold({
     id: "auth.tokens",
@@ -59,7 +60,7 @@ export const clientFindings: readonly Finding[] = [
       { text: "if there are very many clients, use --auth-token=jwt: such tokens take no memory." },
     ],
     verify: ({ member }, observation) =>
-      `${showMetric(observation, member, HANDLED)} | grep Authenticate   # no longer grows`,
+      sh`${[showMetric(observation, member, HANDLED)]} | grep Authenticate   # no longer grows`,
   }),
   threshold({
     id: "fd.limit",
@@ -90,7 +91,7 @@ export const clientFindings: readonly Finding[] = [
     fix: ({ subject: on, member }) => [
       {
         text: "see which client has most of the connections, and restart that client.",
-        command: `ss -Htn sport = :${portOf(member.endpoint)} | awk '{sub(/:[0-9]+$/, "", $5); print $5}' | sort | uniq -c | sort -rn | head`,
+        command: sh`ss -Htn sport = :${portOf(member.endpoint)} | awk '{sub(/:[0-9]+$/, "", $5); print $5}' | sort | uniq -c | sort -rn | head`,
         on,
       },
       { text: "raise the limit (systemd: LimitNOFILE=65536) and run `cairn member restart --apply`.", on },
@@ -121,10 +122,10 @@ export const clientFindings: readonly Finding[] = [
     summary: ({ granted, expired }) =>
       `${Math.round(granted)} leases are granted and ${Math.round(expired)} expire per second`,
     fix: (_, observation) => [
-      { text: "count them.", command: etcdctl(observation, "lease list | wc -l") },
+      { text: "count them.", command: etcdctl(observation, sh`lease list | wc -l`) },
       { text: "let the client use one lease for many keys, and add a random part to the TTLs." },
     ],
-    verify: (_, observation) => etcdctl(observation, "lease list | wc -l   # no longer grows"),
+    verify: (_, observation) => etcdctl(observation, sh`lease list | wc -l   # no longer grows`),
   }),
   memberThreshold({
     id: "req.too-large",
@@ -159,7 +160,8 @@ export const clientFindings: readonly Finding[] = [
         text: "only if that is impossible, set --max-request-bytes to at most 10 MiB, the same on all members.",
       },
     ],
-    verify: ({ member }, observation) => `${showMetric(observation, member, HANDLED)} | grep InvalidArgument`,
+    verify: ({ member }, observation) =>
+      sh`${[showMetric(observation, member, HANDLED)]} | grep InvalidArgument`,
   }),
   memberThreshold({
     id: "watch.slow",
@@ -185,7 +187,7 @@ export const clientFindings: readonly Finding[] = [
     fix: ({ subject, member }) => [
       {
         text: "find the clients that do not read: their connections have a full Send-Q.",
-        command: `ss -tn sport = :${portOf(member.endpoint)} | sort -nrk3 | head`,
+        command: sh`ss -tn sport = :${portOf(member.endpoint)} | sort -nrk3 | head`,
         on: subject,
       },
       { text: "restart the client, and give it more CPU time." },

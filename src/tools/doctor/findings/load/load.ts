@@ -2,6 +2,7 @@
 // only signs, so a finding about the disk, the CPU, the network or a client usually stands above them.
 
 import { OTHER } from "../../../../base/limits.ts";
+import { sh } from "../../../../base/shell.ts";
 import { logStep, showMetric, writerStep } from "../../advice/member-commands.ts";
 import { evidence, overReadings, percentText } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -58,7 +59,7 @@ export const serviceFindings: readonly Finding[] = [
       }),
     ],
     verify: ({ member }, observation) =>
-      etcdctl(observation, "endpoint status -w table   # RAFT INDEX and RAFT APPLIED INDEX", member),
+      etcdctl(observation, sh`endpoint status -w table   # RAFT INDEX and RAFT APPLIED INDEX`, member),
   }),
   memberThreshold({
     id: "load.apply-slow",
@@ -84,7 +85,8 @@ export const serviceFindings: readonly Finding[] = [
       ),
       { text: "if it is always the same request, change its client; otherwise check the disk and the CPU." },
     ],
-    verify: ({ member }, observation) => `${showMetric(observation, member, SLOW_APPLY)}   # grows slowly`,
+    verify: ({ member }, observation) =>
+      sh`${[showMetric(observation, member, SLOW_APPLY)]}   # grows slowly`,
   }),
   memberThreshold({
     id: "load.grpc-errors",
@@ -116,7 +118,7 @@ export const serviceFindings: readonly Finding[] = [
     summary: ({ subject, code }, shown) => `${shown} of the requests at ${subject} fail, most with ${code}`,
     fix: ({ subject }, observation) => [logStep(observation, subject)],
     verify: ({ member, code }, observation) =>
-      `${showMetric(observation, member, HANDLED)} | grep ${code}   # no longer grows`,
+      sh`${[showMetric(observation, member, HANDLED)]} | grep ${code}   # no longer grows`,
   }),
   memberThreshold({
     id: "load.heartbeat-late",
@@ -134,10 +136,15 @@ export const serviceFindings: readonly Finding[] = [
     limits: { info: 1, warning: 3, critical: 20 },
     summary: ({ subject }, shown) => `${subject} sent ${shown} heartbeats too late`,
     fix: ({ subject }, observation) => [
-      { text: `see what keeps the disk and the CPU of ${subject} busy.`, command: "vmstat 1 5", on: subject },
+      {
+        text: `see what keeps the disk and the CPU of ${subject} busy.`,
+        command: sh`vmstat 1 5`,
+        on: subject,
+      },
       logStep(observation, subject),
     ],
-    verify: ({ member }, observation) => `${showMetric(observation, member, HEARTBEATS)}   # no longer grows`,
+    verify: ({ member }, observation) =>
+      sh`${[showMetric(observation, member, HEARTBEATS)]}   # no longer grows`,
   }),
   memberThreshold({
     id: "load.proposals-failed",
@@ -151,11 +158,11 @@ export const serviceFindings: readonly Finding[] = [
     fix: ({ subject }, observation) => [
       {
         text: "see whether all members respond and agree on the leader.",
-        command: etcdctl(observation, "endpoint status --cluster -w table"),
+        command: etcdctl(observation, sh`endpoint status --cluster -w table`),
       },
       logStep(observation, subject),
     ],
-    verify: (_, observation) => etcdctl(observation, "endpoint health --cluster"),
+    verify: (_, observation) => etcdctl(observation, sh`endpoint health --cluster`),
   }),
   memberThreshold({
     id: "load.shedding",
@@ -183,7 +190,7 @@ export const serviceFindings: readonly Finding[] = [
         text: `slow down the requests from ${sender}. Behind an API server, its audit log names the sender.`,
       },
     ],
-    verify: ({ member }, observation) => `${showMetric(observation, member, SHED)}   # no longer grows`,
+    verify: ({ member }, observation) => sh`${[showMetric(observation, member, SHED)]}   # no longer grows`,
   }),
   memberThreshold({
     id: "read.index-slow",
@@ -209,7 +216,7 @@ export const serviceFindings: readonly Finding[] = [
           : `check the network between ${subject} and the leader ${nameOf(leader)}, and the leader's disk.`;
       return [{ text }];
     },
-    verify: ({ member }, observation) => etcdctl(observation, "endpoint health", member),
+    verify: ({ member }, observation) => etcdctl(observation, sh`endpoint health`, member),
   }),
 ];
 

@@ -1,5 +1,5 @@
 // Findings about members whose cluster, id or addresses are not those that the other members know.
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
 import { ownProcedure } from "../../../host/procedure/distributions.ts";
 import { withoutScheme } from "../../addresses.ts";
@@ -23,7 +23,7 @@ import { withList } from "./quorum.ts";
 
 const WILDCARD = /^[a-z]+:\/\/(0\.0\.0\.0|\[::\])(:|\/|$)/;
 const LOOPBACK = /^[a-z]+:\/\/(127\.[\d.]+|localhost|\[::1\])(:|\/|$)/;
-const ONE_CLUSTER = "endpoint status --cluster -w json   # one cluster_id";
+const ONE_CLUSTER = sh`endpoint status --cluster -w json   # one cluster_id`;
 
 export const identityFindings: readonly Finding[] = [
   {
@@ -103,7 +103,7 @@ function otherClusters(observation: Observation): Judgement[] {
         ),
         against: ["the endpoints may name several clusters on purpose"],
         fix: SEPARATE_CLUSTERS,
-        verify: etcdctl(observation, "endpoint status -w table   # another ID for each member"),
+        verify: etcdctl(observation, sh`endpoint status -w table   # another ID for each member`),
       },
     ];
   const hit = logHit(observation, "cluster-id-mismatch");
@@ -161,7 +161,7 @@ function removedMembers(observation: Observation): Judgement[] {
             },
             ...recoverySteps(observation, { kind: "unusable", member: name }),
           ],
-    verify: etcdctl(observation, "member list -w table"),
+    verify: etcdctl(observation, sh`member list -w table`),
   });
   const running = (isOneCluster && listed.length > 0 ? observation.members : []).filter(
     (view) =>
@@ -234,7 +234,7 @@ function wrongAdvertised(observation: Observation, member: Listed, isSpread: boo
         on: name,
       },
     ],
-    verify: etcdctl(observation, "endpoint health --cluster"),
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
 }
 
@@ -261,7 +261,7 @@ function wrongPeerUrl(observation: Observation): Verdict {
       : lacks(advertises)
         ? {
             text: `give ${name} its new address in the membership too.${up.length >= quorum ? "" : " The command names the next node."}`,
-            command: cairnCommand(observation, name, `member set-address ${shellQuote(address)} --apply`),
+            command: cairnCommand(observation, name, sh`member set-address ${address} --apply`),
             destructive: true,
           }
         : {
@@ -274,7 +274,7 @@ function wrongPeerUrl(observation: Observation): Verdict {
       summary: `the stored membership has the peer URL ${stored} for ${name}, but it now listens on ${listens}`,
       evidence: [evidence("--initial-advertise-peer-urls", advertises, stored), ...own.map(pathEvidence)],
       fix: [{ ...step, on: name }],
-      verify: etcdctl(observation, "endpoint health --cluster"),
+      verify: etcdctl(observation, sh`endpoint health --cluster`),
     },
   ]);
 }

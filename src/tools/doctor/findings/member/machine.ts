@@ -1,4 +1,5 @@
 // Findings about what a member's machine does to it: the liveness probe, the memory limit and a failing disk.
+import { sh } from "../../../../base/shell.ts";
 
 import { describeCondition } from "../../../host/cluster/health.ts";
 import { logStep, rescueSteps, showMetric, startStep, supervise } from "../../advice/member-commands.ts";
@@ -27,7 +28,7 @@ const FSYNC = "etcd_disk_wal_fsync_duration_seconds";
 const DEGRADED = "cairn_member_degraded";
 const DMESG: Step = {
   text: "read the kernel's messages about the device.",
-  command: "dmesg -T | tail -50",
+  command: sh`dmesg -T | tail -50`,
   look: { at: "kernel errors in the last hour" },
 };
 /** From so many restarts or stalls on, a finding is critical. */
@@ -65,7 +66,7 @@ export const machineFindings: readonly Finding[] = [
           },
           logStep(observation, name, "see why it was restarted."),
         ],
-        verify: etcdctl(observation, "endpoint health --cluster"),
+        verify: etcdctl(observation, sh`endpoint health --cluster`),
       };
     }),
   },
@@ -111,7 +112,7 @@ export const machineFindings: readonly Finding[] = [
               "then find the client that reads so much: look for slow requests with a large size.",
             ),
           ],
-          verify: "grep oom_kill /proc/vmstat   # no longer grows",
+          verify: sh`grep oom_kill /proc/vmstat   # no longer grows`,
         }
       );
     }),
@@ -131,15 +132,15 @@ export const machineFindings: readonly Finding[] = [
         ? [
             {
               text: "find the process that holds the lock with fuser (package psmisc).",
-              command: `fuser -v ${directory}/member/snap/db ${directory}/member/wal/*`,
+              command: sh`fuser -v ${directory}/member/snap/db ${directory}/member/wal/*`,
               look: { at: "processes that have these files open" as const, of: directory },
               on,
             },
             { text: "stop the process that holds the lock, with the tool that started it." },
           ]
         : [
-            { text: "see who owns the files.", command: `ls -lan ${directory} ${directory}/member`, on },
-            { text: `give them to the user that etcd runs as: chown -R USER ${directory}.` },
+            { text: "see who owns the files.", command: sh`ls -lan ${directory} ${directory}/member`, on },
+            { text: `give them to the user that etcd runs as: ${sh`chown -R USER ${directory}`}.` },
           ];
       return {
         severity: "critical",
@@ -183,7 +184,7 @@ export const machineFindings: readonly Finding[] = [
             ? [TORN_PAGES, ...recoverySteps(observation, { kind: "unusable", member: name })]
             : [REPLACE_DISK]),
         ],
-        verify: `findmnt -T ${dataDirectory} -o TARGET,OPTIONS`,
+        verify: sh`findmnt -T ${dataDirectory} -o TARGET,OPTIONS`,
       };
     }),
   },
@@ -246,7 +247,7 @@ function impairment(observation: Observation, member: MemberView): Judgement {
       { text: `restart no other member until ${name} has recovered: that could cost the quorum.` },
       logStep(observation, name),
     ],
-    verify: etcdctl(observation, "endpoint health", member),
+    verify: etcdctl(observation, sh`endpoint health`, member),
   };
 }
 
@@ -265,7 +266,7 @@ function degradation(observation: Observation, member: MemberView): Judgement {
     evidence: resources.map((resource) => evidence(`${DEGRADED}{resource="${resource}"}`, "1", "0")),
     fix: [
       { text: `restart no other member until ${name} has recovered: writes would then wait for it.` },
-      { text: "find what slows it down.", command: "cairn doctor", on: name },
+      { text: "find what slows it down.", command: sh`cairn doctor`, on: name },
     ],
     verify: showMetric(observation, member, DEGRADED),
   };

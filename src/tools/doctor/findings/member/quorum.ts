@@ -1,4 +1,5 @@
 // Findings about the quorum and the fault tolerance: members that are down, have not started or have no vote.
+import { sh } from "../../../../base/shell.ts";
 
 import { EFFECTS } from "../../../../member/health/conditions.ts";
 import type { Listed } from "../../../host/cluster/peer.ts";
@@ -26,9 +27,9 @@ import type { MemberView, Observation } from "../../observation.ts";
 import { recoverySteps } from "../../planner/recovery-steps.ts";
 
 const NO_LIST = "no member returned the member list";
-const HEALTH = "endpoint health --cluster";
-const STATUS = "endpoint status --cluster -w table";
-const LIST = "member list -w table";
+const HEALTH = sh`endpoint health --cluster`;
+const STATUS = sh`endpoint status --cluster -w table`;
+const LIST = sh`member list -w table`;
 /** etcd promotes a learner that has at least this share of the leader's log. */
 const READY_SHARE = 0.9;
 /** In an old cluster that share allows weeks of lag. This allows for the writes between two members' statuses. */
@@ -327,7 +328,7 @@ function withoutLeader(observation: Observation): Occurrence | undefined {
       },
       logStep(observation, names[0]!),
     ],
-    verify: etcdctl(observation, "endpoint health"),
+    verify: etcdctl(observation, sh`endpoint health`),
   };
 }
 
@@ -346,7 +347,7 @@ function allRefuse(observation: Observation): Judgement {
     evidence: members.map(({ endpoint, error }) => evidence(endpoint, error!)),
     against: ["the endpoints may be wrong: nothing confirms that members run there"],
     fix: recoverySteps(observation, { kind: "quorum" }),
-    verify: etcdctl(observation, "endpoint health"),
+    verify: etcdctl(observation, sh`endpoint health`),
   };
 }
 

@@ -1,5 +1,5 @@
 // Why the member of this machine does not run: its start blockers, its exit reason, and damage that its log shows.
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { recordedWords, type Shell, sh } from "../../../../base/shell.ts";
 import { RESTORE_STEP } from "../../../../storage/log/errors.ts";
 import { startStep, stopAndStartSteps } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
@@ -89,7 +89,7 @@ function unusable(signature: string, what: string, alternative?: string): Findin
           ...(alternative ? [{ text: alternative, on: name }] : []),
           ...recoverySteps(observation, { kind: "unusable", member: name }),
         ],
-        verify: etcdctl(observation, "endpoint status --cluster -w table"),
+        verify: etcdctl(observation, sh`endpoint status --cluster -w table`),
       };
     });
 }
@@ -136,7 +136,7 @@ function startVerdict(observation: Observation, wanted: "cause" | "symptom"): Ve
         : evidence("exit reason", quote, undefined, "last run"),
     ),
     fix: steps(observation, node, fault),
-    verify: etcdctl(observation, "endpoint health --cluster"),
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
   } as const;
   return { occurrences: [occurrence] };
 }
@@ -188,7 +188,8 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
       ),
     ];
   if (remedy === undefined) return recoverySteps(observation, { kind: "unusable", member: on });
-  const { reason, command = obsoleteFlagCommand(node, fault) } = fault;
+  const { reason } = fault;
+  const command = fault.command ? recordedWords(fault.command) : obsoleteFlagCommand(node, fault);
   const where = kind === "setting" && settings !== undefined ? ` Its settings are in ${settings.path}.` : "";
   const first = { text: remedy + where, on, ...(command === undefined ? {} : { command }) };
   if (reason === "waiting") return [first, ...recoverySteps(observation, { kind: "quorum" })];
@@ -203,10 +204,10 @@ function steps(observation: Observation, node: NodeView, fault: StartFault): Ste
 }
 
 /** Takes the flag out of files that have a line for each flag. */
-function obsoleteFlagCommand({ settings }: NodeView, { text }: StartFault): string | undefined {
+function obsoleteFlagCommand({ settings }: NodeView, { text }: StartFault): Shell | undefined {
   const flag = OBSOLETE_FLAG.exec(text)?.[1];
   if (flag === undefined || (settings?.form !== "manifest" && settings?.form !== "arguments"))
     return undefined;
   const edit = settings.form === "manifest" ? "s/^/#/" : "d";
-  return `sed -i -E '/^[ -]*--${flag}(=\\S*)?$/${edit}' ${shellQuote(settings.path)}`;
+  return sh`sed -i -E '/^[ -]*--${flag}(=\\S*)?$/${edit}' ${settings.path}`;
 }

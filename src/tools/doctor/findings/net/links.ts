@@ -1,4 +1,5 @@
 // Findings about connections that are down between members that run.
+import { type Shell, sh } from "../../../../base/shell.ts";
 import { FIREWALL_STEP, reachStep } from "../../advice/network-steps.ts";
 import { evidence, overReadings } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -78,9 +79,9 @@ function judgeLinks(
 }
 
 /** etcd's gauge of active peers is no test, because it stays at 1 while packets are dropped. */
-function retest(observation: Observation, from: MemberView, to: MemberView): string {
+function retest(observation: Observation, from: MemberView, to: MemberView): Shell {
   const { command } = reachStep(observation, from, to);
-  return command === undefined ? "cairn doctor" : `${command}   # on ${nameOf(from)}`;
+  return command === undefined ? sh`cairn doctor` : sh`${[command]}   # on ${nameOf(from)}`;
 }
 
 function oneWay(observation: Observation, from: MemberView, to: MemberView): Occurrence {
@@ -130,6 +131,6 @@ function partition(observation: Observation, parts: readonly (readonly MemberVie
       { text: `fix the network between ${names(cut)} and ${names(main)}; the members rejoin by themselves.` },
       ...(isServing ? [{ text: `until then, clients should use ${names(main)}.` }] : []),
     ],
-    verify: etcdctl(observation, "endpoint health --cluster"),
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
 }

@@ -1,5 +1,7 @@
 // Findings about a member's machine as its peers see it: clock, name resolution and ports.
+
 import { parseDuration } from "../../../../base/go/duration.ts";
+import { sh } from "../../../../base/shell.ts";
 import { startStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import { cluster, etcdctl, nameOf } from "../../facts/cluster-facts.ts";
@@ -37,7 +39,7 @@ export const hostNetworkFindings: readonly Finding[] = [
             },
             { text: "in the long run, use IP addresses in the peer URLs." },
           ],
-          verify: etcdctl(observation, "endpoint health --cluster"),
+          verify: etcdctl(observation, sh`endpoint health --cluster`),
         };
       }),
   },
@@ -60,7 +62,7 @@ export const hostNetworkFindings: readonly Finding[] = [
           fix: [
             {
               text: "see which process has the port.",
-              command: `ss -ltnp | grep -E ':(${ports || "2379|2380"}) '`,
+              command: sh`ss -ltnp | grep -E ':(${ports || "2379|2380"}) '`,
               on: name,
               look: { at: "processes at its ports", of: ports || "2379|2380" },
             },
@@ -70,7 +72,7 @@ export const hostNetworkFindings: readonly Finding[] = [
             },
             startStep(observation, name),
           ],
-          verify: etcdctl(observation, "endpoint health --cluster"),
+          verify: etcdctl(observation, sh`endpoint health --cluster`),
         };
       }),
   },
@@ -97,10 +99,10 @@ function clockDrift(observation: Observation): Verdict {
     fix: [
       {
         text: "compare the clocks of all members' machines, and set the wrong one.",
-        command: "timedatectl",
+        command: sh`timedatectl`,
       },
     ],
-    verify: "timedatectl   # System clock synchronized: yes",
+    verify: sh`timedatectl   # System clock synchronized: yes`,
   };
   return { occurrences: [occurrence] };
 }
@@ -138,10 +140,10 @@ function farthest(clocks: readonly Clock[]): Occurrence | undefined {
     fix: [
       {
         text: `set the clock of ${name}, and leave time synchronisation on. Without chronyc, run \`timedatectl set-ntp true\`.`,
-        command: "chronyc makestep",
+        command: sh`chronyc makestep`,
         on: name,
       },
     ],
-    verify: "timedatectl   # System clock synchronized: yes",
+    verify: sh`timedatectl   # System clock synchronized: yes`,
   };
 }

@@ -1,4 +1,5 @@
 // Findings about connections that fail from the doctor's machine: those of its member, its API server and its clients.
+import { type Shell, sh } from "../../../../base/shell.ts";
 import { hostOf, portOf } from "../../addresses.ts";
 import { FIREWALL_STEP } from "../../advice/network-steps.ts";
 import { evidence } from "../../evidence.ts";
@@ -103,13 +104,13 @@ function blockedPeers(
       ...[...new Set([first, ...blocked].map(pathAdvice))].map((text) => ({ text })),
       ...(isCertificateFault(first) ? [] : [FIREWALL_STEP]),
     ],
-    verify: etcdctl(observation, "endpoint health --cluster"),
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
   return { occurrences: [occurrence] };
 }
 
 function blockedClients(observation: Observation): Verdict {
-  const verify = etcdctl(observation, "endpoint health --cluster");
+  const verify = etcdctl(observation, sh`endpoint health --cluster`);
   if (isIsolated(observation)) return { occurrences: [isolation(observation, verify)] };
   const peers = pathsOf(observation, "peer");
   if (peers.length === 0) return NO_PATHS;
@@ -128,7 +129,7 @@ function blockedClients(observation: Observation): Verdict {
   return { occurrences };
 }
 
-function isolation(observation: Observation, verify: string): Occurrence {
+function isolation(observation: Observation, verify: Shell): Occurrence {
   const name = ownName(observation);
   const silent = observation.members.filter(({ reachable }) => !reachable);
   return {
@@ -164,7 +165,7 @@ function blockedApiServer(observation: Observation): Verdict {
   const reason = days < 0 ? `its certificate ${file} ${daysText(days)}` : pathReason(first);
   const renewal: Step = {
     text: `renew ${file} with etcd's CA.`,
-    ...(file === KUBEADM_CERTIFICATE ? { command: "kubeadm certs renew apiserver-etcd-client" } : {}),
+    ...(file === KUBEADM_CERTIFICATE ? { command: sh`kubeadm certs renew apiserver-etcd-client` } : {}),
   };
   const occurrence: Occurrence = {
     severity: blocked.length === paths.length ? "critical" : "warning",
@@ -174,7 +175,7 @@ function blockedApiServer(observation: Observation): Verdict {
       days < 0 ? renewal : { text: pathAdvice(first) },
       { text: "wait for the API server: kubelet restarts it within five minutes." },
     ].map((step) => (observation.node === undefined ? step : { ...step, on: observation.node.memberName })),
-    verify: "kubectl get nodes",
+    verify: sh`kubectl get nodes`,
   };
   return { occurrences: [occurrence] };
 }
@@ -208,7 +209,7 @@ function stuckClients(observation: Observation): Verdict {
         fix: [
           {
             text: "close these connections, so that the clients continue with another member.",
-            command: `ss -K dst ${hostOf(remote)} dport = ${portOf(remote)}`,
+            command: sh`ss -K dst ${hostOf(remote)} dport = ${portOf(remote)}`,
             on: hostname,
             destructive: true,
           },
@@ -216,7 +217,7 @@ function stuckClients(observation: Observation): Verdict {
             text: "turn on the clients' keepalive (clientv3: DialKeepAliveTime 10 s, DialKeepAliveTimeout 5 s).",
           },
         ],
-        verify: etcdctl(observation, "endpoint health"),
+        verify: etcdctl(observation, sh`endpoint health`),
       },
     ];
   });

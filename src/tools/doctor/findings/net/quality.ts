@@ -1,4 +1,5 @@
 // Findings about a network that connects the members, but badly: packet loss, an MTU black hole and long round trips.
+import { sh } from "../../../../base/shell.ts";
 import { restartStep } from "../../advice/member-commands.ts";
 import {
   largePacketsCommand,
@@ -121,7 +122,7 @@ function packetLoss(observation: Observation, suspect: Suspect): Occurrence {
     fix: [
       {
         text: `look for errors and drops on the interfaces of ${name}.`,
-        command: "ip -s link",
+        command: sh`ip -s link`,
         on: name,
       },
       {
@@ -129,7 +130,7 @@ function packetLoss(observation: Observation, suspect: Suspect): Occurrence {
       },
       ...leaderAway(observation, name),
     ],
-    verify: `${lossCommand(paths[0]!.endpoint)}   # no X`,
+    verify: sh`${[lossCommand(paths[0]!.endpoint)]}   # no X`,
   };
 }
 
@@ -138,7 +139,7 @@ function leaderAway(observation: Observation, name: string): Step[] {
   const { leader, up } = cluster(observation);
   const other = up.find((member) => member !== leader);
   if (leader === undefined || other === undefined || nameOf(leader) !== name) return [];
-  const command = etcdctl(observation, `move-leader ${other.id}`, leader);
+  const command = etcdctl(observation, sh`move-leader ${other.id}`, leader);
   return [{ text: `until then, transfer the leadership to ${nameOf(other)}.`, command }];
 }
 
@@ -169,7 +170,7 @@ function blackHole(observation: Observation, suspect: Suspect): Occurrence {
         ? [{ text, command: setMtuCommand(url, bytes), on: name, destructive: true }]
         : []),
     ],
-    verify: `${largePacketsCommand(observation, paths[0]!)}   # on ${ownName(observation)}`,
+    verify: sh`${[largePacketsCommand(observation, paths[0]!)]}   # on ${ownName(observation)}`,
   };
 }
 
@@ -195,7 +196,7 @@ function starvedFollowers(observation: Observation): Verdict {
         evidence(`entries that reached ${nameOf(member)}`, "0", "as many", overReadings(member)),
       ],
       fix: [{ text: SAME_MTU }],
-      verify: etcdctl(observation, "endpoint status --cluster -w table   # equal raft indexes"),
+      verify: etcdctl(observation, sh`endpoint status --cluster -w table   # equal raft indexes`),
     })),
   };
 }
@@ -298,7 +299,7 @@ function longRoundTrips(observation: Observation): Verdict {
               },
             ]),
       ],
-      verify: `${command}   # on ${nameOf(from)}`,
+      verify: sh`${[command]}   # on ${nameOf(from)}`,
     };
   };
   const [worst] = slow;
@@ -338,7 +339,7 @@ function shortTimeouts(observation: Observation): Verdict {
       evidence("--election-timeout", `${election} ms`, `at least ${10 * millis} ms`),
     ],
     fix: [{ text }, restartStep(observation, memberName, "restart the members one by one.")],
-    verify: "cairn doctor",
+    verify: sh`cairn doctor`,
   };
   return { occurrences: [occurrence] };
 }
@@ -371,7 +372,7 @@ function snapshotLoops(observation: Observation): Verdict {
           { text: "set --snapshot-count=100000 on every member, so that the log reaches back further." },
           { text: "if it still does not catch up, fix the link, or keep the database small." },
         ],
-        verify: etcdctl(observation, "endpoint status --cluster -w table   # RAFT APPLIED INDEX"),
+        verify: etcdctl(observation, sh`endpoint status --cluster -w table   # RAFT APPLIED INDEX`),
       },
     ];
   });

@@ -1,6 +1,7 @@
 // Findings about certificates and CAs that have expired or will expire.
+
 import { dirname, parse } from "node:path";
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import { supervise } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
 import {
@@ -125,21 +126,21 @@ function renewal(observation: Observation, bad: readonly Owned[]): Step[] {
     return [
       ...names.map((name) => ({
         text: `renew the certificates of ${name}. The command needs the CA's key (--ca-key), and no restart.`,
-        command: "cairn cert renew --apply",
+        command: sh`cairn cert renew --apply`,
         on: name,
       })),
       ...bad
         .filter(({ owner }) => owner === "client")
         .map(({ certificate }) => ({
           text: "renew the client's certificate, on the host that has its file.",
-          command: `cairn cert renew ${shellQuote(certificate.from)} --apply`,
+          command: sh`cairn cert renew ${certificate.from} --apply`,
         })),
     ];
   const [first = "etcd"] = names;
   return [
     {
       text: "renew the certificates, on every control plane machine.",
-      command: "kubeadm certs renew all",
+      command: sh`kubeadm certs renew all`,
       ...(names.length === 0 ? {} : { on: first }),
     },
     {
@@ -161,18 +162,18 @@ function rotation(
 ): Step[] {
   if (target.supervisor.kind === "static-pod") {
     const text = "replace the CA by the distribution's procedure, which this command prints.";
-    return [{ text, command: "cairn cert rotate-ca trust", on }];
+    return [{ text, command: sh`cairn cert rotate-ca trust`, on }];
   }
   const name = `${parse(from).name}-${takenAt.slice(0, 10)}`;
   return [
     {
       text: "create a new CA, and copy its certificate and key to the same directory on every member.",
-      command: `cairn cert create-ca ${name} --dir ${dirname(from)}`,
+      command: sh`cairn cert create-ca ${name} --dir ${dirname(from)}`,
       on,
     },
     {
       text: "begin the rotation, and follow the command that each run prints. Under a Kubernetes distribution, it prints that distribution's procedure.",
-      command: `cairn cert rotate-ca trust --new-ca ${dirname(from)}/${name}.crt --apply`,
+      command: sh`cairn cert rotate-ca trust --new-ca ${dirname(from)}/${name}.crt --apply`,
       on,
     },
   ];

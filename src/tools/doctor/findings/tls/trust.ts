@@ -1,6 +1,6 @@
 // Findings about certificates that one side does not accept, and about ports that accept everybody. A handshake that
 // times out is never one of them.
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import { hostsOf, isLoopback } from "../../addresses.ts";
 import { restartStep } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
@@ -93,7 +93,7 @@ function untrusted(observation: Observation): Verdict {
         ...(expected === undefined ? [{ text: checkOwnCa }] : []),
         {
           text: `list the certificates of ${name}, and sign each with ${ca}: \`cairn cert renew FILE --ca CA-FILE --apply\`. No restart is needed.`,
-          command: "cairn cert list",
+          command: sh`cairn cert list`,
           on: name,
         },
       ],
@@ -148,7 +148,7 @@ function caNotLoaded(observation: Observation): Verdict {
     ],
     against: isRefused ? [] : ["no caller has been refused: the file may hold the same CA as before"],
     fix: [restartStep(observation, name, `restart ${name}; then the other members, one after the other.`)],
-    verify: etcdctl(observation, "endpoint health --cluster"),
+    verify: etcdctl(observation, sh`endpoint health --cluster`),
   };
   return { occurrences: [occurrence] };
 }
@@ -170,7 +170,7 @@ function missingNames(member: MemberView): Occurrence[] {
       fix: [
         {
           text: `add ${missing.join(", ")} to the certificates of ${name}. The command needs the CA's key (--ca-key), and no restart.`,
-          command: `cairn cert renew --add-hosts ${shellQuote(missing.join(","))} --apply`,
+          command: sh`cairn cert renew --add-hosts ${missing.join(",")} --apply`,
           on: name,
         },
       ],
@@ -180,7 +180,7 @@ function missingNames(member: MemberView): Occurrence[] {
 }
 
 function refusedClients(observation: Observation): Verdict {
-  const verify = etcdctl(observation, "endpoint health --cluster");
+  const verify = etcdctl(observation, sh`endpoint health --cluster`);
   const refused = pathsOf(observation, "client").filter(
     ({ to, certificate, failure }) =>
       certificate && failure?.refusedBy === "member" && !answers(observation, to),
@@ -242,6 +242,6 @@ function openPort(observation: Observation, member: MemberView): Judgement {
       },
     ],
     // Without the CA, etcdctl would refuse the member, whether or not the member refuses etcdctl.
-    verify: `${etcdctl({ ...observation, target: { ...observation.target, etcdctlFlags: [] } }, isPlain ? "get x" : "--insecure-skip-tls-verify get x", member)}   # is refused`,
+    verify: sh`${[etcdctl({ ...observation, target: { ...observation.target, etcdctlFlags: [] } }, isPlain ? sh`get x` : sh`--insecure-skip-tls-verify get x`, member)]}   # is refused`,
   };
 }

@@ -1,4 +1,5 @@
 // Findings about versions. Bugs of etcd do not apply to Cairn, which reports the version that it is compatible with.
+import { sh } from "../../../../base/shell.ts";
 import { knownBug } from "../../../host/cluster/versions.ts";
 import { showMetric } from "../../advice/member-commands.ts";
 import { evidence } from "../../evidence.ts";
@@ -10,7 +11,7 @@ import type { MemberView, Observation } from "../../observation.ts";
 
 const INTERNAL_MISSING = "cairn_node_internal_missing";
 const NO_VERSIONS = "no member reported its version";
-const STATUS = "endpoint status --cluster -w table";
+const STATUS = sh`endpoint status --cluster -w table`;
 
 /** The first patch release without the bug, by minor version of etcd 3. */
 type Fixed = Readonly<Record<number, number>>;
@@ -69,7 +70,7 @@ export const versionFindings: readonly Finding[] = [
         fix: [
           {
             text: "cancel it, unless you are in the middle of it.",
-            command: etcdctl(observation, "downgrade cancel"),
+            command: etcdctl(observation, sh`downgrade cancel`),
           },
         ],
         verify: etcdctl(observation, STATUS),
@@ -99,7 +100,7 @@ export const versionFindings: readonly Finding[] = [
           summary: `${name} runs without ${features.join(", ")}`,
           evidence: features.map((feature) => evidence(feature, "off", "on")),
           fix: [{ text, on: name }],
-          verify: `${showMetric(observation, member, INTERNAL_MISSING)}   # all are 0`,
+          verify: sh`${[showMetric(observation, member, INTERNAL_MISSING)]}   # all are 0`,
         };
       }),
   },
@@ -153,7 +154,7 @@ function outdated(
             fix: [
               {
                 text: `upgrade to ${wanted}; save a snapshot first, then one member at a time, the leader last.`,
-                command: etcdctl(observation, "snapshot save before-upgrade.db", same[0]!.member),
+                command: etcdctl(observation, sh`snapshot save before-upgrade.db`, same[0]!.member),
               },
             ],
             verify: etcdctl(observation, STATUS),

@@ -1,9 +1,10 @@
 // Salvages the current keys from a damaged data directory of etcd, and says what is lost or unknown (decision 334). It
 // never changes a file, and never returns a value that it knows to be wrong or outdated without saying so.
+
 import { clusterId, memberId } from "../../../../base/brand.ts";
 import { EMPTY, latin1FromBytes } from "../../../../base/bytes.ts";
 import { countOf } from "../../../../base/count-of.ts";
-import { shellQuote } from "../../../../base/shell-quote.ts";
+import { sh } from "../../../../base/shell.ts";
 import type { Loss } from "../../../../member/damage/salvage/loss.ts";
 import type { StoppedState } from "../../../../member/snapshot/backup.ts";
 import type { DiskFile } from "../../../../ports/disk.ts";
@@ -204,7 +205,7 @@ function plainRestoreOffer({ path, source }: DamagedFile, { rows, revision }: Hi
   );
   if (!isReadable || more.length === 0) return [];
   return [
-    `The database alone has ${countOf(more.length, "value")} that this salvage gives up, and that may be wrong. This writes its unchecked content to a new data directory: etcdutl snapshot restore ${shellQuote(path)} --skip-hash-check --data-dir=NEW-DIRECTORY`,
+    `The database alone has ${countOf(more.length, "value")} that this salvage gives up, and that may be wrong. This writes its unchecked content to a new data directory: ${sh`etcdutl snapshot restore ${path}`} --skip-hash-check --data-dir=NEW-DIRECTORY`,
   ];
 }
 

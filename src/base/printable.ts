@@ -1,0 +1,19 @@
+// Makes text safe to show. Whoever names a key, a file or a member must never be able to control the reader's terminal.
+
+/** C0, DEL, C1, Unicode's line separators, and the marks that reorder text. */
+export const CONTROL = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+/** The notation is JSON's, so that JSON still has the same value afterwards. */
+function escaped(character: string): string {
+  return character === "\n" ? "\\n" : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+/** Escapes every control character, so the result is one line. A second call changes nothing. */
+export function printable(text: string): string {
+  return text.replace(CONTROL, escaped);
+}
+
+/** The same for text that is already laid out with newlines and tabs. */
+export function printableLines(text: string): string {
+  return text.replace(CONTROL, (one) => (one === "\n" || one === "\t" ? one : escaped(one)));
+}
